@@ -81,6 +81,12 @@ impl Script {
         self
     }
 
+    /// Moves the last event to another group.
+    pub fn in_group(mut self, group: u32) -> Self {
+        self.events.last_mut().expect("the script has an event").group = GroupId(group);
+        self
+    }
+
     pub fn claim(self, node: u32, claim: impl Into<Claim>) -> Self {
         self.push(Some(node), Fact::Claimed(claim.into()))
     }

@@ -52,13 +52,16 @@ impl AtMostOnce {
         if (first.group, first.index) == (group, index) {
             return Ok(());
         }
-        let message =
-            format!("request {request} was executed twice, at {} and at {index}", first.index);
+        let position = |of: GroupId, index: LogIndex| {
+            if first.group == group { index.to_string() } else { format!("{index} of {of}") }
+        };
+        let (before, now) = (position(first.group, first.index), position(group, index));
+        let message = format!("request {request} was executed twice, at {before} and at {now}");
         let applies = |at, node, index| {
             Evidence::new(at, node, format_args!("applies {index} for request {request}"))
         };
         Err(Violation::new(at, message)
-            .because_both(applies(first.at, first.node, first.index), applies(at, node, index))
+            .because_both(applies(first.at, first.node, before), applies(at, node, now))
             .about(request))
     }
 }
@@ -109,6 +112,12 @@ mod tests {
         let verdict = script.clone().apply_for(0, 3, 11, 1).check(NAME);
         assert_violation(&verdict, "request s1.1 was executed twice, at index 1 and at index 3");
         assert_violation(&script.apply_for(1, 3, 11, 1).check(NAME), "node#1 applies index 3");
+    }
+
+    #[test]
+    fn executions_in_two_groups_are_reported_with_their_groups() {
+        let script = Script::new().apply_for(0, 1, 11, 1).apply_for(0, 1, 11, 1).in_group(1);
+        assert_violation(&script.check(NAME), "at index 1 of group 0 and at index 1 of group 1");
     }
 
     #[test]

@@ -194,7 +194,11 @@ impl BuiltInChecker for OwnershipCover {
         }
         let live = self.holdings.iter().filter_map(|held| run.quiet.live_since(held.node));
         let is_stable = run.had_time_to_settle(live.fold(self.changed, Instant::max), end);
-        self.wrong_cover(end, run).filter(|_| is_stable).map_or(Verdict::Ok, Verdict::Violation)
+        match self.wrong_cover(end, run) {
+            None => Verdict::Ok,
+            Some(violation) if is_stable => Verdict::Violation(violation),
+            Some(_) => Verdict::Vacuous("the run ended before ownership had settled".into()),
+        }
     }
 }
 
@@ -204,6 +208,7 @@ mod tests {
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, settling};
 
     const NAME: &str = "ownership-cover";
+    const UNSETTLED: &str = "before ownership had settled";
 
     fn check(script: &Script) -> Verdict {
         script.check_with(NAME, &settling())
@@ -268,7 +273,7 @@ mod tests {
             "node#0 accepts a write to key 30 in generation 1 after node#2 did",
         );
         assert_violation(&verdict, "node#2 accepts a write to key 30 in generation 2");
-        assert_ok(&check(&script.puts(0, 31, 1)));
+        assert_ok(&check(&quiet(script.puts(0, 31, 1).disowns(0, (0, 49)))));
         let again = shared().puts(0, 30, 1).stop(0).owns(2, (0, 49), 1).puts(2, 30, 1);
         assert_violation(&check(&again), "in generation 1 after node#0 did in generation 1");
     }
@@ -281,7 +286,7 @@ mod tests {
             &verdict,
             "node#0 accepts a write to key 30 in generation 1, but does not own",
         );
-        assert_ok(&check(&script.puts(0, 29, 1).puts(0, 31, 1)));
+        assert_ok(&check(&quiet(script.puts(0, 29, 1).puts(0, 31, 1).owns(2, (30, 30), 2))));
         assert_violation(&check(&shared().puts(1, 49, 1)), "but does not own it then");
         assert_violation(&check(&shared().puts(0, 49, 2)), "node#0 owns keys 0..=49");
         assert_violation(&check(&shared().stop(0).start(0).puts(0, 0, 1)), "does not own it then");
@@ -318,13 +323,13 @@ mod tests {
     #[test]
     fn ownership_has_time_to_settle() {
         let script = shared().at(100).phase("quiet").at(150).disowns(0, (0, 9));
-        assert_ok(&check(&script.clone().at(160)));
+        assert_unknown(&check(&script.clone().at(160)), UNSETTLED);
         assert_violation(&check(&script.clone().at(161)), "nobody owns key 0");
         assert_ok(&check(&script.at(160).owns(2, (0, 9), 2).at(300)));
         let stops = shared().at(100).phase("quiet").at(150).stop(0);
-        assert_ok(&check(&stops.clone().at(160)));
+        assert_unknown(&check(&stops.clone().at(160)), UNSETTLED);
         assert_violation(&check(&stops.stop(2).at(161)), "nobody owns key 0");
-        assert_ok(&check(&shared().disowns(0, (0, 9)).at(200)));
+        assert_unknown(&check(&shared().disowns(0, (0, 9)).at(200)), UNSETTLED);
     }
 
     #[test]
@@ -332,7 +337,7 @@ mod tests {
         let left = shared().owns(2, (0, 49), 2).at(100).phase("quiet").left_cut_off(0, 0);
         assert_ok(&check(&left.clone().at(200)));
         let back = left.at(150).fault_ends(0);
-        assert_ok(&check(&back.clone().at(160)));
+        assert_unknown(&check(&back.clone().at(160)), UNSETTLED);
         assert_violation(&check(&back.at(161)), "node#0 and node#2 both own key 0");
     }
 
