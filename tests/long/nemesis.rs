@@ -177,6 +177,17 @@ fn a_swarm_leaves_out_what_the_system_cannot_bear() {
     }
 }
 
+#[test]
+fn every_seed_of_a_swarm_has_a_kind_of_fault() {
+    for file in common::shipped().iter().filter(|file| file.ends_with("/swarm.json")) {
+        let Scenario { cluster, system, .. } = common::load(file);
+        for seed in 1..=2_000 {
+            let generators = swarm(seed, &cluster, system.description, &[]).generators;
+            assert!(!generators.is_empty(), "{file}, seed {seed}");
+        }
+    }
+}
+
 fn swarming() -> Scenario {
     let mut scenario = common::load("scenarios/raft-kv/swarm.json");
     scenario.duration = Duration::from_secs(8);

@@ -121,12 +121,16 @@ pub fn swarm(seed: u64, cluster: &Cluster, system: &Description, only: &[&str]) 
         }
     }
     let guaranteed = overall.below(candidates.len().max(1) as u64);
-    let drawn =
-        (0..).zip(candidates).filter(|&(number, (is_drawn, ..))| is_drawn || number == guaranteed);
-    let drawn: Vec<(u64, Generator)> = drawn
-        .filter_map(|(_, (_, weight, one))| Some((weight, one?)))
-        .filter(|(_, one)| ruled_out(system.relies_on, &one.fault).is_none())
-        .collect();
+    let (mut drawn, mut others) = (Vec::new(), Vec::new());
+    for (number, (is_drawn, weight, one)) in (0..).zip(candidates) {
+        let possible = one.filter(|one| ruled_out(system.relies_on, &one.fault).is_none());
+        let list = if is_drawn || number == guaranteed { &mut drawn } else { &mut others };
+        list.extend(possible.map(|one| (weight, one)));
+    }
+    // The system or its cluster may rule out every kind that was drawn.
+    if drawn.is_empty() && !others.is_empty() {
+        drawn.push(others.swap_remove(overall.below(others.len() as u64) as usize));
+    }
     let weights: u64 = drawn.iter().map(|(weight, _)| weight).sum();
     let every = |weight: u64| {
         let mean = nanos(PER) / faults * weights / weight;
