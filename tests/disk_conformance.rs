@@ -55,6 +55,7 @@ fn done<T>(result: io::Result<T>) -> Result<T, DiskError> {
         io::ErrorKind::AlreadyExists => DiskError::Exists,
         io::ErrorKind::IsADirectory
         | io::ErrorKind::NotADirectory
+        | io::ErrorKind::InvalidInput
         | io::ErrorKind::DirectoryNotEmpty => DiskError::WrongKind,
         other => panic!("{other:?} has no counterpart on the simulated disk"),
     })
@@ -157,12 +158,7 @@ impl DiskDriver for RealDisk {
     }
 
     fn rename(&mut self, _now: Instant, from: &str, to: &str) -> TimedResult<()> {
-        let (from, to) = (self.path(from), self.path(to));
-        // A real disk renames directories too, and may say so when both ends could be.
-        if from.is_dir() && to.parent().is_some_and(Path::is_dir) {
-            return timed(Err(DiskError::WrongKind));
-        }
-        timed(done(fs::rename(from, to)))
+        timed(done(fs::rename(self.path(from), self.path(to))))
     }
 
     fn remove(&mut self, _now: Instant, path: &str) -> TimedResult<()> {

@@ -452,7 +452,7 @@ impl Disk<'_> {
         self.complete((DiskAction::SyncDirectory, 0), timed, File::Path(path))
     }
 
-    /// Renames a file, and replaces a file that has the new name. It is atomic, but only durable after a sync of the directories.
+    /// Renames a file or a directory, as POSIX does. It is atomic, but only durable after a sync of the parent directories.
     ///
     /// # Errors
     /// `NotFound`, `WrongKind`, `Write`.

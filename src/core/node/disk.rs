@@ -179,7 +179,7 @@ pub trait DiskDriver {
     fn list(&mut self, now: Instant, path: &str) -> TimedResult<Vec<String>>;
     /// Makes the names in a directory durable: creations, renames and removals.
     fn sync_directory(&mut self, now: Instant, path: &str) -> TimedResult<()>;
-    /// Renames a file atomically, also into another directory. It replaces a file that has the new name.
+    /// Renames a file or a directory atomically. A file replaces a file with the new name, and a directory an empty directory.
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()>;
     /// Removes a file or an empty directory.
     fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()>;

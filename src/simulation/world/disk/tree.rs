@@ -4,10 +4,13 @@
 //! is pending until a directory that it changes is synced. In a power failure each pending change survives or is lost,
 //! independently; the survivors are applied in order.
 //!
-//! Two rules keep the platter consistent. First, a sync of a directory also makes the earlier changes durable on which its own
-//! changes depend, even those in other directories. Second, a file has only one name: a surviving rename removes the file's other
-//! name, wherever it is.
+//! Three rules keep the platter consistent:
+//!
+//! - A sync of a directory also makes the earlier changes durable on which its own changes depend, even in other directories.
+//! - A file has only one name: a surviving rename removes the file's other name, wherever it is.
+//! - Renames of directories become durable in order. Otherwise two directories could contain each other.
 
+mod change;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +19,7 @@ use std::mem;
 
 use crate::node::disk::DiskError;
 use crate::world::disk::file::FileContent;
+use crate::world::disk::tree::change::{DirectoryChange, NameChange, durable_with};
 
 /// A file or a directory, independent of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,35 +42,6 @@ type Names = SortedMap<Box<str>, InodeId>;
 struct Directory {
     cached: Names,
     platter: Names,
-}
-
-/// The change of one name: its inode before and after.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct NameChange {
-    directory: InodeId,
-    name: Box<str>,
-    before: Option<InodeId>,
-    after: Option<InodeId>,
-}
-
-impl NameChange {
-    fn is_same_name(&self, other: &Self) -> bool {
-        self.directory == other.directory && self.name == other.name
-    }
-}
-
-/// A create, rename or remove: all of its names change, or none.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DirectoryChange {
-    names: Vec<NameChange>,
-    /// Whether a sync has reported it as durable, though it is still pending.
-    is_reported_durable: bool,
-}
-
-impl DirectoryChange {
-    const fn of(names: Vec<NameChange>) -> Self {
-        Self { names, is_reported_durable: false }
-    }
 }
 
 /// The effects of a directory sync, for undoing it.
@@ -230,19 +205,29 @@ impl Tree {
         id
     }
 
-    /// The change for the rename of a file; `None` if both names are the same.
+    /// The change for a rename; `None` if both names are the same.
     ///
     /// # Errors
-    /// `NotFound`; `WrongKind` if either is a directory.
+    /// `NotFound`; `WrongKind` if a file and a directory would replace each other, if the replaced directory is not empty, or if
+    /// a directory would move into itself.
     pub fn plan_rename(&self, from: &str, to: &str) -> Result<Option<DirectoryChange>, DiskError> {
+        let is_into_itself = to.strip_prefix(from).is_some_and(|rest| rest.starts_with('/'));
         let (from, to) = (self.locate(from)?, self.locate(to)?);
-        let file = self.look_up(from).ok_or(DiskError::NotFound)?;
-        let replaced = self.look_up(to);
-        if self.is_directory(file) || replaced.is_some_and(|inode| self.is_directory(inode)) {
+        let (moved, replaced) = (self.look_up(from).ok_or(DiskError::NotFound)?, self.look_up(to));
+        if replaced == Some(moved) {
+            return Ok(None);
+        }
+        let moves_directory = self.is_directory(moved);
+        let must_stay = |it| self.is_directory(it) != moves_directory || self.has_entries(it);
+        if is_into_itself || replaced.is_some_and(must_stay) {
             return Err(DiskError::WrongKind);
         }
-        let entries = || vec![self.name_change(from, None), self.name_change(to, Some(file))];
-        Ok((replaced != Some(file)).then(|| DirectoryChange::of(entries())))
+        let names = vec![self.name_change(from, None), self.name_change(to, Some(moved))];
+        Ok(Some(DirectoryChange { moves_directory, ..DirectoryChange::of(names) }))
+    }
+
+    fn has_entries(&self, inode: InodeId) -> bool {
+        self.is_directory(inode) && !self.directory(inode).cached.is_empty()
     }
 
     /// The change for the removal of a file or an empty directory.
@@ -252,7 +237,7 @@ impl Tree {
     pub fn plan_remove(&self, path: &str) -> Result<DirectoryChange, DiskError> {
         let location = self.locate(path)?;
         let inode = self.look_up(location).ok_or(DiskError::NotFound)?;
-        if self.is_directory(inode) && !self.directory(inode).cached.is_empty() {
+        if self.has_entries(inode) {
             return Err(DiskError::WrongKind);
         }
         Ok(DirectoryChange::of(vec![self.name_change(location, None)]))
@@ -329,9 +314,10 @@ impl Tree {
     /// Loses the cache: applies the surviving pending changes to the platter, and reloads the cache from it.
     /// Returns whether a lost change had been reported as durable.
     pub fn lose_cache(&mut self, mut survives: impl FnMut() -> bool) -> bool {
-        let mut has_lost = false;
+        let (mut has_lost, mut has_lost_move) = (false, false);
         for change in mem::take(&mut self.pending) {
-            if !survives() {
+            if !survives() || (change.moves_directory && has_lost_move) {
+                has_lost_move |= change.moves_directory;
                 has_lost |= change.is_reported_durable;
                 continue;
             }
@@ -425,20 +411,4 @@ fn set(names: &mut Names, name: &str, new: Option<InodeId>) -> Option<InodeId> {
         Some(inode) => names.insert(name.into(), inode),
         None => names.remove(name),
     }
-}
-
-/// Whether a sync of `directory` makes each pending change durable: those in it, and the earlier changes of names that these also
-/// change.
-fn durable_with(pending: &[DirectoryChange], directory: InodeId) -> Vec<bool> {
-    let mut is_durable = vec![false; pending.len()];
-    let mut needed: Vec<&NameChange> = Vec::new();
-    for (index, change) in pending.iter().enumerate().rev() {
-        let depended_on = |entry: &NameChange| needed.iter().any(|later| later.is_same_name(entry));
-        if change.names.iter().any(|entry| entry.directory == directory || depended_on(entry)) {
-            is_durable[index] = true;
-            // Names in the directory itself need no entry: all of their changes are durable anyway.
-            needed.extend(change.names.iter().filter(|entry| entry.directory != directory));
-        }
-    }
-    is_durable
 }

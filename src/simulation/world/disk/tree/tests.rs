@@ -125,3 +125,29 @@ fn inodes_with_a_platter_name_are_not_freed() {
     tree.collect([].into_iter());
     assert_eq!(tree.free.len(), 2);
 }
+
+#[test]
+fn renames_of_directories_survive_in_order() {
+    let mut tree = Tree::default();
+    let outer = create_directory(&mut tree, "a");
+    create_directory(&mut tree, "a/b");
+    tree.sync(ROOT);
+    tree.sync(outer);
+    rename(&mut tree, "a/b", "b");
+    rename(&mut tree, "a", "b/a");
+    assert_eq!(survivors(&mut tree, &[false, true]), ["a"]);
+    assert_eq!(tree.list(outer), ["b"]);
+}
+
+#[test]
+fn a_synced_rename_of_a_directory_includes_the_earlier_ones() {
+    let mut tree = Tree::default();
+    let outer = create_directory(&mut tree, "a");
+    let inner = create_directory(&mut tree, "a/b");
+    tree.sync(ROOT);
+    tree.sync(outer);
+    rename(&mut tree, "a/b", "b");
+    rename(&mut tree, "a", "b/a");
+    tree.sync(inner);
+    assert_eq!(survivors(&mut tree, &[]), ["b"]);
+}
