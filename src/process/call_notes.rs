@@ -15,7 +15,7 @@ use crate::guest::Guest;
 use crate::kernel::digest::Digest;
 use crate::node::context::Machine;
 use crate::node::note::{Note, NoteKind};
-use crate::process::{PARTS_MAX, Process};
+use crate::process::Process;
 
 thread_local!(static IS_ON: Cell<bool> = const { Cell::new(false) });
 
@@ -100,12 +100,7 @@ fn described(process: &Process, registers: &Registers) -> String {
         libc::SYS_write | libc::SYS_pwrite64 | libc::SYS_sendto => {
             format!("{first}, {}", Content(process.content(second, third as usize)))
         }
-        libc::SYS_writev => {
-            let parts = (0..third.min(PARTS_MAX)).map(|index| second + 16 * index);
-            let parts =
-                parts.map(|at| process.content(process.long(at), process.long(at + 8) as usize));
-            format!("{first}, {}", Content(parts.flatten().collect()))
-        }
+        libc::SYS_writev => format!("{first}, {}", Content(process.gathered(second, third))),
         _ if WITH_PATH.contains(&call) => format!("{:?}", process.text(first)),
         _ if WITH_FOLDER_AND_PATH.contains(&call) => format!("{:?}", process.text(second)),
         _ if WITH_DESCRIPTOR.contains(&call) => first.to_string(),

@@ -2,20 +2,21 @@
 
 use std::ops::RangeInclusive;
 use std::os::fd::AsFd;
-use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
 use nix::libc::{self, user_regs_struct as Registers};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::ptrace;
+use nix::sys::stat::{fstat, makedev};
+use nix::sys::wait::{WaitPidFlag, waitpid};
 
 use crate::clock::{self, TIMES};
+use crate::file_calls::{SYNCS, is_file_call};
 use crate::guest::{Guest, Thread, Wait};
 use crate::node::context::Machine;
 use crate::process::Process;
 use crate::socket_calls::SOCKETS;
-use crate::start::CHANGES;
 
 /// The state of a thread after a system call.
 pub(crate) enum Next {
@@ -40,31 +41,18 @@ const WRITES: [i64; 4] = [libc::SYS_write, libc::SYS_writev, libc::SYS_sendto, l
 /// The interval at which a thread retries a system call that blocks in the kernel.
 const RETRY_AFTER: u64 = Duration::from_millis(100).as_nanos() as u64;
 
-pub(crate) const SYNCS: [i64; 6] = [
-    libc::SYS_fsync,
-    libc::SYS_fdatasync,
-    libc::SYS_sync_file_range,
-    libc::SYS_sync,
-    libc::SYS_syncfs,
-    libc::SYS_msync,
-];
+/// The system calls that elara emulates after the thread has waited for their descriptor. The kernel executes all others.
+pub(crate) const EMULATED_AFTER_WAIT: [i64; 4] =
+    [libc::SYS_recvfrom, libc::SYS_recvmsg, libc::SYS_accept, libc::SYS_accept4];
 
-/// Whether elara emulates a system call after the thread has waited. Otherwise the kernel executes it.
-pub(crate) fn is_emulated_after_wait(call: i64) -> bool {
-    let others = [libc::SYS_recvfrom, libc::SYS_recvmsg, libc::SYS_accept, libc::SYS_accept4];
-    SYNCS.contains(&call) || others.contains(&call)
-}
-
-/// The system calls that create, rename or delete a file name.
-const NAMES: [i64; 8] = [
-    libc::SYS_open,
-    libc::SYS_creat,
-    libc::SYS_openat,
-    libc::SYS_rename,
-    libc::SYS_renameat,
-    libc::SYS_renameat2,
-    libc::SYS_unlink,
-    libc::SYS_unlinkat,
+/// The system calls that fail with `ENOSYS`, with advice. Most programs then use an alternative.
+pub(crate) const UNSUPPORTED: [(i64, &str); 6] = [
+    (libc::SYS_io_setup, "`io_setup`: use `pwrite` and `fsync`"),
+    (libc::SYS_io_uring_setup, "`io_uring_setup`: use `epoll`, `pwrite` and `fsync`"),
+    (libc::SYS_openat2, "`openat2`: use `openat`"),
+    (libc::SYS_setitimer, "`setitimer`: use a thread that sleeps"),
+    (libc::SYS_timer_create, "`timer_create`: use a thread that sleeps"),
+    (libc::SYS_timerfd_create, "`timerfd_create`: use the timeout of `epoll_wait`"),
 ];
 
 /// The kernel's results of an interrupted system call that will be restarted.
@@ -90,6 +78,10 @@ impl Guest {
             return self.time_system_call(number, &registers);
         }
         self.clock.on_call();
+        if let Some((_, advice)) = UNSUPPORTED.iter().find(|it| it.0 == registers.orig_rax as i64) {
+            self.refused = Some(advice);
+            return self.finish(number, &registers, -i64::from(libc::ENOSYS));
+        }
         let result = match registers.orig_rax as i64 {
             libc::SYS_getrandom => {
                 let bytes = random(machine, second.min(1 << 20) as usize);
@@ -119,21 +111,11 @@ impl Guest {
                 thread.process.write(third, &1_u64.to_le_bytes());
                 8
             }
-            libc::SYS_mmap => {
-                self.folder.is_mapped = true;
-                return Ok(Next::Continue);
-            }
             libc::SYS_sysinfo => -i64::from(libc::ENOSYS),
-            // Output that was written before a sync is sent before it, whether the sync succeeds or not.
-            call if SYNCS.contains(&call) && !has_waited => {
-                return Ok(self.wait(number, registers, Wait::AllBlocked, u64::MAX));
+            call if SYNCS.contains(&call) => {
+                return self.sync_call(number, &registers, has_waited, machine);
             }
-            call if SYNCS.contains(&call) || NAMES.contains(&call) => {
-                match self.file_call(number, &registers, machine) {
-                    Some(result) => result,
-                    None => return Ok(Next::Continue),
-                }
-            }
+            call if is_file_call(call) => return self.file_call(number, &registers, machine),
             libc::SYS_exit_group if thread.process.id == self.id => {
                 self.end = Some(format!("it exited with code {}", first as i32));
                 return Ok(Next::Wait);
@@ -167,50 +149,33 @@ impl Guest {
         self.finish(number, &registers, result)
     }
 
-    /// Applies a file operation to elara's disk. `None`: the kernel must execute the call too.
-    fn file_call(
+    /// Returns `result` from a system call, without executing it.
+    pub fn finish(&self, number: u64, registers: &Registers, result: i64) -> nix::Result<Next> {
+        let answered = Registers { orig_rax: u64::MAX, rax: result as u64, ..*registers };
+        ptrace::setregs(self.threads[&number].id, answered)?;
+        Ok(Next::Continue)
+    }
+
+    /// Lets the kernel execute the current system call of a thread, and returns its result. The call must not block.
+    pub fn execute(&mut self, number: u64) -> nix::Result<i64> {
+        let thread = self.threads.get_mut(&number).expect("it runs");
+        thread.noted = None;
+        ptrace::syscall(thread.id, None)?;
+        waitpid(thread.id, Some(WaitPidFlag::__WALL))?;
+        Ok(ptrace::getregs(thread.id)?.rax as i64)
+    }
+
+    /// Like [`execute`](Self::execute), with other arguments. The program does not see them.
+    pub fn execute_as(
         &mut self,
         number: u64,
         registers: &Registers,
-        machine: &mut Machine<'_>,
-    ) -> Option<i64> {
-        let process = &self.threads[&number].process;
-        let synced = match registers.orig_rax as i64 {
-            call @ (libc::SYS_openat | libc::SYS_open | libc::SYS_creat) => {
-                let Registers { rdi, rsi, rdx, .. } = *registers;
-                let current = libc::AT_FDCWD as u64;
-                let (directory, name, flags) = match call {
-                    libc::SYS_openat => (rdi, rsi, rdx as i32),
-                    libc::SYS_open => (current, rdi, rsi as i32),
-                    _ => (current, rdi, libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC),
-                };
-                if flags as u32 & CHANGES == 0 {
-                    return None;
-                }
-                let path = process.path(directory, name);
-                if !self.folder.allows(&path) {
-                    return Some(-i64::from(libc::EACCES));
-                }
-                self.folder.save(machine);
-                if flags & libc::O_TRUNC != 0 {
-                    self.folder.truncate(machine, &path);
-                }
-                self.writes_through |= flags & libc::O_DSYNC != 0;
-                return None;
-            }
-            libc::SYS_fsync | libc::SYS_fdatasync | libc::SYS_sync_file_range => {
-                let path = process.name_of(registers.rdi);
-                self.folder.sync(machine, &path)
-            }
-            libc::SYS_sync | libc::SYS_syncfs | libc::SYS_msync => self.folder.sync_all(machine),
-            // A file is renamed or deleted. First saves the folder as it was before.
-            _ => {
-                self.folder.save(machine);
-                return None;
-            }
-        };
-        self.clock.update(machine);
-        Some(if synced.is_ok() { 0 } else { -i64::from(libc::EIO) })
+        changed: Registers,
+    ) -> nix::Result<i64> {
+        ptrace::setregs(self.threads[&number].id, changed)?;
+        let result = self.execute(number)?;
+        self.finish(number, registers, result)?;
+        Ok(result)
     }
 
     pub fn wait(&mut self, number: u64, call: Registers, wait: Wait, until: u64) -> Next {
@@ -419,9 +384,10 @@ pub(crate) fn report_nothing_ready(process: &Process, registers: &Registers) {
     }
 }
 
+/// Whether a descriptor is that of `/dev/random` or `/dev/urandom`.
 fn is_random(process: &Process, descriptor: u64) -> bool {
-    let name = process.name_of(descriptor);
-    ["/dev/urandom", "/dev/random"].iter().any(|random| name == Path::new(random))
+    let file = process.descriptor(descriptor as i32).and_then(|copy| fstat(copy).ok());
+    file.is_some_and(|file| [makedev(1, 8), makedev(1, 9)].contains(&file.st_rdev))
 }
 
 fn random(machine: &mut Machine<'_>, count: usize) -> Vec<u8> {

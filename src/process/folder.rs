@@ -1,40 +1,55 @@
 //! The folder in which a program runs: a view of elara's disk.
 //!
-//! The program works on real files in its own folder. After each step, its changes are written to elara's disk, without a sync;
-//! when the program syncs a file, elara's disk syncs it too. So a power failure loses unsynced data, and the next start creates
-//! the folder from what the disk has kept.
+//! The program works on real files. Each change of them is recorded, and repeated on elara's disk in the same order. So a power
+//! failure loses unsynced data, and the next start creates the folder from what the disk has kept.
+//!
+//! If the disk refuses a change, that change and all later ones stay pending, and syncs fail until the disk has accepted them.
 
-use std::fs;
-use std::io;
+use std::collections::VecDeque;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read, Seek};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
-
-use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::kernel::sorted::SortedMap;
 use crate::node::context::Machine;
-use crate::node::disk::{DiskError, FileId, OpenMode};
+use crate::node::disk::{DiskError, DiskResult, DiskTicket, FileId, OpenMode};
 
-/// The size of a sector. Only changed sectors are written to the disk.
+/// The unit in which watched files are compared, in bytes.
 const SECTOR: usize = 512;
 
 /// The prefix of the folder names. The id of elara's process follows.
 const PREFIX: &str = "elara-program-";
 
+/// Identifies a file across renames. Unlike an inode number, it is the same in each run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FileNumber(u64);
+
+/// A change of the real folder. Names are relative to it.
+#[derive(Debug)]
+pub(crate) enum Change {
+    Create(FileNumber, String),
+    Write { file: FileNumber, offset: u64, bytes: Vec<u8> },
+    SetLength(FileNumber, u64),
+    Close(FileNumber),
+    CreateDirectory(String),
+    Rename { from: String, to: String },
+    Remove(String),
+}
+
 #[derive(Debug)]
 pub(crate) struct Folder {
     pub path: PathBuf,
-    /// The files, with their content on elara's disk.
-    files: SortedMap<String, (FileId, Vec<u8>)>,
-    directories: Vec<String>,
-    /// A disk error that no `fsync` has reported yet.
-    failed: Option<DiskError>,
-    /// Reports changed files, if this machine supports it, and the watched directories.
-    watch: Option<Inotify>,
-    watched: Vec<(WatchDescriptor, String)>,
-    /// Whether the program has mapped a file into memory. Then it can change the file without a report.
-    pub is_mapped: bool,
+    /// The files that have a name, by device and inode.
+    numbers: SortedMap<(u64, u64), FileNumber>,
+    last_number: u64,
+    /// The same files on elara's disk.
+    handles: SortedMap<FileNumber, FileId>,
+    pending: VecDeque<Change>,
+    /// The files that can change without a stop, such as mapped ones, with their recorded content.
+    watched: SortedMap<FileNumber, (File, Vec<u8>)>,
 }
 
 impl Folder {
@@ -49,68 +64,33 @@ impl Folder {
         fs::create_dir_all(&path)?;
         // The kernel reports the paths of open files with symbolic links resolved.
         let path = path.canonicalize()?;
-        let files = SortedMap::new();
-        let watch = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK).ok();
-        let (directories, watched) = (Vec::new(), Vec::new());
-        let mut folder =
-            Self { path, files, directories, failed: None, watch, watched, is_mapped: false };
+        let mut folder = Self {
+            path,
+            numbers: SortedMap::new(),
+            last_number: 0,
+            handles: SortedMap::new(),
+            pending: VecDeque::new(),
+            watched: SortedMap::new(),
+        };
         folder.restore(machine, "")?;
-        for name in folder.directories.clone() {
-            folder.watch(&name);
-        }
-        folder.watch("");
         Ok(folder)
-    }
-
-    fn watch(&mut self, directory: &str) {
-        let Some(watch) = &self.watch else { return };
-        let changes = AddWatchFlags::IN_MODIFY
-            | AddWatchFlags::IN_CREATE
-            | AddWatchFlags::IN_DELETE
-            | AddWatchFlags::IN_MOVE;
-        match watch.add_watch(&self.path.join(directory), changes) {
-            Ok(number) => {
-                // A renamed directory keeps its watch number.
-                self.watched.retain(|(other, _)| *other != number);
-                self.watched.push((number, directory.to_owned()));
-            }
-            Err(_) => self.watch = None,
-        }
-    }
-
-    /// The names of the files that have changed since the last call; `None` if unknown.
-    fn changed(&self) -> Option<SortedSet<String>> {
-        let watch = self.watch.as_ref().filter(|_| !self.is_mapped)?;
-        let mut names = SortedSet::new();
-        loop {
-            match watch.read_events() {
-                Ok(events) => {
-                    for event in events {
-                        let (_, directory) = self.watched.iter().find(|(it, _)| *it == event.wd)?;
-                        names.insert(joined(directory, &event.name?.to_string_lossy()));
-                    }
-                }
-                Err(nix::Error::EAGAIN) => return Some(names),
-                Err(_) => return None,
-            }
-        }
     }
 
     fn restore(&mut self, machine: &mut Machine<'_>, directory: &str) -> io::Result<()> {
         let disk_error =
             |error: DiskError| io::Error::other(format!("the disk has failed: {error}"));
         for name in machine.disk().list(directory).map_err(disk_error)? {
-            let name = joined(directory, &name);
+            let name = if directory.is_empty() { name } else { format!("{directory}/{name}") };
+            let path = self.path.join(&name);
             match machine.disk().read_all(&name) {
                 Ok(bytes) => {
-                    fs::write(self.path.join(&name), &bytes)?;
-                    let file =
-                        machine.disk().open(&name, OpenMode::Existing).map_err(disk_error)?;
-                    self.files.insert(name, (file, bytes));
+                    fs::write(&path, bytes)?;
+                    let file = self.add(&path.metadata()?);
+                    let handle = machine.disk().open(&name, OpenMode::Existing);
+                    self.handles.insert(file, handle.map_err(disk_error)?);
                 }
                 Err(DiskError::WrongKind) => {
-                    fs::create_dir(self.path.join(&name))?;
-                    self.directories.push(name.clone());
+                    fs::create_dir(path)?;
                     self.restore(machine, &name)?;
                 }
                 Err(error) => return Err(disk_error(error)),
@@ -119,142 +99,132 @@ impl Folder {
         Ok(())
     }
 
-    /// Writes the program's changes to elara's disk. The next sync reports an error, like an operating system with a write-back
-    /// cache.
-    pub fn save(&mut self, machine: &mut Machine<'_>) {
-        if let Err(error) = self.save_all(machine) {
-            self.failed.get_or_insert(error);
+    /// Gives a new file its number.
+    pub fn add(&mut self, real: &Metadata) -> FileNumber {
+        self.last_number += 1;
+        let file = FileNumber(self.last_number);
+        self.numbers.insert((real.dev(), real.ino()), file);
+        file
+    }
+
+    /// The number of a real file; `None` if it is not on elara's disk.
+    pub fn find(&self, real: &Metadata) -> Option<FileNumber> {
+        self.numbers.get(&(real.dev(), real.ino())).copied()
+    }
+
+    /// Forgets a file that has lost its name.
+    pub fn forget(&mut self, real: &Metadata) {
+        if let Some(file) = self.numbers.remove(&(real.dev(), real.ino())) {
+            self.unwatch(file);
+            self.record(Change::Close(file));
         }
     }
 
-    fn save_all(&mut self, machine: &mut Machine<'_>) -> Result<(), DiskError> {
-        let changed = self.changed();
-        if changed.as_ref().is_some_and(SortedSet::is_empty) {
-            return Ok(());
-        }
-        let is_unchanged = |name: &str| {
-            changed.as_ref().is_some_and(|it| !it.contains(name)) && self.files.contains_key(name)
-        };
-        let (mut files, mut directories) = (Vec::new(), Vec::new());
-        collect(&self.path, "", &is_unchanged, &mut files, &mut directories);
-        for name in &directories {
-            if !self.directories.contains(name) {
-                machine.disk().create_directory(name)?;
-                self.directories.push(name.clone());
-                self.watch(name);
-            }
-        }
-        let is_gone = |name: &&String| files.binary_search_by(|(it, _)| it.cmp(name)).is_err();
-        let deleted: Vec<String> = self.files.keys().filter(is_gone).cloned().collect();
-        self.rename(machine, deleted, &files)?;
-        for (name, bytes) in files {
-            if let Some(bytes) = bytes {
-                self.save_file(machine, &name, bytes)?;
-            }
-        }
-        // Directories are listed before their subdirectories, so this removes them in reverse order.
-        let last_removed =
-            |it: &Self| it.directories.iter().rposition(|name| !directories.contains(name));
-        while let Some(index) = last_removed(self) {
-            machine.disk().remove(&self.directories.remove(index))?;
-        }
-        Ok(())
+    /// The name of a real path on elara's disk; `None` if it is outside the folder, or if its directory does not exist.
+    pub fn name_of(&self, path: &Path) -> Option<String> {
+        let path = path.parent()?.canonicalize().ok()?.join(path.file_name()?);
+        Some(path.strip_prefix(&self.path).ok()?.to_string_lossy().into_owned())
     }
 
-    /// If a file has disappeared and a new one has the same content, it was renamed. Otherwise it was deleted.
-    fn rename(
-        &mut self,
-        machine: &mut Machine<'_>,
-        deleted: Vec<String>,
-        files: &[(String, Option<Vec<u8>>)],
-    ) -> Result<(), DiskError> {
-        for from in deleted {
-            let Some((file, before)) = self.files.remove(&from) else { continue };
-            let to = files.iter().find(|(name, bytes)| {
-                let current = self.files.get(name).map(|(_, bytes)| bytes);
-                bytes.as_ref() == Some(&before) && current != bytes.as_ref()
-            });
-            if let Some((to, _)) = to {
-                machine.disk().rename(&from, to)?;
-                if let Some((replaced, _)) = self.files.insert(to.clone(), (file, before)) {
-                    machine.disk().close(replaced);
+    /// Records a change that the kernel has made.
+    pub fn record(&mut self, change: Change) {
+        match &change {
+            Change::Write { file, .. } | Change::SetLength(file, _) => {
+                if self.watched.contains_key(file) {
+                    return self.compare();
                 }
-            } else {
-                machine.disk().close(file);
-                machine.disk().remove(&from)?;
             }
+            // A file must have its content before it gets another name.
+            _ => self.compare(),
+        }
+        self.pending.push_back(change);
+    }
+
+    /// Finds the changes of a file by comparison from now on. Returns `false` if it is watched already, or cannot be read.
+    pub fn watch(&mut self, file: FileNumber, path: &Path) -> bool {
+        let real = File::open(path).ok().filter(|_| !self.watched.contains_key(&file));
+        let Some(real) = real else { return false };
+        let content = content_of(&real);
+        self.watched.insert(file, (real, content));
+        true
+    }
+
+    pub fn unwatch(&mut self, file: FileNumber) {
+        self.compare();
+        self.watched.remove(&file);
+    }
+
+    /// Records the changed sectors of the watched files.
+    fn compare(&mut self) {
+        for (&file, (real, recorded)) in &mut self.watched {
+            let content = content_of(real);
+            if content.len() < recorded.len() {
+                self.pending.push_back(Change::SetLength(file, content.len() as u64));
+            }
+            let mut changed_from = None;
+            for at in (0..content.len()).step_by(SECTOR).chain([content.len()]) {
+                let sector = at..content.len().min(at + SECTOR);
+                if !sector.is_empty() && recorded.get(sector.clone()) != content.get(sector) {
+                    changed_from.get_or_insert(at);
+                } else if let Some(from) = changed_from.take() {
+                    let (offset, bytes) = (from as u64, content[from..at].to_vec());
+                    self.pending.push_back(Change::Write { file, offset, bytes });
+                }
+            }
+            *recorded = content;
+        }
+    }
+
+    /// Repeats the pending changes on elara's disk, without a sync.
+    pub fn save(&mut self, machine: &mut Machine<'_>) -> DiskResult {
+        self.compare();
+        let mut disk = machine.disk();
+        while let Some(change) = self.pending.front() {
+            match change {
+                Change::Create(file, name) => {
+                    self.handles.insert(*file, disk.open(name, OpenMode::Any)?);
+                }
+                Change::Write { file, offset, bytes } => {
+                    disk.write(self.handles[file], *offset, bytes)?;
+                }
+                Change::SetLength(file, length) => disk.set_len(self.handles[file], *length)?,
+                Change::Close(file) => disk.close(self.handles.remove(file).expect("it is open")),
+                Change::CreateDirectory(name) => disk.create_directory(name)?,
+                Change::Rename { from, to } => disk.rename(from, to)?,
+                Change::Remove(name) => disk.remove(name)?,
+            }
+            self.pending.pop_front();
         }
         Ok(())
     }
 
-    fn save_file(
+    pub fn start_sync(
         &mut self,
         machine: &mut Machine<'_>,
-        name: &str,
-        bytes: Vec<u8>,
-    ) -> Result<(), DiskError> {
-        if !self.files.contains_key(name) {
-            let file = machine.disk().open(name, OpenMode::Any)?;
-            self.files.insert(name.to_owned(), (file, Vec::new()));
+        file: FileNumber,
+    ) -> DiskResult<DiskTicket> {
+        self.save(machine)?;
+        Ok(machine.disk().start_sync(self.handles[&file]))
+    }
+
+    pub fn sync_directory(&mut self, machine: &mut Machine<'_>, name: &str) -> DiskResult {
+        self.save(machine)?;
+        machine.disk().sync_directory(name)
+    }
+
+    /// Syncs all files and directories.
+    pub fn sync_all(&mut self, machine: &mut Machine<'_>) -> DiskResult {
+        self.save(machine)?;
+        let mut disk = machine.disk();
+        self.handles.values().try_for_each(|handle| disk.sync(*handle))?;
+        let mut directories = vec![PathBuf::new()];
+        while let Some(directory) = directories.pop() {
+            let name = directory.to_string_lossy();
+            disk.sync_directory(&name)?;
+            let entries = disk.list(&name)?.into_iter().map(|entry| directory.join(entry));
+            directories.extend(entries.filter(|entry| self.path.join(entry).is_dir()));
         }
-        let (file, before) = self.files.get_mut(name).expect("it was just inserted");
-        if *before == bytes {
-            return Ok(());
-        }
-        if bytes.len() < before.len() {
-            machine.disk().set_len(*file, bytes.len() as u64)?;
-        }
-        // Adjacent sectors are written together.
-        let mut begin = 0;
-        while begin < bytes.len() {
-            let is_unchanged = |at: usize| {
-                let end = bytes.len().min(at + SECTOR);
-                before.get(at..end) == Some(&bytes[at..end])
-            };
-            let sectors = || (begin..bytes.len()).step_by(SECTOR);
-            let first = sectors().find(|&at| !is_unchanged(at)).unwrap_or(bytes.len());
-            let end = (first..bytes.len()).step_by(SECTOR).find(|&at| is_unchanged(at));
-            let end = end.unwrap_or(bytes.len());
-            if first < end {
-                machine.disk().write(*file, first as u64, &bytes[first..end])?;
-            }
-            begin = end;
-        }
-        *before = bytes;
         Ok(())
-    }
-
-    /// Syncs a file or directory, given its real path.
-    pub fn sync(&mut self, machine: &mut Machine<'_>, path: &Path) -> Result<(), DiskError> {
-        self.save(machine);
-        self.failed.take().map_or(Ok(()), Err)?;
-        let Ok(name) = path.strip_prefix(&self.path) else { return Ok(()) };
-        let name = name.to_string_lossy();
-        match self.files.get(&*name) {
-            Some((file, _)) => machine.disk().sync(*file),
-            None => machine.disk().sync_directory(&name),
-        }
-    }
-
-    pub fn sync_all(&mut self, machine: &mut Machine<'_>) -> Result<(), DiskError> {
-        self.save(machine);
-        self.failed.take().map_or(Ok(()), Err)?;
-        for (file, _) in self.files.values() {
-            machine.disk().sync(*file)?;
-        }
-        let directories = self.directories.iter().map(String::as_str).chain([""]);
-        directories.into_iter().try_for_each(|name| machine.disk().sync_directory(name))
-    }
-
-    /// Truncates a file that the program opens with `O_TRUNC`.
-    pub fn truncate(&mut self, machine: &mut Machine<'_>, path: &Path) {
-        let name = path.strip_prefix(&self.path).unwrap_or(path).to_string_lossy();
-        if let Some((file, before)) = self.files.get_mut(&*name) {
-            before.clear();
-            if let Err(error) = machine.disk().set_len(*file, 0) {
-                self.failed.get_or_insert(error);
-            }
-        }
     }
 
     /// Whether the program may change the file at `path`.
@@ -292,38 +262,9 @@ fn remove_abandoned() {
     }
 }
 
-fn joined(directory: &str, name: &str) -> String {
-    if directory.is_empty() { name.to_owned() } else { format!("{directory}/{name}") }
-}
-
-/// Collects the files below a directory, with their content unless it is unchanged, and the directories, both in order.
-fn collect(
-    root: &Path,
-    directory: &str,
-    is_unchanged: &impl Fn(&str) -> bool,
-    files: &mut Vec<(String, Option<Vec<u8>>)>,
-    directories: &mut Vec<String>,
-) {
-    let entries = fs::read_dir(root.join(directory)).into_iter().flatten().flatten();
-    let mut names: Vec<String> =
-        entries.map(|entry| joined(directory, &entry.file_name().to_string_lossy())).collect();
-    names.sort();
-    for name in names {
-        let path = root.join(&name);
-        // Links and pipes are not part of elara's disk.
-        let Ok(file) = path.symlink_metadata() else { continue };
-        if file.is_dir() {
-            directories.push(name.clone());
-            collect(root, &name, is_unchanged, files, directories);
-        } else if file.is_file() && is_unchanged(&name) {
-            files.push((name, None));
-        } else if file.is_file()
-            && let Ok(bytes) = fs::read(&path)
-        {
-            files.push((name, Some(bytes)));
-        }
-    }
-    if directory.is_empty() {
-        files.sort();
-    }
+fn content_of(mut file: &File) -> Vec<u8> {
+    let mut content = Vec::new();
+    let read = file.rewind().and_then(|()| file.read_to_end(&mut content));
+    read.expect("an open file in the folder can be read");
+    content
 }

@@ -19,13 +19,14 @@ use nix::sys::stat::fstat;
 use nix::unistd::Pid;
 
 use crate::call_notes;
-use crate::calls::{READS, is_emulated_after_wait, is_ready, is_writable, report_nothing_ready};
+use crate::calls::{EMULATED_AFTER_WAIT, READS, is_ready, is_writable, report_nothing_ready};
 use crate::clock::Clock;
 use crate::command_line::quoted;
 use crate::folder::Folder;
 use crate::kernel::random::Stream;
 use crate::kernel::sorted::SortedMap;
 use crate::node::context::Machine;
+use crate::node::disk::DiskTicket;
 use crate::process::Process;
 use crate::sockets::Sockets;
 use crate::start::start;
@@ -39,8 +40,10 @@ pub(crate) enum Wait {
     /// A futex at this address, while it has this value.
     Futex(u64, u32),
     Time,
-    /// All other threads are blocked. A thread that syncs waits for this, so that earlier output is sent first.
+    /// All other threads are blocked. A sync that blocks the whole node waits for this, so that earlier output is sent first.
     AllBlocked,
+    /// The end of the sync of a file. If it succeeds, the system call has this result.
+    Sync(DiskTicket, i64),
     Child,
     /// An event in the kernel: the thread sleeps in a system call that elara does not emulate.
     Kernel,
@@ -76,15 +79,17 @@ pub(crate) struct Guest {
     pub shown_id: i64,
     pub threads: SortedMap<u64, Thread>,
     pub last_thread: u64,
-    /// The runnable threads, in order.
+    /// The runnable threads. The seed decides which one runs next.
     pub queue: Vec<u64>,
     /// Threads that stopped before their parent reported their creation.
     pub early_threads: Vec<Pid>,
     pub clock: Clock,
     pub folder: Folder,
     pub sockets: Sockets,
-    /// Whether a file was opened with `O_DSYNC`.
-    pub writes_through: bool,
+    /// Whether a system call has reported a fault of the disk.
+    pub has_seen_disk_error: bool,
+    /// The last unsupported call in this step, with advice. It may be the reason why the program ends.
+    pub refused: Option<&'static str>,
     /// The zombies (ended child processes whose parent has not waited for them), as pairs of parent and child.
     pub ended_children: Vec<(Pid, Pid)>,
     input: File,
@@ -169,7 +174,8 @@ impl Guest {
             clock: Clock::new(random),
             folder,
             sockets,
-            writes_through: false,
+            has_seen_disk_error: false,
+            refused: None,
             ended_children: Vec::new(),
             input: File::from(OwnedFd::from(writer)),
             pending_input: Vec::new(),
@@ -205,7 +211,9 @@ impl Guest {
 
     /// Writes as much input as fits into the pipe. Errors are ignored: the program may have closed it.
     fn write_input(&mut self) {
-        while let Ok(count @ 1..) = self.input.write(&self.pending_input) {
+        while !self.pending_input.is_empty()
+            && let Ok(count @ 1..) = self.input.write(&self.pending_input)
+        {
             self.pending_input.drain(..count);
         }
     }
@@ -245,14 +253,15 @@ impl Guest {
                 }
                 self.release(number, None);
             }
-            let thread = self.queue.remove(0);
+            let next = match self.queue.len() as u64 {
+                1 => 0,
+                count => machine.random().below(count),
+            };
+            let thread = self.queue.remove(next as usize);
             self.run_thread(thread, machine);
         }
-        self.folder.save(machine);
-        if self.writes_through {
-            // The next sync of the program reports the error.
-            let _ = self.folder.sync_all(machine);
-        }
+        // After an error, the changes stay pending.
+        let _ = self.folder.save(machine);
         let until = self.threads.values().map(|thread| thread.until).min();
         let until = until.filter(|&until| until != u64::MAX && self.end.is_none());
         let wait = |until: u64| until.saturating_sub(machine.now().as_nanos()).max(1);
@@ -295,10 +304,11 @@ impl Guest {
     /// Unblocks a thread. Its system call returns `result`; if that is `None`, the call is executed now.
     pub fn release(&mut self, number: u64, result: Option<i64>) {
         let thread = self.threads.get_mut(&number).expect("a thread that waits");
-        (thread.wait, thread.until) = (Wait::Nothing, u64::MAX);
         let call = thread.call.take();
-        thread.is_at_call = result.is_none()
-            && call.is_some_and(|call| is_emulated_after_wait(call.orig_rax as i64));
+        let is_emulated = thread.wait == Wait::AllBlocked
+            || call.is_some_and(|call| EMULATED_AFTER_WAIT.contains(&(call.orig_rax as i64)));
+        thread.is_at_call = result.is_none() && is_emulated;
+        (thread.wait, thread.until) = (Wait::Nothing, u64::MAX);
         if let (Some(call), Some(result)) = (call, result) {
             let answered = Registers { orig_rax: u64::MAX, rax: result as u64, ..call };
             // If the thread has died, `run_thread` notices it.

@@ -8,9 +8,9 @@
 //! - [`protocol`]: the messages. [`program`]: the node.
 //! - [`services`]: the key-value stores and the timestamp oracle that programs can use.
 //! - `guest`, `threads`, `calls`, `start` and `process` run the program under `ptrace`. It stops only at some system calls, such
-//!   as those that may block, sync, return random bytes or use an address. Everything else runs at full speed, including clock
-//!   reads (`clock`).
-//! - `folder`: the program's folder as a view of elara's disk. `landlock` protects all other files.
+//!   as those that may block, change a file, return random bytes or use an address. Everything else runs at full speed,
+//!   including clock reads (`clock`).
+//! - `folder` and `file_calls` repeat each change of the program's files on elara's disk. `landlock` protects all other files.
 //! - [`call_notes`]: names the system call at which two runs differ.
 //! - `claims`: what programs report to elara's checkers.
 //! - `sockets`, `link`, [`connection`] and [`datagrams`]: the program's sockets, and TCP and UDP over the simulated network.
@@ -27,6 +27,7 @@ mod claims;
 mod clock;
 pub mod connection;
 pub mod datagrams;
+mod file_calls;
 mod folder;
 mod guest;
 pub mod workload_checkers;

@@ -14,7 +14,7 @@ use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 /// The maximum number of bytes that one system call reads or writes. A program may ask for more, such as -1 bytes.
 const TRANSFER_MAX: usize = 0x7fff_f000;
 /// The maximum number of buffers in one system call.
-pub(crate) const PARTS_MAX: u64 = libc::UIO_MAXIOV as u64;
+const PARTS_MAX: u64 = libc::UIO_MAXIOV as u64;
 
 #[derive(Debug)]
 pub(crate) struct Process {
@@ -42,9 +42,14 @@ impl Process {
         pidfd_getfd(&self.handle, number, PidfdGetfdFlags::empty()).ok()
     }
 
+    /// The symbolic link to an open file.
+    pub fn link_to(&self, descriptor: u64) -> PathBuf {
+        format!("/proc/{}/fd/{}", self.id, descriptor as i32).into()
+    }
+
     /// The path of an open file.
     pub fn name_of(&self, descriptor: u64) -> PathBuf {
-        std::fs::read_link(format!("/proc/{}/fd/{descriptor}", self.id)).unwrap_or_default()
+        self.link_to(descriptor).read_link().unwrap_or_default()
     }
 
     pub fn is_non_blocking(&self, descriptor: u64) -> bool {
@@ -107,14 +112,16 @@ impl Process {
         micros.saturating_mul(1_000)
     }
 
+    /// Reads the buffers of an array of `iovec`.
+    pub fn gathered(&self, at: u64, count: u64) -> Vec<u8> {
+        let parts = (0..count.min(PARTS_MAX)).map(|index| at + 16 * index);
+        parts.flat_map(|at| self.content(self.long(at), self.long(at + 8) as usize)).collect()
+    }
+
+    /// Reads a path that ends with a zero.
     pub fn text(&self, at: u64) -> String {
-        let mut text = Vec::new();
-        for offset in 0..4096 {
-            match self.bytes(at + offset) {
-                [0] => break,
-                [byte] => text.push(byte),
-            }
-        }
-        String::from_utf8_lossy(&text).into_owned()
+        let bytes = self.content(at, libc::PATH_MAX as usize);
+        let text = bytes.split(|&byte| byte == 0).next().unwrap_or_default();
+        String::from_utf8_lossy(text).into_owned()
     }
 }

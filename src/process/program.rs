@@ -17,6 +17,7 @@ use crate::kernel::ids::NodeId;
 use crate::kernel::names::interned;
 use crate::kernel::sorted::SortedMap;
 use crate::node::context::Context;
+use crate::node::disk::{DiskResult, DiskTicket};
 use crate::node::note::{Note, NoteKind};
 use crate::node::{self, Node, Request};
 use crate::protocol::{self, ELARA, Message};
@@ -142,9 +143,13 @@ impl Program {
         while let Some(guest) = &mut self.guest {
             let pause = guest.run(ctx.machine());
             let ([output, errors], end) = (guest.take_output(), guest.end.take());
+            let refused = guest.refused.take();
             let may_continue = self.send_network_output(ctx);
             for line in errors.lines() {
                 ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine));
+            }
+            if let Some(call) = refused {
+                ctx.note(|| Note::from(format!("cannot call {call}")).kind(NoteKind::Routine));
             }
             if let Err(why) = self.handle_output(&output, ctx) {
                 return self.fail(&why, ctx);
@@ -153,7 +158,14 @@ impl Program {
                 // In most languages, the last line contains the error.
                 let last: String =
                     errors.lines().last().unwrap_or_default().chars().take(120).collect();
-                let why = if last.is_empty() { end } else { format!("{end} ({last})") };
+                let mut why = if last.is_empty() { end } else { format!("{end} ({last})") };
+                if let Some(call) = refused {
+                    why = format!("{why}; elara had refused {call}");
+                }
+                // To exit is a correct reaction to a failed sync.
+                if self.guest.take().is_some_and(|guest| guest.has_seen_disk_error) {
+                    return ctx.stop(interned(&format!("after a disk error, {why}")));
+                }
                 return self.fail(&why, ctx);
             }
             match pause {
@@ -314,6 +326,13 @@ impl Node for Program {
             }
             Timer::Arrival(number) => self.on_arrival(number, ctx),
         }
+    }
+
+    fn on_disk(&mut self, ticket: DiskTicket, result: DiskResult, ctx: &mut Context<'_, Self>) {
+        if let Some(guest) = &mut self.guest {
+            guest.on_synced(ticket, result);
+        }
+        self.step(None, ctx);
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {

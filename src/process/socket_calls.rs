@@ -3,14 +3,12 @@
 use std::rc::Rc;
 
 use nix::libc::{self, user_regs_struct as Registers};
-use nix::sys::ptrace;
-use nix::sys::wait::{WaitPidFlag, waitpid};
 
 use crate::address::{Address, Family};
 use crate::calls::{Next, is_ready};
 use crate::guest::{Guest, Wait};
 use crate::node::context::Machine;
-use crate::process::{PARTS_MAX, Process};
+use crate::process::Process;
 
 pub(crate) const SOCKETS: [i64; 10] = [
     libc::SYS_socket,
@@ -108,24 +106,6 @@ impl Guest {
         self.finish(number, &registers, result)
     }
 
-    /// Returns `result` from a system call, without executing it.
-    pub fn finish(&self, number: u64, registers: &Registers, result: i64) -> nix::Result<Next> {
-        let answered = Registers { orig_rax: u64::MAX, rax: result as u64, ..*registers };
-        ptrace::setregs(self.threads[&number].id, answered)?;
-        Ok(Next::Continue)
-    }
-
-    /// Executes the current system call of a thread with other arguments, and returns its result.
-    fn execute(&self, number: u64, registers: &Registers, changed: Registers) -> nix::Result<i64> {
-        let id = self.threads[&number].id;
-        ptrace::setregs(id, changed)?;
-        ptrace::syscall(id, None)?;
-        waitpid(id, Some(WaitPidFlag::__WALL))?;
-        let result = ptrace::getregs(id)?.rax as i64;
-        self.finish(number, registers, result)?;
-        Ok(result)
-    }
-
     /// Creates a socket: the program gets a local one.
     fn socket(&mut self, number: u64, registers: Registers) -> nix::Result<Next> {
         let Registers { rdi: family, rsi: kind, .. } = registers;
@@ -137,7 +117,7 @@ impl Guest {
             return self.finish(number, &registers, -i64::from(libc::EAFNOSUPPORT));
         };
         let local = Registers { rdi: libc::AF_UNIX as u64, rdx: 0, ..registers };
-        let descriptor = self.execute(number, &registers, local)?;
+        let descriptor = self.execute_as(number, &registers, local)?;
         if descriptor >= 0 {
             let process = &self.threads[&number].process;
             if let Some(socket) = self.sockets.add(process, descriptor as i32, family) {
@@ -157,7 +137,7 @@ impl Guest {
             return Ok(self.wait(number, registers, Wait::Descriptor, u64::MAX));
         }
         let accepted =
-            self.execute(number, &registers, Registers { rsi: 0, rdx: 0, ..registers })?;
+            self.execute_as(number, &registers, Registers { rsi: 0, rdx: 0, ..registers })?;
         if accepted >= 0
             && let Some(peer) = self.sockets.accepted(&process, accepted as i32, listening)
             && address != 0
@@ -217,16 +197,11 @@ impl Guest {
             let Some(to) = Address::read(&process, address).filter(|_| address != 0) else {
                 return Ok(None);
             };
-            let parts: Vec<(u64, u64)> = if is_message {
-                let count = process.long(second + 24).min(PARTS_MAX);
-                let parts = (0..count).map(|it| process.long(second + 16) + 16 * it);
-                parts.map(|at| (process.long(at), process.long(at + 8))).collect()
+            let bytes = if is_message {
+                process.gathered(process.long(second + 16), process.long(second + 24))
             } else {
-                vec![(second, third)]
+                process.content(second, third as usize)
             };
-            let content =
-                parts.into_iter().flat_map(|(at, length)| process.content(at, length as usize));
-            let bytes: Vec<u8> = content.collect();
             let copy = process.descriptor(descriptor as i32).ok_or(nix::Error::EBADF)?;
             let sent = bytes.len() as i64;
             self.sockets.send_datagram(socket, &copy, to, bytes);
@@ -234,7 +209,7 @@ impl Guest {
         }
         // The kernel overwrites the size of the buffer with that of a local address.
         let room = process.word(length_at);
-        let read = self.execute(number, registers, *registers)?;
+        let read = self.execute(number)?;
         let flags = if is_message { third } else { flags };
         let is_peek = flags & libc::MSG_PEEK as u64 != 0;
         if read >= 0

@@ -8,23 +8,25 @@ use std::cell::Cell;
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nix::libc;
-use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
+use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::sys::ptrace::{self, AddressType, Options};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-use crate::calls::{READS, SYNCS};
+use crate::calls::{READS, UNSUPPORTED};
 use crate::clock::TIMES;
+use crate::file_calls::{FILES, STREAM_WRITES, SYNCS};
 use crate::landlock;
 use crate::process::Process;
 use crate::socket_calls::SOCKETS;
 
-/// The system calls at which the program stops, in addition to `READS`, `SYNCS`, `TIMES` and `SOCKETS`: those that block, return
-/// random bytes or facts about the machine, create, rename or delete files, or reach other processes.
+/// The system calls at which the program stops, in addition to `READS`, `FILES`, `SYNCS`, `TIMES` and `SOCKETS`: those that
+/// block, return random bytes or facts about the machine, or reach other processes.
 const STOPS: &[i64] = &[
     libc::SYS_poll,
     libc::SYS_ppoll,
@@ -43,32 +45,21 @@ const STOPS: &[i64] = &[
     libc::SYS_sysinfo,
     libc::SYS_kill,
     libc::SYS_tgkill,
-    libc::SYS_rename,
-    libc::SYS_renameat,
-    libc::SYS_renameat2,
-    libc::SYS_unlink,
-    libc::SYS_unlinkat,
-    libc::SYS_open,
-    libc::SYS_creat,
     libc::SYS_sendmsg,
 ];
 
-/// The system calls that fail with `ENOSYS`. Programs use alternatives.
-const UNSUPPORTED: [i64; 5] = [
-    libc::SYS_openat2,
-    libc::SYS_io_uring_setup,
-    libc::SYS_timerfd_create,
-    libc::SYS_setitimer,
-    libc::SYS_timer_create,
-];
-
-/// The mark of a system call at which the program does not want to stop, because it will not block. It is the sixth argument,
-/// which the kernel ignores in `read`, `epoll_wait` and `getsockopt`, and in `recvfrom` without an address. `elara-tokio` uses
-/// it.
+/// Marks a system call that needs no stop, because it neither waits for input nor changes a file. `elara-tokio` passes it as the
+/// sixth argument, which the kernel ignores in the calls that may have it.
 pub const UNTRACED: i64 = 0x656c_6172;
 
-const UNTRACED_CALLS: [i64; 4] =
-    [libc::SYS_read, libc::SYS_recvfrom, libc::SYS_epoll_wait, libc::SYS_getsockopt];
+const UNTRACED_CALLS: [i64; 6] = [
+    libc::SYS_write,
+    libc::SYS_writev,
+    libc::SYS_read,
+    libc::SYS_recvfrom,
+    libc::SYS_epoll_wait,
+    libc::SYS_getsockopt,
+];
 
 /// The flags of `open` for writing. The program then stops, and may only open files in its own folder.
 pub(crate) const CHANGES: u32 =
@@ -96,6 +87,7 @@ pub(crate) fn start(command: &str, shell: &mut Command) -> io::Result<Pid> {
 /// Pins this thread, and the programs that it starts, to one processor. They run one at a time, and context switches are faster
 /// there.
 fn pin_to_one_processor() {
+    static FIRST: OnceLock<usize> = OnceLock::new();
     static THREADS: AtomicUsize = AtomicUsize::new(0);
     thread_local!(static STAYS: Cell<bool> = const { Cell::new(false) });
     if STAYS.replace(true) {
@@ -106,7 +98,9 @@ fn pin_to_one_processor() {
     let allowed: Vec<usize> =
         (0..CpuSet::count()).filter(|&it| allowed.is_set(it) == Ok(true)).collect();
     let mut only = CpuSet::new();
-    let turn = THREADS.fetch_add(1, Ordering::Relaxed);
+    // The first thread stays where the kernel has put it. Otherwise all processes of elara would share one processor.
+    let current = || allowed.iter().position(|&it| Ok(it) == sched_getcpu()).unwrap_or(0);
+    let turn = FIRST.get_or_init(current) + THREADS.fetch_add(1, Ordering::Relaxed);
     if allowed.get(turn % allowed.len().max(1)).is_some_and(|&it| only.set(it).is_ok()) {
         let _ = sched_setaffinity(Pid::from_raw(0), &only);
     }
@@ -193,11 +187,13 @@ pub(crate) fn execute(id: Pid, call: i64, arguments: [u64; 6]) -> io::Result<i64
 fn filter() -> Vec<u8> {
     const LOAD: u16 = 0x20;
     const EQUAL: u16 = 0x15;
+    const ABOVE: u16 = 0x25;
     const ANY_BIT: u16 = 0x45;
     const RETURN: u16 = 0x06;
     const NUMBER_AT: u32 = 0;
     const ARCHITECTURE_AT: u32 = 4;
     const X86_64: u32 = 0xc000_003e;
+    const FIRST_ARGUMENT_AT: u32 = 16;
     const THIRD_ARGUMENT_AT: u32 = 32;
     const FOURTH_ARGUMENT_AT: u32 = 40;
     const FIFTH_ARGUMENT_AT: u32 = 48;
@@ -210,40 +206,34 @@ fn filter() -> Vec<u8> {
         (LOAD, 0, 0, ARCHITECTURE_AT),
         (EQUAL, 1, 0, X86_64),
         (RETURN, 0, 0, error(libc::ENOSYS)),
-        (LOAD, 0, 0, SIXTH_ARGUMENT_AT),
-        (EQUAL, 0, 1 + 2 * UNTRACED_CALLS.len() as u8, UNTRACED as u32),
         (LOAD, 0, 0, NUMBER_AT),
     ];
-    for call in UNTRACED_CALLS {
-        code.extend([(EQUAL, 0, 1, call as u32), (RETURN, 0, 0, ALLOW)]);
-    }
-    code.push((LOAD, 0, 0, NUMBER_AT));
-    let stops = [STOPS, &READS, &SYNCS, &TIMES, &SOCKETS].map(|calls| (calls, STOP));
-    for (calls, result) in stops.into_iter().chain([(&UNSUPPORTED[..], error(libc::ENOSYS))]) {
-        for &call in calls {
-            // If the number matches, the next instruction returns the result.
-            code.push((EQUAL, 0, 1, call as u32));
-            code.push((RETURN, 0, 0, result));
+    // Each rule tests the number first. The kernel then skips the filter for all calls without a rule.
+    let mut rule = |call: i64, tests: &[(u32, u16, u32)], result: u32| {
+        let after = |index: usize| 2 * (tests.len() - index) as u8 + 1;
+        code.push((EQUAL, 0, after(0) + 1, call as u32));
+        for (index, &(argument, comparison, value)) in tests.iter().enumerate() {
+            code.extend([(LOAD, 0, 0, argument), (comparison, 0, after(index + 1), value)]);
         }
+        code.extend([(RETURN, 0, 0, result), (LOAD, 0, 0, NUMBER_AT)]);
+    };
+    for call in UNTRACED_CALLS {
+        rule(call, &[(SIXTH_ARGUMENT_AT, EQUAL, UNTRACED as u32)], ALLOW);
     }
-    code.push((EQUAL, 0, 3, libc::SYS_openat as u32));
-    code.push((LOAD, 0, 0, THIRD_ARGUMENT_AT));
-    code.push((ANY_BIT, 0, 1, CHANGES));
-    code.push((RETURN, 0, 0, STOP));
-    // `sendto` with an address.
-    code.push((LOAD, 0, 0, NUMBER_AT));
-    code.push((EQUAL, 0, 3, libc::SYS_sendto as u32));
-    code.push((LOAD, 0, 0, FIFTH_ARGUMENT_AT));
-    code.push((ANY_BIT, 0, 1, u32::MAX));
-    code.push((RETURN, 0, 0, STOP));
-    // A program can change a mapped file without a system call.
-    code.push((LOAD, 0, 0, NUMBER_AT));
-    code.push((EQUAL, 0, 5, libc::SYS_mmap as u32));
-    code.push((LOAD, 0, 0, FOURTH_ARGUMENT_AT));
-    code.push((ANY_BIT, 0, 3, libc::MAP_SHARED as u32));
-    code.push((LOAD, 0, 0, THIRD_ARGUMENT_AT));
-    code.push((ANY_BIT, 0, 1, libc::PROT_WRITE as u32));
-    code.push((RETURN, 0, 0, STOP));
+    for call in STREAM_WRITES {
+        rule(call, &[(FIRST_ARGUMENT_AT, ABOVE, libc::STDERR_FILENO as u32)], STOP);
+    }
+    rule(libc::SYS_openat, &[(THIRD_ARGUMENT_AT, ANY_BIT, CHANGES)], STOP);
+    // With an address.
+    rule(libc::SYS_sendto, &[(FIFTH_ARGUMENT_AT, ANY_BIT, u32::MAX)], STOP);
+    let is_shared = (FOURTH_ARGUMENT_AT, ANY_BIT, libc::MAP_SHARED as u32);
+    rule(libc::SYS_mmap, &[is_shared, (THIRD_ARGUMENT_AT, ANY_BIT, libc::PROT_WRITE as u32)], STOP);
+    for call in [STOPS, &READS, &FILES, &SYNCS, &TIMES, &SOCKETS].concat() {
+        rule(call, &[], STOP);
+    }
+    for (call, _) in UNSUPPORTED {
+        rule(call, &[], STOP);
+    }
     code.push((RETURN, 0, 0, ALLOW));
     let bytes = |(code, yes, no, number): (u16, u8, u8, u32)| {
         [&code.to_le_bytes()[..], &[yes, no], &number.to_le_bytes()].concat()

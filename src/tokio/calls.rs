@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::{mem, ptr};
 
 use elara::process::UNTRACED;
-use libc::{addrinfo, epoll_event, size_t, socklen_t, ssize_t};
+use libc::{addrinfo, epoll_event, iovec, size_t, socklen_t, ssize_t};
 
 use crate::Node;
 
@@ -33,6 +33,8 @@ pub(crate) fn activate(nodes: u32) {
     black_box([
         recv as *const (),
         read as *const (),
+        write as *const (),
+        writev as *const (),
         epoll_wait as *const (),
         getaddrinfo as *const (),
     ]);
@@ -104,11 +106,51 @@ unsafe fn read_untraced(
         return Some(result);
     }
     let count = EMPTY_READS.fetch_add(1, Ordering::Relaxed) + 1;
-    (!count.is_multiple_of(TRACED_READS)).then(|| {
+    (!count.is_multiple_of(TRACED_READS)).then(|| with_errno(result))
+}
+
+/// Converts a result of the kernel to one of the C library.
+fn with_errno(result: isize) -> ssize_t {
+    if result < 0 {
         // SAFETY: the C library returns the address of this thread's error number.
         unsafe { *libc::__errno_location() = -result as c_int };
-        -1
-    })
+    }
+    result.max(-1)
+}
+
+/// Writes, and stops only if the descriptor is that of a file.
+///
+/// # Safety
+/// The arguments must be valid for this call.
+unsafe fn write_with(call: c_long, descriptor: c_int, data: usize, count: usize) -> ssize_t {
+    // SAFETY: `stat` consists of numbers, so zeros are valid. The caller guarantees the arguments of the write.
+    unsafe {
+        let mut file: libc::stat = mem::zeroed();
+        if NODES.load(Ordering::Relaxed) != 0
+            && descriptor > libc::STDERR_FILENO
+            && libc::syscall(libc::SYS_fstat, descriptor, &raw mut file) == 0
+            && file.st_mode & libc::S_IFMT != libc::S_IFREG
+        {
+            return with_errno(untraced(call, [descriptor as usize, data, count, 0, 0]));
+        }
+        libc::syscall(call, descriptor, data, count, 0_usize, 0_usize, 0_usize) as ssize_t
+    }
+}
+
+/// # Safety
+/// As for the C library's function.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn write(descriptor: c_int, buffer: *const c_void, length: size_t) -> ssize_t {
+    // SAFETY: the caller guarantees the length of the buffer.
+    unsafe { write_with(libc::SYS_write, descriptor, buffer as usize, length) }
+}
+
+/// # Safety
+/// As for the C library's function.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn writev(descriptor: c_int, buffers: *const iovec, count: c_int) -> ssize_t {
+    // SAFETY: the caller guarantees the number of the buffers, and their lengths.
+    unsafe { write_with(libc::SYS_writev, descriptor, buffers as usize, count as usize) }
 }
 
 /// # Safety
@@ -134,8 +176,10 @@ unsafe extern "C" fn recv(
 unsafe extern "C" fn read(descriptor: c_int, buffer: *mut c_void, length: size_t) -> ssize_t {
     // SAFETY: the caller guarantees the length of the buffer.
     unsafe {
-        read_untraced(libc::SYS_read, descriptor, (buffer, length), 0)
-            .unwrap_or_else(|| libc::syscall(libc::SYS_read, descriptor, buffer, length) as ssize_t)
+        read_untraced(libc::SYS_read, descriptor, (buffer, length), 0).unwrap_or_else(|| {
+            libc::syscall(libc::SYS_read, descriptor, buffer, length, 0_usize, 0_usize, 0_usize)
+                as ssize_t
+        })
     }
 }
 

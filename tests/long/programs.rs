@@ -40,7 +40,10 @@ fn run(command: &str, workload: &str, set: &[&str]) -> Option<RunReport> {
     let report = run_on(system.expect("it is known"), &scenario, &RunOptions::default());
     let report = report.unwrap_or_else(|error| panic!("{error}"));
     let forbidden = |reason: &str| report.violations.iter().any(|it| it.message.contains(reason));
-    if ["Operation not permitted", "Function not implemented"].into_iter().any(forbidden) {
+    if ["did not start: Operation not permitted", "did not start: Function not implemented"]
+        .into_iter()
+        .any(forbidden)
+    {
         not_tested("this machine does not let programs be traced");
         return None;
     }
@@ -96,6 +99,65 @@ fn an_answer_that_is_given_before_its_sync_is_found() {
         return;
     };
     assert_eq!(objecting(&report), ["unique-ids"]);
+}
+
+fn run_storage(method: &str, nemesis: &str) -> Option<RunReport> {
+    let set = [
+        nemesis,
+        "cluster.nodes=1",
+        "disk.survival=0",
+        "duration=4s",
+        "workload.think=20ms",
+        "workload.limit=1000000",
+        "quiet=3s",
+    ];
+    run(&format!("python3 tests/programs/storage.py {method}"), "unique-ids", &set)
+}
+
+#[test]
+fn every_durable_way_to_write_survives_power_failures() {
+    let methods = "rename_open_file rename_directory dsync msync copy redirect vectors sync_everything unlinked";
+    for method in methods.split(' ') {
+        let Some(report) = run_storage(method, POWER_FAILS) else { return };
+        assert_eq!(report.verdict, RunVerdict::Ok, "{method}: {report}");
+    }
+}
+
+#[test]
+fn calls_that_only_look_like_a_sync_lose_data() {
+    for method in ["sync_file_range", "dsync_elsewhere", "msync_elsewhere"] {
+        let Some(report) = run_storage(method, POWER_FAILS) else { return };
+        assert_eq!(objecting(&report), ["unique-ids"], "{method}");
+    }
+}
+
+#[test]
+fn after_a_failed_sync_a_program_may_exit_or_write_again_but_not_only_sync_again() {
+    let faults = r#"nemesis=[{ "power-failure": "any", "every": "1s", "restart": "0.2s" },
+        { "disk": { "nodes": "all", "sync-failure": 0.7 }, "every": "0.5s", "for": "0.5s" }]"#;
+    for method in ["vectors", "write_again"] {
+        let Some(report) = run_storage(method, faults) else { return };
+        assert_eq!(report.verdict, RunVerdict::Ok, "{method}: {report}");
+    }
+    let report = run_storage("sync_again", faults).expect("it ran before");
+    assert_eq!(objecting(&report), ["unique-ids"]);
+}
+
+#[test]
+fn an_unsupported_call_is_named_if_the_program_ends() {
+    let Some(report) = run_storage("link", "nemesis=[]") else { return };
+    let message = &report.violations[0].message;
+    assert!(message.contains("elara had refused `link`"), "{message}");
+}
+
+/// The program reaches a mark for each situation.
+#[test]
+fn threads_and_directory_entries_come_in_any_order_and_threads_run_during_a_sync() {
+    let marks =
+        r#"coverage=["threads.ab", "threads.ba", "files.ab", "files.ba", "sync.concurrent"]"#;
+    let set = [marks, "cluster.nodes=1", "nemesis=[]"];
+    let Some(report) = run("python3 tests/programs/orders.py", "echo", &set) else { return };
+    assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
 }
 
 /// The nodes reach the first one over TCP, through cuts and power failures.

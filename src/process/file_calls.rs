@@ -1,0 +1,374 @@
+//! The system calls that change or sync files. The kernel executes a change, and the [`Folder`](crate::folder::Folder) records it.
+
+use std::fs::{self, File, Metadata};
+use std::io::Seek;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use nix::fcntl::{FcntlArg, fcntl};
+use nix::libc::{self, user_regs_struct as Registers};
+
+use crate::calls::Next;
+use crate::folder::{Change, FileNumber};
+use crate::guest::{Guest, Wait};
+use crate::kernel::digest::Digest;
+use crate::node::context::Machine;
+use crate::node::disk::{DiskError, DiskResult, DiskTicket};
+use crate::process::Process;
+use crate::start::CHANGES;
+
+/// `sync_file_range` is not among them: it flushes neither metadata nor the cache of the device.
+pub(crate) const SYNCS: [i64; 5] =
+    [libc::SYS_fsync, libc::SYS_fdatasync, libc::SYS_sync, libc::SYS_syncfs, libc::SYS_msync];
+
+/// The program stops at these calls unless they write to a standard stream. If such a stream is a file, the folder watches it.
+pub(crate) const STREAM_WRITES: [i64; 2] = [libc::SYS_write, libc::SYS_writev];
+
+/// The calls at which the program always stops.
+pub(crate) const FILES: [i64; 27] = [
+    libc::SYS_open,
+    libc::SYS_creat,
+    libc::SYS_pwrite64,
+    libc::SYS_pwritev,
+    libc::SYS_pwritev2,
+    libc::SYS_truncate,
+    libc::SYS_ftruncate,
+    libc::SYS_fallocate,
+    libc::SYS_sendfile,
+    libc::SYS_copy_file_range,
+    libc::SYS_splice,
+    libc::SYS_dup,
+    libc::SYS_dup2,
+    libc::SYS_dup3,
+    libc::SYS_mkdir,
+    libc::SYS_mkdirat,
+    libc::SYS_rename,
+    libc::SYS_renameat,
+    libc::SYS_renameat2,
+    libc::SYS_rmdir,
+    libc::SYS_unlink,
+    libc::SYS_unlinkat,
+    libc::SYS_link,
+    libc::SYS_linkat,
+    libc::SYS_symlink,
+    libc::SYS_symlinkat,
+    libc::SYS_getdents64,
+];
+
+pub(crate) fn is_file_call(call: i64) -> bool {
+    FILES.contains(&call)
+        || STREAM_WRITES.contains(&call)
+        || [libc::SYS_openat, libc::SYS_mmap].contains(&call)
+}
+
+impl Guest {
+    pub fn file_call(
+        &mut self,
+        number: u64,
+        call: &Registers,
+        machine: &mut Machine<'_>,
+    ) -> nix::Result<Next> {
+        let process = Rc::clone(&self.threads[&number].process);
+        let Registers { rdi: first, rsi: second, rdx: third, r10: fourth, r8: fifth, .. } = *call;
+        let path = |name| process.path(libc::AT_FDCWD as u64, name);
+        let path_at = || process.path(first, second);
+        match call.orig_rax as i64 {
+            libc::SYS_open => return self.open(number, call, &path(first), second as i32),
+            libc::SYS_openat => return self.open(number, call, &path_at(), third as i32),
+            libc::SYS_creat => return self.open(number, call, &path(first), libc::O_TRUNC),
+            libc::SYS_mkdir => self.create_directory(number, &path(first))?,
+            libc::SYS_mkdirat => self.create_directory(number, &path_at())?,
+            libc::SYS_unlink | libc::SYS_rmdir => self.unlink(number, &path(first))?,
+            libc::SYS_unlinkat => self.unlink(number, &path_at())?,
+            libc::SYS_rename => self.rename(number, &path(first), &path(second))?,
+            libc::SYS_renameat2 if fifth as u32 & !libc::RENAME_NOREPLACE != 0 => {
+                return self.finish(number, call, -i64::from(libc::EINVAL));
+            }
+            libc::SYS_renameat | libc::SYS_renameat2 => {
+                self.rename(number, &path_at(), &process.path(third, fourth))?;
+            }
+            libc::SYS_link | libc::SYS_linkat | libc::SYS_symlink | libc::SYS_symlinkat => {
+                self.refused = Some("`link` or `symlink`: its disk has no links, so use `rename`");
+                return self.finish(number, call, -i64::from(libc::EPERM));
+            }
+            libc::SYS_truncate => self.truncate(number, &path(first), second)?,
+            libc::SYS_ftruncate => self.truncate(number, &process.link_to(first), second)?,
+            libc::SYS_fallocate | libc::SYS_sendfile => {
+                self.execute_and_compare(number, &process.link_to(first))?;
+            }
+            libc::SYS_copy_file_range => {
+                self.execute_and_compare(number, &process.link_to(third))?
+            }
+            // It may block. After this error, programs use `read` and `write`.
+            libc::SYS_splice => return self.finish(number, call, -i64::from(libc::EINVAL)),
+            libc::SYS_dup | libc::SYS_dup2 | libc::SYS_dup3 => {
+                let descriptor = self.execute(number)?;
+                self.watch_standard_stream(&process, descriptor);
+            }
+            libc::SYS_mmap => {
+                self.watch(&process.link_to(fifth));
+            }
+            libc::SYS_getdents64 => self.list(number, call, machine)?,
+            _ => return self.write_file(number, call, machine),
+        }
+        Ok(Next::Continue)
+    }
+
+    fn file_at(&self, path: &Path) -> Option<FileNumber> {
+        self.folder.find(&path.metadata().ok()?)
+    }
+
+    /// The name and the metadata of a file or a directory on elara's disk. Pipes and sockets are not on it.
+    fn entry_at(&self, path: &Path) -> Option<(String, Metadata)> {
+        let real = path.symlink_metadata().ok();
+        let real = real.filter(|real| real.is_dir() || self.folder.find(real).is_some())?;
+        Some((self.folder.name_of(path)?, real))
+    }
+
+    fn open(
+        &mut self,
+        number: u64,
+        call: &Registers,
+        path: &Path,
+        flags: i32,
+    ) -> nix::Result<Next> {
+        if flags as u32 & CHANGES == 0 {
+            return Ok(Next::Continue);
+        }
+        if !self.folder.allows(path) {
+            return self.finish(number, call, -i64::from(libc::EACCES));
+        }
+        let existing = self.file_at(path);
+        if existing.is_none() && path.exists() {
+            // A device or a pipe, which may block.
+            return Ok(Next::Continue);
+        }
+        let descriptor @ 0.. = self.execute(number)? else { return Ok(Next::Continue) };
+        let process = Rc::clone(&self.threads[&number].process);
+        if let Some(file) = existing {
+            if flags & libc::O_TRUNC != 0 {
+                self.folder.record(Change::SetLength(file, 0));
+            }
+        } else if let (Ok(real), Some(name)) = (path.metadata(), self.folder.name_of(path)) {
+            let file = self.folder.add(&real);
+            self.folder.record(Change::Create(file, name));
+        }
+        self.watch_standard_stream(&process, descriptor);
+        Ok(Next::Continue)
+    }
+
+    fn create_directory(&mut self, number: u64, path: &Path) -> nix::Result<()> {
+        if let Some(name) = self.folder.name_of(path)
+            && self.execute(number)? == 0
+        {
+            self.folder.record(Change::CreateDirectory(name));
+        }
+        Ok(())
+    }
+
+    fn unlink(&mut self, number: u64, path: &Path) -> nix::Result<()> {
+        if let Some((name, real)) = self.entry_at(path)
+            && self.execute(number)? == 0
+        {
+            self.folder.forget(&real);
+            self.folder.record(Change::Remove(name));
+        }
+        Ok(())
+    }
+
+    fn rename(&mut self, number: u64, from: &Path, to: &Path) -> nix::Result<()> {
+        let Some((from, _)) = self.entry_at(from) else { return self.unlink(number, to) };
+        let replaced = to.symlink_metadata();
+        if let Some(to) = self.folder.name_of(to)
+            && to != from
+            && self.execute(number)? == 0
+        {
+            if let Ok(replaced) = replaced {
+                self.folder.forget(&replaced);
+            }
+            self.folder.record(Change::Rename { from, to });
+        }
+        Ok(())
+    }
+
+    fn truncate(&mut self, number: u64, path: &Path, length: u64) -> nix::Result<()> {
+        if let Some(file) = self.file_at(path)
+            && self.execute(number)? == 0
+        {
+            self.folder.record(Change::SetLength(file, length));
+        }
+        Ok(())
+    }
+
+    /// Returns the file if the folder has not watched it before.
+    fn watch(&mut self, path: &Path) -> Option<FileNumber> {
+        self.file_at(path).filter(|&file| self.folder.watch(file, path))
+    }
+
+    fn watch_standard_stream(&mut self, process: &Process, descriptor: i64) {
+        if (0..=i64::from(libc::STDERR_FILENO)).contains(&descriptor) {
+            self.watch(&process.link_to(descriptor as u64));
+        }
+    }
+
+    /// Executes a call whose arguments do not show the new content of the file.
+    fn execute_and_compare(&mut self, number: u64, path: &Path) -> nix::Result<()> {
+        if let Some(file) = self.watch(path) {
+            self.execute(number)?;
+            self.folder.unwatch(file);
+        }
+        Ok(())
+    }
+
+    /// Lists a directory in an order that the seed decides. The real order depends on the machine's file system.
+    fn list(
+        &mut self,
+        number: u64,
+        call: &Registers,
+        machine: &mut Machine<'_>,
+    ) -> nix::Result<()> {
+        /// The offsets of two fields in `linux_dirent64`.
+        const LENGTH_AT: usize = 16;
+        const NAME_AT: usize = 19;
+        let process = Rc::clone(&self.threads[&number].process);
+        if !process.name_of(call.rdi).starts_with(&self.folder.path) {
+            return Ok(());
+        }
+        let bytes = process.content(call.rsi, self.execute(number)?.max(0) as usize);
+        let (mut entries, mut rest) = (Vec::new(), &bytes[..]);
+        while let Some(&[low, high]) = rest.get(LENGTH_AT..LENGTH_AT + 2) {
+            let (entry, later) = rest.split_at(usize::from(u16::from_le_bytes([low, high])));
+            entries.push(entry);
+            rest = later;
+        }
+        let salt = machine.random().word();
+        entries
+            .sort_by_key(|it| Digest::of(&(salt, it[NAME_AT..].split(|&byte| byte == 0).next())));
+        process.write(call.rsi, &entries.concat());
+        Ok(())
+    }
+
+    /// The file behind a descriptor, and a copy of the descriptor.
+    fn open_file(&self, process: &Process, descriptor: u64) -> Option<(FileNumber, File)> {
+        let copy = File::from(process.descriptor(descriptor as i32)?);
+        Some((self.folder.find(&copy.metadata().ok()?)?, copy))
+    }
+
+    fn write_file(
+        &mut self,
+        number: u64,
+        call: &Registers,
+        machine: &mut Machine<'_>,
+    ) -> nix::Result<Next> {
+        let process = Rc::clone(&self.threads[&number].process);
+        let Registers { rdi: descriptor, rsi: data, rdx: count, r10: position, .. } = *call;
+        let Some((file, mut copy)) = self.open_file(&process, descriptor) else {
+            return Ok(Next::Continue);
+        };
+        let written @ 1.. = self.execute(number)? else { return Ok(Next::Continue) };
+        let kind = call.orig_rax as i64;
+        let mut bytes = match kind {
+            libc::SYS_write | libc::SYS_pwrite64 => process.content(data, written as usize),
+            _ => process.gathered(data, count),
+        };
+        bytes.truncate(written as usize);
+        let open_flags = fcntl(&copy, FcntlArg::F_GETFL)?;
+        let call_flags = if kind == libc::SYS_pwritev2 { call.r9 as i32 } else { 0 };
+        let end = if open_flags & libc::O_APPEND != 0 || call_flags & libc::RWF_APPEND != 0 {
+            copy.metadata().map(|real| real.len())
+        } else if STREAM_WRITES.contains(&kind) || position == u64::MAX {
+            copy.stream_position()
+        } else {
+            Ok(position + written as u64)
+        };
+        let offset = end.map_err(|_| nix::Error::EBADF)? - written as u64;
+        self.folder.record(Change::Write { file, offset, bytes });
+        if open_flags & libc::O_DSYNC != 0 || call_flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0 {
+            return self.sync_file(number, call, (file, written), machine);
+        }
+        Ok(Next::Continue)
+    }
+
+    /// Emulates a sync. That of a file blocks one thread; that of a directory or of the whole disk blocks the node.
+    pub fn sync_call(
+        &mut self,
+        number: u64,
+        call: &Registers,
+        has_waited: bool,
+        machine: &mut Machine<'_>,
+    ) -> nix::Result<Next> {
+        let process = Rc::clone(&self.threads[&number].process);
+        let kind = call.orig_rax as i64;
+        let file = match kind {
+            libc::SYS_msync if call.rdx as i32 & libc::MS_SYNC != 0 => {
+                mapped_at(&process, call.rdi).and_then(|path| self.file_at(&path))
+            }
+            libc::SYS_fsync | libc::SYS_fdatasync => {
+                self.open_file(&process, call.rdi).map(|(file, _)| file)
+            }
+            _ => None,
+        };
+        if let Some(file) = file {
+            return self.sync_file(number, call, (file, 0), machine);
+        }
+        if !has_waited {
+            return Ok(self.wait(number, *call, Wait::AllBlocked, u64::MAX));
+        }
+        let synced = match kind {
+            libc::SYS_sync | libc::SYS_syncfs => self.folder.sync_all(machine),
+            libc::SYS_msync => Ok(()),
+            _ => match self.entry_at(&process.name_of(call.rdi)) {
+                Some((name, _)) => self.folder.sync_directory(machine, &name),
+                None => Ok(()),
+            },
+        };
+        self.clock.update(machine);
+        let result = synced.map_or_else(|error| self.report(error), |()| 0);
+        self.finish(number, call, result)
+    }
+
+    /// Blocks a thread until a file is synced. Its call then returns `result`.
+    fn sync_file(
+        &mut self,
+        number: u64,
+        call: &Registers,
+        (file, result): (FileNumber, i64),
+        machine: &mut Machine<'_>,
+    ) -> nix::Result<Next> {
+        match self.folder.start_sync(machine, file) {
+            Ok(ticket) => Ok(self.wait(number, *call, Wait::Sync(ticket, result), u64::MAX)),
+            Err(error) => {
+                let result = self.report(error);
+                self.finish(number, call, result)
+            }
+        }
+    }
+
+    /// Unblocks the thread that waits for this sync.
+    pub fn on_synced(&mut self, ticket: DiskTicket, synced: DiskResult) {
+        let waiting = self.threads.iter().find_map(|(&number, thread)| match thread.wait {
+            Wait::Sync(awaited, result) if awaited == ticket => Some((number, result)),
+            _ => None,
+        });
+        if let Some((number, result)) = waiting {
+            let result = synced.map_or_else(|error| self.report(error), |()| result);
+            self.release(number, Some(result));
+        }
+    }
+
+    /// The result of a system call that reports a fault of the disk.
+    fn report(&mut self, error: DiskError) -> i64 {
+        self.has_seen_disk_error = true;
+        -i64::from(if error == DiskError::Full { libc::ENOSPC } else { libc::EIO })
+    }
+}
+
+/// The file that a process has mapped at an address.
+fn mapped_at(process: &Process, address: u64) -> Option<PathBuf> {
+    let maps = fs::read_to_string(format!("/proc/{}/maps", process.id)).ok()?;
+    maps.lines().find_map(|line| {
+        let mut bounds = line.split(['-', ' ']).map(|it| u64::from_str_radix(it, 16).ok());
+        let (range, path) = (bounds.next()??..bounds.next()??, &line[line.find('/')?..]);
+        range.contains(&address).then(|| PathBuf::from(path))
+    })
+}
