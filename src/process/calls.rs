@@ -12,11 +12,12 @@ use nix::sys::stat::{fstat, makedev};
 use nix::sys::wait::{WaitPidFlag, waitpid};
 
 use crate::clock::{self, TIMES};
-use crate::file_calls::{SYNCS, is_file_call};
+use crate::file_calls::is_file_call;
 use crate::guest::{Guest, Thread, Wait};
 use crate::node::context::Machine;
 use crate::process::Process;
 use crate::socket_calls::SOCKETS;
+use crate::sync_calls::SYNCS;
 
 /// The state of a thread after a system call.
 pub(crate) enum Next {
@@ -27,7 +28,7 @@ pub(crate) enum Next {
 }
 
 /// The number of non-blocking polls without a result after which a thread is put to sleep, so that time advances.
-const POLLS_MAX: u32 = 30;
+pub(crate) const POLLS_MAX: u32 = 30;
 
 const POLL_SLEEP: u64 = Duration::from_millis(10).as_nanos() as u64;
 
@@ -79,8 +80,7 @@ impl Guest {
         }
         self.clock.on_call();
         if let Some((_, advice)) = UNSUPPORTED.iter().find(|it| it.0 == registers.orig_rax as i64) {
-            self.refused = Some(advice);
-            return self.finish(number, &registers, -i64::from(libc::ENOSYS));
+            return self.refuse(number, &registers, libc::ENOSYS, advice);
         }
         let result = match registers.orig_rax as i64 {
             libc::SYS_getrandom => {
@@ -154,6 +154,18 @@ impl Guest {
         let answered = Registers { orig_rax: u64::MAX, rax: result as u64, ..*registers };
         ptrace::setregs(self.threads[&number].id, answered)?;
         Ok(Next::Continue)
+    }
+
+    /// Fails an unsupported call with this error. `advice` names the call and an alternative.
+    pub fn refuse(
+        &mut self,
+        number: u64,
+        call: &Registers,
+        error: i32,
+        advice: &'static str,
+    ) -> nix::Result<Next> {
+        self.refused = Some(advice);
+        self.finish(number, call, -i64::from(error))
     }
 
     /// Lets the kernel execute the current system call of a thread, and returns its result. The call must not block.

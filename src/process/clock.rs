@@ -15,7 +15,7 @@ use nix::sys::ptrace;
 use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
 
-use crate::calls::Next;
+use crate::calls::{Next, POLLS_MAX};
 use crate::guest::{Guest, Wait};
 use crate::kernel::random::Stream;
 use crate::node::context::Machine;
@@ -207,7 +207,11 @@ impl Guest {
             libc::SYS_time => self.clock.wall() / 1_000_000_000,
             libc::SYS_sched_yield => {
                 self.clock.advance();
-                let until = self.clock.now();
+                // A thread that yields in a loop may wait for the disk or the network, so it must sleep now and then.
+                let polls = &mut self.threads.get_mut(&number).expect("it runs").polls;
+                *polls += 1;
+                let sleep = if polls.is_multiple_of(POLLS_MAX) { SPIN_TIME } else { 0 };
+                let until = self.clock.now() + sleep;
                 return Ok(self.wait(number, *registers, Wait::Time, until));
             }
             call => {

@@ -1,31 +1,26 @@
-//! The system calls that change or sync files. The kernel executes a change, and the [`Folder`](crate::folder::Folder) records it.
+//! The system calls that change files. The kernel executes a change, and the [`Folder`](crate::folder::Folder) records it.
 
-use std::fs::{self, File, Metadata};
-use std::io::Seek;
-use std::path::{Path, PathBuf};
+use std::fs::{File, Metadata};
+use std::io::{Seek, SeekFrom};
+use std::path::Path;
 use std::rc::Rc;
 
-use nix::fcntl::{FcntlArg, fcntl};
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc::{self, user_regs_struct as Registers};
 
 use crate::calls::Next;
 use crate::folder::{Change, FileNumber};
-use crate::guest::{Guest, Wait};
+use crate::guest::Guest;
 use crate::kernel::digest::Digest;
 use crate::node::context::Machine;
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
 use crate::process::Process;
 use crate::start::CHANGES;
-
-/// `sync_file_range` is not among them: it flushes neither metadata nor the cache of the device.
-pub(crate) const SYNCS: [i64; 5] =
-    [libc::SYS_fsync, libc::SYS_fdatasync, libc::SYS_sync, libc::SYS_syncfs, libc::SYS_msync];
 
 /// The program stops at these calls unless they write to a standard stream. If such a stream is a file, the folder watches it.
 pub(crate) const STREAM_WRITES: [i64; 2] = [libc::SYS_write, libc::SYS_writev];
 
 /// The calls at which the program always stops.
-pub(crate) const FILES: [i64; 27] = [
+pub(crate) const FILES: [i64; 29] = [
     libc::SYS_open,
     libc::SYS_creat,
     libc::SYS_pwrite64,
@@ -40,6 +35,8 @@ pub(crate) const FILES: [i64; 27] = [
     libc::SYS_dup,
     libc::SYS_dup2,
     libc::SYS_dup3,
+    libc::SYS_mknod,
+    libc::SYS_mknodat,
     libc::SYS_mkdir,
     libc::SYS_mkdirat,
     libc::SYS_rename,
@@ -82,14 +79,18 @@ impl Guest {
             libc::SYS_unlinkat => self.unlink(number, &path_at())?,
             libc::SYS_rename => self.rename(number, &path(first), &path(second))?,
             libc::SYS_renameat2 if fifth as u32 & !libc::RENAME_NOREPLACE != 0 => {
-                return self.finish(number, call, -i64::from(libc::EINVAL));
+                return self.refuse(
+                    number,
+                    call,
+                    libc::EINVAL,
+                    "`renameat2` with these flags: use `rename`",
+                );
             }
             libc::SYS_renameat | libc::SYS_renameat2 => {
                 self.rename(number, &path_at(), &process.path(third, fourth))?;
             }
             libc::SYS_link | libc::SYS_linkat | libc::SYS_symlink | libc::SYS_symlinkat => {
-                self.refused = Some("`link` or `symlink`: its disk has no links, so use `rename`");
-                return self.finish(number, call, -i64::from(libc::EPERM));
+                return self.refuse(number, call, libc::EPERM, "`link` or `symlink`: use `rename`");
             }
             libc::SYS_truncate => self.truncate(number, &path(first), second)?,
             libc::SYS_ftruncate => self.truncate(number, &process.link_to(first), second)?,
@@ -99,14 +100,25 @@ impl Guest {
             libc::SYS_copy_file_range => {
                 self.execute_and_compare(number, &process.link_to(third))?
             }
-            // It may block. After this error, programs use `read` and `write`.
-            libc::SYS_splice => return self.finish(number, call, -i64::from(libc::EINVAL)),
+            libc::SYS_splice if self.open_file(&process, third).is_some() => {
+                return self.refuse(number, call, libc::EINVAL, "`splice` to a file: use `write`");
+            }
+            libc::SYS_mknod | libc::SYS_mknodat => {
+                let mode = if call.orig_rax as i64 == libc::SYS_mknod { second } else { third };
+                if mode as u32 & libc::S_IFMT != libc::S_IFIFO {
+                    return self.refuse(number, call, libc::EPERM, "`mknod`: use `open`");
+                }
+            }
+            libc::SYS_splice => {}
             libc::SYS_dup | libc::SYS_dup2 | libc::SYS_dup3 => {
                 let descriptor = self.execute(number)?;
                 self.watch_standard_stream(&process, descriptor);
             }
             libc::SYS_mmap => {
-                self.watch(&process.link_to(fifth));
+                // `mprotect` can make the memory writable later.
+                if process.flags(fifth).contains(OFlag::O_RDWR) {
+                    self.watch(&process.link_to(fifth));
+                }
             }
             libc::SYS_getdents64 => self.list(number, call, machine)?,
             _ => return self.write_file(number, call, machine),
@@ -114,12 +126,12 @@ impl Guest {
         Ok(Next::Continue)
     }
 
-    fn file_at(&self, path: &Path) -> Option<FileNumber> {
+    pub fn file_at(&self, path: &Path) -> Option<FileNumber> {
         self.folder.find(&path.metadata().ok()?)
     }
 
     /// The name and the metadata of a file or a directory on elara's disk. Pipes and sockets are not on it.
-    fn entry_at(&self, path: &Path) -> Option<(String, Metadata)> {
+    pub fn entry_at(&self, path: &Path) -> Option<(String, Metadata)> {
         let real = path.symlink_metadata().ok();
         let real = real.filter(|real| real.is_dir() || self.folder.find(real).is_some())?;
         Some((self.folder.name_of(path)?, real))
@@ -137,6 +149,9 @@ impl Guest {
         }
         if !self.folder.allows(path) {
             return self.finish(number, call, -i64::from(libc::EACCES));
+        }
+        if path.to_string_lossy().contains(char::REPLACEMENT_CHARACTER) {
+            return self.refuse(number, call, libc::EILSEQ, "`open`: use file names in UTF-8");
         }
         let existing = self.file_at(path);
         if existing.is_none() && path.exists() {
@@ -207,7 +222,12 @@ impl Guest {
 
     fn watch_standard_stream(&mut self, process: &Process, descriptor: i64) {
         if (0..=i64::from(libc::STDERR_FILENO)).contains(&descriptor) {
-            self.watch(&process.link_to(descriptor as u64));
+            let path = process.link_to(descriptor as u64);
+            self.watch(&path);
+            if process.flags(descriptor as u64).contains(OFlag::O_DSYNC) {
+                let file = self.file_at(&path);
+                self.folder.synchronous.extend(file);
+            }
         }
     }
 
@@ -249,7 +269,7 @@ impl Guest {
     }
 
     /// The file behind a descriptor, and a copy of the descriptor.
-    fn open_file(&self, process: &Process, descriptor: u64) -> Option<(FileNumber, File)> {
+    pub fn open_file(&self, process: &Process, descriptor: u64) -> Option<(FileNumber, File)> {
         let copy = File::from(process.descriptor(descriptor as i32)?);
         Some((self.folder.find(&copy.metadata().ok()?)?, copy))
     }
@@ -265,7 +285,11 @@ impl Guest {
         let Some((file, mut copy)) = self.open_file(&process, descriptor) else {
             return Ok(Next::Continue);
         };
-        let written @ 1.. = self.execute(number)? else { return Ok(Next::Continue) };
+        if let Err(error) = self.folder.save(machine) {
+            return Ok(self.fail(number, call, error));
+        }
+        let length_before = copy.metadata().map_err(|_| nix::Error::EBADF)?.len();
+        let mut written @ 1.. = self.execute(number)? else { return Ok(Next::Continue) };
         let kind = call.orig_rax as i64;
         let mut bytes = match kind {
             libc::SYS_write | libc::SYS_pwrite64 => process.content(data, written as usize),
@@ -274,101 +298,31 @@ impl Guest {
         bytes.truncate(written as usize);
         let open_flags = fcntl(&copy, FcntlArg::F_GETFL)?;
         let call_flags = if kind == libc::SYS_pwritev2 { call.r9 as i32 } else { 0 };
-        let end = if open_flags & libc::O_APPEND != 0 || call_flags & libc::RWF_APPEND != 0 {
-            copy.metadata().map(|real| real.len())
-        } else if STREAM_WRITES.contains(&kind) || position == u64::MAX {
-            copy.stream_position()
+        let has_position = !STREAM_WRITES.contains(&kind) && position != u64::MAX;
+        let offset = if open_flags & libc::O_APPEND != 0 || call_flags & libc::RWF_APPEND != 0 {
+            length_before
+        } else if has_position {
+            position
         } else {
-            Ok(position + written as u64)
+            copy.stream_position().map_err(|_| nix::Error::EBADF)? - written as u64
         };
-        let offset = end.map_err(|_| nix::Error::EBADF)? - written as u64;
-        self.folder.record(Change::Write { file, offset, bytes });
+        if let Err((error, length)) = self.folder.write(machine, file, offset, &bytes) {
+            // The real file must not be longer than the simulated one. If that has grown, this is a short write.
+            let end = if length > length_before { length } else { offset };
+            let position = if has_position { SeekFrom::Current(0) } else { SeekFrom::Start(end) };
+            copy.set_len(length)
+                .and_then(|()| copy.seek(position))
+                .map_err(|_| nix::Error::EBADF)?;
+            if end <= offset {
+                return Ok(self.fail(number, call, error));
+            }
+            written = (end - offset) as i64;
+            self.disk_error_at = Some(self.clock.now());
+            self.finish(number, call, written)?;
+        }
         if open_flags & libc::O_DSYNC != 0 || call_flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0 {
-            return self.sync_file(number, call, (file, written), machine);
+            return Ok(self.sync_file(number, call, (file, written), machine));
         }
         Ok(Next::Continue)
     }
-
-    /// Emulates a sync. That of a file blocks one thread; that of a directory or of the whole disk blocks the node.
-    pub fn sync_call(
-        &mut self,
-        number: u64,
-        call: &Registers,
-        has_waited: bool,
-        machine: &mut Machine<'_>,
-    ) -> nix::Result<Next> {
-        let process = Rc::clone(&self.threads[&number].process);
-        let kind = call.orig_rax as i64;
-        let file = match kind {
-            libc::SYS_msync if call.rdx as i32 & libc::MS_SYNC != 0 => {
-                mapped_at(&process, call.rdi).and_then(|path| self.file_at(&path))
-            }
-            libc::SYS_fsync | libc::SYS_fdatasync => {
-                self.open_file(&process, call.rdi).map(|(file, _)| file)
-            }
-            _ => None,
-        };
-        if let Some(file) = file {
-            return self.sync_file(number, call, (file, 0), machine);
-        }
-        if !has_waited {
-            return Ok(self.wait(number, *call, Wait::AllBlocked, u64::MAX));
-        }
-        let synced = match kind {
-            libc::SYS_sync | libc::SYS_syncfs => self.folder.sync_all(machine),
-            libc::SYS_msync => Ok(()),
-            _ => match self.entry_at(&process.name_of(call.rdi)) {
-                Some((name, _)) => self.folder.sync_directory(machine, &name),
-                None => Ok(()),
-            },
-        };
-        self.clock.update(machine);
-        let result = synced.map_or_else(|error| self.report(error), |()| 0);
-        self.finish(number, call, result)
-    }
-
-    /// Blocks a thread until a file is synced. Its call then returns `result`.
-    fn sync_file(
-        &mut self,
-        number: u64,
-        call: &Registers,
-        (file, result): (FileNumber, i64),
-        machine: &mut Machine<'_>,
-    ) -> nix::Result<Next> {
-        match self.folder.start_sync(machine, file) {
-            Ok(ticket) => Ok(self.wait(number, *call, Wait::Sync(ticket, result), u64::MAX)),
-            Err(error) => {
-                let result = self.report(error);
-                self.finish(number, call, result)
-            }
-        }
-    }
-
-    /// Unblocks the thread that waits for this sync.
-    pub fn on_synced(&mut self, ticket: DiskTicket, synced: DiskResult) {
-        let waiting = self.threads.iter().find_map(|(&number, thread)| match thread.wait {
-            Wait::Sync(awaited, result) if awaited == ticket => Some((number, result)),
-            _ => None,
-        });
-        if let Some((number, result)) = waiting {
-            let result = synced.map_or_else(|error| self.report(error), |()| result);
-            self.release(number, Some(result));
-        }
-    }
-
-    /// The result of a system call that reports a fault of the disk.
-    fn report(&mut self, error: DiskError) -> i64 {
-        self.has_seen_disk_error = true;
-        -i64::from(if error == DiskError::Full { libc::ENOSPC } else { libc::EIO })
-    }
-}
-
-/// The file that a process has mapped at an address.
-fn mapped_at(process: &Process, address: u64) -> Option<PathBuf> {
-    let maps = fs::read_to_string(format!("/proc/{}/maps", process.id)).ok()?;
-    maps.lines().find_map(|line| {
-        let mut bounds = line.split(['-', ' ']).map(|it| u64::from_str_radix(it, 16).ok());
-        let (range, path) = (bounds.next()??..bounds.next()??, &line[line.find('/')?..]);
-        range.contains(&address).then(|| PathBuf::from(path))
-    })
 }

@@ -3,7 +3,8 @@
 //! The program works on real files. Each change of them is recorded, and repeated on elara's disk in the same order. So a power
 //! failure loses unsynced data, and the next start creates the folder from what the disk has kept.
 //!
-//! If the disk refuses a change, that change and all later ones stay pending, and syncs fail until the disk has accepted them.
+//! If the disk refuses a `write`, the program gets the error. Any other refused change stays pending, with all later ones. Writes
+//! and syncs fail until the disk has accepted them.
 
 use std::collections::VecDeque;
 use std::fs::{self, File, Metadata};
@@ -13,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::kernel::sorted::SortedMap;
+use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::node::context::Machine;
 use crate::node::disk::{DiskError, DiskResult, DiskTicket, FileId, OpenMode};
 
@@ -33,10 +34,21 @@ pub(crate) enum Change {
     Create(FileNumber, String),
     Write { file: FileNumber, offset: u64, bytes: Vec<u8> },
     SetLength(FileNumber, u64),
+    Sync(FileNumber),
     Close(FileNumber),
     CreateDirectory(String),
     Rename { from: String, to: String },
     Remove(String),
+}
+
+impl Change {
+    /// The file whose content changes.
+    const fn content_of(&self) -> Option<FileNumber> {
+        match self {
+            Self::Write { file, .. } | Self::SetLength(file, _) => Some(*file),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -50,6 +62,10 @@ pub(crate) struct Folder {
     pending: VecDeque<Change>,
     /// The files that can change without a stop, such as mapped ones, with their recorded content.
     watched: SortedMap<FileNumber, (File, Vec<u8>)>,
+    /// The watched files that were opened with `O_DSYNC`.
+    pub synchronous: SortedSet<FileNumber>,
+    /// Whether the disk has refused the first pending change.
+    is_blocked: bool,
 }
 
 impl Folder {
@@ -71,6 +87,8 @@ impl Folder {
             handles: SortedMap::new(),
             pending: VecDeque::new(),
             watched: SortedMap::new(),
+            synchronous: SortedSet::new(),
+            is_blocked: false,
         };
         folder.restore(machine, "")?;
         Ok(folder)
@@ -116,6 +134,10 @@ impl Folder {
     pub fn forget(&mut self, real: &Metadata) {
         if let Some(file) = self.numbers.remove(&(real.dev(), real.ino())) {
             self.unwatch(file);
+            // A program may delete the file for which the disk has no room.
+            if self.is_blocked {
+                self.pending.retain(|change| change.content_of() != Some(file));
+            }
             self.record(Change::Close(file));
         }
     }
@@ -128,16 +150,30 @@ impl Folder {
 
     /// Records a change that the kernel has made.
     pub fn record(&mut self, change: Change) {
-        match &change {
-            Change::Write { file, .. } | Change::SetLength(file, _) => {
-                if self.watched.contains_key(file) {
-                    return self.compare();
-                }
-            }
-            // A file must have its content before it gets another name.
-            _ => self.compare(),
+        self.compare();
+        if change.content_of().is_none_or(|file| !self.watched.contains_key(&file)) {
+            self.pending.push_back(change);
         }
-        self.pending.push_back(change);
+    }
+
+    /// Repeats a write on elara's disk at once. No change may be pending.
+    ///
+    /// # Errors
+    /// The disk's error, and the length of the file: a part of the bytes may have been written.
+    pub fn write(
+        &mut self,
+        machine: &mut Machine<'_>,
+        file: FileNumber,
+        offset: u64,
+        bytes: &[u8],
+    ) -> Result<(), (DiskError, u64)> {
+        assert!(self.pending.is_empty(), "changes reach the disk in order");
+        if self.watched.contains_key(&file) {
+            return Ok(());
+        }
+        let (mut disk, handle) = (machine.disk(), self.handles[&file]);
+        disk.write(handle, offset, bytes)
+            .map_err(|error| (error, disk.len(handle).expect("it is open")))
     }
 
     /// Finds the changes of a file by comparison from now on. Returns `false` if it is watched already, or cannot be read.
@@ -171,6 +207,9 @@ impl Folder {
                     self.pending.push_back(Change::Write { file, offset, bytes });
                 }
             }
+            if self.synchronous.contains(&file) && *recorded != content {
+                self.pending.push_back(Change::Sync(file));
+            }
             *recorded = content;
         }
     }
@@ -179,6 +218,7 @@ impl Folder {
     pub fn save(&mut self, machine: &mut Machine<'_>) -> DiskResult {
         self.compare();
         let mut disk = machine.disk();
+        self.is_blocked = true;
         while let Some(change) = self.pending.front() {
             match change {
                 Change::Create(file, name) => {
@@ -188,6 +228,7 @@ impl Folder {
                     disk.write(self.handles[file], *offset, bytes)?;
                 }
                 Change::SetLength(file, length) => disk.set_len(self.handles[file], *length)?,
+                Change::Sync(file) => disk.sync(self.handles[file])?,
                 Change::Close(file) => disk.close(self.handles.remove(file).expect("it is open")),
                 Change::CreateDirectory(name) => disk.create_directory(name)?,
                 Change::Rename { from, to } => disk.rename(from, to)?,
@@ -195,6 +236,7 @@ impl Folder {
             }
             self.pending.pop_front();
         }
+        self.is_blocked = false;
         Ok(())
     }
 

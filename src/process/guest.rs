@@ -44,6 +44,8 @@ pub(crate) enum Wait {
     AllBlocked,
     /// The end of the sync of a file. If it succeeds, the system call has this result.
     Sync(DiskTicket, i64),
+    /// Its deadline, at which its system call fails with this error.
+    Error(i32),
     Child,
     /// An event in the kernel: the thread sleeps in a system call that elara does not emulate.
     Kernel,
@@ -86,8 +88,8 @@ pub(crate) struct Guest {
     pub clock: Clock,
     pub folder: Folder,
     pub sockets: Sockets,
-    /// Whether a system call has reported a fault of the disk.
-    pub has_seen_disk_error: bool,
+    /// The time of the last disk error, until the program has recovered from it.
+    pub disk_error_at: Option<u64>,
     /// The last unsupported call in this step, with advice. It may be the reason why the program ends.
     pub refused: Option<&'static str>,
     /// The zombies (ended child processes whose parent has not waited for them), as pairs of parent and child.
@@ -174,7 +176,7 @@ impl Guest {
             clock: Clock::new(random),
             folder,
             sockets,
-            has_seen_disk_error: false,
+            disk_error_at: None,
             refused: None,
             ended_children: Vec::new(),
             input: File::from(OwnedFd::from(writer)),
@@ -292,6 +294,7 @@ impl Guest {
                 },
                 Wait::Child if self.child_has_ended(process.id, &call) => None,
                 Wait::Kernel if is_expired || is_writable(&process, &call) => None,
+                Wait::Error(code) if is_expired => Some(-i64::from(code)),
                 Wait::Time if is_expired => Some(0),
                 Wait::Futex(at, value) if process.word(at) != value => Some(0),
                 Wait::Futex(..) if is_expired => Some(-i64::from(libc::ETIMEDOUT)),

@@ -10,7 +10,8 @@
 //! - `guest`, `threads`, `calls`, `start` and `process` run the program under `ptrace`. It stops only at some system calls, such
 //!   as those that may block, change a file, return random bytes or use an address. Everything else runs at full speed,
 //!   including clock reads (`clock`).
-//! - `folder` and `file_calls` repeat each change of the program's files on elara's disk. `landlock` protects all other files.
+//! - `folder`, `file_calls` and `sync_calls` repeat each change of the program's files on elara's disk.
+//!   `landlock` protects all other files.
 //! - [`call_notes`]: names the system call at which two runs differ.
 //! - `claims`: what programs report to elara's checkers.
 //! - `sockets`, `link`, [`connection`] and [`datagrams`]: the program's sockets, and TCP and UDP over the simulated network.
@@ -40,6 +41,7 @@ pub mod services;
 mod socket_calls;
 mod sockets;
 mod start;
+mod sync_calls;
 mod threads;
 mod watchdog;
 pub mod workloads;

@@ -52,10 +52,15 @@ impl Process {
         self.link_to(descriptor).read_link().unwrap_or_default()
     }
 
-    pub fn is_non_blocking(&self, descriptor: u64) -> bool {
+    /// The flags with which a descriptor was opened; none if it is not open.
+    pub fn flags(&self, descriptor: u64) -> OFlag {
         let flags =
             self.descriptor(descriptor as i32).and_then(|copy| fcntl(copy, FcntlArg::F_GETFL).ok());
-        flags.is_some_and(|flags| OFlag::from_bits_retain(flags).contains(OFlag::O_NONBLOCK))
+        OFlag::from_bits_retain(flags.unwrap_or(0))
+    }
+
+    pub fn is_non_blocking(&self, descriptor: u64) -> bool {
+        self.flags(descriptor).contains(OFlag::O_NONBLOCK)
     }
 
     /// The absolute path of a file name in a system call, relative to a directory.

@@ -162,8 +162,8 @@ impl Program {
                 if let Some(call) = refused {
                     why = format!("{why}; elara had refused {call}");
                 }
-                // To exit is a correct reaction to a failed sync.
-                if self.guest.take().is_some_and(|guest| guest.has_seen_disk_error) {
+                // To exit is a correct reaction to a failed write or sync.
+                if self.guest.take().is_some_and(|guest| guest.disk_error_at.is_some()) {
                     return ctx.stop(interned(&format!("after a disk error, {why}")));
                 }
                 return self.fail(&why, ctx);

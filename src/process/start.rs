@@ -20,10 +20,11 @@ use nix::unistd::Pid;
 
 use crate::calls::{READS, UNSUPPORTED};
 use crate::clock::TIMES;
-use crate::file_calls::{FILES, STREAM_WRITES, SYNCS};
+use crate::file_calls::{FILES, STREAM_WRITES};
 use crate::landlock;
 use crate::process::Process;
 use crate::socket_calls::SOCKETS;
+use crate::sync_calls::SYNCS;
 
 /// The system calls at which the program stops, in addition to `READS`, `FILES`, `SYNCS`, `TIMES` and `SOCKETS`: those that
 /// block, return random bytes or facts about the machine, or reach other processes.
@@ -226,8 +227,7 @@ fn filter() -> Vec<u8> {
     rule(libc::SYS_openat, &[(THIRD_ARGUMENT_AT, ANY_BIT, CHANGES)], STOP);
     // With an address.
     rule(libc::SYS_sendto, &[(FIFTH_ARGUMENT_AT, ANY_BIT, u32::MAX)], STOP);
-    let is_shared = (FOURTH_ARGUMENT_AT, ANY_BIT, libc::MAP_SHARED as u32);
-    rule(libc::SYS_mmap, &[is_shared, (THIRD_ARGUMENT_AT, ANY_BIT, libc::PROT_WRITE as u32)], STOP);
+    rule(libc::SYS_mmap, &[(FOURTH_ARGUMENT_AT, ANY_BIT, libc::MAP_SHARED as u32)], STOP);
     for call in [STOPS, &READS, &FILES, &SYNCS, &TIMES, &SOCKETS].concat() {
         rule(call, &[], STOP);
     }

@@ -101,9 +101,9 @@ fn an_answer_that_is_given_before_its_sync_is_found() {
     assert_eq!(objecting(&report), ["unique-ids"]);
 }
 
-fn run_storage(method: &str, nemesis: &str) -> Option<RunReport> {
+fn run_storage(method: &str, more: &[&str]) -> Option<RunReport> {
     let set = [
-        nemesis,
+        "nemesis=[]",
         "cluster.nodes=1",
         "disk.survival=0",
         "duration=4s",
@@ -111,14 +111,18 @@ fn run_storage(method: &str, nemesis: &str) -> Option<RunReport> {
         "workload.limit=1000000",
         "quiet=3s",
     ];
-    run(&format!("python3 tests/programs/storage.py {method}"), "unique-ids", &set)
+    run(
+        &format!("python3 tests/programs/storage.py {method}"),
+        "unique-ids",
+        &[&set, more].concat(),
+    )
 }
 
 #[test]
 fn every_durable_way_to_write_survives_power_failures() {
-    let methods = "rename_open_file rename_directory dsync msync copy redirect vectors sync_everything unlinked";
+    let methods = "rename_open_file rename_directory dsync dsync_redirect msync copy redirect vectors sync_everything unlinked";
     for method in methods.split(' ') {
-        let Some(report) = run_storage(method, POWER_FAILS) else { return };
+        let Some(report) = run_storage(method, &[POWER_FAILS]) else { return };
         assert_eq!(report.verdict, RunVerdict::Ok, "{method}: {report}");
     }
 }
@@ -126,7 +130,7 @@ fn every_durable_way_to_write_survives_power_failures() {
 #[test]
 fn calls_that_only_look_like_a_sync_lose_data() {
     for method in ["sync_file_range", "dsync_elsewhere", "msync_elsewhere"] {
-        let Some(report) = run_storage(method, POWER_FAILS) else { return };
+        let Some(report) = run_storage(method, &[POWER_FAILS]) else { return };
         assert_eq!(objecting(&report), ["unique-ids"], "{method}");
     }
 }
@@ -134,18 +138,28 @@ fn calls_that_only_look_like_a_sync_lose_data() {
 #[test]
 fn after_a_failed_sync_a_program_may_exit_or_write_again_but_not_only_sync_again() {
     let faults = r#"nemesis=[{ "power-failure": "any", "every": "1s", "restart": "0.2s" },
-        { "disk": { "nodes": "all", "sync-failure": 0.7 }, "every": "0.5s", "for": "0.5s" }]"#;
+        { "disk": { "nodes": "all", "sync-failure": 0.9 }, "every": "0.5s", "for": "0.5s" }]"#;
     for method in ["vectors", "write_again"] {
-        let Some(report) = run_storage(method, faults) else { return };
+        let Some(report) = run_storage(method, &[faults]) else { return };
         assert_eq!(report.verdict, RunVerdict::Ok, "{method}: {report}");
     }
-    let report = run_storage("sync_again", faults).expect("it ran before");
+    let report = run_storage("sync_again", &[faults]).expect("it ran before");
     assert_eq!(objecting(&report), ["unique-ids"]);
 }
 
 #[test]
+fn a_program_recovers_from_a_full_disk_and_a_later_exit_is_not_excused() {
+    let Some(report) = run_storage("overflow", &["disk.capacity=20KiB"]) else { return };
+    assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
+    let full =
+        r#"faults=[{ "at": "0.1s", "disk": { "nodes": "all", "full": true }, "for": "0.1s" }]"#;
+    let report = run_storage("exit_later", &[full, "workload.think=50ms"]).expect("it ran before");
+    assert!(report.violations[0].message.contains("AssertionError"), "{report}");
+}
+
+#[test]
 fn an_unsupported_call_is_named_if_the_program_ends() {
-    let Some(report) = run_storage("link", "nemesis=[]") else { return };
+    let Some(report) = run_storage("link", &[]) else { return };
     let message = &report.violations[0].message;
     assert!(message.contains("elara had refused `link`"), "{message}");
 }

@@ -1,6 +1,6 @@
 """Generates ids. The argument names the function that stores the last one."""
 
-import ctypes, json, mmap, os, sys
+import contextlib, ctypes, json, mmap, os, sys
 
 
 def sync_directory(name="."):
@@ -90,8 +90,30 @@ def unlinked(record):
 
 
 def write_again(record):
-    while os.pwrite(log, record, offset()) and not succeeds(log):
-        pass
+    while True:
+        with contextlib.suppress(OSError):
+            if os.pwrite(log, record, offset()) == len(record):
+                return os.fsync(log)
+
+
+def dsync_redirect(record):
+    os.dup2(create("log", os.O_APPEND | os.O_DSYNC), 2)
+    os.write(2, record)
+
+
+def overflow(record):
+    """Expects that the disk has no room for a megabyte."""
+    with contextlib.suppress(OSError):
+        with open("large", "wb") as file:
+            file.write(bytes(1 << 20))
+        sys.exit("the write did not fail")
+    os.remove("large")
+    vectors(record)
+
+
+def exit_later(record):
+    write_again(record)
+    assert last < 200
 
 
 # Not durable.

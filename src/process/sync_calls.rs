@@ -1,0 +1,117 @@
+//! The system calls that make data durable, and the errors of the disk. The real files are never synced.
+
+use std::fs;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
+
+use nix::libc::{self, user_regs_struct as Registers};
+
+use crate::calls::Next;
+use crate::folder::FileNumber;
+use crate::guest::{Guest, Wait};
+use crate::node::context::Machine;
+use crate::node::disk::{DiskError, DiskResult, DiskTicket};
+use crate::process::Process;
+
+/// `sync_file_range` is not among them: it flushes neither metadata nor the cache of the device.
+pub(crate) const SYNCS: [i64; 5] =
+    [libc::SYS_fsync, libc::SYS_fdatasync, libc::SYS_sync, libc::SYS_syncfs, libc::SYS_msync];
+
+/// The minimum duration of a call that fails. Without it, a program that retries at once would never see the end of the fault.
+const ERROR_TIME: u64 = Duration::from_millis(1).as_nanos() as u64;
+
+/// A program has recovered from a disk error if it syncs a file at least this long after it.
+const RECOVERED_AFTER: u64 = Duration::from_secs(1).as_nanos() as u64;
+
+impl Guest {
+    /// Emulates a sync. That of a file blocks one thread; that of a directory or of the whole disk blocks the node.
+    pub fn sync_call(
+        &mut self,
+        number: u64,
+        call: &Registers,
+        has_waited: bool,
+        machine: &mut Machine<'_>,
+    ) -> nix::Result<Next> {
+        let process = Rc::clone(&self.threads[&number].process);
+        let kind = call.orig_rax as i64;
+        let file = match kind {
+            libc::SYS_msync if call.rdx as i32 & libc::MS_SYNC != 0 => {
+                mapped_at(&process, call.rdi).and_then(|path| self.file_at(&path))
+            }
+            libc::SYS_fsync | libc::SYS_fdatasync => {
+                self.open_file(&process, call.rdi).map(|(file, _)| file)
+            }
+            _ => None,
+        };
+        if let Some(file) = file {
+            return Ok(self.sync_file(number, call, (file, 0), machine));
+        }
+        if !has_waited {
+            return Ok(self.wait(number, *call, Wait::AllBlocked, u64::MAX));
+        }
+        let synced = match kind {
+            libc::SYS_sync | libc::SYS_syncfs => self.folder.sync_all(machine),
+            libc::SYS_msync => Ok(()),
+            _ => match self.entry_at(&process.name_of(call.rdi)) {
+                Some((name, _)) => self.folder.sync_directory(machine, &name),
+                None => Ok(()),
+            },
+        };
+        self.clock.update(machine);
+        match synced {
+            Ok(()) => self.finish(number, call, 0),
+            Err(error) => Ok(self.fail(number, call, error)),
+        }
+    }
+
+    /// Blocks a thread until a file is synced. Its call then returns `result`.
+    pub fn sync_file(
+        &mut self,
+        number: u64,
+        call: &Registers,
+        (file, result): (FileNumber, i64),
+        machine: &mut Machine<'_>,
+    ) -> Next {
+        match self.folder.start_sync(machine, file) {
+            Ok(ticket) => self.wait(number, *call, Wait::Sync(ticket, result), u64::MAX),
+            Err(error) => self.fail(number, call, error),
+        }
+    }
+
+    /// Ends the call of the thread that waits for this sync.
+    pub fn on_synced(&mut self, ticket: DiskTicket, synced: DiskResult) {
+        let waiting = self.threads.iter().find_map(|(&number, thread)| match thread.wait {
+            Wait::Sync(awaited, result) if awaited == ticket => {
+                Some((number, thread.call?, result))
+            }
+            _ => None,
+        });
+        let Some((number, call, result)) = waiting else { return };
+        if let Err(error) = synced {
+            self.fail(number, &call, error);
+        } else {
+            let now = self.clock.now();
+            self.disk_error_at.take_if(|at| *at + RECOVERED_AFTER <= now);
+            self.release(number, Some(result));
+        }
+    }
+
+    /// Reports a fault of the disk to a thread.
+    pub fn fail(&mut self, number: u64, call: &Registers, error: DiskError) -> Next {
+        let now = self.clock.now();
+        self.disk_error_at = Some(now);
+        let code = if error == DiskError::Full { libc::ENOSPC } else { libc::EIO };
+        self.wait(number, *call, Wait::Error(code), now + ERROR_TIME)
+    }
+}
+
+/// The file that a process has mapped at an address.
+fn mapped_at(process: &Process, address: u64) -> Option<PathBuf> {
+    let maps = fs::read_to_string(format!("/proc/{}/maps", process.id)).ok()?;
+    maps.lines().find_map(|line| {
+        let mut bounds = line.split(['-', ' ']).map(|it| u64::from_str_radix(it, 16).ok());
+        let (range, path) = (bounds.next()??..bounds.next()??, &line[line.find('/')?..]);
+        range.contains(&address).then(|| PathBuf::from(path))
+    })
+}
