@@ -76,6 +76,21 @@ fn committed_transactions_survive() {
     cluster(Durability::Immediate).expect_ok(1..=4);
 }
 
+/// Power fails at the first disk operation of a transaction, in the next run at the second one, and so on.
+#[test]
+fn power_may_fail_at_any_disk_operation() {
+    for operation in 1..=20 {
+        let when = format!(r#""at": "0.2s", "upon": {{ "disk-operation": {operation} }}"#);
+        cluster(Durability::Immediate)
+            .nodes(1)
+            .set("nemesis=[]")
+            .set(format!(r#"faults=[{{ {when}, "power-failure": "n1", "restart": "0.1s" }}]"#))
+            .set("duration=1s")
+            .set("quiet=0.2s")
+            .expect_ok(operation..=operation);
+    }
+}
+
 #[test]
 fn its_runs_can_be_repeated() {
     repeated::expect_the_same_run_elsewhere(cluster(Durability::Immediate));

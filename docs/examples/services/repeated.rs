@@ -5,25 +5,37 @@ use std::process::Command;
 use std::thread;
 
 use elara::run::options::RunOptions;
+use elara::run::report::RunVerdict;
 use elara::run::run_on;
 use elara_tokio::Cluster;
 
-/// Runs the cluster for a short time, here and in another process, and compares the digests.
+/// Expects that a run is ok, and has the same digest in three processes. `SEEDS=500` in the environment makes it 500 runs.
 pub fn expect_the_same_run_elsewhere(cluster: Cluster) {
-    let cluster = cluster.set("duration=2s").set("quiet=2s");
-    let run = run_on(&cluster, &cluster.scenario(), &RunOptions::default());
-    let digest = run.expect("the scenario is valid").digest;
+    let seeds = env::var("SEEDS").map_or(1, |count| count.parse().expect("SEEDS is a number"));
+    let cluster = cluster.set("duration=5s").set("quiet=2s");
+    let scenario = cluster.scenario();
+    let digests = (1..=seeds).map(|seed| {
+        let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+        let run = run_on(&cluster, &scenario, &options).expect("the scenario is valid");
+        assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+        format!("seed {seed} has the digest {}", run.digest)
+    });
+    let digests: Vec<String> = digests.inspect(|line| println!("{line}")).collect();
     if env::var_os("ELSEWHERE").is_some() {
-        return println!("digest {digest}");
+        return;
     }
+    for output in [run_this_test_elsewhere(), run_this_test_elsewhere()] {
+        for line in &digests {
+            assert!(output.contains(line), "{line}, but another process printed\n{output}");
+        }
+    }
+}
+
+fn run_this_test_elsewhere() -> String {
     let test = thread::current().name().expect("the harness names its threads").to_owned();
-    let elsewhere = Command::new(env::current_exe().expect("a program that runs has a name"))
+    let elsewhere = Command::new(env::current_exe().expect("a running program has a path"))
         .args([&test, "--exact", "--nocapture"])
         .env("ELSEWHERE", "")
         .output();
-    let output = String::from_utf8(elsewhere.expect("it starts").stdout).expect("it is text");
-    assert!(
-        output.contains(&format!("digest {digest}")),
-        "{digest} is not the digest in\n{output}"
-    );
+    String::from_utf8(elsewhere.expect("it starts").stdout).expect("it is text")
 }
