@@ -26,6 +26,7 @@ use crate::run::report::{RunReport, Severity, ViolationReport};
 use crate::scenario::Scenario;
 use crate::story::about::About;
 pub(crate) use crate::story::clients::is_still_read;
+pub use crate::story::clients::{short_answer, short_request};
 pub use crate::story::compared::side_by_side;
 use crate::story::names::Names;
 pub use crate::story::past::gives_promises;
@@ -201,10 +202,7 @@ impl Story {
         }));
         steps.sort_by_key(|step| (step.at, step.events.first().copied().unwrap_or(u64::MAX)));
         let steps = joined(steps, &run.overview.cluster.names);
-        let missed_update = steps.last().filter(|_| is_missed_update).map(|last| {
-            let rest = main.message.split_once(" after ").map_or("", |(_, rest)| rest);
-            format!("{} after {rest}", last.text)
-        });
+        let missed_update = steps.last().filter(|_| is_missed_update).map(|it| it.text.clone());
         let violation = headline::headline(run, main).or(missed_update);
         let pair = clients::stale_read(run, main).or(main.found.contradiction);
         Self {
@@ -270,6 +268,12 @@ impl Story {
 #[must_use]
 pub fn contents(run: &RunReport) -> SortedMap<String, String> {
     Names::of(run).into_contents()
+}
+
+/// The meaning of the digests of log entries in one or two words, such as `write 5`.
+#[must_use]
+pub fn short_contents(run: &RunReport) -> SortedMap<String, String> {
+    Names::of(run).into_short_contents()
 }
 
 /// The naive replacement of a pattern that is off, in a sentence.

@@ -90,7 +90,7 @@ function faultText({ at, upon, for: span, restart, draws: _draws, yields: _yield
 /** @param {Message} message */
 function fateText({ lost, damaged, delay, duplicate }) {
   if (lost) return "lost";
-  return [damaged && "damaged", delay && `arrives after ${delay}`, duplicate && "arrives twice"].filter(Boolean).join(", ");
+  return [damaged && "damaged", delay && `arrives after ${inSeconds(delay)}`, duplicate && "arrives twice"].filter(Boolean).join(", ");
 }
 
 /** Nanoseconds and milliseconds by the thousand are for machines. @param {string} time */
@@ -102,7 +102,7 @@ function inSeconds(time) {
 
 /** JSON without its punctuation. @param {unknown} value @returns {string} */
 function plain(value) {
-  if (Array.isArray(value)) return value.map(plain).join(" | ");
+  if (Array.isArray(value)) return value.map((part) => [part].flat().map(plain).join(" ")).join(" | ");
   if (value === null || typeof value !== "object") return String(value);
   return Object.entries(value).map(([key, inner]) => `${key} ${plain(inner)}`).join(", ");
 }

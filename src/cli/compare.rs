@@ -47,7 +47,10 @@ pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Ex
     };
     let comparison = Comparison::of([compared(0), compared(1)]);
     if let Some(page) = &arguments.report {
-        let scenes = [0, 1].map(|side| Scene::of(runs[side], Some(&stories[side])));
+        let scenes = [0, 1].map(|side| Scene {
+            title: variants[side].label.clone(),
+            ..Scene::of(runs[side], Some(&stories[side]))
+        });
         let texts = [one.to_json(), other.to_json()];
         let divergence = comparison.divergence.as_ref().map(|divergence| divergence.at_ns);
         let run = |side: usize| {

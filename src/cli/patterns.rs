@@ -1,7 +1,7 @@
 //! The page about patterns, for `docs/patterns.md` and `elara explain`.
 //!
 //! It is generated, so that it is always up to date: from the header of each pattern's file, the descriptions of the systems, the
-//! paired runs of the shipped scenarios, and the shortest run that fails without the pattern.
+//! paired runs of the shipped scenarios, and a small run that fails without the pattern.
 
 use crate::kernel::sorted::SortedMap;
 
@@ -16,7 +16,7 @@ use crate::report::shrink::story_text;
 use crate::run::systems::{self, System};
 use crate::scenario::Scenario;
 
-/// The folder in `scenarios/` with the shortest scenarios that fail without a pattern.
+/// The folder in `scenarios/` with small scenarios that fail without a pattern.
 pub const WITHOUT: &str = "without";
 
 /// The folder in `scenarios/` with a scenario for each pattern.
@@ -31,7 +31,7 @@ To learn one:
 
 ```sh
 elara explain majority-quorum                              # what this page says
-elara replay without/majority-quorum                       # the shortest run that fails without it
+elara replay without/majority-quorum                       # a small run that fails without it
 elara run west-coast-partition                             # a scenario that needs it
 elara run west-coast-partition --without majority-quorum   # ... and does not have it
 elara ablate majority-quorum                               # every scenario that shows it, with it and without it
@@ -169,7 +169,7 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
     facts.join("\n")
 }
 
-/// The bug of each system without the pattern, and the shortest run that shows it, with its picture.
+/// The bug of each system without the pattern, and a small run that shows it, with its picture.
 fn without(
     pattern: &Pattern,
     systems: &[&dyn System],
@@ -195,7 +195,7 @@ fn without(
         let name = pattern.name;
         parts.push(format!("![A run without {name}, as a diagram](pictures/{name}.svg)"));
         parts.push(format!("```text\n{story}```"));
-        parts.push(format!("- This run: `{replay}`\n- Before shrinking: `{found}`"));
+        parts.push(format!("- This run: `{replay}`\n- In the full scenario: `{found}`"));
         picture = Some(diagram::render(&Scene::of(&run.report, Some(&run.story))));
     }
     (parts, picture)

@@ -214,7 +214,7 @@ impl fmt::Display for Claim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Role { generation, role, reason } => {
-                write!(f, "is {role:?} of {generation}")?;
+                write!(f, "is {} in {generation}", format!("{role:?}").to_lowercase())?;
                 reason.map_or(Ok(()), |reason| write!(f, ": {reason}"))
             }
             Self::Vote { generation, candidate } => {

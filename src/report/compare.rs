@@ -10,7 +10,7 @@ use serde::Serialize;
 
 pub use crate::report::compare::divergence::Divergence;
 use crate::run::report::{RunReport, RunVerdict};
-use crate::story::{StepSeverity, Story, StoryStep};
+use crate::story::{StepSeverity, Story};
 
 /// One of two runs that are compared. It must have its trace.
 #[derive(Clone, Copy, Debug)]
@@ -113,7 +113,7 @@ fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
         let (own, other) = (runs[side], runs[1 - side]);
         let steps = own.story.steps.iter().map(move |step| {
             let is_root_cause = step.severity == StepSeverity::RootCause;
-            let is_shared = !is_root_cause && happens_in(other.run, own.run, step);
+            let is_shared = !is_root_cause && step.happens_in(other.run, own.run);
             ComparedStep {
                 at_ns: step.at.as_nanos(),
                 text: step.sentence(),
@@ -136,22 +136,11 @@ fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
     steps
 }
 
-/// Whether all events of a step happen in another run too, at the same time.
-fn happens_in(other: &RunReport, own: &RunReport, step: &StoryStep) -> bool {
-    let same = |number: &u64| {
-        let Some(event) = own.recording.event(*number) else { return false };
-        let trace = &other.recording.trace;
-        let at_once = trace[trace.partition_point(|it| it.at < event.at)..].iter();
-        let mut at_once = at_once.take_while(|it| it.at == event.at);
-        at_once.any(|it| (it.node, &it.fact) == (event.node, &event.fact))
-    };
-    !step.events.is_empty() && step.events.iter().all(same)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::kernel::time::Instant;
+    use crate::story::StoryStep;
 
     #[test]
     fn a_step_that_both_runs_have_is_there_once() {

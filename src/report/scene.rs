@@ -83,12 +83,15 @@ pub struct Scene {
     pub evidence: Vec<(String, Option<u64>)>,
     /// The meaning of the digests in these events.
     pub contents: SortedMap<String, String>,
+    /// The same in one or two words, for the boxes of a diagram.
+    #[serde(skip)]
+    pub short_contents: SortedMap<String, String>,
     /// The operations that ended in each step of time, for each group of clients.
     pub activity: Activity,
 }
 
 /// A node or a client.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Lane {
     /// Its name.
     pub name: String,
@@ -123,6 +126,9 @@ pub struct Span {
     /// The lanes that it is about; empty for all lanes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lanes: Vec<u32>,
+    /// For a partition: the nodes on each side.
+    #[serde(skip)]
+    pub sides: Vec<Vec<NodeId>>,
     /// For a node in several groups (replicated logs): the position of the group, from 0, and the number of groups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub part: Option<(u32, u32)>,
@@ -219,6 +225,7 @@ impl Scene {
             .and_then(|story| story.steps.iter().find(|it| it.severity == StepSeverity::RootCause));
         let mut scene = Self {
             contents: contents(run, &events),
+            short_contents: crate::story::short_contents(run),
             title: format!("{}{without}", run.scenario),
             lanes: nodes.chain(clients).collect(),
             length_ns: run.virtual_ns,
@@ -252,6 +259,13 @@ impl Scene {
         events::mark_late(&mut scene.events);
         events::rank(&mut scene);
         scene
+    }
+
+    /// The end of a diagram: the focus, or the end of an operation that proves the violation and succeeds after it.
+    pub(super) fn end_ns(&self) -> u64 {
+        let proofs =
+            self.operations.iter().filter(|it| !it.proves.is_empty() && it.outcome == "ok");
+        proofs.map(|operation| operation.to_ns).fold(self.focus_ns, u64::max)
     }
 }
 
@@ -309,6 +323,7 @@ fn faults(run: &RunReport) -> Vec<Span> {
     let overview = &run.overview;
     let faults = overview.faults.iter().map(|fault| Span {
         text: overview.sides.get(&fault.index).cloned().unwrap_or_default(),
+        sides: overview.nodes_by_side(fault),
         lanes: fault.nodes.iter().map(|node| node.0).collect(),
         ..span(fault.fault.kind(), fault.from, fault.to)
     });

@@ -1,5 +1,6 @@
 //! Builds the report of a run from the outcome of its simulation.
 
+use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use std::mem::take;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::scenario::expectations::Expectation;
 use crate::simulation::outcome::{FaultSpan, Outcome};
 use crate::world::assumptions::{Assumptions, BrokenAssumption};
 use crate::world::cluster::Cluster;
-use crate::world::fault::{Fault, Partition, ScheduledFault, Split, Target};
+use crate::world::fault::{Fault, Partition, PartitionMode, ScheduledFault, Split, Target};
 
 /// Violations of this checker also show what each node waits for.
 const PROGRESS: &str = "progress";
@@ -169,7 +170,7 @@ fn waiting<'a>(outcome: &'a Outcome, overview: &'a Overview) -> impl Iterator<It
                 } else {
                     downtime.exit_reason
                 };
-                format!("is not running ({why}) since {}", downtime.from)
+                format!("is still down ({why})")
             }
             (None, Some((_, text))) if !text.is_empty() => {
                 format!("waits for {text}")
@@ -261,6 +262,34 @@ fn overview(context: &RunContext, outcome: &mut Outcome) -> Overview {
         downtimes: take(&mut outcome.downtimes),
         leaders: take(&mut outcome.leaders),
         timeline: take(&mut outcome.timeline),
+    }
+}
+
+impl Overview {
+    /// The nodes on each side of a partition; empty if the fault does not divide the cluster into sides.
+    #[must_use]
+    pub fn nodes_by_side(&self, span: &FaultSpan) -> Vec<Vec<NodeId>> {
+        let Fault::Partition(partition) = &span.fault else { return Vec::new() };
+        match &partition.shape {
+            _ if matches!(partition.mode, PartitionMode::Slowed(_)) => Vec::new(),
+            Split::Sides(sides) => sides.iter().map(|side| self.nodes_of(side)).collect(),
+            Split::Isolate(target) => {
+                let isolated = self.nodes_of(target);
+                let others = self.cluster.nodes().filter(|node| !isolated.contains(node)).collect();
+                vec![isolated, others]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The nodes of a target whose roles and random choices are resolved.
+    fn nodes_of(&self, target: &Target) -> Vec<NodeId> {
+        match target {
+            Target::Node(node) => vec![*node],
+            Target::Region(region) => self.cluster.regions[*region].nodes.clone(),
+            Target::List(parts) => parts.iter().flat_map(|part| self.nodes_of(part)).collect(),
+            _ => Vec::new(),
+        }
     }
 }
 

@@ -9,6 +9,7 @@ use crate::kernel::ids::RequestId;
 use crate::kernel::time::Instant;
 use crate::run::report::{Event, Fact, RunReport, Severity, ViolationReport};
 use crate::story::answers::ServedAnswer;
+use crate::story::headline::sum;
 use crate::story::past::{causing_message, lasted};
 use crate::story::words::listed;
 use crate::story::{StepSeverity, StoryStep};
@@ -33,12 +34,14 @@ pub(super) fn steps(run: &RunReport, violation: &ViolationReport) -> (Vec<StoryS
     keys.dedup();
     let is_relevant =
         |operation: &ClientOperation<'_>| relevant.iter().any(|it| std::ptr::eq(*it, operation));
-    // Other reads only show that something is lost.
+    // Other reads matter if they show a loss, or if no single write contradicts the read.
+    let needs_reads = violation.severity() == Severity::DataLoss
+        || violation.checker == "linearizability" && stale_read(run, violation).is_none();
     let is_shown = |it: &&ClientOperation<'_>| {
         let operation = &it.invoked.operation;
         let reads = is_read(it.invoked) || operation.function == functions::BALANCES;
         let is_about = relevant.iter().any(|other| other.invoked.operation.key == operation.key);
-        let is_useful = !reads || violation.severity() == Severity::DataLoss && it.ended.is_some();
+        let is_useful = !reads || needs_reads && it.ended.is_some();
         is_relevant(it)
             || all.len() <= ALL_SHOWN_MAX && is_useful && (is_about || relevant.is_empty())
     };
@@ -271,6 +274,7 @@ fn outcome(invoked: &HistoryEvent, ended: &HistoryEvent, by: &str) -> String {
     match ended.phase {
         Phase::Ok
             if !is_read(invoked)
+                && invoked.operation.function != functions::INCREMENT
                 && (ended.operation.value == invoked.operation.value
                     || invoked.operation.function == functions::TRANSFER) =>
         {
@@ -296,8 +300,36 @@ fn answer(operation: &Operation) -> String {
         }
         _ => None,
     });
-    let others = if balances.clone().count() < pairs.len() { "nil for the others" } else { "" };
-    listed(balances.chain((!others.is_empty()).then(|| others.to_owned())).collect())
+    let mut balances: Vec<String> = balances.collect();
+    if balances.is_empty() {
+        return "that all are empty".to_owned();
+    }
+    if balances.len() < pairs.len() {
+        balances.push("nothing else".to_owned());
+    }
+    listed(balances)
+}
+
+/// An operation in few words, for pictures.
+#[must_use]
+pub fn short_request(operation: &Operation) -> String {
+    match (&*operation.function, &operation.value) {
+        (functions::BALANCES, _) => "balances".to_owned(),
+        (functions::TRANSFER, Value::List(values)) if values.len() == 3 => {
+            format!("transfer {} from {} to {}", values[2], values[0], values[1])
+        }
+        _ => operation.to_string(),
+    }
+}
+
+/// The answer to an operation in few words, for pictures.
+#[must_use]
+pub fn short_answer(operation: &Operation) -> String {
+    match (&*operation.function, sum(&operation.value)) {
+        (functions::BALANCES, Some(sum)) => format!("sum {sum}"),
+        (functions::TRANSFER, _) => "done".to_owned(),
+        _ => operation.value.to_string(),
+    }
 }
 
 /// An operation as a clause.

@@ -1,46 +1,112 @@
 //! The stories of two runs that are compared: about the same operations and the same time, even if only one of them failed.
 
+use crate::claim::Claim;
+use crate::claim::membership::Membership;
+use crate::kernel::sorted::SortedSet;
 use crate::kernel::time::Instant;
-use crate::run::report::{Phase, RunReport, Violation, ViolationReport};
+use crate::run::report::{Event, Fact, NoteKind, RunReport, Severity, ViolationReport};
 use crate::scenario::Scenario;
-use crate::story::{StepSeverity, Story};
+use crate::story::past::causing_message;
+use crate::story::{STEPS_MAX, StepSeverity, Story, StoryStep};
 
 /// The stories of two runs, each of which must have its trace. If only one of them has a violation, the story of the other one
 /// shows how the same operations ended there.
 #[must_use]
 pub fn side_by_side(runs: [(&Scenario, &RunReport); 2]) -> [Story; 2] {
-    let [first, second] = runs.map(|(scenario, run)| Story::of_first(scenario, run));
-    let explained = |story: &Option<Story>, run: &RunReport| {
-        let story = story.as_ref()?;
-        run.violations.iter().find(|found| found.checker == story.checker).cloned()
-    };
-    let (of_first, of_second) = (explained(&first, runs[0].1), explained(&second, runs[1].1));
-    [
-        first.unwrap_or_else(|| without_violation(runs[0], of_second.as_ref())),
-        second.unwrap_or_else(|| without_violation(runs[1], of_first.as_ref())),
-    ]
+    let stories = runs.map(|(scenario, run)| Story::of_first(scenario, run));
+    [0, 1].map(|side| {
+        let other = stories[1 - side].as_ref().map(|story| (runs[1 - side].1, story));
+        stories[side].clone().unwrap_or_else(|| without_violation(runs[side], other))
+    })
 }
 
-/// The story of a run without a violation: up to the end of the operations that `found` is about in the other run, or to the end
-/// of the run.
+impl StoryStep {
+    /// Whether all events of this step of the run `own` happen in the other run too, at the same time.
+    #[must_use]
+    pub fn happens_in(&self, other: &RunReport, own: &RunReport) -> bool {
+        let same = |number: &u64| {
+            let Some(event) = own.recording.event(*number) else { return false };
+            let trace = &other.recording.trace;
+            let at_once = trace[trace.partition_point(|it| it.at < event.at)..].iter();
+            let mut at_once = at_once.take_while(|it| it.at == event.at);
+            at_once.any(|it| (it.node, &it.fact) == (event.node, &event.fact))
+        };
+        !self.events.is_empty() && self.events.iter().all(same)
+    }
+}
+
+/// The story of a run without a violation: up to the end of the operations in the story of the failed run, or to the end of
+/// the run.
 fn without_violation(
     (scenario, run): (&Scenario, &RunReport),
-    found: Option<&ViolationReport>,
+    failed: Option<(&RunReport, &Story)>,
 ) -> Story {
-    let requests = found.map(|found| found.found.requests.clone()).unwrap_or_default();
-    let ended = |phase| phase != Phase::Invoke;
-    let ends =
-        run.recording.history.iter().filter(|it| ended(it.phase) && requests.contains(&it.request));
-    let last = ends.map(|event| event.at.as_nanos()).max().unwrap_or(0);
-    let end = found.map_or(run.virtual_ns, |found| found.at_ns.max(last).min(run.virtual_ns));
-    let at = Instant::from_nanos(end);
-    let subject = ViolationReport {
-        at_ns: end,
-        found: Violation { at, requests, ..Violation::default() },
-        ..ViolationReport::default()
-    };
+    let mut subject = ViolationReport { at_ns: run.virtual_ns, ..ViolationReport::default() };
+    let mut events = Vec::new();
+    if let Some((other, story)) = failed
+        && let Some(found) = other.violations.iter().find(|found| found.checker == story.checker)
+    {
+        let numbers = story.steps.iter().flat_map(|step| &step.events);
+        events.extend(numbers.filter_map(|number| other.recording.event(*number)));
+        let is_shown = |request| {
+            events
+                .iter()
+                .any(|event| matches!(&event.fact, Fact::History(it) if it.request == request))
+        };
+        let ends = run.recording.history.iter().filter(|event| is_shown(event.request));
+        let end = ends.map(|event| event.at.as_nanos()).fold(found.at_ns, u64::max);
+        subject.at_ns = end.min(run.virtual_ns);
+        subject.found.requests.clone_from(&found.found.requests);
+        if found.severity() <= Severity::WrongAnswer {
+            subject.checker.clone_from(&found.checker);
+        }
+    }
+    subject.found.at = Instant::from_nanos(subject.at_ns);
     let mut story = Story::of(scenario, run, &subject);
     // Nothing was wrong in the end.
-    story.steps.iter_mut().for_each(|step| step.severity = StepSeverity::None);
-    Story { violation: String::new(), contradiction: String::new(), ..story }
+    for step in &mut story.steps {
+        step.severity = StepSeverity::None;
+        step.contradicted_by.clear();
+    }
+    if let Some((other, _)) = failed {
+        // The other story left these steps out, so they would look like a difference.
+        let is_selected = |step: &StoryStep| events.iter().any(|event| event.at == step.at);
+        story.steps.retain(|step| is_selected(step) || !step.happens_in(other, run));
+    }
+    story.steps.extend(counterparts(run, &events));
+    story.steps.sort_by_key(|step| step.at);
+    let at = story.steps.last().map_or(story.at, |last| last.at.max(story.at));
+    Story { at, off: story.off, steps: story.steps, omitted: story.omitted, ..Story::default() }
+}
+
+/// If events of the failed run are about an announcement, the steps in which nodes learn of it here. If they are about a node's
+/// choice of a leader, the leaders that it names here.
+fn counterparts(run: &RunReport, failed: &[&Event]) -> Vec<StoryStep> {
+    let leader_in = |event: &Event| match event.claim()? {
+        (node, Claim::Membership(Membership::Viewed { leader, .. })) => Some((node, *leader)),
+        _ => None,
+    };
+    let chooser = failed.iter().find_map(|event| Some(leader_in(event)?.0));
+    let (mut informed, mut last_leader) = (SortedSet::new(), None);
+    let steps = run.recording.trace.iter().filter_map(|event| {
+        let node = event.node?;
+        let text = if let Fact::Note(note) = &event.fact
+            && let NoteKind::Knows(source) = note.kind
+            && failed.iter().any(|other| other.fact == event.fact)
+            && informed.insert(node)
+        {
+            if node == source {
+                format!("{node} announces that {}", note.text)
+            } else {
+                let (from, _) = causing_message(run, event)?;
+                format!("{node} learns it from {}", run.overview.endpoint_name(from))
+            }
+        } else {
+            let (_, leader) = leader_in(event).filter(|_| Some(node) == chooser)?;
+            (last_leader.replace(leader) != Some(leader))
+                .then(|| format!("{node} names {leader} leader"))?
+        };
+        Some(StoryStep::new(event.at, run.with_names(&text), [event.number]))
+    });
+    steps.take(STEPS_MAX).collect()
 }

@@ -176,7 +176,7 @@ fn truncation(
     let old = of(NodeId(from.0)).zip(event.node.and_then(of)).filter(|(old, new)| old < new);
     let why = format!("because message {kind} from {other} contradicts it");
     step(format!("{name} removes {removed} from its log, {why}")).contradicted_by(
-        old.map(|(old, _)| format!("{other} leads {old} only, which is over")).unwrap_or_default(),
+        old.map(|(old, _)| format!("{other} is the deposed leader of {old}")).unwrap_or_default(),
     )
 }
 

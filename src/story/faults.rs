@@ -24,13 +24,15 @@ pub(super) fn steps(run: &RunReport, end: Instant) -> Vec<StoryStep> {
         let text = text + &interruptions(run, number);
         let has_lied = disk_losses(run, number).any(|loss| loss.was_reported_durable);
         let severity = if has_lied { StepSeverity::Major } else { StepSeverity::None };
-        StoryStep::new(span.from, text, [number]).with_severity(severity)
+        let events = [number].into_iter().chain(disk_losses(run, number).map(|loss| loss.event));
+        StoryStep::new(span.from, text, events).with_severity(severity)
     });
     steps.collect()
 }
 
 /// The unsynced data that one disk lost with the power.
 struct DiskLoss<'a> {
+    event: u64,
     /// The event with which the node stopped; if the node was down already, the event of the loss.
     stopped: &'a Event,
     node: NodeId,
@@ -48,7 +50,14 @@ fn disk_losses(run: &RunReport, fault: u64) -> impl Iterator<Item = DiskLoss<'_>
         let (cause, node) = (run.recording.event(event.cause)?, event.node?);
         let stopped = if cause.number == fault { event } else { cause };
         let (sectors, is_partial) = (lost + torn, survived > 0);
-        let loss = DiskLoss { stopped, node, sectors, is_partial, was_reported_durable };
+        let loss = DiskLoss {
+            event: event.number,
+            stopped,
+            node,
+            sectors,
+            is_partial,
+            was_reported_durable,
+        };
         ([cause.number, cause.cause].contains(&fault) && (sectors > 0 || was_reported_durable))
             .then_some(loss)
     })

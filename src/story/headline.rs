@@ -107,7 +107,7 @@ fn change(operation: &Operation) -> String {
 }
 
 /// The sum of all balances.
-fn sum(balances: &Value) -> Option<i64> {
+pub(super) fn sum(balances: &Value) -> Option<i64> {
     let Value::List(pairs) = balances else { return None };
     let balance = |pair: &Value| match pair {
         Value::List(pair) => Some(pair.get(1)?.as_int().unwrap_or(0)),

@@ -12,6 +12,9 @@ use crate::run::report::{Event, Fact, RunReport};
 /// The maximal number of causes between a request and its log entry.
 const CAUSES_MAX: usize = 32;
 
+const NO_OP: &str = "the no-op of a new leader";
+const NEW_SESSION: &str = "new session";
+
 /// The names of requests, and of the digests of entries.
 pub(super) struct Names<'a> {
     run: &'a RunReport,
@@ -64,7 +67,7 @@ impl<'a> Names<'a> {
                 continue;
             }
             let name = if elections.get(&event.node) == Some(&event.cause) {
-                "the no-op of a new leader".into()
+                NO_OP.into()
             } else {
                 names.request_of(event).unwrap_or_else(|| "an entry of no client".into())
             };
@@ -77,6 +80,24 @@ impl<'a> Names<'a> {
         self.digests
     }
 
+    pub fn into_short_contents(self) -> SortedMap<String, String> {
+        let invoked = self.run.recording.history.iter().filter(|it| it.phase == Phase::Invoke);
+        let operations: SortedMap<String, &Operation> =
+            invoked.map(|event| (self.request(event.request), &event.operation)).collect();
+        let short = |name: &str| match operations.get(name) {
+            Some(Operation { function, value: Value::Int(value), .. }) => {
+                Some(format!("{function} {value}"))
+            }
+            Some(operation) => Some(operation.function.to_string()),
+            None if name == NO_OP => Some("no-op".into()),
+            None => name.ends_with(NEW_SESSION).then(|| "session".into()),
+        };
+        self.digests
+            .into_iter()
+            .filter_map(|(digest, name)| Some((digest, short(&name)?)))
+            .collect()
+    }
+
     /// A client opens a session with request 0, which is not in its history.
     fn name_sessions(&mut self) {
         for event in &self.run.recording.trace {
@@ -85,7 +106,7 @@ impl<'a> Names<'a> {
                 && let Some(delivered) = self.run.recording.event(event.cause)
                 && let Fact::Delivered { from, .. } = delivered.fact
             {
-                let name = format!("{}'s new session", self.run.overview.endpoint_name(from));
+                let name = format!("{}'s {NEW_SESSION}", self.run.overview.endpoint_name(from));
                 self.requests.insert(request.to_string(), name);
             }
         }
@@ -126,6 +147,15 @@ impl<'a> Names<'a> {
             let name = self.digests.get(core).or_else(|| self.requests.get(core));
             if self.requests.contains_key(core) && words.last().is_some_and(|it| it == "request") {
                 words.pop();
+                // "applies index 4 (c0's write) for c0's write" would say it twice.
+                if let ([.., entry, last], Some(name)) = (&words[..], name)
+                    && last == "for"
+                    && word == core
+                    && entry.contains(name)
+                {
+                    words.pop();
+                    continue;
+                }
             }
             words.push(match name {
                 Some(name) => word.replace(core, name),

@@ -138,9 +138,7 @@ fn lost_update(
         after.iter().find(|it| it.cause == sent.number && matches!(it.fact, Fact::Lost { .. }))?;
     let Fact::Sent { kind, .. } = sent.fact else { return None };
     let (from, to) = (run.overview.name(from), run.overview.name(to));
-    let text = format!(
-        "{from} tells {to} of it once, in message {kind}, which is lost, and does not repeat it"
-    );
+    let text = format!("{from} sends it to {to} only once, and that {kind} message is lost");
     Some(
         StoryStep::new(lost.at, text, [sent.number, lost.number])
             .with_severity(StepSeverity::Major),

@@ -1,6 +1,6 @@
-//! `docs/patterns.md`, the runs in it (the shortest scenario that fails without each pattern), and the pictures in
+//! `docs/patterns.md`, the runs in it (a small scenario that fails without each pattern), and the pictures in
 //! `docs/pictures/`. All are generated: `ELARA_WRITE_PATTERNS=1 cargo test --release --test long patterns::` writes them.
-//! Only a run that does not fail any more is cut down again, because that takes seconds.
+//! Only a run that does not fail any more is cut down again, so you may improve a run by hand.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,14 +16,15 @@ use elara::explore::shrink::explained::explain;
 use elara::explore::shrink::{ShrinkOptions, shrink};
 use elara::explore::sweep::{SweepOptions, sweep};
 use elara::patterns::PATTERNS;
-use elara::report::diagram::render;
+use elara::report::diagram::{render, render_pair};
 use elara::report::scene::Scene;
 use elara::run::options::RunOptions;
+use elara::run::report::RunVerdict;
 use elara::run::run;
 use elara::run::systems::shipped;
 use elara::scenario::Scenario;
 use elara::scenario::expectations::{Expectation, RecordedFailure};
-use elara::story::Story;
+use elara::story::{Story, side_by_side};
 
 use crate::common;
 
@@ -36,6 +37,8 @@ const OPERATIONS_MAX: usize = 20;
 const SEEDS_MAX: u64 = 50;
 /// How many runs it may take to cut one down.
 const RUNS_MAX: u64 = 10_000;
+/// The pictures of a pair of runs with more events take seconds, and are not tested.
+const DRAWN_EVENTS_MAX: usize = 20_000;
 
 #[test]
 fn the_text_without_each_pattern_agrees_with_its_run() {
@@ -70,6 +73,36 @@ fn the_text_without_each_pattern_agrees_with_its_run() {
     for (name, picture) in &page.pictures {
         keep_fresh(&format!("docs/pictures/{name}"), picture);
     }
+}
+
+/// The playground shows both runs. A run that is *unknown* with the pattern would not show that the pattern helps.
+#[test]
+fn each_small_run_is_ok_with_its_pattern_and_both_pictures_agree_with_their_stories() {
+    for (name, off) in from_disk().iter().filter(|(name, _)| name.starts_with(WITHOUT)) {
+        let on = &Scenario { without: Vec::new(), expect: Expectation::Ok, ..off.clone() };
+        let options = RunOptions { keep_trace: true, ..RunOptions::default() };
+        let runs = [on, off].map(|scenario| run(scenario, &options).expect("it runs"));
+        assert_eq!(runs[0].verdict, RunVerdict::Ok, "{name}: {}", runs[0]);
+        if runs.iter().any(|run| run.recording.trace.len() > DRAWN_EVENTS_MAX) {
+            continue;
+        }
+        let stories = side_by_side([(on, &runs[0]), (off, &runs[1])]);
+        let scenes = [0, 1].map(|side| Scene::of(&runs[side], Some(&stories[side])));
+        let pictures = render_pair(scenes.each_ref(), None);
+        assert_eq!(texts(&pictures[0], "name"), texts(&pictures[1], "name"), "{name}: the lanes");
+        for (picture, story) in pictures.iter().zip(&stories) {
+            let numbers = texts(picture, "badge-text");
+            for step in 1..=story.steps.len() {
+                assert!(numbers.contains(&&*step.to_string()), "{name}: step {step} is not drawn");
+            }
+        }
+    }
+}
+
+/// The texts of a picture that have this class.
+fn texts<'a>(picture: &'a str, class: &str) -> Vec<&'a str> {
+    let lines = picture.lines().filter(|line| line.contains(&format!("class=\"{class}\"")));
+    lines.filter_map(|line| Some(line.strip_suffix("</text>")?.split_once('>')?.1)).collect()
 }
 
 /// The runs that the README shows: the cut between the coasts with and without the pattern that it needs, and the loss of all

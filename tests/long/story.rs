@@ -74,14 +74,11 @@ const CAUSES: [(&str, &[&str]); 42] = [
         "generation-clock",
         &[
             "n2 removes the entries from index 2 to index 4",
-            "though n3 leads generation 1 only",
+            "though n3 is the deposed leader of generation 1",
             "(n3 is paused)",
         ],
     ),
-    (
-        "gossip-dissemination",
-        &["n1 tells n4 of it once, in message records, which is lost, and does not repeat it"],
-    ),
+    ("gossip-dissemination", &["n1 sends it to n4 only once, and that records message is lost"]),
     (
         "heartbeat",
         &[
@@ -98,7 +95,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
     (
         "idempotent-receiver",
         &[
-            "n2 applies index 4",
+            "n1 applies index 4",
             "it had executed the same request at index 3",
             "whose answer was lost, and asks it again",
         ],
@@ -114,7 +111,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
     ),
     (
         "key-range-partitions",
-        &["n1 serves key 3 in group 0, though group 0 has given this key to another group"],
+        &["n1 serves key 1 in group 0, though group 0 has given this key to another group"],
     ),
     (
         "lamport-clock",
@@ -122,7 +119,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
     ),
     (
         "lease",
-        &["its lease is not valid any more, and data-1 has owned its partition since 1.631 s"],
+        &["its lease is not valid any more, and data-1 has owned its partition since 1.879 s"],
     ),
     (
         "low-water-mark",
@@ -181,9 +178,9 @@ const CAUSES: [(&str, &[&str]); 42] = [
     ),
     (
         "single-socket-channel",
-        &["n3 appends index 1", "though n2, which sent it, has c0's event 60 in log 0 there"],
+        &["n2 appends index 1", "though n1, which sent it, has c0's event 10 in log 0 there"],
     ),
-    ("state-watch", &["data-3 owned its partition from 3.002 s to 3.504 s"]),
+    ("state-watch", &["data-2 owned its partition from 3.002 s to 3.502 s"]),
     ("swim", &["n1 counts n3 as failed after one ping without an answer"]),
     (
         "tombstone-retention",
@@ -193,8 +190,11 @@ const CAUSES: [(&str, &[&str]); 42] = [
         "two-phase-commit",
         &["n1 executes its part of c0's transfer", "another part has not been executed yet"],
     ),
-    ("version-vector", &["by the newer cart [836], though nobody has taken 616 out"]),
-    ("versioned-value", &["n1 reads -3 from key 3, though the read is to show 0.620 s"]),
+    ("version-vector", &["by the newer cart [10], though nobody has taken 20 out"]),
+    (
+        "versioned-value",
+        &["n2 reads 5 from key 2, though this value is newer than the read's timestamp"],
+    ),
     (
         "write-ahead-log",
         &[

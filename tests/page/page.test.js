@@ -134,11 +134,11 @@ test("keys, buttons and the slider step through the events", async (context) => 
   await page.keyboard.press("v");
   assert.match(await current(page), /both lead generation 1/);
   await page.keyboard.press("ArrowUp");
-  assert.match(await current(page), /n2 is Leader of generation 1/);
+  assert.match(await current(page), /n2 is leader in generation 1/);
   await page.keyboard.press("ArrowRight");
   assert.match(await current(page), /both lead generation 1/);
   await page.getByRole("button", { name: "The previous event" }).click();
-  assert.match(await current(page), /n2 is Leader of generation 1/);
+  assert.match(await current(page), /n2 is leader in generation 1/);
   await page.keyboard.press("Home");
   const first = await page.locator(".details .when").innerText();
   assert.match(first, /^0\.000000 s/);

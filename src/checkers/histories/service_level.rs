@@ -127,7 +127,7 @@ impl BuiltInChecker for ServiceLevelChecker {
         let message = if (in_time as f64) < share.as_f64() * invoked as f64 {
             let percent = 100.0 * share.as_f64();
             format!(
-                "{in_time} of {invoked} operations were answered within {within:?}, not {percent:.1} %"
+                "{in_time} of {invoked} operations were answered within {within:?}; the target is {percent:.1} %"
             )
         } else if (self.answered as f64) < promised {
             let answered = self.answered;
@@ -184,7 +184,7 @@ mod tests {
             one_slow.at(133).invoke(1, write(1)).at(145).ok(1, 5).at_once().phase("quiet");
         assert_violation(
             &check(&two_slow),
-            "1 of 3 operations were answered within 10ms, not 50.0 %",
+            "1 of 3 operations were answered within 10ms; the target is 50.0 %",
         );
         assert_violation(&check(&two_slow), "c1 invokes write k1 1: took 12ms");
     }

@@ -93,7 +93,7 @@ impl FailureDetectorAccuracy {
         }
         let (watcher, watched) = pair;
         let message = format!(
-            "{watcher} suspected {watched}, which lives, {} times within a minute; {} are allowed",
+            "{watcher} suspected the live node {watched} {} times within a minute; the limit is {}",
             mistakes.len(),
             self.mistakes_per_minute
         );
@@ -213,7 +213,7 @@ mod tests {
     fn frequent_mistakes_are_a_violation() {
         let mistake = |script: Script| script.thinks(0, 1, Suspects).thinks(0, 1, Trusts);
         let verdict = check(&mistake(mistake(quiet(Trusts).at(120)).at(60_119)));
-        assert_violation(&verdict, "2 times within a minute; 1 are allowed");
+        assert_violation(&verdict, "2 times within a minute; the limit is 1");
         assert_violation(&verdict, "60.119000s node#0 suspects node#1");
         assert_ok(&check(&mistake(mistake(quiet(Trusts).at(120)).at(60_120)).at(61_000)));
         assert_ok(&check(&mistake(mistake(quiet(Trusts).at(104)).at(110)).at(200)));

@@ -85,19 +85,19 @@ impl fmt::Display for Agreement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Began { transaction, participants } => {
-                write!(f, "asks {participants} participants to vote on transaction {transaction}")
+                let ending = if participants == 1 { "" } else { "s" };
+                write!(
+                    f,
+                    "asks {participants} participant{ending} to vote on transaction {transaction}"
+                )
             }
             Self::Voted { transaction, participant, vote } => {
-                write!(
-                    f,
-                    "votes {vote:?} on transaction {transaction} for participant {participant}"
-                )
+                let vote = format!("{vote:?}").to_lowercase();
+                write!(f, "votes {vote} on transaction {transaction} for participant {participant}")
             }
             Self::Decided { transaction, participant, decision } => {
-                write!(
-                    f,
-                    "decides {decision:?} of transaction {transaction} for participant {participant}"
-                )
+                let decision = format!("{decision:?}").to_lowercase();
+                write!(f, "{decision}s transaction {transaction} for participant {participant}")
             }
             Self::Proposed { instance, value } => {
                 write!(f, "proposes {value:016x} for instance {instance}")

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! n2 gets message append-reply from n1. Then
-//!   with majority-quorum:     n2 does nothing yet
+//!   with majority-quorum:     n2 takes no such step
 //!   without majority-quorum:  n2 knows index 2 to be committed; answers c0: ok
 //! ```
 
@@ -14,7 +14,7 @@ use serde::Serialize;
 use crate::kernel::sorted::SortedMap;
 use crate::report::compare::words::sentence;
 use crate::report::text::span;
-use crate::run::report::{DiskAction, Event, Fact, RunReport, first_difference};
+use crate::run::report::{Claim, DiskAction, Event, Fact, RunReport, first_difference};
 use crate::story;
 
 /// The maximal number of consequences that are named.
@@ -73,7 +73,7 @@ impl Divergence {
             let actor = runs[0].recording.event(cause).and_then(|event| runs[0].endpoint_of(event));
             let actor = actor.map(|actor| runs[0].overview.endpoint_name(actor));
             then[silent] =
-                format!("{} does nothing yet", actor.unwrap_or_else(|| "the node".into()));
+                format!("{} takes no such step", actor.unwrap_or_else(|| "the node".into()));
         }
         let cause = runs[0].recording.event(cause).map(|event| words(0, event));
         Some(Self {
@@ -96,7 +96,10 @@ fn consequences(
     let events =
         run.recording.trace[since..].iter().filter(|event| cause > 0 && event.cause == cause);
     let described = events.map(|event| {
-        let (subject, clause) = sentence(run, event, contents);
+        let (subject, mut clause) = sentence(run, event, contents);
+        if matches!(event.fact, Fact::TimerFired { .. }) {
+            clause = format!("fires at {}", span(event.at.as_nanos()));
+        }
         Consequence { subject, clause, weight: weight(&event.fact) }
     });
     described.collect()
@@ -106,7 +109,9 @@ fn consequences(
 const fn weight(fact: &Fact) -> u8 {
     match fact {
         Fact::Marked(_) => 0,
-        Fact::Disk {
+        Fact::TimerFired { .. }
+        | Fact::Claimed(Claim::Durable { .. } | Claim::Holds { .. } | Claim::Delivery(_))
+        | Fact::Disk {
             action: DiskAction::Open | DiskAction::Read | DiskAction::Directory, ..
         } => 1,
         Fact::Disk { .. } | Fact::Sent { .. } => 2,
@@ -131,7 +136,14 @@ fn described(consequences: &[&Consequence], weight: u8) -> String {
     for Consequence { subject, clause, .. } in consequences.iter().filter(|it| it.weight == weight)
     {
         let text = if subject == last { clause.clone() } else { format!("{subject} {clause}") };
-        if !sentences.contains(&text) {
+        // The same message to several nodes is one clause.
+        if let Some((action, receiver)) =
+            text.rsplit_once(" to ").filter(|_| text.starts_with("sends message"))
+            && let Some(previous) =
+                sentences.last_mut().filter(|it| it.contains(&format!("{action} to ")))
+        {
+            *previous = format!("{} and {receiver}", previous.replace(" and ", ", "));
+        } else if !sentences.contains(&text) {
             sentences.push(text);
         }
         last = subject;
@@ -208,7 +220,7 @@ mod tests {
     use crate::kernel::ids::{GroupId, LogIndex, NodeId};
     use crate::kernel::time::Instant;
     use crate::report::sample;
-    use crate::run::report::{Claim, Endpoint};
+    use crate::run::report::Endpoint;
 
     fn run(facts: Vec<(u64, Fact)>) -> RunReport {
         let mut run = sample::split_brain();
@@ -246,7 +258,7 @@ mod tests {
         let divergence = Divergence::of([&with, &without]).expect("they differ");
         assert_eq!((divergence.at_ns, divergence.same_events), (2_000_000, 1));
         assert_eq!(divergence.cause, "e2 gets message append-reply from e1");
-        assert_eq!(divergence.then, ["e2 syncs its disk", "e2 does nothing yet"]);
+        assert_eq!(divergence.then, ["e2 syncs its disk", "e2 takes no such step"]);
     }
 
     #[test]

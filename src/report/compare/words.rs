@@ -1,7 +1,7 @@
 //! Events of the trace as short sentences.
 
 use crate::kernel::sorted::SortedMap;
-use crate::run::report::{DiskAction, Event, Fact, HistoryEvent, Phase, RunReport, Stop};
+use crate::run::report::{Claim, DiskAction, Event, Fact, HistoryEvent, Phase, RunReport, Stop};
 
 /// The number of digits in the digest of an entry.
 const DIGITS: usize = 16;
@@ -54,6 +54,12 @@ pub(super) fn sentence(
             "loses data that its disk had reported as synced".into()
         }
         Fact::DiskLost { lost, torn, .. } => format!("loses {} unsynced sectors", lost + torn),
+        Fact::Claimed(Claim::Apply { index, digest, .. }) => {
+            with_contents(&format!("applies {index} ({digest:016x})"), contents)
+        }
+        Fact::Claimed(Claim::Holds { digest, .. }) => {
+            with_contents(&format!("stores a value with the digest {digest:016x}"), contents)
+        }
         Fact::Claimed(claim) => with_contents(&run.with_names(&claim.to_string()), contents),
         Fact::Marked(mark) => format!("reaches the mark {mark}"),
         Fact::FaultBegan { kind, .. } => return ("the fault".into(), format!("{kind} begins")),

@@ -6,6 +6,7 @@ use crate::report::diagram::time::SpaceNeed;
 use crate::report::scene::choice::{Choice, NodeEvent};
 use crate::report::scene::{Scene, SceneOperation};
 use crate::report::xml::escaped;
+use crate::run::report::functions;
 
 /// The font size, the height of a line, and the padding.
 const SIZE: i32 = 11;
@@ -14,8 +15,12 @@ const APART: i32 = 6;
 
 /// The texts for the beginning and the end of an operation.
 fn label(operation: &SceneOperation) -> (String, String) {
+    let is_echo = |result: &str| {
+        operation.asked.ends_with(&format!(" {result}"))
+            && !operation.asked.starts_with(functions::INCREMENT)
+    };
     let end = match (&*operation.outcome, &*operation.result) {
-        ("ok", result) if operation.asked.ends_with(result) => "ok".into(),
+        ("ok", result) if is_echo(result) => "ok".into(),
         ("ok", result) => format!("ok: {result}"),
         ("fail", why) => format!("failed: {why}"),
         ("", _) => String::new(),
@@ -52,6 +57,9 @@ fn implies(one: &str, other: &str) -> bool {
     let (verb, object) = one.split_once(' ').unwrap_or_default();
     let (other_verb, other_object) = other.split_once(' ').unwrap_or_default();
     let implied: &[&str] = match verb {
+        // The node replays its log.
+        "log" => return other_verb == "appends",
+        "accepts" => &["proposes"],
         "leads" => &["candidate"],
         "applies" => &["appends", "commits", "learns"],
         _ => &[],
@@ -62,7 +70,7 @@ fn implies(one: &str, other: &str) -> bool {
 
 /// All boxes. `distance` is the distance between two lanes.
 pub(super) fn event_boxes(scene: &Scene, choice: &Choice, distance: i32) -> Vec<EventBox> {
-    let widest = (distance - 26).min(130);
+    let widest = (distance - 20).min(130);
     let mut event_boxes: Vec<EventBox> = Vec::new();
     let simultaneous = choice.node_events.chunk_by(|a, b| (a.at, a.lane) == (b.at, b.lane));
     for events in simultaneous {
@@ -107,7 +115,7 @@ pub(super) fn event_boxes(scene: &Scene, choice: &Choice, distance: i32) -> Vec<
             },
         };
         event_boxes.push(event_box(operation.from_ns, &invocation));
-        if !result.is_empty() && operation.to_ns <= scene.focus_ns {
+        if !result.is_empty() && operation.to_ns <= scene.end_ns() {
             event_boxes.push(event_box(operation.to_ns, &result));
         }
     }

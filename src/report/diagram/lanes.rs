@@ -6,7 +6,7 @@ use crate::report::diagram::EDGE;
 use crate::report::diagram::canvas::{Anchor, Canvas, wrapped};
 use crate::report::diagram::legend::{self, Legend};
 use crate::report::diagram::moments::{LANE, Plan, TIMES};
-use crate::report::diagram::walls::Partition;
+use crate::report::diagram::walls::sort_by_side;
 use crate::report::scene::choice::{Choice, Message};
 use crate::report::scene::{Scene, SceneOperation, Span};
 use crate::report::xml::escaped;
@@ -17,7 +17,7 @@ const HALF: i32 = LANE / 2;
 
 /// Selects and orders the lanes: nodes on the same side of a partition are together, and clients are at the edges, near the node
 /// that answered them.
-pub(super) fn shown(scene: &Scene, choice: &Choice, partitions: &[Partition]) -> Vec<usize> {
+pub(super) fn shown(scene: &Scene, choice: &Choice) -> Vec<usize> {
     let nodes: Vec<usize> =
         (0..scene.lanes.len()).filter(|&lane| scene.lanes[lane].group.is_empty()).collect();
     let active: SortedSet<usize> = choice
@@ -29,9 +29,7 @@ pub(super) fn shown(scene: &Scene, choice: &Choice, partitions: &[Partition]) ->
     let few = nodes.len() <= IDLE_MAX;
     let mut lanes: Vec<usize> =
         nodes.into_iter().filter(|node| few || active.contains(node)).collect();
-    if let Some(first) = partitions.first() {
-        lanes.sort_by_key(|&lane| first.side(lane));
-    }
+    sort_by_side(scene, &mut lanes);
     let nodes = lanes.clone();
     let mut clients: SortedMap<usize, &SceneOperation> = SortedMap::new();
     for &index in &choice.operations {
@@ -89,6 +87,7 @@ pub(super) fn draw(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend) {
     if !plan.scene.violation.is_empty() {
         let (y, (left, right)) = (plan.scale.y(plan.scene.focus_ns), plan.sides());
         canvas.push(format_args!("<path d=\"M{left} {y}H{right}\" class=\"edge-bad\"/>"));
+        legend.explain(17, "<path d=\"M-16 0H16\" class=\"edge-bad\"/>", "the check fails");
     }
     let (left, right) = plan.sides();
     for &(y, _) in &plan.scale.breaks {
@@ -129,7 +128,8 @@ fn stretch(plan: &Plan<'_>, end: i32, span: &Span) -> Option<(i32, i32)> {
         return None;
     }
     let top = if span.from_ns <= first { plan.top - 16 } else { plan.scale.y(span.from_ns) };
-    let bottom = if span.to_ns >= last { end } else { plan.scale.y(span.to_ns) };
+    let bottom =
+        if span.to_ns >= last.min(plan.scene.length_ns) { end } else { plan.scale.y(span.to_ns) };
     Some((top, bottom))
 }
 
@@ -165,10 +165,14 @@ fn draw_role(
 /// Writes the generations into the lanes, where boxes leave space.
 pub(super) fn label_generations(plan: &Plan<'_>, canvas: &mut Canvas) {
     let end = plan.scale.end.max(plan.top);
-    for role in plan.scene.roles.iter().filter(|role| role.text.len() <= 2) {
+    for role in plan
+        .scene
+        .roles
+        .iter()
+        .filter(|role| role.text.len() <= 2 && role.text != "0" && role.part.is_none())
+    {
         let lane = role.lanes.first().and_then(|lane| plan.x(*lane as usize));
         let (Some(x), Some((top, bottom))) = (lane, stretch(plan, end, role)) else { continue };
-        let (x, _) = strip(x, role);
         let positions = (top + 12..bottom - 3).step_by(3).map(|y| (x, y));
         let is_free = |&(x, y): &(i32, i32)| canvas.is_free([x - 8, y - 10, x + 8, y + 2]);
         if let Some(position) = positions.take(20).find(is_free) {
@@ -202,12 +206,12 @@ fn draw_operations(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend, en
         let operation = &plan.scene.operations[index];
         let Some(x) = plan.x(operation.lane as usize) else { continue };
         let top = plan.scale.y(operation.from_ns);
-        let is_unfinished = operation.outcome.is_empty() || operation.to_ns > plan.scene.focus_ns;
+        let is_unfinished = operation.outcome.is_empty() || operation.to_ns > plan.scene.end_ns();
         let bottom = if is_unfinished { end } else { plan.scale.y(operation.to_ns) };
         let (class, order, meaning) = match &*operation.outcome {
-            "ok" => ("ok", 6, "an operation that succeeded"),
-            "fail" => ("fail", 7, "an operation that failed"),
-            _ => ("info", 8, "an operation with unknown outcome"),
+            "ok" => ("ok", 6, "succeeded"),
+            "fail" => ("fail", 7, "failed"),
+            _ => ("info", 8, "outcome unknown"),
         };
         let look = format!("class=\"{class}\"");
         band(canvas, (x, top, bottom), &look);
@@ -225,6 +229,6 @@ fn draw_walls(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend) {
             "<rect x=\"{x}\" y=\"{top}\" width=\"10\" height=\"{height}\" fill=\"url(#w)\"><title>{title}</title></rect>"
         ));
         let sample = "<rect x=\"-5\" y=\"-8\" width=\"10\" height=\"16\" fill=\"url(#w)\"/>";
-        legend.explain(9, sample, "a partition");
+        legend.explain(9, sample, "a cut between the nodes beside it");
     }
 }

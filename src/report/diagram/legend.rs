@@ -6,6 +6,7 @@ use crate::report::diagram::EDGE;
 use crate::report::diagram::canvas::{Anchor, Canvas, width};
 
 const LINE: i32 = 20;
+const NOTE_LINE: i32 = 15;
 const SAMPLE: i32 = 40;
 
 /// The symbols that occur, each drawn as a sample, 34 wide and 14 high around (0, 0).
@@ -38,8 +39,8 @@ impl Legend {
             canvas.text((x + SAMPLE, y), ("small dim", 11), Anchor::Start, meaning);
             x += needed;
         }
-        for note in &self.notes {
-            y += LINE;
+        for (number, note) in self.notes.iter().enumerate() {
+            y += if number == 0 { LINE } else { NOTE_LINE };
             canvas.text((EDGE, y), ("small dim", 11), Anchor::Start, note);
         }
         y

@@ -2,31 +2,26 @@
 //! and the steps of the story are on the right.
 
 use crate::report::diagram::boxes::EventBox;
-use crate::report::diagram::canvas::{Anchor, Canvas, wrapped};
+use crate::report::diagram::canvas::{Canvas, wrapped};
 use crate::report::diagram::legend::Legend;
 use crate::report::diagram::steps::Steps;
 use crate::report::diagram::time::{SpaceNeed, TimeScale};
-use crate::report::diagram::walls::{Partition, Wall, walls};
+use crate::report::diagram::walls::{Wall, walls};
 use crate::report::diagram::{EDGE, WIDTH, boxes, heading, lanes, messages};
 use crate::report::scene::Scene;
 use crate::report::scene::choice::Choice;
-use crate::report::scene::wording::DIGITS;
 use crate::report::text::with_thousands_separators;
 
 /// The widths of the times on the left, and of the steps on the right.
 pub(super) const TIMES: i32 = 58;
 pub(super) const STEPS: i32 = 300;
 /// The width of one of two pictures side by side, and the position of their first moment.
-const HALF_WIDTH: i32 = 600;
+const HALF_WIDTH: i32 = 520;
 const TOP: i32 = 62;
 /// The minimal distance between two lanes. Many lanes make the picture wider.
 const LANE_MIN: i32 = 86;
 /// The maximal distance in one of two pictures, so that a picture with two lanes fits on a phone.
 const LANE_MAX: i32 = 138;
-/// The room above a line for a text, and for a box that begins there.
-const LABEL: i32 = 30;
-/// The maximal number of contents of log entries that are explained.
-const CONTENTS_MAX: usize = 8;
 /// The width of a lane.
 pub(super) const LANE: i32 = 16;
 
@@ -43,8 +38,6 @@ pub(super) struct Plan<'a> {
     pub walls: Vec<Wall>,
     pub event_boxes: Vec<EventBox>,
     pub top: i32,
-    /// Whether the texts of the steps are on the right.
-    pub has_texts: bool,
 }
 
 impl Plan<'_> {
@@ -71,19 +64,31 @@ impl Plan<'_> {
 
 /// The picture without its frame, and its size.
 pub(super) fn draw(scene: &Scene) -> (Canvas, i32, i32) {
-    let draft = Draft::of(scene, (WIDTH, STEPS));
+    let choice = Choice::of(scene);
+    let lanes = lanes::shown(scene, &choice);
+    let draft = Draft::of(scene, (choice, lanes), (WIDTH, STEPS));
     let mut canvas = Canvas::default();
     let top = heading(scene, &mut canvas, draft.width) + 56;
-    let steps = Steps::of(scene);
-    let mut needs = steps.needs(draft.lanes.len());
+    let mut needs = draft.steps.needs(draft.lanes.len());
     needs.extend(draft.needs());
-    draft.finish(canvas, (TimeScale::new(needs, top), top), Some(steps), None)
+    draft.finish(canvas, (TimeScale::new(needs, top), top), None)
 }
 
-/// The pictures of two runs side by side, with one scale of time, so that the same moment has the same height in both. They have
-/// neither heading nor texts. A line marks the moment at which the runs diverge.
+/// The pictures of two runs side by side, with the same lanes and one scale of time, so that they are easy to compare. They
+/// have neither heading nor texts. A line marks the moment at which the runs diverge.
 pub(super) fn draw_pair(scenes: [&Scene; 2], divergence: Option<u64>) -> [(Canvas, i32, i32); 2] {
-    let [first, second] = scenes.map(|scene| Draft::of(scene, (HALF_WIDTH, 0)));
+    let [mut first, mut second] = scenes.map(|scene| {
+        let choice = Choice::of(scene);
+        let lanes = lanes::shown(scene, &choice);
+        (choice, lanes)
+    });
+    if scenes[0].lanes == scenes[1].lanes {
+        first.1.retain(|lane| !second.1.contains(lane));
+        second.1.append(&mut first.1);
+        first.1.clone_from(&second.1);
+    }
+    let [first, second] = [(scenes[0], first), (scenes[1], second)]
+        .map(|(scene, shown)| Draft::of(scene, shown, (HALF_WIDTH, 0)));
     let mut needs = first.needs();
     let columns = first.lanes.len();
     needs.extend(
@@ -93,15 +98,15 @@ pub(super) fn draw_pair(scenes: [&Scene; 2], divergence: Option<u64>) -> [(Canva
     let divergence = divergence.filter(|_| !needs.is_empty());
     needs.extend(divergence.map(|at| SpaceNeed { at, column, height: 0 }));
     let scale = TimeScale::new(needs, TOP);
-    [first, second]
-        .map(|draft| draft.finish(Canvas::default(), (scale.clone(), TOP), None, divergence))
+    [first, second].map(|draft| draft.finish(Canvas::default(), (scale.clone(), TOP), divergence))
 }
 
 /// The parts of a picture that do not depend on the scale of time.
 struct Draft<'a> {
     scene: &'a Scene,
     choice: Choice,
-    partitions: Vec<Partition>,
+    steps: Steps,
+    has_texts: bool,
     lanes: Vec<usize>,
     lane_distance: i32,
     event_boxes: Vec<EventBox>,
@@ -110,16 +115,18 @@ struct Draft<'a> {
 
 impl<'a> Draft<'a> {
     /// The draft of a picture with this width, or more if it has many lanes, and this space for texts on the right.
-    fn of(scene: &'a Scene, (width, texts): (i32, i32)) -> Self {
-        let choice = Choice::of(scene);
-        let partitions = Partition::all(scene);
-        let lanes = lanes::shown(scene, &choice, &partitions);
+    fn of(
+        scene: &'a Scene,
+        (choice, lanes): (Choice, Vec<usize>),
+        (width, texts): (i32, i32),
+    ) -> Self {
         let count = lanes.len().max(1) as i32;
         let most = if texts == 0 { LANE_MAX } else { width };
         let lane_distance = ((width - 2 * EDGE - TIMES - texts) / count).clamp(LANE_MIN, most);
         let width = 2 * EDGE + TIMES + texts + lane_distance * count;
         let event_boxes = boxes::event_boxes(scene, &choice, lane_distance);
-        Self { scene, choice, partitions, lanes, lane_distance, event_boxes, width }
+        let (steps, has_texts) = (Steps::of(scene), texts > 0);
+        Self { scene, choice, steps, has_texts, lanes, lane_distance, event_boxes, width }
     }
 
     fn needs(&self) -> Vec<SpaceNeed> {
@@ -127,6 +134,7 @@ impl<'a> Draft<'a> {
         let need = |at, lane| SpaceNeed { at, column: column(lane), height: 0 };
         let boxes = self.event_boxes.iter().filter_map(|event_box| event_box.need(&self.lanes));
         let ends = self.choice.messages.iter();
+        let boxes = boxes.chain(self.steps.needs_on(&self.lanes));
         boxes.chain(ends.flat_map(|it| [need(it.sent, it.from), need(it.ended, it.to)])).collect()
     }
 
@@ -134,35 +142,27 @@ impl<'a> Draft<'a> {
         self,
         mut canvas: Canvas,
         (scale, top): (TimeScale, i32),
-        steps: Option<Steps>,
         divergence: Option<u64>,
     ) -> (Canvas, i32, i32) {
-        let Self { scene, choice, partitions, lanes, lane_distance, event_boxes, width } = self;
+        let Self { scene, choice, steps, has_texts, lanes, lane_distance, event_boxes, width } =
+            self;
         let first = EDGE + TIMES + lane_distance / 2;
-        let walls = walls(&partitions, &lanes, (first, lane_distance));
-        let has_texts = steps.is_some();
-        let plan = Plan {
-            scene,
-            choice,
-            lanes,
-            first,
-            lane_distance,
-            scale,
-            walls,
-            event_boxes,
-            top,
-            has_texts,
-        };
+        let walls = walls(scene, &lanes, (first, lane_distance));
+        let plan =
+            Plan { scene, choice, lanes, first, lane_distance, scale, walls, event_boxes, top };
         let mut legend = Legend::default();
         legend.notes = notes(&plan, width);
         lanes::draw(&plan, &mut canvas, &mut legend);
         messages::draw(&plan, &mut canvas, &mut legend);
-        steps.unwrap_or_else(|| Steps::of(scene)).draw(&plan, &mut canvas);
         boxes::draw(&plan, &mut canvas);
+        if has_texts {
+            steps.draw_texts(&plan, &mut canvas);
+        }
+        steps.draw_numbers(&plan, &mut canvas);
         lanes::label_generations(&plan, &mut canvas);
         messages::label(&plan, &mut canvas);
         if let Some(at) = divergence {
-            draw_divergence(&plan, &mut canvas, at);
+            draw_divergence(&plan, &mut canvas, &mut legend, at);
         }
         let bottom = legend.draw(&mut canvas, plan.scale.end + 34, width);
         (canvas, width, bottom + EDGE)
@@ -170,44 +170,23 @@ impl<'a> Draft<'a> {
 }
 
 /// A line at the moment at which two runs diverge.
-fn draw_divergence(plan: &Plan<'_>, canvas: &mut Canvas, at: u64) {
+fn draw_divergence(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend, at: u64) {
+    const LOOK: &str = "class=\"stop\" stroke-dasharray=\"7 4\"";
     let (y, (left, right)) = (plan.scale.y(at) - 9, plan.sides());
-    canvas.draw_below(format_args!(
-        "<path d=\"M{left} {y}H{right}\" class=\"stop\" stroke-dasharray=\"7 4\"/>"
-    ));
-    // The text is written at an end of the line where it covers no box.
-    let is_free = |lane: Option<&usize>| {
-        let mut boxes = plan.event_boxes.iter().filter(|it| Some(&it.lane) == lane);
-        boxes.all(|it| !(y - LABEL..=y).contains(&plan.scale.y(it.at)))
-    };
-    let is_right = is_free(plan.lanes.last()) || !is_free(plan.lanes.first());
-    let (x, anchor) = if is_right { (right, Anchor::End) } else { (left, Anchor::Start) };
-    canvas.text((x, y - 5), ("halo", 11), anchor, "from here on the runs differ");
+    canvas.draw_below(format_args!("<path d=\"M{left} {y}H{right}\" {LOOK}/>"));
+    legend.explain(16, &format!("<path d=\"M-16 0H16\" {LOOK}/>"), "the runs begin to differ");
 }
 
 /// The notes below the legend.
 fn notes(plan: &Plan<'_>, width: i32) -> Vec<String> {
     let mut notes = Vec::new();
     let room = width.min(WIDTH) - 2 * EDGE;
-    let is_drawn = |digest: &str| {
-        let short = format!("({})", &digest[..DIGITS]);
-        plan.choice.node_events.iter().any(|it| it.label.contains(&short))
-    };
-    let contents = plan.scene.contents.iter().filter(|(digest, _)| is_drawn(digest));
-    let contents = contents.map(|(digest, meaning)| format!("{} is {meaning}", &digest[..DIGITS]));
-    let contents: Vec<String> = contents.take(CONTENTS_MAX).collect();
-    if !contents.is_empty() {
-        let text = format!(
-            "Numbers are indices of log entries. The digests in brackets are contents: {}.",
-            contents.join("; ")
-        );
-        notes.extend(wrapped(&text, 11, room, 4));
+    if plan.choice.node_events.iter().any(|event| event.label.contains('(')) {
+        notes.extend(wrapped("A log entry is shown as: index (content).", 11, room, 4));
     }
     if plan.choice.routine > 0 {
         let routine = with_thousands_separators(plan.choice.routine as u64);
-        let text = format!(
-            "{routine} more messages are not shown: heartbeats, their answers, and others without consequences here."
-        );
+        let text = format!("{routine} other messages, such as heartbeats, are not shown.");
         notes.extend(wrapped(&text, 11, room, 4));
     }
     notes

@@ -5,7 +5,7 @@
 use crate::report::diagram::canvas::{Anchor, Canvas, area, width, wrapped};
 use crate::report::diagram::legend::{self, Legend};
 use crate::report::diagram::steps::step_text;
-use crate::report::diagram::walls::Partition;
+use crate::report::diagram::walls::{separates, sort_by_side};
 use crate::report::diagram::{EDGE, WIDTH, heading, lanes};
 use crate::report::scene::{Scene, Span};
 use crate::report::xml::escaped;
@@ -89,16 +89,12 @@ impl Overview<'_> {
     }
 
     fn lanes(&mut self) {
-        let partitions = Partition::all(self.scene);
         let nodes = self.scene.lanes.iter().take_while(|lane| lane.group.is_empty()).count();
         let mut nodes: Vec<usize> = (0..nodes.min(LANES_MAX)).collect();
-        if let Some(first) = partitions.first() {
-            nodes.sort_by_key(|&node| first.side(node));
-        }
+        sort_by_side(self.scene, &mut nodes);
         for (index, &node) in nodes.iter().enumerate() {
-            let separates =
-                |it: &&Partition| index > 0 && it.side(nodes[index - 1]) != it.side(node);
-            let walls: Vec<&Partition> = partitions.iter().filter(separates).collect();
+            let is_wall = |fault: &&Span| index > 0 && separates(fault, nodes[index - 1], node);
+            let walls: Vec<&Span> = self.scene.faults.iter().filter(is_wall).collect();
             if !walls.is_empty() {
                 for wall in walls {
                     self.wall(wall);
@@ -108,17 +104,16 @@ impl Overview<'_> {
             self.node(node);
             self.y += NEXT;
         }
-        self.faults(&partitions);
+        self.faults(&nodes);
     }
 
     /// Draws the faults that no lane and no partition shows, in as few rows as possible.
-    fn faults(&mut self, partitions: &[Partition]) {
+    fn faults(&mut self, nodes: &[usize]) {
         let scene = self.scene;
         let is_visible = |fault: &Span| {
-            let is_wall =
-                partitions.iter().any(|it| (it.from, it.to) == (fault.from_ns, fault.to_ns));
+            let is_wall = nodes.windows(2).any(|pair| separates(fault, pair[0], pair[1]));
             let stops = ["crash", "power-failure", "pause"].contains(&&*fault.kind);
-            stops || fault.kind == "partition" && is_wall
+            stops || is_wall
         };
         let mut row_ends: Vec<i32> = Vec::new();
         for fault in scene.faults.iter().filter(|fault| !is_visible(fault)) {
@@ -139,8 +134,8 @@ impl Overview<'_> {
         }
     }
 
-    fn wall(&mut self, wall: &Partition) {
-        let ends = (self.x(wall.from), self.x(wall.to));
+    fn wall(&mut self, wall: &Span) {
+        let ends = (self.x(wall.from_ns), self.x(wall.to_ns));
         let text = format!("cut: {}", wall.text);
         self.rect(ends, (self.y + 3, 10), "fill=\"url(#w)\"", &text);
         let fits = |text: &&str| width(text, 11) + 20 <= ends.1 - ends.0;

@@ -1,7 +1,5 @@
 //! The steps of the story: numbered texts on the right, and the same numbers at their events.
 
-use crate::kernel::sorted::SortedSet;
-
 use crate::report::diagram::canvas::{Anchor, Canvas, wrapped};
 use crate::report::diagram::moments::{Plan, STEPS};
 use crate::report::diagram::time::SpaceNeed;
@@ -19,6 +17,8 @@ const NUMBER: i32 = 24;
 /// The time and the lines of each step.
 pub(super) struct Steps {
     steps: Vec<(u64, Vec<String>)>,
+    /// The lane of the node or client that each step is about.
+    lanes: Vec<Option<usize>>,
 }
 
 /// The text of a step in the picture.
@@ -34,7 +34,30 @@ impl Steps {
         let violated = format!("{} is violated", scene.checker);
         let end = (!scene.violation.is_empty()).then_some((scene.focus_ns, violated));
         let lines = |text: &str| wrapped(text, SIZE, STEPS - NUMBER, 7);
-        Self { steps: steps.chain(end).map(|(at, text)| (at, lines(&text))).collect() }
+        let lanes = scene.story.iter().map(|step| lane_of(scene, step)).collect();
+        Self { steps: steps.chain(end).map(|(at, text)| (at, lines(&text))).collect(), lanes }
+    }
+
+    /// The heights that the numbers need on these lanes.
+    pub fn needs_on(&self, lanes: &[usize]) -> impl Iterator<Item = SpaceNeed> {
+        self.steps.iter().enumerate().map(|(number, (at, _))| {
+            let column = lanes.iter().position(|lane| self.lanes.get(number) == Some(&Some(*lane)));
+            SpaceNeed { at: *at, column: column.unwrap_or(0), height: HEIGHT }
+        })
+    }
+
+    /// Writes the number of each step on its lane or on its partition, or else as near to it as there is room.
+    pub fn draw_numbers(&self, plan: &Plan<'_>, canvas: &mut Canvas) {
+        let (left, right) = plan.sides();
+        for (number, step) in plan.scene.story.iter().enumerate() {
+            let y = plan.scale.y(self.steps[number].0);
+            let wall = || plan.walls.iter().find(|wall| wall.from == step.at_ns).map(|wall| wall.x);
+            let best =
+                self.lanes[number].and_then(|lane| plan.x(lane)).or_else(wall).unwrap_or(left);
+            let is_free = |x: &i32| canvas.is_free([x - 6, y - 6, x + 6, y + 6]);
+            let x = (left..=right).filter(is_free).min_by_key(|x| x.abs_diff(best));
+            badge(canvas, (x.unwrap_or(best), y), number + 1, step.is_wrong);
+        }
     }
 
     /// The heights that the steps need, in this column.
@@ -47,27 +70,19 @@ impl Steps {
         simultaneous.map(need).collect()
     }
 
-    pub fn draw(&self, plan: &Plan<'_>, canvas: &mut Canvas) {
+    pub fn draw_texts(&self, plan: &Plan<'_>, canvas: &mut Canvas) {
         let (_, right) = plan.sides();
         let x = right + 12;
         let mut free = 0;
-        let mut used = SortedSet::new();
         for (number, (at, lines)) in self.steps.iter().enumerate() {
             let moment = plan.scale.y(*at);
             let y = moment.max(free);
             let is_end = number == plan.scene.story.len();
             let is_wrong = plan.scene.story.get(number).is_some_and(|step| step.is_wrong);
-            if !plan.has_texts {
-                if !is_end {
-                    mark(plan, canvas, number, &mut used);
-                }
-                continue;
-            }
             if is_end {
                 cross(canvas, (x, y));
             } else {
                 badge(canvas, (x, y), number + 1, is_wrong);
-                mark(plan, canvas, number, &mut used);
             }
             let class = if is_end || is_wrong { "step bad" } else { "step" };
             for (line, text) in lines.iter().enumerate() {
@@ -101,35 +116,15 @@ pub(super) fn badge(canvas: &mut Canvas, (x, y): (i32, i32), number: usize, is_w
     canvas.text((x, y + 4), ("badge-text", 11), Anchor::Middle, &number.to_string());
 }
 
-/// Writes the number of a step at its subject: at a box of its events, at a box with its time on a lane that it names, or at the
-/// partition that begins then.
-fn mark(plan: &Plan<'_>, canvas: &mut Canvas, number: usize, used: &mut SortedSet<(i32, i32)>) {
-    let step = &plan.scene.story[number];
-    let at = moment(plan.scene, step);
-    let lane = |name: &str| plan.scene.lanes.iter().position(|lane| lane.name == name);
-    let facts = plan.scene.events.iter().map(Fact);
-    let events = facts.filter(|fact| step.events.contains(&fact.event()));
-    let events: Vec<(usize, u64)> =
-        events.filter_map(|fact| Some((lane(fact.text("on"))?, fact.at()))).collect();
-    let is_named =
-        |lane: usize| step.text.split(' ').any(|word| word == plan.scene.lanes[lane].name);
-    let mut event_boxes = plan.event_boxes.iter();
-    let found = event_boxes.find(|event_box| {
-        let has_event = events.contains(&(event_box.lane, event_box.at));
-        let is_named = step.events.is_empty() && event_box.at == at && is_named(event_box.lane);
-        (has_event || is_named)
-            && !used.contains(&(event_box.lane as i32, plan.scale.y(event_box.at)))
-    });
-    let position = if let Some(event_box) = found {
-        let y = plan.scale.y(event_box.at);
-        used.insert((event_box.lane as i32, y));
-        plan.x(event_box.lane).map(|x| (x - event_box.half() - 7, y))
-    } else {
-        let wall = plan.walls.iter().find(|wall| wall.from == step.at_ns);
-        let position = wall.map(|wall| (wall.x, plan.scale.y(wall.from)));
-        position.filter(|position| used.insert(*position))
+/// The lane of the first event of a step. For a fault, that of the node that it stops; without events, that of the subject.
+fn lane_of(scene: &Scene, step: &SceneStep) -> Option<usize> {
+    let lane = |name: &str| scene.lanes.iter().position(|lane| lane.name == name);
+    let Some(&first) = step.events.first() else {
+        return lane(step.text.split([' ', '\'']).next()?);
     };
-    if let Some(position) = position {
-        badge(canvas, position, number + 1, step.is_wrong);
-    }
+    let is_part = |fact: &Fact<'_>| {
+        fact.event() == first
+            || fact.cause() == first && ["stopped", "paused", "wiped"].contains(&fact.kind())
+    };
+    scene.events.iter().map(Fact).filter(is_part).find_map(|fact| lane(fact.text("on")))
 }

@@ -24,7 +24,7 @@ text{font-family:Helvetica,Arial,sans-serif;fill:#1f2528}
 .wall{stroke:#c08a2d;stroke-width:1.5}
 .grid{stroke:#1f2528;stroke-opacity:.13}.done{fill:#a9cdb8}
 .ok{fill:#a9cdb8;stroke:#3f7a5a}.fail{fill:#fdfdfc;stroke:#a9b1b4;stroke-dasharray:4 3}
-.info{fill:#fdfdfc;stroke:#c08a2d;stroke-dasharray:1 3}
+.info{fill:#fdfdfc;stroke:#c08a2d;stroke-dasharray:3 2}
 @media(prefers-color-scheme:dark){text{fill:#e4e8e9}.ground{fill:#15191b;stroke:#2c3438}.card{fill:#15191b}
 .dim{fill:#98a3a8}
 .halo{fill:#98a3a8;stroke:#15191b}.bad,.head-bad{fill:#ff8a7f}.edge-bad{stroke:#ff8a7f}.on{fill:#15191b}

@@ -154,6 +154,13 @@ fn a_picture_shows_what_is_in_the_trace() {
     }
 }
 
+/// In this run only the leader is cut off, and the other two nodes exchange no message at first.
+#[test]
+fn a_wall_stands_only_between_the_sides_of_a_partition() {
+    let walls = walls::walls(&failure("request-waiting-list"), &[0, 1, 2], (0, 100));
+    assert_eq!(walls.iter().map(|wall| wall.x).collect::<Vec<_>>(), [50]);
+}
+
 #[test]
 fn a_long_run_has_a_small_picture() {
     let scene = long(4_000);

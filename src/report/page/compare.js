@@ -64,21 +64,22 @@ function pair({ compare, pictures, runs, ...page }, choose) {
   );
   const long = divergence?.["at-ns"] ? `for ${span(divergence["at-ns"])}` : "at first";
   const about = divergence
-    ? [make("strong", {}, `The same ${long}`)]
+    ? [make("strong", {}, `The runs are the same ${long}`)]
     : [make("strong", {}, "The two runs are the same"), ": all events and their times."];
-  if (divergence) about.push(divergence.cause ? `, until ${divergence.cause}. Then` : ". Then");
-  const then = (divergence?.then ?? []).map((text, side) => make("p", { class: `then side-${side}` }, `${sentence(text)}.`));
+  if (divergence) about.push(divergence.cause ? `, until ${divergence.cause}.` : ".");
+  const then = (divergence?.then ?? []).map((text) => make("p", { class: "then" }, `Then ${text}.`.replace("….", "…")));
   const columns = runs.map(({ scene }, side) =>
     make(
       "div",
       { class: `side side-${side}` },
-      ...views(subject, side),
+      make("h3", {}, sentence(compare.runs[side].label)),
+      make("ol", {}, ...scene.story.map(line)),
+      make("div", {}, ...views(subject, side)),
       make(
         "div",
         { class: "scroller", tabindex: 0 },
         make("img", { src: `data:image/svg+xml,${encodeURIComponent(pictures[side])}`, alt: compare.runs[side].result }),
       ),
-      make("ol", {}, ...scene.story.map(line)),
     ),
   );
   const element = make(
@@ -113,6 +114,6 @@ function line(step, number) {
     make("time", {}, `${moment(step["at-ns"])} s`),
     " ",
     ...(isWrong ? [make("strong", {}, "Root cause: ")] : []),
-    `${step.text}.`,
+    `${step.text.replace(/(\d) (m?s)\b/g, "$1\u00a0$2")}.`,
   );
 }

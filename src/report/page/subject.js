@@ -1,7 +1,8 @@
-// The data of additional pictures of two compared runs: the spread of a change, the files of a node, and the order of operations.
+// The data of additional pictures of two compared runs: the spread of a change, the files of a node, the order of operations,
+// and their latency.
 
 /** @typedef {{ scene: import("./data.js").Scene }} Run */
-/** @typedef {{ news?: News, disk?: Disk, orders?: Orders }} Subject */
+/** @typedef {{ news?: News, disk?: Disk, orders?: Orders, latency?: Latency[] }} Subject */
 
 /** With more operations than this, the picture of the orders is hard to read. */
 const ORDERED_MAX = 7;
@@ -9,7 +10,20 @@ const ORDERED_MAX = 7;
 /** @param {Run[]} runs @returns {Subject} */
 export function subjectOf(runs) {
   const failed = runs.find(({ scene }) => scene.violation)?.scene;
-  return failed ? { news: newsOf(runs, failed), disk: diskOf(runs, failed), orders: ordersOf(runs, failed) } : {};
+  if (!failed) return {};
+  const latency = failed.checker === "service-level" ? runs.map(latencyOf) : undefined;
+  return { news: newsOf(runs, failed), disk: diskOf(runs, failed), orders: ordersOf(runs, failed), latency };
+}
+
+/**
+ * @typedef {{ count: number, percentiles: [number, number][] }} Latency of the successful operations, in nanoseconds
+ * @param {Run} run
+ * @returns {Latency}
+ */
+function latencyOf({ scene }) {
+  const all = scene.operations.filter((it) => it.outcome === "ok").map((it) => it["to-ns"] - it["from-ns"]);
+  all.sort((one, other) => one - other);
+  return { count: all.length, percentiles: [50, 90, 99].map((it) => [it, all[Math.floor((all.length * it) / 100)] ?? 0]) };
 }
 
 /**

@@ -1,6 +1,6 @@
 // Pictures of the data from `subject.js`, each for one of the two runs.
 
-import { draw, make, moment } from "./dom.js";
+import { draw, make, moment, span } from "./dom.js";
 
 /** @typedef {import("./subject.js").Subject} Subject */
 
@@ -8,16 +8,27 @@ import { draw, make, moment } from "./dom.js";
 const ORDERS = { line: 24, width: 460, from: 190, to: 270 };
 
 /** @param {Subject} subject @param {number} side */
-export function views({ news, disk, orders }, side) {
+export function views({ news, disk, orders, latency }, side) {
   return [
     ...(news ? [spread(news, side)] : []),
     ...(disk ? [files(disk, side)] : []),
     ...(orders ? [crossings(orders, side)] : []),
+    ...(latency ? [percentiles(latency, side)] : []),
   ];
 }
 
 /** @param {string} title @param {Element} content */
 const view = (title, content) => make("div", { class: "view" }, make("p", {}, title), content);
+
+/** @param {import("./subject.js").Latency[]} runs @param {number} side */
+function percentiles(runs, side) {
+  const longest = Math.max(1, ...runs.flatMap((run) => run.percentiles.map(([, took]) => took)));
+  const rows = runs[side].percentiles.map(([percent, took]) =>
+    make("li", {}, make("b", {}, `p${percent}`), make("i", { style: `width: ${(took / longest) * 100}%` }), span(took)),
+  );
+  const title = `The latency of ${runs[side].count.toLocaleString("en")} operations`;
+  return view(title, make("ul", { class: "files latency" }, ...rows));
+}
 
 /**
  * Which nodes know the news, and since when.
@@ -55,7 +66,7 @@ function files({ node, runs }, side) {
       make("span", {}, state === "synced" ? size : state === "lost" ? `${size}, partly lost` : `${size}, not synced`),
     );
   });
-  const more = deleted > 0 ? `, and ${deleted} that it has deleted` : "";
+  const more = deleted > 0 ? ` (it has deleted ${deleted} others)` : "";
   return view(`The files of ${node}${more}`, make("ul", { class: "files" }, ...rows));
 }
 

@@ -7,13 +7,15 @@ use crate::kernel::sorted::{SortedMap, SortedSet};
 
 use crate::report::scene::fact::Fact;
 use crate::report::scene::past::Past;
-use crate::report::scene::wording::label;
+use crate::report::scene::wording::{DIGITS, content, label};
 use crate::report::scene::{Scene, SceneOperation};
 
 /// The maximal numbers of messages, events of nodes and operations in a picture.
 const MESSAGES_MAX: usize = 34;
 const NODE_EVENTS_MAX: usize = 30;
-const OPERATIONS_MAX: usize = 5;
+const OPERATIONS_MAX: usize = 6;
+/// The length up to which the content of a log entry stays on one line.
+const UNBROKEN_MAX: usize = 8;
 /// Events with less weight are routine.
 const WEIGHT_MIN: u32 = 20;
 
@@ -74,9 +76,9 @@ pub(in crate::report) struct Choice {
 
 impl Choice {
     pub fn of(scene: &Scene) -> Self {
-        let facts: Vec<Fact<'_>> = scene.events.iter().map(Fact).collect();
+        let end = scene.end_ns();
         let facts: Vec<Fact<'_>> =
-            facts.into_iter().filter(|fact| fact.at() <= scene.focus_ns).collect();
+            scene.events.iter().map(Fact).filter(|fact| fact.at() <= end).collect();
         let operations = operations(scene, &facts);
         let past = Past::of(scene, &facts, &operations);
         let (sent_times, messages) = messages(scene, &facts, (&past, &operations));
@@ -103,17 +105,22 @@ impl Choice {
     }
 }
 
-/// The operations to draw, the most important first: those that show the violation, those of the story, others on the same
-/// object. Without a story, the latest ones fill the remaining space.
+/// The operations to draw, the most important first: those that show the violation, those of the story, or else others on the
+/// same object. Without a story, the latest ones fill the remaining space.
 fn operations(scene: &Scene, facts: &[Fact<'_>]) -> Vec<usize> {
     let is_cause = |it: &&Fact<'_>| it.kind() == "operation" && scene.causes.contains(&it.event());
     let causes: SortedSet<(u64, u64)> =
         facts.iter().filter(is_cause).map(|it| (it.number("process"), it.at())).collect();
-    let story_times = scene.story.iter().map(|step| step.at_ns);
-    let story_times: SortedSet<u64> = story_times.collect();
+    let is_step = |it: &&Fact<'_>| {
+        it.text("phase") == "invoke"
+            && scene.story.iter().any(|step| step.events.contains(&it.event()))
+    };
+    let steps: SortedSet<(u64, u64)> =
+        facts.iter().filter(is_step).map(|it| (it.number("process"), it.at())).collect();
     let shows_violation = |it: &SceneOperation| {
         let ends = [(it.process, it.from_ns), (it.process, it.to_ns)];
-        it.to_ns == scene.focus_ns || ends.iter().any(|end| causes.contains(end))
+        steps.is_empty() && it.to_ns == scene.focus_ns
+            || ends.iter().any(|end| causes.contains(end))
     };
     let object = |it: &SceneOperation| it.asked.split(' ').nth(1).map(str::to_owned);
     // The administrator has no lane.
@@ -126,8 +133,8 @@ fn operations(scene: &Scene, facts: &[Fact<'_>]) -> Vec<usize> {
         all.iter().filter(|(_, it)| shows_violation(it)).map(|(_, it)| object(it)).collect();
     let weight = |it: &SceneOperation| match () {
         () if shows_violation(it) => 3,
-        () if story_times.contains(&it.from_ns) => 2,
-        () if objects.contains(&object(it)) => 1,
+        () if steps.contains(&(it.process, it.from_ns)) => 2,
+        () if steps.is_empty() && objects.contains(&object(it)) => 1,
         () => 0,
     };
     let mut chosen: Vec<(u32, usize)> =
@@ -248,8 +255,14 @@ fn unsynced(facts: &[Fact<'_>]) -> SortedSet<u64> {
 /// The events of nodes to draw, in order of time.
 fn node_events(scene: &Scene, facts: &[Fact<'_>], past: &Past) -> Vec<NodeEvent> {
     let unsynced = unsynced(facts);
-    let node_events = facts.iter().filter_map(|fact| {
+    let weighty = facts.iter().filter(|fact| past.weight(fact.event()) >= WEIGHT_MIN);
+    let node_events = weighty.filter_map(|fact| {
         let mut label = label(*fact)?;
+        if let Some(digest) = content(*fact) {
+            let meaning = scene.short_contents.get(digest).map_or(&digest[..DIGITS], |it| it);
+            let space = if meaning.len() <= UNBROKEN_MAX { "\u{a0}" } else { " " };
+            label = format!("{label} ({})", meaning.replace(' ', space));
+        }
         if unsynced.contains(&fact.event()) {
             label.push_str(", no\u{a0}sync");
         }

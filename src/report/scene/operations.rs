@@ -63,7 +63,7 @@ fn invocation(run: &RunReport, event: &HistoryEvent) -> SceneOperation {
     SceneOperation {
         lane,
         process: event.process,
-        asked: event.operation.to_string(),
+        asked: crate::story::short_request(&event.operation),
         from_ns: event.at.as_nanos(),
         to_ns: run.virtual_ns,
         ..SceneOperation::default()
@@ -74,7 +74,7 @@ fn complete(operation: &mut SceneOperation, event: &HistoryEvent) {
     operation.outcome = event.phase.to_string();
     operation.to_ns = event.at.as_nanos();
     operation.result = match event.phase {
-        Phase::Ok => event.operation.value.to_string(),
+        Phase::Ok => crate::story::short_answer(&event.operation),
         _ => event.reason.to_owned(),
     };
 }

@@ -18,7 +18,7 @@ const TIMER: u32 = 12;
 /// The weight of steps of the story, and of events about the same entry or the same node as the violation.
 const STORY: u32 = 80;
 const SAME_SUBJECT: u32 = 38;
-/// The weight of the log entries of operations that are drawn.
+/// The weight of the requests and log entries of operations that are drawn.
 const ENTRY: u32 = 23;
 /// The earlier operations of a client, and its retries, are not causes, so they lose all weight.
 const RETRY: u32 = 100;
@@ -44,7 +44,19 @@ impl Past {
             .map(|&index| &scene.operations[index])
             .flat_map(|it| [(it.process, it.from_ns), (it.process, it.to_ns)])
             .collect();
-        let entries = entries(facts, &ends);
+        let requests = requests(facts, &ends);
+        let of_requests = || facts.iter().filter(|fact| requests.contains(fact.text("request")));
+        let entries: SortedSet<_> = of_requests()
+            .filter(|fact| fact.claims("apply"))
+            .filter_map(|fact| content(*fact))
+            .collect();
+        let mut last_arrivals = SortedMap::new();
+        for fact in of_requests().filter(|fact| fact.kind() == "requested") {
+            last_arrivals.insert(fact.text("request"), fact.event());
+        }
+        let start = scene.story.first().map_or(0, |step| step.at_ns);
+        let start = ends.iter().map(|(_, at)| *at).fold(start, u64::min);
+        let mut seen = SortedSet::new();
         let mut past = Self { weights: SortedMap::new(), is_causal: SortedSet::new() };
         let clients: SortedSet<&str> = scene
             .lanes
@@ -59,8 +71,17 @@ impl Past {
                 cause_facts.iter().any(|it| are_related(*it, *fact)) && label(*fact).is_some();
             let own_weight = match () {
                 () if is_cause => 100,
+                () if fact.at() < start => 0,
                 () if is_related => SAME_SUBJECT,
-                () if entries.contains(&entry(*fact)) => ENTRY,
+                () if content(*fact).is_some_and(|it| entries.contains(it)) => ENTRY,
+                () if last_arrivals.get(fact.text("request")) == Some(&event) => ENTRY,
+                // Every replica of a participant claims its vote and its decision.
+                () if fact.claims("agreement")
+                    && content(*fact).is_none()
+                    && seen.insert(fact.text("text")) =>
+                {
+                    ENTRY
+                }
                 () => weight(*fact, &ends),
             };
             past.follow(event, (own_weight, is_cause), &known, &clients);
@@ -68,6 +89,10 @@ impl Past {
             if story_events.contains(&event) {
                 let weight = past.weights.entry(event).or_default();
                 *weight = STORY.max(*weight);
+                // A note shows little without the message that led to it.
+                if fact.kind() == "note" {
+                    past.follow(fact.cause(), (ENTRY, false), &known, &clients);
+                }
             }
         }
         past
@@ -113,25 +138,12 @@ impl Past {
     }
 }
 
-/// The index and the content of the log entry that a claim is about.
-fn entry(fact: Fact<'_>) -> (u64, Option<&str>) {
-    (fact.number("index"), content(fact))
-}
-
-/// The log entries of these operations.
-fn entries<'a>(
-    facts: &[Fact<'a>],
-    ends: &SortedSet<(u64, u64)>,
-) -> SortedSet<(u64, Option<&'a str>)> {
+/// The requests of the operations with these ends.
+fn requests<'a>(facts: &[Fact<'a>], ends: &SortedSet<(u64, u64)>) -> SortedSet<&'a str> {
     let ends = facts.iter().filter(|fact| {
         fact.kind() == "operation" && ends.contains(&(fact.number("process"), fact.at()))
     });
-    let requests: SortedSet<&str> = ends.map(|fact| fact.text("request")).collect();
-    let applied = facts.iter().filter(|fact| fact.claims("apply"));
-    applied
-        .filter(|fact| requests.contains(fact.text("request")))
-        .map(|fact| entry(*fact))
-        .collect()
+    ends.map(|fact| fact.text("request")).collect()
 }
 
 /// Whether two claims are about the same log entry, or come from one node and are about the same other node.
@@ -141,7 +153,7 @@ fn are_related(one: Fact<'_>, other: Fact<'_>) -> bool {
     // Matches "suspects n1" and "trusts n1", but not "names n1 leader of a view".
     let subject =
         |fact: Fact<'_>| fact.text("text").split_once(' ').map(|(_, subject)| subject.to_owned());
-    index > 0 && index == other.number("index")
+    index > 0 && index == other.number("index") && one.number("group") == other.number("group")
         || of_members && one.text("on") == other.text("on") && subject(one) == subject(other)
 }
 
@@ -160,9 +172,10 @@ fn weight(fact: Fact<'_>, ends: &SortedSet<(u64, u64)>) -> u32 {
     match (fact.kind(), fact.text("claim"), fact.text("role")) {
         ("operation", ..) if ends.contains(&(fact.number("process"), fact.at())) => 60,
         ("claim", "role", "leader") => 42,
-        ("claim", "role", "candidate")
-        | ("claim", "vote" | "agreement" | "lease" | "delivery" | "version", _) => 21,
-        ("claim", "recovered", _) if fact.at() > 0 => 21,
+        ("claim", "role", "candidate") | ("claim", "vote", _) => 21,
+        ("claim", "lease", _) if !fact.text("text").starts_with("accepts") => 21,
+        ("claim", "recovered", _) if fact.number("index") > 0 => 21,
+        ("delivered", ..) if fact.is_late() => 20,
         (
             "stopped" | "started" | "paused" | "resumed" | "wiped" | "disk-lost" | "disk-suspect"
             | "disk",

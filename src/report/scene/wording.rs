@@ -20,26 +20,26 @@ pub(in crate::report) fn label(fact: Fact<'_>) -> Option<String> {
                 if fact.text("text").starts_with("promises") { "promises" } else { "votes for" };
             format!("{verb} {}", fact.text("candidate"))
         }
-        ("claim", "append") => format!("appends {}", entry(fact)),
-        ("claim", "apply") => format!("applies {}", entry(fact)),
+        ("claim", "append") => format!("appends {index}"),
+        ("claim", "apply") => format!("applies {index}"),
         ("claim", "commit") => format!("commits {index}"),
-        ("claim", "truncate") => format!("drops from {index}"),
-        ("claim", "recovered") => format!("recovers {index}"),
+        ("claim", "truncate") => format!("truncates from {index}"),
+        ("claim", "recovered") => format!("log ends at {index}"),
         ("claim", "durable" | "recovering" | "holds" | "snapshot" | "ownership") => return None,
         ("claim", "agreement") => agreement(fact.text("text")),
         ("claim", "delivery") => delivery(fact.text("text")),
-        ("claim", "lease") => {
-            short(&fact.text("text").replace("the lease on ", "").replace(" with", ","))
-        }
+        ("claim", "lease") => lease(fact.text("text")),
+        ("claim", "membership") => fact.text("text").split(" of view").next()?.to_owned(),
+        ("note", _) if !fact.text("knows-of").is_empty() => fact.text("text").to_owned(),
         ("claim", _) => short(fact.text("text")),
         ("stopped", _) => match fact.text("reason") {
             "crash" => "crashes".into(),
             "power-failure" => "loses power".into(),
             _ => "exits".into(),
         },
-        ("started", _) if fact.number("incarnation") > 1 => "starts again".into(),
+        ("started", _) if fact.number("incarnation") > 1 => "restarts".into(),
         ("paused", _) => "is paused".into(),
-        ("resumed", _) => "goes on".into(),
+        ("resumed", _) => "resumes".into(),
         ("wiped", _) => "disk is emptied".into(),
         ("disk-suspect", _) => "disk may lose data".into(),
         ("disk-lost", _) if fact.number("lost") + fact.number("torn") > 0 => {
@@ -53,17 +53,23 @@ pub(in crate::report) fn label(fact: Fact<'_>) -> Option<String> {
     })
 }
 
-/// Shortens "learns that such a value is chosen for instance 3" to three words.
+/// Shortens "learns that such a value is chosen for instance 3" to two words.
 fn agreement(text: &str) -> String {
     let verb = text.split(' ').next().unwrap_or_default();
-    let value = text.split(' ').find(|word| is_digest(word)).map(|digest| &digest[..DIGITS]);
-    match (value, text.rsplit_once("instance ")) {
-        (Some(value), Some((_, instance))) => format!("{verb} {instance} ({value})"),
-        // Readers do not know the number of a transaction.
-        _ => short(text.split_once(" transaction").map_or(text, |(action, _)| action))
-            .trim_end_matches(" on")
-            .trim_end_matches(" of")
-            .to_owned(),
+    match text.rsplit_once("instance ") {
+        Some((_, instance)) => format!("{verb} {instance}"),
+        None if verb == "asks" => "asks for votes".to_owned(),
+        None => text.split(" on ").flat_map(|it| it.split(" transaction")).take(1).collect(),
+    }
+}
+
+/// Shortens "holds the lease on 3 with token 7" to three words, and so on.
+fn lease(text: &str) -> String {
+    match text.split_once(" under ") {
+        Some((_, token)) => format!("accepts {token}"),
+        None => {
+            text.split(" with ").next().unwrap_or_default().replace("the lease on ", "lease\u{a0}")
+        }
     }
 }
 
@@ -77,17 +83,12 @@ fn delivery(text: &str) -> String {
     revision.unwrap_or_else(|| text.split(" (").next().unwrap_or_default().to_owned())
 }
 
-/// The digest of a log entry, which its sentence has in brackets.
+/// The digest of the log entry that a claim is about.
 pub(in crate::report) fn content(fact: Fact<'_>) -> Option<&str> {
-    let inside = fact.text("text").split_once('(').map(|(_, rest)| rest)?;
-    inside.split(')').next().filter(|digest| is_digest(digest))
-}
-
-/// A log entry: its index, and the first digits of its digest.
-fn entry(fact: Fact<'_>) -> String {
-    let index = fact.number("index");
-    content(fact)
-        .map_or_else(|| index.to_string(), |digest| format!("{index} ({})", &digest[..DIGITS]))
+    if !["append", "apply", "agreement"].contains(&fact.text("claim")) {
+        return None;
+    }
+    fact.text("text").split([' ', '(', ')']).find(|word| is_digest(word))
 }
 
 /// A sentence with shortened digests.

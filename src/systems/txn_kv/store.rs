@@ -176,8 +176,7 @@ impl Store {
         if let Some(step) = steps.iter().find(is_newer) {
             let (key, value) = (&step.key.1, value(&step.key, seen_at));
             note(machine, key, || {
-                let contradicted_by =
-                    format!("the read is to show {at}, and this was written later");
+                let contradicted_by = format!("this value is newer than the read's timestamp {at}");
                 Note::from(format!("reads {value} from key {key}")).contradicted_by(contradicted_by)
             });
         }
