@@ -29,7 +29,7 @@ pub(crate) use crate::story::clients::is_still_read;
 pub use crate::story::clients::{short_answer, short_request};
 pub use crate::story::compared::side_by_side;
 use crate::story::names::Names;
-pub use crate::story::past::gives_promises;
+pub use crate::story::past::uses_paxos;
 #[cfg(feature = "cli")]
 pub(crate) use crate::story::words::with_thousands_separators;
 use crate::story::words::{listed, span};
@@ -339,9 +339,9 @@ impl Selection<'_> {
 /// Joins the steps of different nodes that did the same at about the same time.
 fn joined(steps: Vec<StoryStep>, nodes: &[String]) -> Vec<StoryStep> {
     let mut joined: Vec<StoryStep> = Vec::new();
-    for step in steps {
+    for mut step in steps {
         let (node, action) = step.text.split_once(' ').unwrap_or_default();
-        let is_same = |other: &&mut StoryStep| {
+        let is_same = |other: &StoryStep| {
             let (other_node, other_action) = other.text.split_once(' ').unwrap_or_default();
             step.at.since(other.at) < SAME_TIME
                 && node != other_node
@@ -349,14 +349,21 @@ fn joined(steps: Vec<StoryStep>, nodes: &[String]) -> Vec<StoryStep> {
                 && (action, &step.contradicted_by) == (other_action, &other.contradicted_by)
         };
         let is_node = nodes.iter().any(|it| it == node);
-        match joined.iter_mut().find(is_same).filter(|_| is_node) {
-            Some(first) => {
+        if let Some(index) = joined.iter().position(is_same).filter(|_| is_node) {
+            // A step must not move ahead of an earlier step of its node.
+            let is_of_node = |other: &StoryStep| other.text.split([' ', ',']).next() == Some(node);
+            let can_move = !joined[index..].iter().any(is_of_node);
+            let first = &mut joined[index];
+            if step.severity > first.severity {
+                std::mem::swap(&mut step.severity, &mut first.severity);
+            }
+            if can_move {
                 first.also.push(node.to_owned());
                 first.events.extend(&step.events);
-                first.severity = first.severity.max(step.severity);
+                continue;
             }
-            None => joined.push(step),
         }
+        joined.push(step);
     }
     joined
 }

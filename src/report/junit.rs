@@ -2,7 +2,7 @@
 //!
 //! Runs are one suite with a test case for each. A sweep is its own suite: one case for all runs together, and one for each cause
 //! of failures, each reason for an unknown verdict, and each seed that is not deterministic. Nobody would read ten thousand cases
-//! that passed. A cause has the same name in each sweep, so CI services show since when it occurs.
+//! that passed. A cause has the same name in each sweep, so CI can show when it first appeared.
 //!
 //! Readers of this format differ. GitLab shows the text of a failure but not its `message`, so the text repeats it. It also keeps
 //! only one case of each name, so names are unique. Jenkins takes the part before the last dot of a class for its package.
@@ -24,11 +24,11 @@ pub fn render(reports: &[RunReport]) -> String {
     let count =
         |verdict| reports.iter().filter(|run| !run.as_expected && outcome(run) == verdict).count();
     let (failures, errors) = (count(Outcome::Failure), count(Outcome::Error));
-    let seconds: u64 = reports.iter().map(|run| run.wall_ns).sum();
+    let wall_ns: u64 = reports.iter().map(|run| run.wall_ns).sum();
     let mut xml = HEAD.to_owned();
     let totals = format!("tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\"", reports.len());
-    xml += &format!("<testsuites {totals} time=\"{}\">\n", in_seconds(seconds));
-    xml += &format!("  <testsuite name=\"elara\" {totals} time=\"{}\">\n", in_seconds(seconds));
+    xml += &format!("<testsuites {totals} time=\"{}\">\n", in_seconds(wall_ns));
+    xml += &format!("  <testsuite name=\"elara\" {totals} time=\"{}\">\n", in_seconds(wall_ns));
     for run in reports {
         case(run, &mut xml);
     }

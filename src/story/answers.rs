@@ -1,5 +1,4 @@
-//! Finds the fact that should have prevented an answer to a client: the node lacked a write, too few nodes had it, or the node
-//! was busy.
+//! Explains why an answer to a client was stale, premature or slow.
 
 use crate::kernel::sorted::SortedSet;
 
@@ -15,7 +14,7 @@ use crate::story::words::listed;
 use crate::story::{StepSeverity, moment};
 use crate::world::fault::Fault;
 
-/// Fewer syncs during one request are not mentioned.
+/// The syncs during a request are mentioned if there are at least this many.
 const SYNCS_MIN: usize = 5;
 
 pub(super) struct ServedAnswer<'a> {
@@ -43,8 +42,8 @@ impl<'a> ServedAnswer<'a> {
         claims.filter(|(node, _)| *node == self.node).map(|(_, claim)| claim)
     }
 
-    /// Whether the node has received messages from too few voters since then to be in touch with a majority. Returns `false` if
-    /// the members changed, because the voters are then unknown.
+    /// Whether the node has heard from no majority of the voters since then. Returns `false` if the members changed,
+    /// because the voters are then unknown.
     fn is_alone_since(&self, since: Instant) -> bool {
         let voters = &self.run.overview.voters;
         let changes = |it: &FaultSpan| matches!(it.fault, Fault::Reconfigure { .. });
@@ -107,10 +106,10 @@ impl<'a> ServedAnswer<'a> {
     }
 
     /// Describes how few nodes had a write when it was acknowledged, if they were not a majority of the nodes with a log.
-    pub fn is_early(&self, write: RequestId) -> Option<String> {
-        let (_, index, digest) = entry(self.run, write)?;
+    pub fn why_premature(&self, write: RequestId) -> Option<String> {
+        let (group, index, digest) = entry(self.run, write)?;
         // In Paxos, a node has an entry in its log once it has accepted it.
-        let logged_entry = |event: &Event| match event.claim()? {
+        let logged_entry = |event: &Event| match event.claim().filter(|_| event.group == group)? {
             (node, Claim::Append { index, digest, .. }) => Some((node, *index, *digest)),
             (node, Claim::Agreement(Agreement::Accepted { instance, value, .. })) => {
                 Some((node, LogIndex(*instance), *value))
@@ -118,7 +117,7 @@ impl<'a> ServedAnswer<'a> {
             _ => None,
         };
         let has_log = |event: &Event| match event.claim() {
-            Some((node, Claim::Recovered { .. })) => Some(node),
+            Some((node, Claim::Recovered { .. })) if event.group == group => Some(node),
             _ => logged_entry(event).map(|(node, ..)| node),
         };
         let all: SortedSet<NodeId> = self.run.recording.trace.iter().filter_map(has_log).collect();
@@ -205,7 +204,7 @@ impl<'a> ServedAnswer<'a> {
     }
 
     /// Describes the work that kept the node busy since the client sent its request.
-    pub fn was_busy(&self, since: Instant) -> Option<String> {
+    pub fn why_slow(&self, since: Instant) -> Option<String> {
         let meanwhile = || self.before.iter().filter(|event| event.at >= since);
         let is_sync = |it: &&Event| {
             let syncs = matches!(it.fact, Fact::Disk { action: DiskAction::Sync, error: None, .. });
@@ -229,8 +228,11 @@ impl<'a> ServedAnswer<'a> {
         });
         let noted: Vec<String> = noted.collect();
         let first = noted.first()?;
-        let more =
-            if noted.len() > 1 { format!(" ({} times)", noted.len()) } else { String::new() };
+        let more = if noted.len() > 1 {
+            format!(" (the first of {} decisions)", noted.len())
+        } else {
+            String::new()
+        };
         Some(format!("meanwhile it {first}{more}"))
     }
 }

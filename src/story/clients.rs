@@ -71,10 +71,10 @@ fn with_objection(
     let request = operation.invoked.request;
     match violation.severity() {
         Severity::DataLoss if !is_read(operation.invoked) => {
-            step.contradicted_by(answer.is_early(request).unwrap_or_default())
+            step.contradicted_by(answer.why_premature(request).unwrap_or_default())
         }
         Severity::NoAnswer => {
-            if let Some(meanwhile) = answer.was_busy(operation.invoked.at) {
+            if let Some(meanwhile) = answer.why_slow(operation.invoked.at) {
                 step.text.push_str(": ");
                 step.text.push_str(&meanwhile);
                 step.severity = StepSeverity::Minor;

@@ -54,7 +54,9 @@ fn without_violation(
                 .any(|event| matches!(&event.fact, Fact::History(it) if it.request == request))
         };
         let ends = run.recording.history.iter().filter(|event| is_shown(event.request));
-        let end = ends.map(|event| event.at.as_nanos()).fold(found.at_ns, u64::max);
+        let last = ends.map(|event| event.at.as_nanos()).max().unwrap_or(found.at_ns);
+        // A service level is checked at the end of the run, long after the operation that is shown.
+        let end = if found.checker == "service-level" { last } else { last.max(found.at_ns) };
         subject.at_ns = end.min(run.virtual_ns);
         subject.found.requests.clone_from(&found.found.requests);
         if found.severity() <= Severity::WrongAnswer {

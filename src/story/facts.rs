@@ -130,7 +130,10 @@ pub(super) fn nodes(run: &RunReport, disk: &DiskOptions, end: Instant) -> Vec<St
                             continue;
                         }
                         returns.insert(node, steps.len());
-                        format!("{name} is back with its whole log, through {last}")
+                        match last {
+                            LogIndex(0) => format!("{name} is back"),
+                            _ => format!("{name} is back with its whole log, through {last}"),
+                        }
                     }
                     None => continue,
                 }
@@ -174,7 +177,7 @@ fn truncation(
     }
     let of = |node| generations.get(&(node, event.group));
     let old = of(NodeId(from.0)).zip(event.node.and_then(of)).filter(|(old, new)| old < new);
-    let why = format!("because message {kind} from {other} contradicts it");
+    let why = format!("because of a conflicting {kind} from {other}");
     step(format!("{name} removes {removed} from its log, {why}")).contradicted_by(
         old.map(|(old, _)| format!("{other} is the deposed leader of {old}")).unwrap_or_default(),
     )

@@ -11,7 +11,8 @@ use crate::story::names::noun;
 use crate::story::past::lasted;
 use crate::story::words::{span, with_thousands_separators};
 
-/// The violation, after its cause if that has a name; `None` if the violation names no operation of a client.
+/// The violation, prefixed with "Two leaders" or "Power failure" where that applies. `None` if it cannot be put in the terms of
+/// a client.
 pub(super) fn headline(run: &RunReport, violation: &ViolationReport) -> Option<String> {
     let problem = problem(run, violation)?;
     let lost_data = |event: &Event| {
@@ -19,7 +20,7 @@ pub(super) fn headline(run: &RunReport, violation: &ViolationReport) -> Option<S
             && matches!(event.fact, Fact::DiskLost { lost, .. } if lost > 0)
     };
     Some(match violation.severity() {
-        Severity::DataLoss | Severity::WrongAnswer if has_two_leaders(run) => {
+        Severity::DataLoss | Severity::WrongAnswer if has_two_leaders(run, violation) => {
             format!("Two leaders: {problem}")
         }
         Severity::DataLoss if run.recording.trace.iter().any(lost_data) => {
@@ -61,7 +62,7 @@ pub(super) fn problem(run: &RunReport, violation: &ViolationReport) -> Option<St
                     let allowed = if age.is_zero() {
                         String::new()
                     } else {
-                        format!(", and such a read may be {} old", span(age))
+                        format!(", though the staleness bound is {}", span(age))
                     };
                     format!("{reads}, {after} {writer}'s {change} was acknowledged{allowed}")
                 }
@@ -72,8 +73,8 @@ pub(super) fn problem(run: &RunReport, violation: &ViolationReport) -> Option<St
         }
         "no-lost-update" => format!("{client}'s acknowledged {noun} is lost"),
         "durability" => {
-            let is_elsewhere = is_still_read(run, violation);
-            match (violation.found.requests.len() as u64, is_elsewhere) {
+            let is_readable = is_still_read(run, violation);
+            match (violation.found.requests.len() as u64, is_readable) {
                 (1, true) => format!("the last leader lacks {client}'s acknowledged {noun}"),
                 (1, false) => format!("{client}'s acknowledged {noun} is lost"),
                 (all, true) => {
@@ -116,13 +117,14 @@ pub(super) fn sum(balances: &Value) -> Option<i64> {
     pairs.iter().map(balance).sum()
 }
 
-/// Whether a leader answered clients after another one had been elected in its group.
-fn has_two_leaders(run: &RunReport) -> bool {
+/// Whether a leader answered clients after another one had been elected in its group, and before the violation.
+fn has_two_leaders(run: &RunReport, violation: &ViolationReport) -> bool {
     let answers = run.recording.trace.iter().filter_map(|event| {
         let Fact::History(history) = &event.fact else { return None };
         let sent = run.recording.event(run.recording.event(event.cause)?.cause)?;
         let Fact::Sent { from: Endpoint(from), .. } = sent.fact else { return None };
-        (history.phase == Phase::Ok).then_some((sent.at, NodeId(from)))
+        (history.phase == Phase::Ok && sent.at.as_nanos() <= violation.at_ns)
+            .then_some((sent.at, NodeId(from)))
     });
     let answers: Vec<(Instant, NodeId)> = answers.collect();
     let leaders = &run.overview.leaders;

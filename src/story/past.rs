@@ -25,16 +25,16 @@ pub(super) fn causing_message(run: &RunReport, event: &Event) -> Option<(Endpoin
     }
 }
 
-/// Whether nodes promise to follow a proposer, as in Paxos, instead of voting for a leader.
+/// Whether any node has accepted a Paxos proposal. Votes are then promises.
 #[must_use]
-pub fn gives_promises(run: &RunReport) -> bool {
+pub fn uses_paxos(run: &RunReport) -> bool {
     let accepts = |event: &Event| {
         matches!(event.fact, Fact::Claimed(Claim::Agreement(Agreement::Accepted { .. })))
     };
     run.recording.trace.iter().any(accepts)
 }
 
-/// The last leader of a group before this event, other than the node itself.
+/// The last leader of a group before this event; `None` if it is the node itself.
 pub(super) fn leader_before(
     run: &RunReport,
     before: &Event,
@@ -42,9 +42,9 @@ pub(super) fn leader_before(
 ) -> Option<NodeId> {
     let leads = |event: &&Event| {
         let is_leader = matches!(event.fact, Fact::Claimed(Claim::Role { role: Role::Leader, .. }));
-        is_leader && event.group == group && event.node != Some(node)
+        is_leader && event.group == group
     };
-    earlier(run, before).find(leads).and_then(|event| event.node)
+    earlier(run, before).find(leads).and_then(|event| event.node).filter(|leader| *leader != node)
 }
 
 /// Describes how long a node has heard nothing from another one, and why, as a clause. `None` if it has heard from it recently.
@@ -80,11 +80,14 @@ pub(super) fn silence(run: &RunReport, now: &Event, node: NodeId, other: NodeId)
     let why = match (absence, lost) {
         (Some(absence), _) => format!(" ({name} {})", absent(absence.why)),
         (None, Some(reason)) => format!(" ({})", lost_because(reason, &name)),
-        (None, None) if is_late => format!(" (what {name} sent is still under way)"),
+        (None, None) if is_late => format!(" (messages from {name} are still in flight)"),
         (None, None) => String::new(),
     };
     Some(match since {
         Some(since) => format!("has heard nothing from {name} for {}{why}", lasted(since, now.at)),
+        None if earlier(run, now).nth(LOOK_BACK).is_some() => {
+            format!("has heard nothing from {name} for a long time{why}")
+        }
         None => format!("has never heard from {name}{why}"),
     })
 }
@@ -102,7 +105,7 @@ const fn absent(why: &str) -> &'static str {
 fn lost_because(reason: LossReason, sender: &str) -> String {
     match reason {
         LossReason::Cut | LossReason::CutInFlight => format!("the link from {sender} is cut"),
-        _ => format!("messages of {sender} are lost"),
+        _ => format!("messages from {sender} are lost"),
     }
 }
 

@@ -143,7 +143,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
     ("paxos", &["becomes leader of generation 6 with the promises of n1 (1 of 3: no majority)"]),
     (
         "phi-accrual",
-        &["n5 counts n3 as failed after a fixed time", "what n3 sent is still under way"],
+        &["n5 counts n3 as failed after a fixed time", "messages from n3 are still in flight"],
     ),
     (
         "pre-vote",
@@ -209,6 +209,18 @@ fn the_story_of_each_failure_names_its_cause() {
     let wrong: Vec<String> =
         CAUSES.iter().filter_map(|(pattern, causes)| explained_wrongly(pattern, causes)).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+}
+
+/// In this run n1 leads, restarts, and only then removes entries or, with the pattern, is elected again.
+#[test]
+fn a_story_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_election() {
+    let compare = ["compare", "without/generation-clock", "--format", "json"];
+    let output = Command::new(env!("CARGO_BIN_EXE_elara")).args(compare).output();
+    let text = String::from_utf8(output.expect("elara starts").stdout).expect("it is text");
+    let (_, later) = text.rsplit_once("n1 is back").expect("n1 restarts");
+    for step in ["n1 removes the entries", "n1 becomes leader of generation 3"] {
+        assert!(later.contains(step), "{step} is missing in {later}");
+    }
 }
 
 /// The problem of the story of the failure without a pattern, if it has one.
@@ -306,7 +318,7 @@ fn a_bounded_read_that_is_too_old_is_explained_by_what_it_had_to_see() {
     let run = elara::run::run(&scenario, &options).expect("it runs");
     let story = Story::of_first(&scenario, &run).expect("n3 answers for too long");
     let text = story.lines().join("\n");
-    assert!(story.violation.contains(", and such a read may be 500 ms old"), "{text}");
+    assert!(story.violation.contains(", though the staleness bound is 500 ms"), "{text}");
     assert!(!text.contains("legal order") && !text.contains("that write"), "{text}");
     // n1 ran when it was to be started.
     assert!(text.contains("the clock of n3 drifts") && !text.contains("without effect"), "{text}");

@@ -70,7 +70,7 @@ fn implies(one: &str, other: &str) -> bool {
 
 /// All boxes. `distance` is the distance between two lanes.
 pub(super) fn event_boxes(scene: &Scene, choice: &Choice, distance: i32) -> Vec<EventBox> {
-    let widest = (distance - 20).min(130);
+    let widest = (distance - 22).min(130);
     let mut event_boxes: Vec<EventBox> = Vec::new();
     let simultaneous = choice.node_events.chunk_by(|a, b| (a.at, a.lane) == (b.at, b.lane));
     for events in simultaneous {

@@ -19,7 +19,7 @@ pub(super) const STEPS: i32 = 300;
 const HALF_WIDTH: i32 = 520;
 const TOP: i32 = 62;
 /// The minimal distance between two lanes. Many lanes make the picture wider.
-const LANE_MIN: i32 = 86;
+const LANE_MIN: i32 = 94;
 /// The maximal distance in one of two pictures, so that a picture with two lanes fits on a phone.
 const LANE_MAX: i32 = 138;
 /// The width of a lane.
@@ -83,6 +83,10 @@ pub(super) fn draw_pair(scenes: [&Scene; 2], divergence: Option<u64>) -> [(Canva
         (choice, lanes)
     });
     if scenes[0].lanes == scenes[1].lanes {
+        if let Some(at) = divergence {
+            first.0.add_before(at, &second.0);
+            second.0.add_before(at, &first.0);
+        }
         first.1.retain(|lane| !second.1.contains(lane));
         second.1.append(&mut first.1);
         first.1.clone_from(&second.1);
@@ -182,7 +186,7 @@ fn notes(plan: &Plan<'_>, width: i32) -> Vec<String> {
     let mut notes = Vec::new();
     let room = width.min(WIDTH) - 2 * EDGE;
     if plan.choice.node_events.iter().any(|event| event.label.contains('(')) {
-        notes.extend(wrapped("A log entry is shown as: index (content).", 11, room, 4));
+        notes.extend(wrapped("A log entry is shown as: #index (content).", 11, room, 4));
     }
     if plan.choice.routine > 0 {
         let routine = with_thousands_separators(plan.choice.routine as u64);

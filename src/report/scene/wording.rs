@@ -20,12 +20,14 @@ pub(in crate::report) fn label(fact: Fact<'_>) -> Option<String> {
                 if fact.text("text").starts_with("promises") { "promises" } else { "votes for" };
             format!("{verb} {}", fact.text("candidate"))
         }
-        ("claim", "append") => format!("appends {index}"),
-        ("claim", "apply") => format!("applies {index}"),
-        ("claim", "commit") => format!("commits {index}"),
-        ("claim", "truncate") => format!("truncates from {index}"),
-        ("claim", "recovered") => format!("log ends at {index}"),
-        ("claim", "durable" | "recovering" | "holds" | "snapshot" | "ownership") => return None,
+        ("claim", "append") => format!("appends #{index}"),
+        ("claim", "apply") => format!("applies #{index}"),
+        ("claim", "commit") => format!("commits #{index}"),
+        ("claim", "truncate") => format!("truncates from #{index}"),
+        ("claim", "recovered") if index > 0 => format!("log ends at #{index}"),
+        ("claim", "durable" | "recovering" | "recovered" | "holds" | "snapshot" | "ownership") => {
+            return None;
+        }
         ("claim", "agreement") => agreement(fact.text("text")),
         ("claim", "delivery") => delivery(fact.text("text")),
         ("claim", "lease") => lease(fact.text("text")),
@@ -57,7 +59,7 @@ pub(in crate::report) fn label(fact: Fact<'_>) -> Option<String> {
 fn agreement(text: &str) -> String {
     let verb = text.split(' ').next().unwrap_or_default();
     match text.rsplit_once("instance ") {
-        Some((_, instance)) => format!("{verb} {instance}"),
+        Some((_, instance)) => format!("{verb} #{instance}"),
         None if verb == "asks" => "asks for votes".to_owned(),
         None => text.split(" on ").flat_map(|it| it.split(" transaction")).take(1).collect(),
     }
