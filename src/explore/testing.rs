@@ -29,7 +29,7 @@ use crate::run::systems::{System, shipped};
 use crate::run::{RunError, run_on};
 use crate::scenario::Scenario;
 use crate::scenario::expectations::Expectation;
-use crate::scenario::systems::is_ours;
+use crate::scenario::systems::is_built_in;
 use crate::story::Story;
 use crate::system::Description;
 use crate::systems::descriptions;
@@ -197,7 +197,7 @@ pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
 fn record_failure(scenario: &Scenario, run: &mut RunReport) {
     let path = Path::new(FOLDER).join(file_name(run));
     let file = path.display();
-    let is_custom = !is_ours(scenario.system.description);
+    let is_custom = !is_built_in(scenario.system.description);
     let command =
         if is_custom { format!("cargo test{}", this_test()) } else { format!("elara run {file}") };
     run.replay.clone_from(&command);

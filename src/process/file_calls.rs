@@ -98,7 +98,7 @@ impl Guest {
                 self.execute_and_compare(number, &process.link_to(first))?;
             }
             libc::SYS_copy_file_range => {
-                self.execute_and_compare(number, &process.link_to(third))?
+                self.execute_and_compare(number, &process.link_to(third))?;
             }
             libc::SYS_splice if self.open_file(&process, third).is_some() => {
                 return self.refuse(number, call, libc::EINVAL, "`splice` to a file: use `write`");

@@ -77,11 +77,11 @@ impl Guest {
                 None => -i64::from(libc::ENOTCONN),
             },
             libc::SYS_setsockopt => {
-                let is_family_choice = second == IPV6 && third == libc::IPV6_V6ONLY as u64;
-                if is_family_choice && known.local.port != 0 {
+                let is_v6only = second == IPV6 && third == libc::IPV6_V6ONLY as u64;
+                if is_v6only && known.local.port != 0 {
                     -i64::from(libc::EINVAL) // only before `bind`
                 } else {
-                    if is_family_choice {
+                    if is_v6only {
                         known.only_ipv6 = process.word(r10) != 0;
                     } else if second == libc::SOL_SOCKET as u64 && READ_TIMEOUT.contains(&third) {
                         let span = process.timeval(r10);
@@ -91,11 +91,11 @@ impl Guest {
                 }
             }
             _ => {
-                let is_general = second == libc::SOL_SOCKET as u64;
+                let is_sol_socket = second == libc::SOL_SOCKET as u64;
                 let value = match third as i32 {
-                    libc::SO_ERROR if is_general => std::mem::take(&mut known.error),
-                    libc::SO_DOMAIN if is_general => known.family.number(),
-                    _ if is_general => return Ok(Next::Continue),
+                    libc::SO_ERROR if is_sol_socket => std::mem::take(&mut known.error),
+                    libc::SO_DOMAIN if is_sol_socket => known.family.number(),
+                    _ if is_sol_socket => return Ok(Next::Continue),
                     libc::IPV6_V6ONLY if second == IPV6 => i32::from(known.only_ipv6),
                     _ => 0,
                 };
@@ -106,7 +106,7 @@ impl Guest {
         self.finish(number, &registers, result)
     }
 
-    /// Creates a socket: the program gets a local one.
+    /// Emulates an IP socket with a Unix socket.
     fn socket(&mut self, number: u64, registers: Registers) -> nix::Result<Next> {
         let Registers { rdi: family, rsi: kind, .. } = registers;
         if family == libc::AF_UNIX as u64 {
@@ -207,7 +207,7 @@ impl Guest {
             self.sockets.send_datagram(socket, &copy, to, bytes);
             return self.finish(number, registers, sent).map(Some);
         }
-        // The kernel overwrites the size of the buffer with that of a local address.
+        // Saves `addrlen`: the kernel overwrites it with the length of the Unix address.
         let room = process.word(length_at);
         let read = self.execute(number)?;
         let flags = if is_message { third } else { flags };
@@ -229,12 +229,13 @@ impl Guest {
         registers: &Registers,
         process: &Process,
     ) -> nix::Result<Next> {
-        let names = [libc::SYS_bind, libc::SYS_connect].contains(&(registers.orig_rax as i64));
+        let takes_address =
+            [libc::SYS_bind, libc::SYS_connect].contains(&(registers.orig_rax as i64));
         let at = registers.rsi + 2;
         // An abstract name begins with a zero. It belongs to the whole machine, and not to a folder.
         let is_abstract = || process.bytes::<1>(at) == [0];
         let path = || process.path(libc::AT_FDCWD as u64, at);
-        if names && registers.rdx > 2 && (is_abstract() || !self.folder.allows(&path())) {
+        if takes_address && registers.rdx > 2 && (is_abstract() || !self.folder.allows(&path())) {
             return self.finish(number, registers, -i64::from(libc::ECONNREFUSED));
         }
         Ok(Next::Continue)

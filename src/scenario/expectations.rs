@@ -15,7 +15,7 @@ use crate::scenario::forms::{
 use crate::scenario::json::{Json, JsonContent};
 use crate::scenario::keys::{Context, Keys, Object};
 use crate::scenario::schema::{self, reference};
-use crate::scenario::systems::{is_ours, read_pattern};
+use crate::scenario::systems::{is_built_in, read_pattern};
 use crate::scenario::target::TARGET;
 use crate::scenario::values::{duration_text, list_of, one_of, some_of, text};
 use crate::system::Ablation;
@@ -165,9 +165,9 @@ const VIOLATION: Variant = Variant::new(
 
 /// Any name is valid for a system that is built in code, because it may have its own checkers.
 fn checker(context: &Context<'_>) -> impl Fn(&Json) -> Decoded<String> {
-    let is_ours = is_ours(context.system.get());
+    let is_built_in = is_built_in(context.system.get());
     move |json| {
-        if is_ours { one_of("checker", registry::names())(json) } else { text(json) }
+        if is_built_in { one_of("checker", registry::names())(json) } else { text(json) }
             .map(str::to_owned)
     }
 }

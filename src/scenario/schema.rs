@@ -13,7 +13,7 @@ use crate::scenario::entries::{Presence, Variant};
 use crate::scenario::fault::{FAULTS, Timing};
 use crate::scenario::forms::schema_of;
 use crate::scenario::keys::{Keys, ObjectSchema};
-use crate::scenario::systems::{SystemChoice, default_value, is_ours};
+use crate::scenario::systems::{SystemChoice, default_value, is_built_in};
 use crate::scenario::target::{ONE_OF, ROLES};
 use crate::scenario::workload::{WEIGHT_MAX, functions_with};
 use crate::system::{Description, OptionKind};
@@ -80,7 +80,7 @@ fn names(systems: &[&'static Description], checkers: &[&'static str]) -> [(Strin
     let own: SortedSet<_> = systems.iter().flat_map(|system| system.functions).copied().collect();
     let known = functions_with(&own.iter().copied().collect::<Vec<_>>());
     let (mut function, mut operations) = (one_of(&known), map(Some(known), &weight));
-    if !systems.iter().all(|system| is_ours(system)) {
+    if !systems.iter().all(|system| is_built_in(system)) {
         (function, operations["additionalProperties"]) = (text(), weight);
     }
     let definitions = [
@@ -206,7 +206,8 @@ fn option_value(of: OptionKind) -> Value {
     match of {
         OptionKind::Duration(_) => reference("duration"),
         OptionKind::DurationRange(..) => pair(&reference("duration")),
-        OptionKind::Count(_) | OptionKind::Limit(_) => number("integer", 1, u64::MAX),
+        OptionKind::Count(_) => number("integer", 1, u64::from(u32::MAX)),
+        OptionKind::Limit(_) => number("integer", 1, u64::MAX),
         OptionKind::Size(_) => reference("size"),
         OptionKind::OneOf(words) => one_of(words),
         OptionKind::Text(_) => text(),

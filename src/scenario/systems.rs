@@ -86,7 +86,7 @@ impl SystemChoice {
 }
 
 /// Whether a system comes with elara. Any other may have its own functions and checkers.
-pub(crate) fn is_ours(system: &Description) -> bool {
+pub(crate) fn is_built_in(system: &Description) -> bool {
     // Your own system may have the same name as one of elara's, so the address decides.
     *system != OWN && descriptions().iter().any(|ours| std::ptr::eq(*ours, system))
 }
@@ -125,7 +125,7 @@ const KIND: ValueForm<&'static Description> = ValueForm::new(
     |system, _| json!(system.name),
 );
 
-/// Without a similar name, the system may be one that only another program knows.
+/// If no name is close, the system may be defined in the user's crate.
 fn add_hint(mut problem: Problem) -> Problem {
     if problem.cure.starts_with("expected ") {
         problem.cure += "; run a system of your own with your own program";
@@ -177,9 +177,8 @@ fn option_value(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<Opt
             let (low, high) = range(positive_duration)(json)?;
             OptionValue::DurationRange(low, high)
         }
-        OptionKind::Count(_) | OptionKind::Limit(_) => {
-            OptionValue::Count(count(1..=u64::MAX)(json)?)
-        }
+        OptionKind::Count(_) => OptionValue::Count(count(1..=u64::from(u32::MAX))(json)?),
+        OptionKind::Limit(_) => OptionValue::Count(count(1..=u64::MAX)(json)?),
         OptionKind::Size(_) => OptionValue::Size(size(json)?),
         OptionKind::OneOf(words) => OptionValue::Word(one_of("word", words.to_vec())(json)?),
         OptionKind::Text(_) => OptionValue::Text(text(json)?.to_owned()),

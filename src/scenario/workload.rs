@@ -18,7 +18,7 @@ use crate::scenario::named::Named;
 use crate::scenario::schema::{self, reference};
 use crate::scenario::script::SCRIPT;
 use crate::scenario::suggest::{self, KnownName};
-use crate::scenario::systems::is_ours;
+use crate::scenario::systems::is_built_in;
 use crate::scenario::target::REGION;
 use crate::scenario::values::{count32, integer, range};
 use crate::system::Description;
@@ -188,7 +188,7 @@ pub(super) enum Functions {
 
 impl Functions {
     pub fn of(system: &Description) -> Self {
-        let are_known = is_ours(system) || !system.functions.is_empty();
+        let are_known = is_built_in(system) || !system.functions.is_empty();
         if are_known { Self::Listed(system.functions) } else { Self::Any }
     }
 

@@ -1,4 +1,4 @@
-//! A lock that numbers its holders, so that the protected resource can reject a former holder (Kleppmann 2016, *How to do
+//! A lock with fencing tokens, so that the protected resource can reject a former holder (Kleppmann 2016, *How to do
 //! distributed locking*).
 
 use crate::history::{Operation, Value};
@@ -7,7 +7,7 @@ use crate::models::{Effect, SequentialSpecification, elements};
 const ACQUIRE: &str = "acquire";
 const RELEASE: &str = "release";
 
-/// A lock with `acquire`, which returns a token, and `release`, which may name it; free at first. The state is
+/// A lock, initially free. `acquire` returns a token, and `release` optionally takes one. The state is
 /// `[holder, last]`: the token that holds the lock, or `nil`, and the highest known token.
 ///
 /// Tokens may skip numbers. So an acquisition of unknown outcome has an unknown token: it holds the lock as `"unknown"`, which
@@ -47,15 +47,15 @@ impl SequentialSpecification for FencedLock {
 
     fn step(&self, from: &Value, operation: &Operation) -> Option<(Value, Value)> {
         let (holder, last) = parts(from)?;
-        let next = last.checked_add(1)?;
+        let next = last.checked_add(1);
         let after = match (&*operation.function, holder, &operation.value) {
-            (ACQUIRE, Value::Nil, _) => return Some((state(unknown(), last), Value::Int(next))),
+            (ACQUIRE, Value::Nil, _) => return Some((state(unknown(), last), Value::Int(next?))),
             (RELEASE, Value::Int(_), Value::Nil) => state(Value::Nil, last),
             (RELEASE, Value::Int(token), Value::Int(named)) if token == named => {
                 state(Value::Nil, last)
             }
             // The unknown token was at least the next one.
-            (RELEASE, Value::Text(_), Value::Nil) => state(Value::Nil, next),
+            (RELEASE, Value::Text(_), Value::Nil) => state(Value::Nil, next?),
             (RELEASE, Value::Text(_), Value::Int(named)) if *named > last => {
                 state(Value::Nil, *named)
             }

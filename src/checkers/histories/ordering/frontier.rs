@@ -41,11 +41,11 @@ pub(in crate::histories) trait Frontier {
     /// The first required operation that has not taken effect; any number if all have.
     fn first_remaining(&self) -> u32;
 
-    /// The next remaining required operations, each with the lines between which it takes effect, and the line up to which the
-    /// list is complete. Empty if lines do not determine the order. Requires an earlier call of [`Self::next`].
+    /// The next remaining required operations with their spans, and the invocation line of the first one that is left
+    /// out. Empty if lines do not determine the order. Requires an earlier call of [`Self::next`].
     fn ahead(&self) -> (Vec<(u32, Span)>, usize);
 
-    /// The line from which on an optional operation may take effect.
+    /// The earliest line at which an optional operation may take effect.
     fn optional_from(&self, call: u32) -> usize;
 
     /// Appends words that identify the set of operations in effect. Requires an earlier call of [`Self::next`].
