@@ -10,6 +10,7 @@ use elara::run::run_on;
 use elara_tokio::Cluster;
 
 /// Expects that a run is ok, and has the same digest in three processes. `SEEDS=500` in the environment makes it 500 runs.
+#[allow(clippy::disallowed_methods, reason = "the variable only sets the number of runs")]
 pub fn expect_the_same_run_elsewhere(cluster: Cluster) {
     let seeds = env::var("SEEDS").map_or(1, |count| count.parse().expect("SEEDS is a number"));
     let cluster = cluster.set("duration=5s").set("quiet=2s");
