@@ -29,7 +29,7 @@ pub(crate) use crate::story::clients::is_still_read;
 pub use crate::story::clients::{short_answer, short_request};
 pub use crate::story::compared::side_by_side;
 use crate::story::names::Names;
-pub use crate::story::past::uses_paxos;
+pub use crate::story::past::gives_promises;
 #[cfg(feature = "cli")]
 pub(crate) use crate::story::words::with_thousands_separators;
 use crate::story::words::{listed, span};

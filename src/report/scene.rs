@@ -24,7 +24,7 @@ use crate::report::scene::operations::{activity, operations};
 use crate::report::scene::window::Window;
 use crate::report::text::expectation;
 use crate::run::report::{Claim, Event, Fact, Role, RunReport, ViolationReport};
-use crate::story::{StepSeverity, Story, uses_paxos};
+use crate::story::{StepSeverity, Story, gives_promises};
 
 /// The number of colours for generations.
 const COLOURS: usize = 6;
@@ -218,7 +218,7 @@ impl Scene {
             off => format!(" without {}", off.join(" and ")),
         };
         let (mut events, missing) = window.events(run);
-        if uses_paxos(run) {
+        if gives_promises(run) {
             events.iter_mut().for_each(promise);
         }
         let wrong = story

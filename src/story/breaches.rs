@@ -11,7 +11,7 @@ use crate::kernel::ids::{Generation, GroupId, LogIndex, NodeId, RequestId};
 use crate::kernel::time::Instant;
 use crate::run::report::{DiskAction, Endpoint, Event, Fact, RunReport};
 use crate::story::names::Names;
-use crate::story::past::{Member, causing_message, uses_paxos};
+use crate::story::past::{Member, causing_message, gives_promises};
 use crate::story::{StepSeverity, StoryStep};
 
 /// The generation and the digest of an entry.
@@ -188,7 +188,7 @@ impl Review<'_> {
             _ => None,
         });
         let vote = self.run.recording.event(vote).filter(|_| is_lost == Some(true))?;
-        let what = if uses_paxos(self.run) {
+        let what = if gives_promises(self.run) {
             format!("promises {to} to accept nothing older than {generation}")
         } else {
             format!("votes for {to} in {generation}")

@@ -6,7 +6,7 @@ use crate::claim::{Claim, Role, RoleEvent};
 use crate::kernel::ids::{Generation, GroupId, NodeId};
 use crate::kernel::time::Instant;
 use crate::run::report::{Event, Fact, FaultSpan, NoteKind, RunReport, Severity};
-use crate::story::past::{Member, causing_message, leader_before, silence, uses_paxos};
+use crate::story::past::{Member, causing_message, gives_promises, leader_before, silence};
 use crate::story::words::listed;
 use crate::story::{StepSeverity, StoryStep};
 use crate::world::fault::Fault;
@@ -51,7 +51,7 @@ pub(super) fn steps(run: &RunReport, end: Instant, damage: Severity) -> Vec<Stor
         votes: SortedMap::new(),
         members: SortedMap::new(),
         has_groups: run.recording.trace.iter().any(|event| event.group != GroupId(0)),
-        has_promises: uses_paxos(run),
+        has_promises: gives_promises(run),
     };
     for event in run.recording.trace.iter().take_while(|event| event.at <= end) {
         let Some(node) = event.node else { continue };

@@ -6,7 +6,7 @@ use crate::claim::Claim;
 use crate::kernel::ids::NodeId;
 use crate::kernel::time::Instant;
 use crate::run::report::{DiskAction, Event, Fact, FaultSpan, Overview, RunReport};
-use crate::story::past::uses_paxos;
+use crate::story::past::gives_promises;
 use crate::story::words::{self, listed};
 use crate::story::{StepSeverity, StoryStep};
 use crate::world::fault::{Fault, MachineFault};
@@ -108,7 +108,7 @@ fn unsynced(run: &RunReport, stopped: &Event, node: NodeId) -> Vec<String> {
         match event.fact {
             Fact::Claimed(Claim::Vote { generation, candidate }) => {
                 vote.get_or_insert_with(|| {
-                    let what = if uses_paxos(run) { "promise to" } else { "vote for" };
+                    let what = if gives_promises(run) { "promise to" } else { "vote for" };
                     format!("its {what} {} in {generation}", run.overview.name(candidate))
                 });
             }

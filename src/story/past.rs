@@ -27,7 +27,7 @@ pub(super) fn causing_message(run: &RunReport, event: &Event) -> Option<(Endpoin
 
 /// Whether any node has accepted a Paxos proposal. Votes are then promises.
 #[must_use]
-pub fn uses_paxos(run: &RunReport) -> bool {
+pub fn gives_promises(run: &RunReport) -> bool {
     let accepts = |event: &Event| {
         matches!(event.fact, Fact::Claimed(Claim::Agreement(Agreement::Accepted { .. })))
     };
