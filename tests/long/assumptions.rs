@@ -56,10 +56,11 @@ fn no_promise_to_clients_accuses_a_system_whose_disks_lied() {
     let levels =
         ["linearizability", "sequential-consistency", "causal-consistency", "session-guarantees"];
     let mut runs_with_loss = 0;
-    for level in levels {
+    for (level, seed) in levels.into_iter().flat_map(|level| (1..=5).map(move |seed| (level, seed)))
+    {
         let mut scenario = Scenario::parse("lying", LYING.as_bytes(), &[]).expect("it is valid");
         scenario.checks = Checks::Only(vec![level.to_owned()]);
-        let report = common::run(&scenario, 1, &[]);
+        let report = common::run(&scenario, seed, &[]);
         assert_eq!(report.verdict, RunVerdict::Unknown, "{}", common::shown(level, &report));
         runs_with_loss += usize::from(!report.violations.is_empty());
     }

@@ -311,8 +311,8 @@ impl<'a> Causes<'a> {
 }
 
 fn counterexample(message: String, calls: &[&Call], facts: Vec<String>) -> Counterexample {
-    let last = calls.last().expect("a violation involves operations");
-    let at = last.answer.as_ref().map_or(last.at, |answer| answer.at);
+    let ends = calls.iter().map(|call| call.answer.as_ref().map_or(call.at, |answer| answer.at));
+    let at = ends.max().expect("a violation involves operations");
     let evidence =
         calls.iter().map(|call| call.fact()).chain(facts.into_iter().map(Evidence::from));
     let operations = calls.iter().map(|call| call.line).collect();

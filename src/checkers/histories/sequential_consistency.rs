@@ -93,12 +93,13 @@ fn violation<S: SequentialSpecification + ?Sized>(
         first.process,
         answer.value
     );
+    // Only the whole history proves the violation. An early operation may not fit because of a much later fault.
+    let at =
+        calls.iter().filter_map(|call| Some(call.answer.as_ref()?.at)).fold(answer.at, Ord::max);
     let evidence = longest
         .evidence(|later, earlier| later.process == earlier.process && earlier.line < later.line);
     HistoryVerdict::Violation(Counterexample {
-        violation: evidence
-            .into_iter()
-            .fold(Violation::new(answer.at, message), Violation::because),
+        violation: evidence.into_iter().fold(Violation::new(at, message), Violation::because),
         operations: unplaced.iter().map(|call| call.line).collect(),
         prefix: None,
         order: longest.order(),
