@@ -2,7 +2,7 @@
 
 #![allow(
     clippy::format_push_string,
-    reason = "a report is small, and `write!` to a text cannot fail"
+    reason = "a report is small, and `write!` to a `String` cannot fail"
 )]
 
 pub mod ablate;
@@ -93,8 +93,8 @@ impl Exit {
             (on, Some(_)) if on.violations == 0 => Self::Unknown,
             _ => Self::Unexpected,
         };
-        let whole = if report.interrupted { Self::Unknown } else { Self::AsExpected };
-        report.rows.iter().map(of_row).fold(whole, Self::more_severe)
+        let base = if report.interrupted { Self::Unknown } else { Self::AsExpected };
+        report.rows.iter().map(of_row).fold(base, Self::more_severe)
     }
 
     /// The more severe of two exit codes.
@@ -103,7 +103,7 @@ impl Exit {
         if self.severity() >= other.severity() { self } else { other }
     }
 
-    /// The severity. Of several exit codes, the most severe is used.
+    /// The rank by which [`more_severe`](Self::more_severe) compares. It differs from the order of the numeric codes.
     #[must_use]
     pub const fn severity(self) -> u8 {
         match self {

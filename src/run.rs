@@ -3,7 +3,7 @@
 
 mod assumptions;
 pub mod check;
-mod essentials;
+mod display;
 mod checker_selection;
 mod nemesis;
 pub mod options;
@@ -19,7 +19,7 @@ use std::fmt;
 use crate::checkers::registry;
 use crate::kernel::ids::ClientId;
 use crate::run::checker_selection::RunCheckers;
-pub use crate::run::nemesis::{drawn, expand};
+pub use crate::run::nemesis::{expand, resolve_swarm};
 use crate::run::options::RunOptions;
 use crate::run::overview::RunContext;
 use crate::run::report::RunReport;
@@ -55,6 +55,10 @@ impl RunError {
     fn new(message: impl Into<String>) -> Self {
         Self { message: message.into() }
     }
+
+    fn unknown_checker<'a>(name: &str, checkers: impl IntoIterator<Item = &'a str>) -> Self {
+        Self::new(format!("there is no checker `{name}`; {}", cure(name, checkers)))
+    }
 }
 
 /// Runs a scenario once.
@@ -66,7 +70,7 @@ pub fn run(scenario: &Scenario, options: &RunOptions) -> Result<RunReport, RunEr
     run_on(systems::shipped(&scenario.system)?, scenario, options)
 }
 
-/// Runs a scenario once, on a system of the caller, such as your own nodes.
+/// Runs a scenario once, on the given system, such as one of your own nodes.
 ///
 /// # Errors
 /// As [`run`].
@@ -81,13 +85,13 @@ pub fn run_on(
         return Err(RunError::new(message));
     }
     scenario.validate()?;
-    expect_checkers(system, scenario)?;
-    nemesis::expect_faults(scenario)?;
+    validate_expected_checkers(system, scenario)?;
+    nemesis::validate_swarm(scenario)?;
     run_valid(system, scenario, options)
 }
 
 /// Rejects an expected violation of an unknown checker: it could never occur.
-fn expect_checkers(system: &dyn System, scenario: &Scenario) -> Result<(), RunError> {
+fn validate_expected_checkers(system: &dyn System, scenario: &Scenario) -> Result<(), RunError> {
     let custom = system.checkers();
     let known: Vec<&str> =
         registry::names().into_iter().chain(custom.iter().map(|checker| checker.name())).collect();
@@ -96,24 +100,25 @@ fn expect_checkers(system: &dyn System, scenario: &Scenario) -> Result<(), RunEr
         Expectation::Ok => None,
     };
     let mut checkers = scenario.ablations.iter().flat_map(|pair| &pair.violates).chain(expected);
-    checkers.find(|name| !known.contains(&name.as_str())).map_or(Ok(()), |name| {
-        let cure = cure(name, known.iter().copied());
-        Err(RunError::new(format!("there is no checker `{name}`; {cure}")))
-    })
+    match checkers.find(|name| !known.contains(&name.as_str())) {
+        Some(name) => Err(RunError::unknown_checker(name, known)),
+        None => Ok(()),
+    }
 }
 
-/// Runs a valid scenario. A search makes thousands of short runs, and validating a long list of operations takes as long as a
-/// run.
+/// Runs a scenario without validating it. The shrinker makes thousands of short runs, and validating a long script takes as
+/// long as a run.
 pub(crate) fn run_valid(
     system: &dyn System,
     scenario: &Scenario,
     options: &RunOptions,
 ) -> Result<RunReport, RunError> {
-    let swarm = nemesis::swarm_lines(scenario, options.seed.unwrap_or(scenario.seed));
-    let scenario = &expand(scenario, options.seed.unwrap_or(scenario.seed))?;
+    let seed = options.seed.unwrap_or(scenario.seed);
+    let swarm = nemesis::swarm_lines(scenario, seed);
+    let scenario = &expand(scenario, seed)?;
     let without = scenario.without_also(&options.without);
     let config = scenario.system.config(&without).map_err(RunError::new)?;
-    let checkers = RunCheckers::of(scenario, &config, system.checkers())?;
+    let checkers = RunCheckers::select(scenario, &config, system.checkers())?;
     if let Some(name) = options.stop_at.as_ref().filter(|name| !checkers.has(name)) {
         let message =
             format!("the run cannot stop at a violation of {name}: this checker does not run");
@@ -131,7 +136,7 @@ pub(crate) fn run_valid(
     if scenario.budget == Budget::Assumptions {
         simulation.budget = Some(assumptions.clone());
     }
-    let mut context = context(scenario, options, &without, &checkers);
+    let mut context = run_context(scenario, options, &without, &checkers);
     context.assumptions = assumptions;
     context.schedule.clone_from(&simulation.faults);
     context.drawn = swarm;
@@ -167,15 +172,15 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
 }
 
 /// The name of each group of clients: its region or `clients`, with the range of ids if several groups share that name.
-fn groups(scenario: &Scenario) -> Vec<String> {
+fn group_names(scenario: &Scenario) -> Vec<String> {
     let groups = &scenario.workload.clients;
     let regions = &scenario.cluster.regions;
     let name = |near: Option<usize>| near.map_or("clients", |region| regions[region].name.as_str());
-    let mut first = 0;
-    let named = groups.iter().map(|group| {
+    let mut next_id = 0;
+    let names = groups.iter().map(|group| {
         let (first_id, last_id) =
-            (ClientId(first), ClientId(first + group.count.saturating_sub(1)));
-        first += group.count;
+            (ClientId(next_id), ClientId(next_id + group.count.saturating_sub(1)));
+        next_id += group.count;
         let is_unique =
             groups.iter().filter(|other| name(other.near) == name(group.near)).count() == 1;
         match name(group.near) {
@@ -184,10 +189,10 @@ fn groups(scenario: &Scenario) -> Vec<String> {
             name => format!("{name} {first_id}-{last_id}"),
         }
     });
-    named.collect()
+    names.collect()
 }
 
-fn context(
+fn run_context(
     scenario: &Scenario,
     options: &RunOptions,
     without: &[String],
@@ -200,7 +205,7 @@ fn context(
         seed: options.seed.unwrap_or(scenario.seed),
         without: without.to_vec(),
         cluster: scenario.cluster.clone(),
-        groups: groups(scenario),
+        groups: group_names(scenario),
         clients: scenario.workload.groups().collect(),
         expect: scenario.expect.clone(),
         marks: scenario.system.description.reachable().collect(),

@@ -3,18 +3,18 @@
 //! A checker reports the problem and its evidence, and the trace has the cause of each event. A story has the evidence, and
 //! the faults, elections, restarts, stops and client operations that are nearest to it. Further steps are only counted.
 
-mod about;
 mod answers;
-mod breaches;
+mod causes;
 mod clients;
-mod compared;
+mod comparison;
+mod decisions;
 mod elections;
 mod facts;
 pub(crate) mod faults;
 mod headline;
 mod names;
 mod notes;
-mod past;
+mod subject;
 mod transactions;
 mod words;
 
@@ -24,29 +24,29 @@ use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
 use crate::run::report::{RunReport, Severity, ViolationReport};
 use crate::scenario::Scenario;
-use crate::story::about::About;
+pub use crate::story::causes::uses_promises;
 pub(crate) use crate::story::clients::is_still_read;
 pub use crate::story::clients::{short_answer, short_request};
-pub use crate::story::compared::side_by_side;
+pub use crate::story::comparison::side_by_side;
 use crate::story::names::Names;
-pub use crate::story::past::gives_promises;
+use crate::story::subject::Subjects;
 #[cfg(feature = "cli")]
 pub(crate) use crate::story::words::with_thousands_separators;
-use crate::story::words::{listed, span};
+use crate::story::words::{format_duration, join_list};
 
 /// The maximal number of steps in a story.
 const STEPS_MAX: usize = 14;
 /// The maximal number of notes among them: the nodes' own explanations of their decisions.
 const NOTES_MAX: usize = 4;
 /// The maximal number of other violations that clients see.
-const OTHERS_MAX: usize = 2;
+const OTHER_VIOLATIONS_MAX: usize = 2;
 /// Nodes that do the same within this time share a step.
 const SAME_TIME: Duration = Duration::from_millis(100);
 
 /// How wrong a step was.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StepSeverity {
-    /// Not at all.
+    /// The step was correct.
     #[default]
     None,
     /// It should not have happened, but was only the result of earlier mistakes.
@@ -101,16 +101,16 @@ impl StoryStep {
         match &self.also[..] {
             [] => sentence,
             [one] => format!("{sentence}; {one} does the same"),
-            all => format!("{sentence}; {} do the same", listed(all.to_vec())),
+            all => format!("{sentence}; {} do the same", join_list(all.to_vec())),
         }
     }
 
-    fn has(&self, event: u64) -> bool {
+    fn has_event(&self, event: u64) -> bool {
         self.events.contains(&event)
     }
 
     fn shares_event_with(&self, others: &[Self]) -> bool {
-        others.iter().any(|other| other.events.iter().any(|event| self.has(*event)))
+        others.iter().any(|other| other.events.iter().any(|event| self.has_event(*event)))
     }
 }
 
@@ -142,45 +142,54 @@ impl Story {
     /// explains the worst of these instead.
     #[must_use]
     pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
-        let conclusive = || run.violations.iter().filter(|found| !found.excused);
         let is_visible = |it: &&ViolationReport| it.severity() <= Severity::WrongAnswer;
-        let main = conclusive().filter(is_visible).min_by_key(|it| it.severity()).unwrap_or(found);
-        let names = Names::of(run);
-        let end = Instant::from_nanos(main.at_ns);
-        let missed_update = notes::missed_update(run, main);
+        let violation = run
+            .conclusive_violations()
+            .filter(is_visible)
+            .min_by_key(|it| it.severity())
+            .unwrap_or(found);
+        let names = Names::new(run);
+        let end = Instant::from_nanos(violation.at_ns);
+        let missed_update = notes::missed_update(run, violation);
         let is_missed_update = !missed_update.is_empty();
-        let proof = if is_missed_update { missed_update } else { facts::proof(run, main, &names) };
-        let (operations, keys) = clients::steps(run, main);
-        let mut nearby: Vec<StoryStep> = breaches::steps(run, end, &names, &proof);
+        let proof =
+            if is_missed_update { missed_update } else { facts::proof(run, violation, &names) };
+        let (operations, keys) = clients::steps(run, violation);
+        let mut nearby: Vec<StoryStep> = decisions::steps(run, end, &names, &proof);
         let times: Vec<Instant> =
             operations.iter().chain(&proof).map(|step| step.at).chain([end]).collect();
-        let others = [
+        let candidates = [
             faults::steps(run, end),
-            elections::steps(run, end, main.severity()),
-            facts::nodes(run, &scenario.disk, end),
+            elections::steps(run, end, violation.severity()),
+            facts::node_steps(run, &scenario.disk, end),
             if is_missed_update { Vec::new() } else { facts::lost_messages(run, end, &times) },
             facts::suspicions(run, &proof),
-            clients::repeats(run, main),
-            if keys.len() > 1 { transactions::half_done(run, end, &names) } else { Vec::new() },
+            clients::retries(run, violation),
+            if keys.len() > 1 {
+                transactions::partial_commits(run, end, &names)
+            } else {
+                Vec::new()
+            },
         ];
-        for step in others.into_iter().flatten() {
+        for step in candidates.into_iter().flatten() {
             if !step.shares_event_with(&nearby) {
                 nearby.push(step);
             }
         }
         let mut notes =
             if is_missed_update { Vec::new() } else { notes::steps(run, end, &keys, &proof) };
-        // If nothing was wrong during the read of a snapshot, a later write got a timestamp before it.
-        let begin = clients::begin_of(run, main);
-        let is_wrong = |note: &StoryStep| note.at >= begin && !note.contradicted_by.is_empty();
-        if main.checker == "snapshot-read" && !notes.iter().any(is_wrong) {
+        // If no node made a mistake during the snapshot read, a later write got a timestamp before the snapshot.
+        let start = clients::start_time(run, violation);
+        let is_wrong = |note: &StoryStep| note.at >= start && !note.contradicted_by.is_empty();
+        if violation.checker == "snapshot-read" && !notes.iter().any(is_wrong) {
             notes = notes::steps(run, end + SAME_TIME, &keys, &proof);
         }
         notes.retain(|note| !note.shares_event_with(&operations));
-        let about = About::of(run, main);
-        let mut selection = Selection { anchors: vec![end], steps: Vec::new(), omitted: 0, about };
+        let subjects = Subjects::new(run, violation);
+        let mut selection =
+            Selection { anchors: vec![end], steps: Vec::new(), omitted: 0, subjects };
         selection.add_all(operations);
-        // A nearby step has the same event, with its reason.
+        // If a nearby step has the same event as a piece of evidence, that step is better: it also has the reason.
         selection
             .add_all(proof.into_iter().filter(|fact| !fact.shares_event_with(&nearby)).collect());
         selection.mark_root_cause(&mut nearby, &mut notes);
@@ -194,27 +203,28 @@ impl Story {
         selection.add_nearest(nearby, STEPS_MAX);
         selection.add_nearest(notes, NOTES_MAX);
         let Selection { mut steps, omitted, .. } = selection;
-        let seen = conclusive()
-            .filter(|it| it.severity() < Severity::InternalRule && it.checker != main.checker);
-        steps.extend(seen.take(OTHERS_MAX).filter_map(|other| {
+        let visible_violations = run
+            .conclusive_violations()
+            .filter(|it| it.severity() < Severity::InternalRule && it.checker != violation.checker);
+        steps.extend(visible_violations.take(OTHER_VIOLATIONS_MAX).filter_map(|other| {
             let text = format!("{} ({})", headline::problem(run, other)?, other.checker);
-            Some(StoryStep::new(clients::begin_of(run, other), text, []))
+            Some(StoryStep::new(clients::start_time(run, other), text, []))
         }));
         steps.sort_by_key(|step| (step.at, step.events.first().copied().unwrap_or(u64::MAX)));
-        let steps = joined(steps, &run.overview.cluster.names);
+        let steps = merge_similar(steps, &run.overview.cluster.names);
         let missed_update = steps.last().filter(|_| is_missed_update).map(|it| it.text.clone());
-        let violation = headline::headline(run, main).or(missed_update);
-        let pair = clients::stale_read(run, main).or(main.found.contradiction);
+        let headline = headline::headline(run, violation).or(missed_update);
+        let pair = clients::stale_read(run, violation).or(violation.found.contradiction);
         Self {
-            violation: violation.unwrap_or_else(|| names.put_into(&main.message)),
-            checker: main.checker.clone(),
-            is_seen: main.severity() <= Severity::WrongAnswer,
-            excused: main.excused,
+            violation: headline.unwrap_or_else(|| names.substitute(&violation.message)),
+            checker: violation.checker.clone(),
+            is_seen: violation.severity() <= Severity::WrongAnswer,
+            excused: violation.excused,
             at: end,
             off: scenario
                 .without_also(&run.without)
                 .iter()
-                .map(|off| naive(scenario, off))
+                .map(|off| describe_ablation(scenario, off))
                 .collect(),
             contradiction: pair.map(|pair| contradiction(&steps, pair)).unwrap_or_default(),
             steps,
@@ -225,8 +235,7 @@ impl Story {
     /// The story of the first conclusive violation, if there is one.
     #[must_use]
     pub fn of_first(scenario: &Scenario, run: &RunReport) -> Option<Self> {
-        let found = run.violations.iter().find(|found| !found.excused);
-        found.map(|found| Self::of(scenario, run, found))
+        run.conclusive_violations().next().map(|found| Self::of(scenario, run, found))
     }
 
     /// The story of the worst violation that a broken assumption explains, if there is one.
@@ -250,9 +259,9 @@ impl Story {
     pub fn lines(&self) -> Vec<String> {
         let mut lines = self.summary();
         for (index, step) in self.steps.iter().enumerate() {
-            let here = if step.severity == StepSeverity::RootCause { ", root cause" } else { "" };
-            let (at, text) = (moment(step.at), step.sentence());
-            lines.push(format!("{}. {at}{here}: {text}.", index + 1));
+            let marker = if step.severity == StepSeverity::RootCause { ", root cause" } else { "" };
+            let (at, text) = (format_time(step.at), step.sentence());
+            lines.push(format!("{}. {at}{marker}: {text}.", index + 1));
         }
         lines.extend((!self.contradiction.is_empty()).then(|| format!("{}.", self.contradiction)));
         match self.omitted {
@@ -264,22 +273,23 @@ impl Story {
     }
 }
 
-/// The meaning of the digests of log entries, such as `c0's write of 5 to key 0`.
+/// A description of each log entry, by its digest, such as `c0's write of 5 to key 0`.
 #[must_use]
 pub fn contents(run: &RunReport) -> SortedMap<String, String> {
-    Names::of(run).into_contents()
+    Names::new(run).into_contents()
 }
 
-/// The meaning of the digests of log entries in one or two words, such as `write 5`.
+/// Like [`contents`], in one or two words, such as `write 5`.
 #[must_use]
 pub fn short_contents(run: &RunReport) -> SortedMap<String, String> {
-    Names::of(run).into_short_contents()
+    Names::new(run).into_short_contents()
 }
 
 /// The naive replacement of a pattern that is off, in a sentence.
-fn naive(scenario: &Scenario, off: &str) -> String {
-    let ablations = scenario.system.description.ablations.iter();
-    let about = ablations.filter(|it| it.name == off).map(|it| it.about).next().unwrap_or_default();
+fn describe_ablation(scenario: &Scenario, off: &str) -> String {
+    let mut ablations = scenario.system.description.ablations.iter();
+    let about =
+        ablations.find(|ablation| ablation.name == off).map_or("", |ablation| ablation.about);
     let first = about.split_once(". ").map_or(about, |(first, _)| first).trim_end_matches('.');
     format!("Without {off}: {first}.")
 }
@@ -290,7 +300,7 @@ struct Selection<'a> {
     anchors: Vec<Instant>,
     steps: Vec<StoryStep>,
     omitted: usize,
-    about: About<'a>,
+    subjects: Subjects<'a>,
 }
 
 impl Selection<'_> {
@@ -316,11 +326,11 @@ impl Selection<'_> {
     /// Marks the root cause: the step that was most wrong. Among equals, it prefers a step about the same entry or request as the
     /// violation, and then the last one. Adds the root cause to the story if it is not there yet.
     fn mark_root_cause(&mut self, nearby: &mut Vec<StoryStep>, notes: &mut Vec<StoryStep>) {
-        let Self { steps, about, .. } = self;
+        let Self { steps, subjects, .. } = self;
         let candidates = steps.iter_mut().chain(&mut *nearby).chain(&mut *notes);
-        let doubtful = candidates.filter(|step| step.severity > StepSeverity::None);
+        let wrong = candidates.filter(|step| step.severity > StepSeverity::None);
         let worst =
-            doubtful.max_by_key(|step| (step.severity, about.overlaps(&step.events), step.at));
+            wrong.max_by_key(|step| (step.severity, subjects.overlaps(&step.events), step.at));
         if let Some(worst) = worst {
             worst.severity = StepSeverity::RootCause;
         }
@@ -336,9 +346,9 @@ impl Selection<'_> {
     }
 }
 
-/// Joins the steps of different nodes that did the same at about the same time.
-fn joined(steps: Vec<StoryStep>, nodes: &[String]) -> Vec<StoryStep> {
-    let mut joined: Vec<StoryStep> = Vec::new();
+/// Merges the steps of different nodes that did the same at about the same time.
+fn merge_similar(steps: Vec<StoryStep>, nodes: &[String]) -> Vec<StoryStep> {
+    let mut merged: Vec<StoryStep> = Vec::new();
     for mut step in steps {
         let (node, action) = step.text.split_once(' ').unwrap_or_default();
         let is_same = |other: &StoryStep| {
@@ -349,11 +359,11 @@ fn joined(steps: Vec<StoryStep>, nodes: &[String]) -> Vec<StoryStep> {
                 && (action, &step.contradicted_by) == (other_action, &other.contradicted_by)
         };
         let is_node = nodes.iter().any(|it| it == node);
-        if let Some(index) = joined.iter().position(is_same).filter(|_| is_node) {
+        if let Some(index) = merged.iter().position(is_same).filter(|_| is_node) {
             // A step must not move ahead of an earlier step of its node.
             let is_of_node = |other: &StoryStep| other.text.split([' ', ',']).next() == Some(node);
-            let can_move = !joined[index..].iter().any(is_of_node);
-            let first = &mut joined[index];
+            let can_move = !merged[index..].iter().any(is_of_node);
+            let first = &mut merged[index];
             if step.severity > first.severity {
                 std::mem::swap(&mut step.severity, &mut first.severity);
             }
@@ -363,14 +373,14 @@ fn joined(steps: Vec<StoryStep>, nodes: &[String]) -> Vec<StoryStep> {
                 continue;
             }
         }
-        joined.push(step);
+        merged.push(step);
     }
-    joined
+    merged
 }
 
 /// A sentence that names the two steps which contradict each other; empty if the story does not have both.
 fn contradiction(steps: &[StoryStep], (one, other): (u64, u64)) -> String {
-    let step = |event| steps.iter().position(|step| step.has(event));
+    let step = |event| steps.iter().position(|step| step.has_event(event));
     match step(one).zip(step(other)) {
         Some((one, other)) if one != other => {
             format!("Steps {} and {} contradict each other", one.min(other) + 1, one.max(other) + 1)
@@ -380,6 +390,6 @@ fn contradiction(steps: &[StoryStep], (one, other): (u64, u64)) -> String {
 }
 
 /// A time in the run, rounded down to the millisecond.
-fn moment(at: Instant) -> String {
-    span(at.since(Instant::ZERO))
+fn format_time(at: Instant) -> String {
+    format_duration(at.since(Instant::ZERO))
 }

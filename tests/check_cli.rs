@@ -257,7 +257,7 @@ fn again(run: &RunReport, file: &str) -> CheckReport {
     let recording = read(file, text.as_bytes(), (model, Objects::Guess));
     let recording = recording.unwrap_or_else(|error| panic!("{error}"));
     let invoked = run.recording.history.iter().filter(|event| event.phase == Phase::Invoke);
-    let report = recording.check(&Level::of(&model), 4_000_000).expect("it is a history");
+    let report = recording.check(&Level::default_for(&model), 4_000_000).expect("it is a history");
     assert_eq!(report.operations, invoked.count() as u64);
     report
 }

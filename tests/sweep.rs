@@ -6,12 +6,12 @@ use std::num::{NonZeroU64, NonZeroUsize};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use elara::checkers::{Checker, Rule};
-use elara::explore::failure::record_of;
+use elara::explore::failure::failure_scenario;
 use elara::explore::merge::{ShardReport, merge};
 use elara::explore::pool::Pool;
 use elara::explore::seeds::{Seeds, Shard};
 use elara::explore::summary::{Stopped, SweepReport};
-use elara::explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_watched};
+use elara::explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
 use elara::kernel::ids::NodeId;
 use elara::node::context::Context;
 use elara::node::disk::{FileId, OpenMode};
@@ -162,7 +162,7 @@ fn a_sweep_that_is_stopped_has_run_the_first_seeds() {
     };
     let options = SweepOptions { pool: pool(3), ..over("10000") };
     let stopped =
-        sweep_watched(&counters(), &scenario(), &options, &mut watch).expect("it can be run");
+        sweep_with_observer(&counters(), &scenario(), &options, &mut watch).expect("it can be run");
     assert_eq!((stopped.runs, stopped.stopped), (runs, Some(Stopped::Interrupted)));
     assert!((20..10_000).contains(&runs));
     let mut prefix = swept(&over(&runs.to_string()));
@@ -182,10 +182,10 @@ fn a_failure_that_was_written_down_is_the_same_run_again() {
         .expect("it is valid");
     let mut watch = SweepObserver {
         stop: &|| None,
-        ended: &mut |ended| records.extend(record_of(&scenario, ended.run)),
+        ended: &mut |ended| records.extend(failure_scenario(&scenario, ended.run)),
     };
     let report =
-        sweep_watched(&counters(), &scenario, &over("20"), &mut watch).expect("it can run");
+        sweep_with_observer(&counters(), &scenario, &over("20"), &mut watch).expect("it can run");
     assert!(!records.is_empty() && records.len() == report.failures.len());
     for (record, failure) in records.iter().zip(&report.failures) {
         let text = record.to_json();
@@ -213,7 +213,7 @@ fn remembered_seeds_run_first_and_those_outside_the_range_are_counted_apart() {
         SweepObserver { stop: &|| None, ended: &mut |ended| order.push(ended.run.seed) };
     let options = SweepOptions { remembered, ..over(&range) };
     let report =
-        sweep_watched(&counters(), &scenario(), &options, &mut watch).expect("it can be run");
+        sweep_with_observer(&counters(), &scenario(), &options, &mut watch).expect("it can be run");
     assert_eq!(order[..2], [inside, outside]);
     assert_eq!(order.iter().filter(|seed| **seed == inside).count(), 1);
     assert_eq!((report.remembered.runs, report.remembered.failures), (1, 1));

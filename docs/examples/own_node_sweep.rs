@@ -6,7 +6,7 @@
 
 use std::num::NonZeroU64;
 
-use elara::explore::failure::record_of;
+use elara::explore::failure::failure_scenario;
 use elara::explore::seeds::Seeds;
 use elara::explore::shrink::{ShrinkOptions, shrink};
 use elara::explore::sweep::{SweepOptions, sweep};
@@ -62,7 +62,7 @@ pub fn main() {
     let run = found.first_failure.expect("elara finds the planted bug");
     println!("after {} runs: {run}", found.runs);
 
-    let failure = record_of(&scenario, &run).expect("a failing run");
+    let failure = failure_scenario(&scenario, &run).expect("a failing run");
     let shrunk = shrink(&system, &failure, &ShrinkOptions::default()).expect("it fails");
     println!("{} runs later: {:?} instead of {:?}", shrunk.runs, shrunk.after, shrunk.before);
     assert!(shrunk.after.faults <= 1, "one loss of power shows it");

@@ -41,13 +41,13 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
     for name in &arguments.histories {
         let Some(model) = model else { return Err(missing_model(name)?) };
         let level = match &arguments.consistency {
-            None => Level::of(&model),
+            None => Level::default_for(&model),
             Some(level) => Level::named(level, &model).map_err(Failure::Other)?,
         };
         let begin = WallClock::now();
         let input = files::open_history(name)?;
         let recording = check::read(name, input, (model, arguments.objects.into()))?;
-        let recording = recording.beginning_with(arguments.initial.clone());
+        let recording = recording.with_initial(arguments.initial.clone());
         let mut report = judge(&recording, &level, arguments)?;
         report.wall_ns = nanos(begin.elapsed());
         if let Some(path) = &arguments.report {

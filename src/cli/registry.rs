@@ -248,7 +248,7 @@ fn model(model: &Model, program: &Program<'_>) -> ListEntry {
         text += &format!("  {name:<12} {values}\n");
     }
     text += "\nConsistency levels, the default first:\n";
-    let default = Level::of(model).name();
+    let default = Level::default_for(model).name();
     let mut levels = Level::names(model);
     levels.sort_by_key(|(name, _)| *name != default);
     for (name, about) in levels {

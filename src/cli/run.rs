@@ -19,7 +19,7 @@ use crate::report::{self, Exit};
 use crate::run::options::RunOptions;
 use crate::run::report::RunReport;
 use crate::run::systems::System;
-use crate::run::{drawn, programs, repeat, run_on};
+use crate::run::{programs, repeat, resolve_swarm, run_on};
 use crate::scenario::Scenario;
 use crate::story::Story;
 
@@ -82,7 +82,8 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
     if report.digest == recorded.digest {
         return Ok(exit);
     }
-    let why = repeat::why_not_recorded(&report, &recorded, || perform(&job, &with_trace(&job)))?;
+    let why =
+        repeat::explain_replay_mismatch(&report, &recorded, || perform(&job, &with_trace(&job)))?;
     program.terminal.notice(&format!("this is not the run that {name} records: {why}"));
     Ok(Exit::NotDeterministic)
 }
@@ -105,7 +106,7 @@ fn write_drawn(job: &Job<'_>, arguments: &RunArguments) -> Result<(), Failure> {
     let is_unchanged =
         seed == original.seed && without == original.without && arguments.set.is_empty();
     let failure = original.failure.clone().filter(|_| is_unchanged);
-    let scenario = Scenario { seed, without, failure, ..drawn(original, seed) };
+    let scenario = Scenario { seed, without, failure, ..resolve_swarm(original, seed) };
     files::write_atomically(path, &scenario.to_json())
 }
 

@@ -16,11 +16,11 @@ use crate::cli::terminal::Terminal;
 use crate::cli::{Failure, files, interrupt};
 use crate::explore;
 use crate::explore::causes::CauseReport;
-use crate::explore::failure::{file_name, plain, record_of};
+use crate::explore::failure::{failure_scenario, file_name, sanitize_file_name};
 use crate::explore::pool::Pool;
 use crate::explore::seeds::Seeds;
 use crate::explore::summary::{Stopped, SweepReport};
-use crate::explore::sweep::{EndedRun, SweepObserver, SweepOptions, sweep_watched};
+use crate::explore::sweep::{EndedRun, SweepObserver, SweepOptions, sweep_with_observer};
 use crate::kernel::time::nanos;
 use crate::report::page::{RunPage, SweepPage};
 use crate::report::scene::Scene;
@@ -137,7 +137,8 @@ fn prepare(jobs: &[Job<'_>], arguments: &SweepArguments) -> Result<(), Failure> 
         files::expect_writable(path)?;
     }
     let Some(folder) = &arguments.keep else { return Ok(()) };
-    let names: SortedSet<String> = jobs.iter().map(|job| plain(&job.scenario.name)).collect();
+    let names: SortedSet<String> =
+        jobs.iter().map(|job| sanitize_file_name(&job.scenario.name)).collect();
     if names.len() < jobs.len() {
         let message =
             "--keep names files after scenarios, and two have the same name; sweep them one by one";
@@ -175,7 +176,7 @@ fn perform(
         }
     };
     let mut watch = SweepObserver { stop: &stop, ended: &mut ended };
-    let result = sweep_watched(job.system, &job.scenario, &job.options, &mut watch);
+    let result = sweep_with_observer(job.system, &job.scenario, &job.options, &mut watch);
     bar.clear();
     let mut report = result.map_err(|error| cannot_run(&job.name, &error))?;
     // A failure without a file is only a notice: the failure matters more, and can be run again without a file.
@@ -188,7 +189,7 @@ fn perform(
 
 /// Records a failure in a file, and returns the name of the file.
 fn record_failure(scenario: &Scenario, run: &RunReport, folder: &Path) -> Result<String, Failure> {
-    let record = record_of(scenario, run).expect("it is a failure");
+    let record = failure_scenario(scenario, run).expect("it is a failure");
     let path = folder.join(file_name(run));
     files::write_atomically(&path, &record.to_json())?;
     Ok(path.display().to_string())

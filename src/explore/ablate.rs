@@ -10,14 +10,14 @@
 //! pattern on too.
 
 use crate::kernel::sorted::SortedSet;
-use std::ops::ControlFlow::{self, Break, Continue};
+use std::ops::ControlFlow::{Break, Continue};
 
 use serde::Serialize;
 
 use crate::explore::pool::Pool;
 use crate::explore::seeds::Seeds;
 use crate::explore::summary::{Stopped, SweepReport};
-use crate::explore::sweep::{SweepObserver, SweepOptions, sweep_watched};
+use crate::explore::sweep::{SweepObserver, SweepOptions, sweep_with_observer};
 use crate::run::options::RunOptions;
 use crate::run::report::{RunReport, ViolationReport};
 use crate::run::systems::System;
@@ -143,11 +143,11 @@ pub fn ablate(
     let scenario = &Scenario { expect: Expectation::Ok, ..scenario.clone() };
     let mut rows = Vec::new();
     for pair in &scenario.ablations {
-        rows.push(run_without(system, scenario, pair, options)?);
+        rows.push(run_without_patterns(system, scenario, pair, options)?);
     }
-    let found = rows.iter().filter_map(|row| row.off_result.as_ref().map(|found| found.seed));
-    let seeds = found.fold(options.seeds.max(1), u64::max);
-    let on = run_with_all(system, scenario, seeds, options)?;
+    let violations = rows.iter().filter_map(|row| row.off_result.as_ref());
+    let seeds = violations.map(|violation| violation.seed).fold(options.seeds.max(1), u64::max);
+    let on = run_with_all_patterns(system, scenario, seeds, options)?;
     for row in &mut rows {
         row.as_expected = on.problem.is_empty() && row.off_result.is_some();
         row.on = on.clone();
@@ -155,7 +155,7 @@ pub fn ablate(
     if (options.stop)() { Ok(Vec::new()) } else { Ok(rows) }
 }
 
-fn run_with_all(
+fn run_with_all_patterns(
     system: &dyn System,
     scenario: &Scenario,
     seeds: u64,
@@ -167,33 +167,33 @@ fn run_with_all(
         command: options.command.clone(),
         ..SweepOptions::default()
     };
-    let mut watch = SweepObserver {
+    let mut observer = SweepObserver {
         stop: &|| (options.stop)().then_some(Stopped::Interrupted),
         ended: &mut |_| (options.ended)(),
     };
-    let sweep = sweep_watched(system, scenario, &sweep_options, &mut watch)?;
+    let sweep = sweep_with_observer(system, scenario, &sweep_options, &mut observer)?;
     Ok(RunsWithPattern {
         runs: sweep.runs,
         violations: sweep.violations,
         unknown: sweep.unknown,
-        problem: problem(&sweep),
+        problem: first_problem(&sweep),
         not_deterministic: sweep.not_deterministic,
     })
 }
 
-fn problem(sweep: &SweepReport) -> String {
+fn first_problem(sweep: &SweepReport) -> String {
     if let Some(failure) = sweep.failures.first() {
         return format!("seed {}: {}: {}", failure.seed, failure.checker, failure.message);
     }
     if let Some((seed, difference)) = sweep.differences.first_key_value() {
         return format!("seed {seed} is not deterministic: {difference}");
     }
-    let doubt = sweep.unknown_because.iter().min_by_key(|(_, doubt)| doubt.first_seed);
-    doubt.map_or_else(String::new, |(why, doubt)| format!("seed {}: {why}", doubt.first_seed))
+    let reason = sweep.unknown_because.iter().min_by_key(|(_, reason)| reason.first_seed);
+    reason.map_or_else(String::new, |(text, reason)| format!("seed {}: {text}", reason.first_seed))
 }
 
 /// Runs seed after seed without some patterns, until one of the named checkers finds a violation.
-fn run_without(
+fn run_without_patterns(
     system: &dyn System,
     scenario: &Scenario,
     pair: &PairedRun,
@@ -217,13 +217,13 @@ fn run_without(
     let mut also = SortedSet::new();
     let end = options.pool.in_order(pair.within_seeds, work, |_, run| {
         (options.ended)();
-        also.extend(conclusive(&run).map(|found| found.checker.clone()));
+        also.extend(run.conclusive_violations().map(|violation| violation.checker.clone()));
         Continue(())
     });
-    let run = ControlFlow::break_value(end).transpose()?.flatten();
+    let run = end.break_value().transpose()?.flatten();
     if let Some(run) = &run {
         (options.ended)();
-        also.extend(conclusive(run).map(|found| found.checker.clone()));
+        also.extend(run.conclusive_violations().map(|violation| violation.checker.clone()));
     }
     also.retain(|checker| !pair.violates.contains(checker));
     let naive = scenario.system.description.ablations.iter();
@@ -242,13 +242,8 @@ fn run_without(
     })
 }
 
-/// The violations that no broken assumption explains.
-fn conclusive(run: &RunReport) -> impl Iterator<Item = &ViolationReport> {
-    run.violations.iter().filter(|violation| !violation.excused)
-}
-
 fn expected_violation<'a>(run: &'a RunReport, pair: &PairedRun) -> Option<&'a ViolationReport> {
-    conclusive(run).find(|violation| pair.violates.contains(&violation.checker))
+    run.conclusive_violations().find(|violation| pair.violates.contains(&violation.checker))
 }
 
 fn describe(run: &RunReport, pair: &PairedRun, command: &str) -> RunWithoutPattern {

@@ -1,6 +1,6 @@
 //! Groups the failures of a sweep by their causes, so that one bug is one group.
 //!
-//! A bug usually breaks a rule inside the system first. Clients notice later, in another way in each run. So the cause of a
+//! A bug usually breaks a rule inside the system first. Clients notice later, differently in each run. So the cause of a
 //! failure is the first internal rule that was broken. If only clients noticed, their answers depend on chance, so all wrong
 //! answers have one cause.
 //!
@@ -16,8 +16,8 @@
 //! that rule, and the wording of the message             93%                  77%
 //! ```
 //!
-//! The wording tells more bugs apart, but gives a single missing majority three groups. Bugs that break the same rule first share
-//! a group: once one of them is fixed, the next sweep shows the other.
+//! The wording tells more bugs apart, but splits one bug (a missing majority) into three groups. Bugs that break the same rule
+//! first share a group: once one of them is fixed, the next sweep shows the other.
 
 use std::cmp::Reverse;
 
@@ -28,7 +28,7 @@ use crate::explore::failure::Failure;
 use crate::kernel::sorted::SortedMap;
 use crate::run::report::ViolationReport;
 
-/// The cause of wrong answers before which no internal rule was broken.
+/// The cause of a failure in which clients got a wrong answer, but no internal rule was broken.
 const WRONG_ANSWER: &str = "wrong answer";
 
 /// The failures with one cause.

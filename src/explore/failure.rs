@@ -8,7 +8,7 @@ use crate::run::report::{Expectation, RunReport, RunVerdict, Severity, Violation
 use crate::scenario::Scenario;
 use crate::scenario::expectations::RecordedFailure;
 
-/// A run whose verdict was not expected. Unknown verdicts are no failures.
+/// A run whose verdict was not expected. An unknown verdict is not a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Failure {
@@ -43,33 +43,34 @@ impl Failure {
         if run.as_expected || run.verdict == RunVerdict::Unknown {
             return None;
         }
-        let common = Self {
+        let base = Self {
             seed: run.seed,
             digest: run.digest.clone(),
             replay: run.replay.clone(),
             ..Self::default()
         };
-        let found = by_harm(run);
+        let violations = violations_by_harm(run);
         // The first broken internal rule; if there is none, the first violation.
-        let first =
-            found.iter().min_by_key(|it| (it.severity() != Severity::InternalRule, it.at_ns));
-        let Some((worst, first)) = found.first().zip(first) else {
+        let first_broken =
+            violations.iter().min_by_key(|it| (it.severity() != Severity::InternalRule, it.at_ns));
+        let Some((worst, first_broken)) = violations.first().zip(first_broken) else {
             let Expectation::Violation(checker) = &run.overview.expect else {
                 unreachable!("a run with an unexpected verdict has a violation, or misses one");
             };
             let message = "the expected violation was not found".to_owned();
             let cause = format!("no violation of {checker}");
-            return Some(Self { checker: checker.clone(), message, cause, ..common });
+            return Some(Self { checker: checker.clone(), message, cause, ..base });
         };
-        let is_other = first.checker != worst.checker;
+        let differs = first_broken.checker != worst.checker;
         Some(Self {
             checker: worst.checker.clone(),
             message: worst.message.clone(),
-            also: found[1..].iter().map(|other| other.checker.clone()).collect(),
-            first_broken: is_other.then(|| format!("{}: {}", first.checker, first.message)),
-            at_ns: first.at_ns,
-            cause: cause(first),
-            ..common
+            also: violations[1..].iter().map(|other| other.checker.clone()).collect(),
+            first_broken: differs
+                .then(|| format!("{}: {}", first_broken.checker, first_broken.message)),
+            at_ns: first_broken.at_ns,
+            cause: cause(first_broken),
+            ..base
         })
     }
 
@@ -80,12 +81,12 @@ impl Failure {
     }
 }
 
-/// The violations that no broken assumption explains: first lost writes and wrong answers, which people want explained; then the
-/// others in the order of time.
-pub(super) fn by_harm(run: &RunReport) -> Vec<&ViolationReport> {
-    let mut found: Vec<_> = run.violations.iter().filter(|found| !found.excused).collect();
-    found.sort_by_key(|violation| violation.severity().min(Severity::NoAnswer));
-    found
+/// The violations that no broken assumption explains: lost writes first, then wrong answers, then the others in the order of
+/// time.
+pub(super) fn violations_by_harm(run: &RunReport) -> Vec<&ViolationReport> {
+    let mut violations: Vec<_> = run.conclusive_violations().collect();
+    violations.sort_by_key(|violation| violation.severity().min(Severity::NoAnswer));
+    violations
 }
 
 /// The scenario that replays this failing run of `scenario`, with its seed, drawn faults, ablations and failure. `None` if the
@@ -94,9 +95,9 @@ pub(super) fn by_harm(run: &RunReport) -> Vec<&ViolationReport> {
 /// # Panics
 /// If the run is not one of this scenario, so that its faults cannot be drawn.
 #[must_use]
-pub fn record_of(scenario: &Scenario, run: &RunReport) -> Option<Scenario> {
+pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario> {
     let failure = Failure::of(run)?;
-    let explicit = expand(scenario, run.seed).expect("they were drawn for the run");
+    let explicit = expand(scenario, run.seed).expect("the faults were drawn for the run before");
     Some(Scenario {
         seed: run.seed,
         without: run.without.clone(),
@@ -117,21 +118,20 @@ const NAME_MAX: usize = 200;
 
 /// Replaces the characters of a scenario's name that are not safe in a file name.
 #[must_use]
-pub fn plain(scenario: &str) -> String {
-    let plain = |c: char| if c.is_alphanumeric() || "-_.".contains(c) { c } else { '-' };
-    scenario.trim_start_matches('.').chars().map(plain).collect()
+pub fn sanitize_file_name(scenario: &str) -> String {
+    let sanitize = |c: char| if c.is_alphanumeric() || "-_.".contains(c) { c } else { '-' };
+    scenario.trim_start_matches('.').chars().map(sanitize).collect()
 }
 
 /// The file name of a recorded failure: scenario, seed and ablations. A long name is cut, and ends with the run's digest.
 #[must_use]
 pub fn file_name(run: &RunReport) -> String {
-    let off: Vec<&str> =
+    let off: String =
         run.without.iter().flat_map(|pattern| ["-without-", pattern.as_str()]).collect();
-    let off = off.concat();
-    let mut name = format!("{}-seed-{}{off}", plain(&run.scenario), run.seed);
+    let mut name = format!("{}-seed-{}{off}", sanitize_file_name(&run.scenario), run.seed);
     if name.len() > NAME_MAX {
         let end = (0..=NAME_MAX).rev().find(|&end| name.is_char_boundary(end));
-        name.truncate(end.expect("0 is one"));
+        name.truncate(end.expect("0 is a character boundary"));
         name = format!("{name}-{}", run.digest);
     }
     name + ".json"

@@ -7,7 +7,6 @@ use crate::kernel::sorted::SortedMap;
 use std::fmt;
 
 use crate::explore::causes;
-use crate::explore::failure::Failure;
 use crate::explore::seeds::Shard;
 use crate::explore::summary::SweepReport;
 
@@ -43,29 +42,29 @@ fn reject<T>(message: String) -> Result<T, MergeError> {
 ///
 /// # Errors
 /// If there are no reports, if a shard is missing or given twice, or if the reports are of different sweeps.
-pub fn merge(parts: &[ShardReport]) -> Result<SweepReport, MergeError> {
-    let Some((first, others)) = parts.split_first() else {
+pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, MergeError> {
+    let Some((first, others)) = reports.split_first() else {
         return reject("there is nothing to merge".into());
     };
     for other in others {
         check_same_sweep(first, other)?;
     }
-    check_all_shards(parts)?;
-    let mut whole = first.report.clone();
-    whole.shard = None;
+    check_all_shards(reports)?;
+    let mut merged = first.report.clone();
+    merged.shard = None;
     for other in others {
-        add(&mut whole, &other.report);
+        add_shard(&mut merged, &other.report);
     }
-    whole.causes = causes::group(&whole.failures);
-    Ok(whole)
+    merged.causes = causes::group(&merged.failures);
+    Ok(merged)
 }
 
 fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), MergeError> {
     let (a, b) = (&one.report, &other.report);
-    let differs = |what: &str, of_one: String, of_other: String| {
+    let differs = |property: &str, left: String, right: String| {
         let (one, other) = (&one.file, &other.file);
         reject(format!(
-            "{one} and {other} are of different sweeps: {what} {of_one} and {of_other}; merge the shards of one sweep"
+            "{one} and {other} are of different sweeps: {property} {left} and {right}; merge the shards of one sweep"
         ))
     };
     if a.elara != b.elara {
@@ -75,8 +74,8 @@ fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), MergeE
         return differs("the scenarios", a.scenario.clone(), b.scenario.clone());
     }
     if a.scenario_digest != b.scenario_digest {
-        let (of_one, of_other) = (a.scenario_digest.clone(), b.scenario_digest.clone());
-        return differs("two versions of the scenario, with the digests", of_one, of_other);
+        let (left, right) = (a.scenario_digest.clone(), b.scenario_digest.clone());
+        return differs("two versions of the scenario, with the digests", left, right);
     }
     if a.without != b.without {
         let off = |without: &[String]| match without {
@@ -91,28 +90,28 @@ fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), MergeE
     Ok(())
 }
 
-fn check_all_shards(parts: &[ShardReport]) -> Result<(), MergeError> {
-    let of = shard(&parts[0]).of;
+fn check_all_shards(reports: &[ShardReport]) -> Result<(), MergeError> {
+    let count = shard(&reports[0]).of;
     let mut shards: SortedMap<u64, &ShardReport> = SortedMap::new();
-    for part in parts {
+    for part in reports {
         let file = &part.file;
         let shard = shard(part);
-        if shard.of != of {
-            let first = &parts[0].file;
+        if shard.of != count {
+            let first = &reports[0].file;
             let other = shard.of;
             return reject(format!(
-                "{first} is one of {of} shards, {file} is one of {other}; merge the shards of one sweep"
+                "{first} is one of {count} shards, {file} is one of {other}; merge the shards of one sweep"
             ));
         }
         if let Some(other) = shards.insert(shard.index, part) {
             return reject(format!("{} and {file} are both shard {shard}; name one", other.file));
         }
     }
-    match (1..=of).find(|index| !shards.contains_key(index)) {
+    match (1..=count).find(|index| !shards.contains_key(index)) {
         None => Ok(()),
-        Some(missing) => {
-            reject(format!("shard {missing}/{of} is missing; name the results of all {of} shards"))
-        }
+        Some(missing) => reject(format!(
+            "shard {missing}/{count} is missing; name the results of all {count} shards"
+        )),
     }
 }
 
@@ -120,41 +119,41 @@ fn shard(part: &ShardReport) -> Shard {
     part.report.shard.unwrap_or(Shard::WHOLE)
 }
 
-fn add(whole: &mut SweepReport, part: &SweepReport) {
-    whole.stopped = whole.stopped.or(part.stopped);
-    whole.runs += part.runs;
-    whole.ok += part.ok;
-    whole.violations += part.violations;
-    whole.unknown += part.unknown;
-    whole.remembered.runs += part.remembered.runs;
-    whole.remembered.failures += part.remembered.failures;
-    whole.failures.extend(part.failures.iter().cloned());
-    whole.failures.sort_by_key(|Failure { seed, .. }| *seed);
-    whole.unknown_because_cut |= part.unknown_because_cut;
+fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
+    merged.stopped = merged.stopped.or(part.stopped);
+    merged.runs += part.runs;
+    merged.ok += part.ok;
+    merged.violations += part.violations;
+    merged.unknown += part.unknown;
+    merged.remembered.runs += part.remembered.runs;
+    merged.remembered.failures += part.remembered.failures;
+    merged.failures.extend(part.failures.iter().cloned());
+    merged.failures.sort_by_key(|failure| failure.seed);
+    merged.unknown_because_cut |= part.unknown_because_cut;
     for (reason, runs) in &part.unknown_because {
-        whole.add_unknown_reason(reason, *runs);
+        merged.add_unknown_reason(reason, *runs);
     }
-    whole.run_twice += part.run_twice;
-    whole.not_deterministic.extend(&part.not_deterministic);
-    whole.not_deterministic.sort_unstable();
-    whole.differences.extend(part.differences.clone());
-    whole.events += part.events;
-    whole.virtual_ns += part.virtual_ns;
-    whole.wall_ns = whole.wall_ns.max(part.wall_ns);
+    merged.run_twice += part.run_twice;
+    merged.not_deterministic.extend(&part.not_deterministic);
+    merged.not_deterministic.sort_unstable();
+    merged.differences.extend(part.differences.clone());
+    merged.events += part.events;
+    merged.virtual_ns += part.virtual_ns;
+    merged.wall_ns = merged.wall_ns.max(part.wall_ns);
     for (sum, more) in [
-        (&mut whole.faults, &part.faults),
-        (&mut whole.held_back, &part.held_back),
-        (&mut whole.coverage, &part.coverage),
+        (&mut merged.faults, &part.faults),
+        (&mut merged.held_back, &part.held_back),
+        (&mut merged.coverage, &part.coverage),
     ] {
         for (name, runs) in more {
             *sum.entry(name.clone()).or_default() += runs;
         }
     }
     for (checker, runs) in &part.checkers {
-        whole.checkers.entry(checker.clone()).or_default().add(runs);
+        merged.checkers.entry(checker.clone()).or_default().add(runs);
     }
     // A mark is unreached only if no shard reached it.
-    whole.never_reached.retain(|mark| part.never_reached.contains(mark));
+    merged.never_reached.retain(|mark| part.never_reached.contains(mark));
 }
 
 #[cfg(test)]
@@ -167,17 +166,17 @@ mod tests {
         ShardReport { file: file.into(), report }
     }
 
-    fn message(parts: &[ShardReport]) -> String {
-        merge(parts).expect_err("they do not fit").message
+    fn message(reports: &[ShardReport]) -> String {
+        merge(reports).expect_err("they do not fit").message
     }
 
     #[test]
     fn shards_are_added_up() {
         let shards =
             [2, 1, 3].map(|index| part(&format!("{index}.json"), Some(Shard { index, of: 3 })));
-        let whole = merge(&shards).expect("they fit");
-        assert_eq!((whole.runs, whole.shard), (30, None));
-        assert_eq!(merge(&[part("whole.json", None)]).map(|whole| whole.runs), Ok(10));
+        let merged = merge(&shards).expect("they fit");
+        assert_eq!((merged.runs, merged.shard), (30, None));
+        assert_eq!(merge(&[part("whole.json", None)]).map(|merged| merged.runs), Ok(10));
     }
 
     #[test]

@@ -19,7 +19,7 @@ use std::thread;
 /// The usual stack size of a main thread, so that a run that works alone also works in a pool.
 const STACK_BYTES: usize = 8 << 20;
 
-/// A number of threads.
+/// The number of threads to work with. They are started for each call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pool {
     jobs: NonZeroUsize,
@@ -33,14 +33,14 @@ impl Default for Pool {
 }
 
 impl Pool {
-    /// A pool of this many threads.
+    /// A pool of `jobs` threads.
     #[must_use]
     pub const fn new(jobs: NonZeroUsize) -> Self {
         Self { jobs }
     }
 
-    /// Calls `work` for the items `0..count` in parallel, and `take` with the results, in order and on this thread. Stops at the
-    /// first item in this order for which either function breaks.
+    /// Calls `work` for the items `0..count` in parallel, and `consume` with the results, in order and on this thread. Stops at
+    /// the first item in this order for which either function breaks.
     ///
     /// # Panics
     /// With the panic of `work`, unless an earlier item has ended the work. Also if the system cannot start a thread.
@@ -48,7 +48,7 @@ impl Pool {
         &self,
         count: u64,
         work: impl Fn(u64) -> ControlFlow<B, T> + Sync,
-        take: impl FnMut(u64, T) -> ControlFlow<B>,
+        consume: impl FnMut(u64, T) -> ControlFlow<B>,
     ) -> ControlFlow<B> {
         let queue = WorkQueue { next: AtomicU64::new(0), end: AtomicU64::new(count) };
         let (results, receiver) = channel();
@@ -57,12 +57,12 @@ impl Pool {
                 let (queue, work, results) = (&queue, &work, results.clone());
                 thread::Builder::new()
                     .stack_size(STACK_BYTES)
-                    .spawn_scoped(scope, move || queue.serve(work, &results))
+                    .spawn_scoped(scope, move || queue.run_worker(work, &results))
                     .expect("the system has room for a thread");
             }
             drop(results);
             // The threads end when the receiver is dropped.
-            take_in_order(receiver, take)
+            consume_in_order(receiver, consume)
         })
     }
 
@@ -95,7 +95,7 @@ struct WorkQueue {
 
 impl WorkQueue {
     /// Processes items until none is left or the receiver is gone.
-    fn serve<T, B>(
+    fn run_worker<T, B>(
         &self,
         work: &impl Fn(u64) -> ControlFlow<B, T>,
         results: &Sender<ItemResult<T, B>>,
@@ -117,18 +117,18 @@ impl WorkQueue {
     }
 }
 
-/// Calls `take` in the order of the items.
-fn take_in_order<T, B>(
+/// Calls `consume` in the order of the items.
+fn consume_in_order<T, B>(
     results: Receiver<ItemResult<T, B>>,
-    mut take: impl FnMut(u64, T) -> ControlFlow<B>,
+    mut consume: impl FnMut(u64, T) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
-    let mut waiting = SortedMap::new();
+    let mut out_of_order = SortedMap::new();
     let mut next = 0;
     for (item, result) in results {
-        waiting.insert(item, result);
-        while let Some(result) = waiting.remove(&next) {
+        out_of_order.insert(item, result);
+        while let Some(result) = out_of_order.remove(&next) {
             let value = result.unwrap_or_else(|panic| resume_unwind(panic))?;
-            take(next, value)?;
+            consume(next, value)?;
             next += 1;
         }
     }
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn take_can_end_the_work() {
+    fn the_consumer_can_end_the_work() {
         for jobs in [1, 2, 3] {
             let mut taken = 0;
             let work = |_| ControlFlow::Continue(());

@@ -25,10 +25,10 @@ pub(super) struct QueuedRun {
 impl SeedQueue {
     /// The queue of a shard. The first shard also runs the remembered seeds outside the range.
     pub fn new(seeds: Seeds, shard: Shard, remembered: &SortedSet<u64>) -> Self {
-        let is_built_in = |seed: &&u64| {
+        let is_in_shard = |seed: &&u64| {
             if seeds.contains(**seed) { shard.has(**seed - seeds.from) } else { shard.index == 1 }
         };
-        let remembered = remembered.iter().filter(is_built_in).copied().collect();
+        let remembered = remembered.iter().filter(is_in_shard).copied().collect();
         Self { seeds, shard, remembered }
     }
 

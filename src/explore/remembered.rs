@@ -23,9 +23,7 @@ pub struct Remembered {
 }
 
 impl Remembered {
-    /// The entry for a failure found by this version of elara.
-    #[must_use]
-    pub fn of(failure: &Failure) -> Self {
+    fn new(failure: &Failure) -> Self {
         Self {
             seed: failure.seed,
             checker: failure.checker.clone(),
@@ -55,17 +53,17 @@ pub fn parse(text: &str) -> Result<Vec<Remembered>, (usize, String)> {
 /// Writes the lines of a file.
 #[must_use]
 pub fn render(remembered: &[Remembered]) -> String {
-    let line = |one| serde_json::to_string(one).expect("it is plain data") + "\n";
+    let line = |entry| serde_json::to_string(entry).expect("it is plain data") + "\n";
     remembered.iter().map(line).collect()
 }
 
 /// Adds the failures of a sweep to the known entries, sorted by seed. A known seed keeps its line.
 #[must_use]
-pub fn with_failures(known: &[Remembered], failures: &[Failure]) -> Vec<Remembered> {
-    let mut all = known.to_vec();
-    all.extend(failures.iter().map(Remembered::of));
-    all.sort_by_key(|one| one.seed);
-    all.dedup_by_key(|one| one.seed);
+pub fn with_failures(entries: &[Remembered], failures: &[Failure]) -> Vec<Remembered> {
+    let mut all = entries.to_vec();
+    all.extend(failures.iter().map(Remembered::new));
+    all.sort_by_key(|entry| entry.seed);
+    all.dedup_by_key(|entry| entry.seed);
     all
 }
 
@@ -82,7 +80,7 @@ mod tests {
     fn written_entries_can_be_read_and_known_seeds_keep_their_line() {
         let first = with_failures(&[], &[failure(9, "first"), failure(4, "other")]);
         let again = with_failures(&first, &[failure(9, "second"), failure(10, "new")]);
-        let seeds: Vec<u64> = again.iter().map(|one| one.seed).collect();
+        let seeds: Vec<u64> = again.iter().map(|entry| entry.seed).collect();
         assert_eq!(seeds, [4, 9, 10]);
         assert_eq!(again[1].message.as_deref(), Some("first"));
         assert_eq!(parse(&render(&again)), Ok(again));

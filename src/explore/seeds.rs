@@ -18,7 +18,7 @@ pub const SEEDS_MAX: u64 = 1_000_000_000_000;
 pub const SEEDS_EXPECTED: &str =
     "a number of seeds (`1000`: the seeds 1 to 1000), or a range (`5..10`, or `5..=10` with 10)";
 
-/// The seeds from `from` to `to`, both inclusive.
+/// An inclusive range of seeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seeds {
     /// The first seed.

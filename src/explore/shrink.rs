@@ -10,7 +10,7 @@
 //!        ^                                                                            |
 //!        +------------------------- until nothing changes any more -------------------+
 //!                                                     |
-//!                    name messages and nodes, round times, remove faults and operations once more -> record, story
+//!                    fix lost messages and targets, round times, remove faults and operations once more -> record, story
 //! ```
 //!
 //! All simplifications work the same way: make a simpler candidate, run it, and keep it if the same checker finds a violation
@@ -32,7 +32,7 @@ mod minimize;
 mod node_removal;
 mod operations;
 mod runner;
-mod simpler;
+mod simplify;
 mod times;
 pub mod explained;
 
@@ -41,7 +41,7 @@ pub use error::ShrinkError;
 use std::time::Duration;
 
 use crate::checkers::registry;
-use crate::explore::failure::{by_harm, file_name};
+use crate::explore::failure::{file_name, violations_by_harm};
 use crate::explore::pool::Pool;
 use crate::explore::shrink::explained::{ExplainedRun, explain};
 use crate::explore::shrink::runner::{CandidateRunner, FailingRun, violation_by};
@@ -56,8 +56,8 @@ use crate::story::Story;
 
 /// The maximal number of rounds, in case two edits undo each other.
 const ROUNDS_MAX: usize = 20;
-/// The number of seeds, including the scenario's own, with which the first large cuts and the last rounds try a candidate.
-const SEEDS_MAX: u64 = 4;
+/// The number of seeds per candidate, including the scenario's own, in the first large cuts and in the last rounds.
+const SEEDS_PER_CANDIDATE: u64 = 4;
 /// The number of seeds for removing faults and operations when nothing else helps: a chain of elections needs luck at each step.
 const SEEDS_FOR_LISTS: u64 = 16;
 
@@ -134,7 +134,7 @@ impl Size {
         Self {
             faults: scenario.faults.len(),
             operations: script.map_or_else(|| run.invoked().count(), Vec::len),
-            clients: lists::clients_of(scenario),
+            clients: lists::client_count(scenario),
             nodes: scenario.cluster.size(),
             virtual_ns: run.virtual_ns,
             events: run.events,
@@ -189,7 +189,7 @@ pub fn shrink(
 ) -> Result<Shrunk, ShrinkError> {
     scenario.validate().map_err(|error| ShrinkError::Run(error.into()))?;
     let recorded = scenario.failure.as_ref().map(|failure| failure.checker.clone());
-    let start = for_one_run(&expand(scenario, scenario.seed).map_err(ShrinkError::Run)?);
+    let start = for_single_run(&expand(scenario, scenario.seed).map_err(ShrinkError::Run)?);
     let options_with_history = RunOptions { keep_history: true, ..RunOptions::default() };
     let original = run_valid(system, &start, &options_with_history).map_err(ShrinkError::Run)?;
     let violated = violated_checkers(&original);
@@ -199,10 +199,10 @@ pub fn shrink(
     for checker in &checkers {
         let scenario = with_only_checker(&start, checker);
         let mut runner = CandidateRunner::new(system, &scenario, checker, options);
-        let first = runner.first(1, &|_| Some(scenario.clone()));
+        let first = runner.first_failing(1, &|_| Some(scenario.clone()));
         runner.check_other_program()?;
         if let Some((_, best)) = first {
-            runner.bound_events(original.events);
+            runner.limit_events(original.events);
             failing = Some(Shrinker { runner, best, seeds: 1, options });
             break;
         }
@@ -215,19 +215,17 @@ pub fn shrink(
             Some(checker) if options.against.is_some() => {
                 ShrinkError::FailsInOtherProgram { seed, checker }
             }
-            _ => {
-                ShrinkError::DoesNotFail { seed, checker: requested, verdict, objecting: violated }
-            }
+            _ => ShrinkError::DoesNotFail { seed, checker: requested, verdict, violated },
         });
     };
     let before = Size::of(&start, &original);
-    cut_down(&mut shrinker, system);
+    run_passes(&mut shrinker, system);
     shrinker.runner.check_other_program()?;
-    Ok(shrinker.finish(system, &violated, (start.seed, before)))
+    Ok(shrinker.finish(system, &violated, start.seed, before))
 }
 
-/// Removes the parts that only matter to other runs.
-fn for_one_run(scenario: &Scenario) -> Scenario {
+/// Removes the parts of a scenario that only sweeps and paired runs need.
+fn for_single_run(scenario: &Scenario) -> Scenario {
     Scenario {
         // The random faults are drawn already.
         calm: Duration::ZERO,
@@ -245,64 +243,64 @@ fn with_only_checker(scenario: &Scenario, checker: &str) -> Scenario {
     Scenario { checks: Checks::Only(names.map(str::to_owned).collect()), ..scenario.clone() }
 }
 
-/// The checkers that found violations: first those of lost writes and wrong answers, then the others in the order of time.
+/// The checkers that found violations, the most harmful first.
 fn violated_checkers(report: &RunReport) -> Vec<String> {
-    by_harm(report).into_iter().map(|violation| violation.checker.clone()).collect()
+    violations_by_harm(report).into_iter().map(|violation| violation.checker.clone()).collect()
 }
 
-/// Repeats all passes until none finds a shorter scenario.
-fn cut_down(shrinker: &mut Shrinker<'_>, system: &dyn System) {
-    while times::cut(shrinker) {}
-    explicit::write_down(shrinker);
+/// Runs the passes in the order of the diagram above.
+fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
+    while times::drop_end(shrinker) {}
+    explicit::fix_faults_and_operations(shrinker);
     // Long runs are slow, so large cuts come before the passes that try single items. A cut can hide a failure that depends on
     // chance, so each is tried with several seeds.
-    shrinker.seeds = SEEDS_MAX;
-    simpler::limits(shrinker);
-    while times::begin_late(shrinker) {}
-    simpler::remove_randomness(shrinker);
-    lists::faults(shrinker);
-    times::squeeze(shrinker);
-    operations::fewer(shrinker);
-    rounds(shrinker);
-    if explicit::name_messages(shrinker, system) {
-        rounds(shrinker);
+    shrinker.seeds = SEEDS_PER_CANDIDATE;
+    simplify::lower_all_limits(shrinker);
+    while times::drop_beginning(shrinker) {}
+    simplify::remove_randomness(shrinker);
+    lists::remove_faults(shrinker);
+    times::remove_idle_time(shrinker);
+    operations::remove_unneeded(shrinker);
+    run_rounds(shrinker);
+    if explicit::fix_message_fates(shrinker, system) {
+        run_rounds(shrinker);
     }
-    explicit::name_nodes(shrinker);
-    simpler::names(shrinker);
+    explicit::fix_fault_targets(shrinker);
+    simplify::normalize(shrinker);
     times::round(shrinker);
-    while lists::faults(shrinker) | operations::fewer(shrinker) {}
+    while lists::remove_faults(shrinker) | operations::remove_unneeded(shrinker) {}
 }
 
 /// Repeats all passes until none finds a simpler scenario. The last rounds try several seeds.
-fn rounds(shrinker: &mut Shrinker<'_>) {
+fn run_rounds(shrinker: &mut Shrinker<'_>) {
     shrinker.seeds = 1;
     for _ in 0..ROUNDS_MAX {
         let passes = [
-            simpler::surroundings,
-            simpler::lowered_limits,
-            lists::patterns,
-            lists::messages,
-            lists::faults,
-            times::squeeze,
-            operations::fewer,
-            lists::clients,
-            lists::nodes,
-            times::cut,
-            simpler::faults,
+            simplify::environment,
+            simplify::lower_custom_limits,
+            lists::restore_patterns,
+            lists::remove_fates,
+            lists::remove_faults,
+            times::remove_idle_time,
+            operations::remove_unneeded,
+            lists::remove_clients,
+            lists::remove_nodes,
+            times::drop_end,
+            simplify::faults,
         ];
         if passes.map(|pass| pass(shrinker)).contains(&true) {
             continue;
         }
-        if shrinker.runner.is_spent() {
+        if shrinker.runner.must_stop() {
             break;
         }
-        if shrinker.seeds == SEEDS_MAX {
+        if shrinker.seeds == SEEDS_PER_CANDIDATE {
             shrinker.seeds = SEEDS_FOR_LISTS;
-            if !(lists::faults(shrinker) | operations::fewer(shrinker)) {
+            if !(lists::remove_faults(shrinker) | operations::remove_unneeded(shrinker)) {
                 break;
             }
         }
-        shrinker.seeds = SEEDS_MAX;
+        shrinker.seeds = SEEDS_PER_CANDIDATE;
     }
     shrinker.seeds = 1;
 }
@@ -311,7 +309,7 @@ fn rounds(shrinker: &mut Shrinker<'_>) {
 type ScenarioEdit = Box<dyn Fn(&Scenario) -> Option<Scenario> + Sync>;
 
 /// An edit that applies this change in place.
-fn set(change: impl Fn(&mut Scenario) + Sync + 'static) -> ScenarioEdit {
+fn edit(change: impl Fn(&mut Scenario) + Sync + 'static) -> ScenarioEdit {
     Box::new(move |scenario| {
         let mut changed = scenario.clone();
         change(&mut changed);
@@ -338,7 +336,7 @@ impl Shrinker<'_> {
         &self.best.report
     }
 
-    fn found_at(&self) -> Instant {
+    fn violation_time(&self) -> Instant {
         let found = violation_by(self.report(), self.runner.checker());
         let found = found.expect("a candidate is kept only if this checker finds a violation");
         Instant::from_nanos(found.at_ns)
@@ -346,10 +344,10 @@ impl Shrinker<'_> {
 
     /// Tries each edit in order, and keeps those with which the scenario still fails. Returns whether it kept any.
     #[expect(clippy::needless_pass_by_value, reason = "each caller makes its list for this call")]
-    fn pass(&mut self, edits: Vec<ScenarioEdit>) -> bool {
+    fn apply_all(&mut self, edits: Vec<ScenarioEdit>) -> bool {
         let mut next = 0;
         while let Some(offset) =
-            self.first(edits.len() - next, &|it, index| edits[next + index](it))
+            self.first_failing(edits.len() - next, &|scenario, index| edits[next + index](scenario))
         {
             next += offset + 1;
         }
@@ -357,15 +355,15 @@ impl Shrinker<'_> {
     }
 
     /// Keeps the first edit with which the scenario still fails. Returns whether there is one.
-    fn pass_until_first(&mut self, edits: &[ScenarioEdit]) -> bool {
-        self.first(edits.len(), &|it, index| edits[index](it)).is_some()
+    fn apply_first(&mut self, edits: &[ScenarioEdit]) -> bool {
+        self.first_failing(edits.len(), &|scenario, index| edits[index](scenario)).is_some()
     }
 
     /// Removes as many of `len` items as possible. `keep` reduces a scenario to the given indices. Returns whether it removed
     /// any.
     fn minimize(&mut self, len: usize, keep: impl Fn(&mut Scenario, &[usize]) + Sync) -> bool {
         let kept = minimize::minimize(len, &mut |count, list| {
-            self.first(count, &|scenario, index| {
+            self.first_failing(count, &|scenario, index| {
                 let mut smaller = scenario.clone();
                 keep(&mut smaller, &list(index));
                 Some(smaller)
@@ -374,8 +372,8 @@ impl Shrinker<'_> {
         kept.len() < len
     }
 
-    /// Makes the first failing candidate the new best, and returns its index.
-    fn first(
+    /// Makes the first failing candidate the new best, and returns its index. Each candidate is tried with `self.seeds` seeds.
+    fn first_failing(
         &mut self,
         count: usize,
         make: &(dyn Fn(&Scenario, usize) -> Option<Scenario> + Sync),
@@ -384,11 +382,11 @@ impl Shrinker<'_> {
         let others = (1..).filter(|seed| *seed != best.seed);
         let seeds: Vec<u64> =
             [best.seed].into_iter().chain(others).take(self.seeds as usize).collect();
-        let seeded = |index: usize| {
+        let with_seed = |index: usize| {
             let candidate = make(best, index / seeds.len())?;
             Some(Scenario { seed: seeds[index % seeds.len()], ..candidate })
         };
-        let found = self.runner.first(count * seeds.len(), &seeded);
+        let found = self.runner.first_failing(count * seeds.len(), &with_seed);
         let index = found.map(|(index, failing)| {
             let index = index / seeds.len();
             self.best = failing;
@@ -400,17 +398,12 @@ impl Shrinker<'_> {
     }
 
     /// Runs the best scenario as a replay would, and records the failure.
-    fn finish(
-        self,
-        system: &dyn System,
-        violated: &[String],
-        (seed, before): (u64, Size),
-    ) -> Shrunk {
-        let complete = !self.runner.is_spent();
+    fn finish(self, system: &dyn System, violated: &[String], seed: u64, before: Size) -> Shrunk {
+        let complete = !self.runner.must_stop();
         let checker = self.runner.checker().to_owned();
         let mut scenario = self.best.scenario.clone();
         let ExplainedRun { report, story } = explain(system, &scenario, &checker)
-            .expect("the whole run begins like the run up to the violation");
+            .expect("the whole run repeats the run that was stopped at the violation");
         scenario.about = story.summary().join(" ");
         scenario.failure = Some(RecordedFailure {
             checker: checker.clone(),

@@ -177,7 +177,7 @@ impl SweepReport {
     }
 
     /// Counts a run of the range.
-    pub(super) fn count(&mut self, run: &RunReport) {
+    pub(super) fn add_run(&mut self, run: &RunReport) {
         self.runs += 1;
         match run.verdict {
             RunVerdict::Ok => self.ok += 1,
@@ -198,14 +198,14 @@ impl SweepReport {
         self.never_reached.retain(|mark| !run.coverage.contains_key(mark));
         let held =
             run.held.iter().map(|name| (name, CheckerRuns { held: 1, ..Default::default() }));
-        let failed = run.violations.iter().filter(|found| !found.excused);
+        let failed = run.conclusive_violations();
         let failed =
             failed.map(|found| (&found.checker, CheckerRuns { failed: 1, ..Default::default() }));
-        let idle = run.nothing_to_check.iter().map(|(name, why)| {
+        let vacuous = run.nothing_to_check.iter().map(|(name, why)| {
             let why = Some(why.clone());
             (name, CheckerRuns { nothing_to_check: 1, why, ..Default::default() })
         });
-        for (name, verdict) in held.chain(failed).chain(idle) {
+        for (name, verdict) in held.chain(failed).chain(vacuous) {
             self.checkers.entry(name.clone()).or_default().add(&verdict);
         }
     }
@@ -231,12 +231,12 @@ impl SweepReport {
     /// Adds runs with this reason. If there are too many reasons, the last one in alphabetical order is dropped, so the result
     /// does not depend on the order of the runs.
     pub(super) fn add_unknown_reason(&mut self, reason: &str, runs: UnknownReason) {
-        let known = self
+        let total = self
             .unknown_because
             .entry(reason.to_owned())
             .or_insert(UnknownReason { runs: 0, first_seed: runs.first_seed });
-        known.runs += runs.runs;
-        known.first_seed = known.first_seed.min(runs.first_seed);
+        total.runs += runs.runs;
+        total.first_seed = total.first_seed.min(runs.first_seed);
         if self.unknown_because.len() > REASONS_MAX {
             self.unknown_because.pop_last();
             self.unknown_because_cut = true;
@@ -265,12 +265,12 @@ mod tests {
             }
             report
         };
-        let (forth, back) = (summary(&mut seeds.iter()), summary(&mut seeds.iter().rev()));
-        assert_eq!(forth, back);
-        assert_eq!(forth.unknown_because.len(), REASONS_MAX);
-        assert!(forth.unknown_because_cut);
+        let (forward, backward) = (summary(&mut seeds.iter()), summary(&mut seeds.iter().rev()));
+        assert_eq!(forward, backward);
+        assert_eq!(forward.unknown_because.len(), REASONS_MAX);
+        assert!(forward.unknown_because_cut);
         // Each reason occurs 6 or 7 times in 1,000 seeds, including those that came when the list was full.
-        assert!(forth.unknown_because.values().all(|reason| reason.runs >= 6));
+        assert!(forward.unknown_because.values().all(|reason| reason.runs >= 6));
     }
 
     #[test]

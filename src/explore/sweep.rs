@@ -26,8 +26,7 @@ use crate::run::systems::System;
 use crate::run::{RunError, run_on};
 use crate::scenario::Scenario;
 
-/// One in this many seeds is run twice.
-const TWICE_EVERY: u64 = 20;
+const RERUN_ONE_IN: u64 = 20;
 
 /// The options of a sweep.
 #[derive(Clone, Debug, Default)]
@@ -52,7 +51,7 @@ pub struct SweepOptions {
 pub struct SweepObserver<'a> {
     /// Called before each run, on the thread of that run. Returns the reason to stop, if there is one.
     pub stop: &'a (dyn Fn() -> Option<Stopped> + Sync),
-    /// Called after each run, in the order of the queue, on the thread that called [`sweep_watched`].
+    /// Called after each run, in the order of the queue, on the thread that called [`sweep_with_observer`].
     pub ended: &'a mut dyn FnMut(EndedRun<'_>),
 }
 
@@ -78,8 +77,8 @@ pub fn sweep(
     scenario: &Scenario,
     options: &SweepOptions,
 ) -> Result<SweepReport, RunError> {
-    let mut watch = SweepObserver { stop: &|| None, ended: &mut |_| {} };
-    sweep_watched(system, scenario, options, &mut watch)
+    let mut observer = SweepObserver { stop: &|| None, ended: &mut |_| {} };
+    sweep_with_observer(system, scenario, options, &mut observer)
 }
 
 /// Runs a scenario with many seeds, with callbacks that can stop it.
@@ -89,21 +88,21 @@ pub fn sweep(
 ///
 /// # Panics
 /// As [`sweep`].
-pub fn sweep_watched(
+pub fn sweep_with_observer(
     system: &dyn System,
     scenario: &Scenario,
     options: &SweepOptions,
-    watch: &mut SweepObserver<'_>,
+    observer: &mut SweepObserver<'_>,
 ) -> Result<SweepReport, RunError> {
     let queue =
         SeedQueue::new(options.seeds, options.shard.unwrap_or(Shard::WHOLE), &options.remembered);
     let mut report = empty_report(system, scenario, options);
-    let stop = watch.stop;
+    let stop = observer.stop;
     let work = |position| {
-        if let Some(why) = stop() {
-            return ControlFlow::Break(Ok(why));
+        if let Some(reason) = stop() {
+            return ControlFlow::Break(Ok(reason));
         }
-        // Without a run here, the seed is remembered and has an earlier position.
+        // A remembered seed has already run at an earlier position.
         let Some(queued) = queue.run_at(position) else { return ControlFlow::Continue(None) };
         match run_queued(system, scenario, options, queued) {
             Ok(finished) => ControlFlow::Continue(Some(finished)),
@@ -115,7 +114,7 @@ pub fn sweep_watched(
         let Some(finished) = finished else { return ControlFlow::Continue(()) };
         let mut failure = Failure::of(&finished.run);
         let ended = EndedRun { run: &finished.run, failure: failure.as_mut(), runs: queue.runs() };
-        (watch.ended)(ended);
+        (observer.ended)(ended);
         // Known failures do not count, so that the sweep goes on to find others.
         new_failures +=
             u64::from(failure.is_some() && !options.remembered.contains(&finished.queued.seed));
@@ -174,7 +173,7 @@ fn run_queued(
         let run_options =
             RunOptions { seed: Some(seed), without, keep_trace, ..RunOptions::default() };
         catch_unwind(AssertUnwindSafe(|| run_on(system, scenario, &run_options))).unwrap_or_else(
-            |panic| panic!("the run of seed {seed} panicked: {}", message_of(&*panic)),
+            |panic| panic!("the run of seed {seed} panicked: {}", panic_message(&*panic)),
         )
     };
     let mut first = run(false)?;
@@ -195,19 +194,19 @@ fn run_queued(
     Ok(FinishedRun { queued, run: first, second })
 }
 
-fn message_of(panic: &(dyn Any + Send)) -> &str {
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
 }
 
-/// Selects one seed in [`TWICE_EVERY`], evenly in every range, and always the same ones.
+/// Selects one seed in [`RERUN_ONE_IN`], evenly in every range, and always the same ones.
 fn is_run_twice(seed: u64) -> bool {
-    Digest::of(&("run twice", seed)).is_multiple_of(TWICE_EVERY)
+    Digest::of(&("run twice", seed)).is_multiple_of(RERUN_ONE_IN)
 }
 
 fn record(report: &mut SweepReport, finished: FinishedRun, failure: Option<Failure>) {
     if finished.queued.in_range {
-        report.count(&finished.run);
+        report.add_run(&finished.run);
     } else {
         report.remembered.runs += 1;
         report.remembered.failures += u64::from(failure.is_some());

@@ -18,12 +18,12 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::{fmt, fs, io, process, thread};
 
-use crate::explore::failure::{file_name, record_of};
+use crate::explore::failure::{failure_scenario, file_name};
 use crate::explore::seeds::Seeds;
 use crate::explore::summary::SweepReport;
 use crate::explore::sweep::{SweepOptions, sweep};
 use crate::run::options::RunOptions;
-use crate::run::repeat::why_not_recorded;
+use crate::run::repeat::explain_replay_mismatch;
 use crate::run::report::{RunReport, RunVerdict};
 use crate::run::systems::{System, shipped};
 use crate::run::{RunError, run_on};
@@ -74,7 +74,7 @@ pub fn expect_ok(file: &str, seeds: RangeInclusive<u64>) {
     let scenario = load(file);
     let system = shipped(&scenario.system).unwrap_or_else(|error| panic!("{file}: {error}"));
     let report = sweep_seeds(system, &scenario, seeds, format!("elara run {file}"));
-    if let Some(problem) = problem_of(system, &scenario, &report) {
+    if let Some(problem) = first_problem(system, &scenario, &report) {
         panic!("{problem}");
     }
 }
@@ -89,7 +89,7 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
     if let Some(run) = &mut report.first_failure {
         record_failure(scenario, run);
     }
-    if let Some(problem) = problem_of(system, scenario, &report) {
+    if let Some(problem) = first_problem(system, scenario, &report) {
         panic!("{problem}");
     }
 }
@@ -110,11 +110,11 @@ fn sweep_seeds(
 }
 
 /// The problem with the first run that was not ok or not deterministic.
-fn problem_of(system: &dyn System, scenario: &Scenario, report: &SweepReport) -> Option<String> {
+fn first_problem(system: &dyn System, scenario: &Scenario, report: &SweepReport) -> Option<String> {
     let (name, runs) = (&report.scenario, report.runs);
     if let Some(run) = &report.first_failure {
         let failed = report.failures.len();
-        let story = story_of(system, scenario, run);
+        let story = story_text(system, scenario, run);
         return Some(format!("{failed} of {runs} runs failed; the first:\n{run}\n{story}"));
     }
     if let Some((seed, difference)) = report.differences.first_key_value() {
@@ -122,9 +122,9 @@ fn problem_of(system: &dyn System, scenario: &Scenario, report: &SweepReport) ->
             "two runs of {name} with seed {seed} differ, so the nodes are not deterministic; {difference}"
         ));
     }
-    let (why, reason) = report.unknown_because.first_key_value()?;
+    let (text, reason) = report.unknown_because.first_key_value()?;
     let (unknown, seed) = (reason.runs, reason.first_seed);
-    Some(format!("{unknown} of {runs} runs of {name} are unknown, with seed {seed} first: {why}"))
+    Some(format!("{unknown} of {runs} runs of {name} are unknown, with seed {seed} first: {text}"))
 }
 
 /// The error of [`hold`]: a violation, or a scenario that cannot be run. With `?`, it fails a case of a property test.
@@ -160,11 +160,11 @@ pub fn hold(system: &dyn System, scenario: &Scenario) -> Result<RunReport, HoldE
         return Ok(run);
     }
     record_failure(scenario, &mut run);
-    Err(HoldError { message: format!("{run}\n{}", story_of(system, scenario, &run)) })
+    Err(HoldError { message: format!("{run}\n{}", story_text(system, scenario, &run)) })
 }
 
 /// The story of the first violation; empty if there is none. Repeats the run, because the story needs its trace.
-fn story_of(system: &dyn System, scenario: &Scenario, run: &RunReport) -> String {
+fn story_text(system: &dyn System, scenario: &Scenario, run: &RunReport) -> String {
     let options = RunOptions { seed: Some(run.seed), keep_trace: true, ..RunOptions::default() };
     let Ok(traced) = run_on(system, scenario, &options) else { return String::new() };
     let story = Story::of_first(scenario, &traced);
@@ -186,9 +186,9 @@ pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
     let run = run.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
     if run.digest != recorded.digest {
         let traced = RunOptions { keep_trace: true, ..RunOptions::default() };
-        let why = why_not_recorded(&run, recorded, || run_on(system, &scenario, &traced));
-        let why = why.expect("it has run before");
-        panic!("this is not the run that {file} records: {why}\n{run}");
+        let reason = explain_replay_mismatch(&run, recorded, || run_on(system, &scenario, &traced));
+        let reason = reason.expect("it has run before");
+        panic!("this is not the run that {file} records: {reason}\n{run}");
     }
     run
 }
@@ -198,10 +198,13 @@ fn record_failure(scenario: &Scenario, run: &mut RunReport) {
     let path = Path::new(FOLDER).join(file_name(run));
     let file = path.display();
     let is_custom = !is_built_in(scenario.system.description);
-    let command =
-        if is_custom { format!("cargo test{}", this_test()) } else { format!("elara run {file}") };
+    let command = if is_custom {
+        format!("cargo test{}", test_name_argument())
+    } else {
+        format!("elara run {file}")
+    };
     run.replay.clone_from(&command);
-    let Some(record) = record_of(scenario, run) else { return };
+    let Some(record) = failure_scenario(scenario, run) else { return };
     run.replay = match write_atomically(&path, &record.to_json()) {
         Err(error) => format!("{command} (not kept: cannot write {file}: {error})"),
         Ok(()) if is_custom => {
@@ -212,7 +215,7 @@ fn record_failure(scenario: &Scenario, run: &mut RunReport) {
 }
 
 /// The current test, as an argument for `cargo test`: the harness names threads after their tests.
-fn this_test() -> String {
+fn test_name_argument() -> String {
     match thread::current().name() {
         Some(name) if name != "main" => format!(" {name}"),
         _ => String::new(),

@@ -3,7 +3,7 @@
 
 use crate::explore::ablate::{AblationReport, AblationRow};
 use crate::report::text::{
-    ColorMode, Detail, Style, TextColor, span, with_thousands_separators, wrapped,
+    ColorMode, Detail, Style, TextColor, count_of, span, with_thousands_separators, wrapped,
 };
 
 /// The report of paired runs.
@@ -22,17 +22,18 @@ pub fn render(report: &AblationReport, style: Style) -> String {
 
 fn table(rows: &[AblationRow], style: Style) -> String {
     let off = |row: &AblationRow| row.off.join(", ");
-    let widest = |name: &str, texts: &mut dyn Iterator<Item = usize>| {
-        texts.max().unwrap_or(0).max(name.len())
+    let column_width = |name: &str, lengths: &mut dyn Iterator<Item = usize>| {
+        lengths.max().unwrap_or(0).max(name.len())
     };
-    let patterns = widest("pattern", &mut rows.iter().map(|row| off(row).len()));
-    let systems = widest("system", &mut rows.iter().map(|row| row.system.len()));
-    let ons = widest("with it", &mut rows.iter().map(|row| with_it(row).len()));
-    let head = format!(
-        "{:<patterns$}  {:<systems$}  {:<ons$}  without it",
+    let pattern_width = column_width("pattern", &mut rows.iter().map(|row| off(row).len()));
+    let system_width = column_width("system", &mut rows.iter().map(|row| row.system.len()));
+    let result_width =
+        column_width("with it", &mut rows.iter().map(|row| result_with_pattern(row).len()));
+    let header = format!(
+        "{:<pattern_width$}  {:<system_width$}  {:<result_width$}  without it",
         "pattern", "system", "with it"
     );
-    let mut text = format!("{}\n", style.colors.paint(TextColor::Bold, &head));
+    let mut text = format!("{}\n", style.colors.paint(TextColor::Bold, &header));
     for (index, row) in rows.iter().enumerate() {
         // The naive replacement is not repeated for the same pattern in another scenario.
         let previous = index.checked_sub(1).map(|previous| &rows[previous]);
@@ -41,23 +42,30 @@ fn table(rows: &[AblationRow], style: Style) -> String {
         if index > 0 && !is_repeated {
             text.push('\n');
         }
-        let name = style.colors.paint(TextColor::Bold, &format!("{:<patterns$}", off(row)));
+        let name = style.colors.paint(TextColor::Bold, &format!("{:<pattern_width$}", off(row)));
         let is_clean = row.on.problem.is_empty();
-        let on = painted(&format!("{:<ons$}", with_it(row)), is_clean, style.colors);
-        let off = painted(&without_it(row), row.off_result.is_some(), style.colors);
-        text += &format!("{name}  {:<systems$}  {on}  {off}\n", row.system);
-        text += &if is_repeated { String::new() } else { naive(row, style) };
+        let on = paint_result(
+            &format!("{:<result_width$}", result_with_pattern(row)),
+            is_clean,
+            style.colors,
+        );
+        let off =
+            paint_result(&result_without_pattern(row), row.off_result.is_some(), style.colors);
+        text += &format!("{name}  {:<system_width$}  {on}  {off}\n", row.system);
+        if !is_repeated {
+            text += &naive_design(row, style);
+        }
         text += &replay(row, style);
         text += &problems(row, style);
     }
     text + "\n"
 }
 
-fn painted(text: &str, is_good: bool, colors: ColorMode) -> String {
+fn paint_result(text: &str, is_good: bool, colors: ColorMode) -> String {
     colors.paint(if is_good { TextColor::Green } else { TextColor::Red }, text)
 }
 
-fn with_it(row: &AblationRow) -> String {
+fn result_with_pattern(row: &AblationRow) -> String {
     let on = &row.on;
     let runs = with_thousands_separators(on.runs);
     if on.violations > 0 {
@@ -71,22 +79,17 @@ fn with_it(row: &AblationRow) -> String {
     }
 }
 
-fn without_it(row: &AblationRow) -> String {
-    let runs = |count| {
-        if count == 1 {
-            "1 run".to_owned()
-        } else {
-            format!("{} runs", with_thousands_separators(count))
-        }
-    };
+fn result_without_pattern(row: &AblationRow) -> String {
     match &row.off_result {
-        Some(found) => format!("{} breaks after {}", found.checker, runs(found.runs_to_find)),
-        None => format!("nothing breaks in {}", runs(row.within_seeds)),
+        Some(found) => {
+            format!("{} breaks after {}", found.checker, count_of(found.runs_to_find, "run"))
+        }
+        None => format!("nothing breaks in {}", count_of(row.within_seeds, "run")),
     }
 }
 
-/// The naive replacement of the pattern: its first sentence, or all of it.
-fn naive(row: &AblationRow, style: Style) -> String {
+/// The naive replacement of the pattern: the first sentence of its description, or all of it if the report is verbose.
+fn naive_design(row: &AblationRow, style: Style) -> String {
     let text = match style.detail {
         Detail::Verbose => &row.naive,
         _ => row.naive.split_inclusive(". ").next().unwrap_or_default(),
@@ -104,10 +107,10 @@ fn replay(row: &AblationRow, style: Style) -> String {
     message + &format!("  {}\n", found.replay)
 }
 
-fn indented(text: &str, colour: TextColor, style: Style) -> String {
+fn indented(text: &str, color: TextColor, style: Style) -> String {
     let mut lines = String::new();
     for line in wrapped(text, style.width - 2) {
-        lines += &format!("  {}\n", style.colors.paint(colour, &line));
+        lines += &format!("  {}\n", style.colors.paint(color, &line));
     }
     lines
 }
@@ -131,11 +134,12 @@ fn problems(row: &AblationRow, style: Style) -> String {
 
 fn outcome(report: &AblationReport, colors: ColorMode) -> String {
     let rows = report.rows.len();
-    let bad = report.rows.iter().filter(|row| !row.as_expected).count();
-    let paired = if rows == 1 { "1 paired run".to_owned() } else { format!("{rows} paired runs") };
+    let unexpected = report.rows.iter().filter(|row| !row.as_expected).count();
+    let paired = count_of(rows as u64, "paired run");
     let time = span(report.wall_ns);
-    if bad > 0 {
-        colors.paint(TextColor::Red, &format!("not as expected: {bad} of {paired}, in {time}"))
+    if unexpected > 0 {
+        colors
+            .paint(TextColor::Red, &format!("not as expected: {unexpected} of {paired}, in {time}"))
     } else if report.interrupted {
         colors.paint(
             TextColor::Yellow,

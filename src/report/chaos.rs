@@ -5,7 +5,7 @@ use crate::report::text::wrapped;
 use crate::run::report::RunReport;
 
 /// The generators that a swarm drew, one per line.
-pub fn drawn(run: &RunReport) -> String {
+pub fn swarm_generators(run: &RunReport) -> String {
     if run.overview.drawn.is_empty() {
         return String::new();
     }
@@ -20,9 +20,9 @@ pub fn drawn(run: &RunReport) -> String {
 /// The faults that were held back, counted by kind and reason, in lines of at most `width` columns.
 pub fn held_back(run: &RunReport, width: usize) -> Vec<String> {
     let mut counts: Vec<(String, u64)> = Vec::new();
-    for held in &run.overview.held_back {
-        let reason = run.with_names(&format!("{}: {}", held.kind, held.why));
-        match counts.iter_mut().find(|(known, _)| *known == reason) {
+    for fault in &run.overview.held_back {
+        let reason = run.with_names(&format!("{}: {}", fault.kind, fault.why));
+        match counts.iter_mut().find(|(other, _)| *other == reason) {
             Some((_, count)) => *count += 1,
             None => counts.push((reason, 1)),
         }
@@ -35,7 +35,7 @@ pub fn held_back(run: &RunReport, width: usize) -> Vec<String> {
 }
 
 /// The nodes that the quiet phase healed, if it did not heal all.
-pub fn core(run: &RunReport) -> Option<String> {
+pub fn healed_nodes(run: &RunReport) -> Option<String> {
     let core = run.overview.core.as_ref()?;
     let names: Vec<String> = core.iter().map(|&node| run.overview.name(node)).collect();
     Some(format!("only {} were healed", names.join(" ")))

@@ -1,6 +1,6 @@
 //! The result of a check as text: the verdict, and its evidence.
 
-use crate::report::text::{Style, TextColor, span, with_thousands_separators, wrapped};
+use crate::report::text::{Style, TextColor, count_of, span, with_thousands_separators, wrapped};
 use crate::run::check::{AnomalyReport, CheckReport};
 use crate::run::report::RunVerdict;
 
@@ -17,14 +17,11 @@ pub fn render(check: &CheckReport, style: Style) -> String {
         RunVerdict::Violation => colors.paint(TextColor::Red, "violation"),
         RunVerdict::Unknown => colors.paint(TextColor::Yellow, "unknown"),
     };
-    let operations = match (check.operations, model.as_str()) {
-        (1, _) => "1 operation".to_owned(),
-        (count, _) => format!("{} operations", with_thousands_separators(count)),
-    };
+    let operations = count_of(check.operations, "operation");
     let wall = span(check.wall_ns);
     let mut text = format!("{history}: {verdict} ({model}, {consistency}, {operations}, {wall})\n");
-    for why in &check.unknown_because {
-        push(&mut text, why, "  ", width);
+    for reason in &check.unknown_because {
+        push_wrapped(&mut text, reason, "  ", width);
     }
     for anomaly in &check.anomalies {
         push_anomaly(&mut text, anomaly, style);
@@ -35,24 +32,24 @@ pub fn render(check: &CheckReport, style: Style) -> String {
 fn push_anomaly(text: &mut String, anomaly: &AnomalyReport, style: Style) {
     let AnomalyReport { name, message, operations, evidence } = anomaly;
     *text += &format!("\n{}\n", style.colors.paint(TextColor::Bold, name));
-    push(text, message, "  ", style.width);
+    push_wrapped(text, message, "  ", style.width);
     for fact in evidence {
-        push(text, fact, "    ", style.width);
+        push_wrapped(text, fact, "    ", style.width);
     }
-    let shown: Vec<String> = operations.iter().take(OPERATIONS_MAX).map(u64::to_string).collect();
-    if !shown.is_empty() {
+    let indices: Vec<String> = operations.iter().take(OPERATIONS_MAX).map(u64::to_string).collect();
+    if !indices.is_empty() {
         let more = match operations.len().saturating_sub(OPERATIONS_MAX) {
             0 => String::new(),
             more => format!(" and {} more", with_thousands_separators(more as u64)),
         };
-        push(text, &format!("index {}{more}", shown.join(", ")), "    ", style.width);
+        push_wrapped(text, &format!("index {}{more}", indices.join(", ")), "    ", style.width);
     }
 }
 
-fn push(text: &mut String, line: &str, indent: &str, width: usize) {
+fn push_wrapped(text: &mut String, line: &str, indent: &str, width: usize) {
     for (index, line) in wrapped(line, width - indent.len() - 2).iter().enumerate() {
-        let more = if index == 0 { "" } else { "  " };
-        *text += &format!("{indent}{more}{line}\n");
+        let hanging_indent = if index == 0 { "" } else { "  " };
+        *text += &format!("{indent}{hanging_indent}{line}\n");
     }
 }
 

@@ -26,7 +26,7 @@ const WIDTH: i32 = 1000;
 const EDGE: i32 = 18;
 /// A run with more operations and a longer time than this is drawn as an overview.
 const OPERATIONS_MAX: usize = 60;
-const LENGTH_MAX: u64 = 5_000_000_000;
+const LENGTH_MAX_NS: u64 = 5_000_000_000;
 
 /// The diagram.
 #[must_use]
@@ -64,23 +64,25 @@ fn draw(scene: &Scene) -> (Canvas, i32, i32) {
     if is_long(scene) { overview::draw(scene) } else { moments::draw(scene) }
 }
 
-/// Whether the run is drawn as an overview: it has many operations, and both the run and its faults last long.
+/// Whether the run is drawn as an overview: it has many operations, is long, and goes on for long after the first fault.
 fn is_long(scene: &Scene) -> bool {
     let end = if scene.violation.is_empty() { scene.length_ns } else { scene.focus_ns };
-    let broken = scene.faults.iter().chain(&scene.absences).map(|span| span.from_ns).min();
-    let lasted = broken.map_or(0, |from| scene.length_ns.saturating_sub(from));
-    scene.operations.len() > OPERATIONS_MAX && end > LENGTH_MAX && lasted > LENGTH_MAX
+    let first_fault = scene.faults.iter().chain(&scene.absences).map(|span| span.from_ns).min();
+    let since_first_fault = first_fault.map_or(0, |from| scene.length_ns.saturating_sub(from));
+    scene.operations.len() > OPERATIONS_MAX
+        && end > LENGTH_MAX_NS
+        && since_first_fault > LENGTH_MAX_NS
 }
 
 /// Writes the title and the violation. Returns the position of the last line.
 fn heading(scene: &Scene, canvas: &mut Canvas, width: i32) -> i32 {
     let mut y = EDGE + 10;
     canvas.text((EDGE, y), ("step dim", 13), Anchor::Start, &scene.title);
-    let found = match &*scene.violation {
+    let headline = match &*scene.violation {
         "" => "All checks passed".into(),
         violation => format!("{violation} ({})", scene.checker),
     };
-    for line in wrapped(&found, 17, width - 2 * EDGE, 3) {
+    for line in wrapped(&headline, 17, width - 2 * EDGE, 3) {
         y += 23;
         canvas.text((EDGE, y), ("title", 17), Anchor::Start, &line);
     }

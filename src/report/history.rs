@@ -1,7 +1,5 @@
 //! The history of a run as a file in Jepsen's format: JSON lines, or EDN.
 
-use std::fmt::Write;
-
 use serde_json::{Map, Value as Json, json};
 
 use crate::run::report::{HistoryEvent, Value};
@@ -16,7 +14,7 @@ pub fn json_lines(history: &[HistoryEvent]) -> String {
         line.insert("process".into(), json!(event.process));
         line.insert("type".into(), json!(event.phase.to_string()));
         line.insert("f".into(), json!(event.operation.function));
-        line.insert("value".into(), json!(&pair(event)));
+        line.insert("value".into(), json!(&keyed_value(event)));
         line.insert("time".into(), json!(event.at.as_nanos()));
         if !event.reason.is_empty() {
             line.insert("error".into(), json!(event.reason));
@@ -32,15 +30,12 @@ pub fn json_lines(history: &[HistoryEvent]) -> String {
 pub fn edn(history: &[HistoryEvent]) -> String {
     let mut text = String::new();
     for (index, event) in history.iter().enumerate() {
-        let mut value = String::new();
-        push_edn(&pair(event), &mut value);
+        let value = to_edn(&keyed_value(event));
         let (process, phase, at) = (event.process, event.phase, event.at.as_nanos());
         let function = &event.operation.function;
-        write!(
-            text,
+        text += &format!(
             "{{:index {index}, :process {process}, :type :{phase}, :f :{function}, :value {value}, :time {at}"
-        )
-        .expect("writing to a string cannot fail");
+        );
         if !event.reason.is_empty() {
             text += &format!(", :error {}", json!(event.reason));
         }
@@ -50,7 +45,7 @@ pub fn edn(history: &[HistoryEvent]) -> String {
 }
 
 /// The value of an event, with its key if there are several objects.
-fn pair(event: &HistoryEvent) -> Value {
+fn keyed_value(event: &HistoryEvent) -> Value {
     let operation = &event.operation;
     match &operation.key {
         Value::Nil => operation.value.clone(),
@@ -58,19 +53,14 @@ fn pair(event: &HistoryEvent) -> Value {
     }
 }
 
-fn push_edn(value: &Value, text: &mut String) {
+fn to_edn(value: &Value) -> String {
     match value {
-        Value::Nil => text.push_str("nil"),
-        Value::Int(number) => *text += &number.to_string(),
-        // The escapes of JSON texts are a subset of EDN's.
-        Value::Text(string) => *text += &json!(&**string).to_string(),
+        Value::Nil => "nil".to_owned(),
+        Value::Int(number) => number.to_string(),
+        // The escapes of JSON strings are a subset of EDN's.
+        Value::Text(string) => json!(&**string).to_string(),
         Value::List(values) => {
-            text.push('[');
-            for (index, value) in values.iter().enumerate() {
-                text.push_str(if index == 0 { "" } else { " " });
-                push_edn(value, text);
-            }
-            text.push(']');
+            format!("[{}]", values.iter().map(to_edn).collect::<Vec<_>>().join(" "))
         }
     }
 }

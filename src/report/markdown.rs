@@ -1,7 +1,7 @@
 //! Markdown for a terminal: the text without its markup.
 
 /// Removes markup, headings and pictures. Each paragraph and each item of a list is one line, for the caller to wrap. Code blocks
-/// keep their lines, indented by two blanks.
+/// keep their lines, indented by two spaces.
 #[must_use]
 pub fn plain(markdown: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
@@ -33,9 +33,9 @@ fn without_markup(line: &str) -> String {
     let mut rest = line;
     while let Some(index) = rest.find(['*', '`', '[', ']']) {
         text += &rest[..index];
-        let mark = rest.as_bytes()[index];
+        let symbol = rest.as_bytes()[index];
         rest = &rest[index + 1..];
-        if mark == b']'
+        if symbol == b']'
             && let Some((_, after)) = rest.strip_prefix('(').and_then(|link| link.split_once(')'))
         {
             rest = after;

@@ -4,25 +4,25 @@
 use crate::report::text::with_thousands_separators;
 use crate::run::report::{OperationCounts, RunReport};
 
-pub fn ended(counts: OperationCounts) -> String {
+pub fn outcome_counts(counts: OperationCounts) -> String {
     let [ok, fail, info] = [counts.ok, counts.fail, counts.info].map(with_thousands_separators);
     format!("{ok} ok, {fail} failed, {info} unknown")
 }
 
 /// The reasons for failed operations, the most frequent one first; empty if none failed.
-pub fn failed(run: &RunReport) -> String {
+pub fn failure_reasons(run: &RunReport) -> String {
     let mut reasons: Vec<(&str, u64)> =
         run.overview.failed.iter().map(|(reason, count)| (*reason, *count)).collect();
     reasons.sort_by_key(|&(_, count)| std::cmp::Reverse(count));
-    let texts = reasons
-        .iter()
-        .map(|&(reason, count)| format!("{} {}", with_thousands_separators(count), words(reason)));
+    let texts = reasons.iter().map(|&(reason, count)| {
+        format!("{} {}", with_thousands_separators(count), describe_reason(reason))
+    });
     let texts: Vec<String> = texts.collect();
     if texts.is_empty() { String::new() } else { format!("failed: {}", texts.join(", ")) }
 }
 
-/// The reason in words, to follow a number of operations. Any other reason is shown as it is, in brackets.
-fn words(reason: &str) -> String {
+/// The reason in words, to follow a number of operations. Any other reason is shown as it is, in parentheses.
+fn describe_reason(reason: &str) -> String {
     match reason {
         "cas-mismatch" => "compare-and-sets found another value".to_owned(),
         "no-leader" => "found no leader".to_owned(),

@@ -14,7 +14,7 @@ use crate::report::scene::Scene;
 use crate::run::check::{CheckReport, OperationReport};
 use crate::run::report::RunReport;
 
-const SHELL: &str = include_str!("page/page.html");
+const TEMPLATE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/style.css");
 
 /// The modules of the script, each after those that it imports.
@@ -41,13 +41,13 @@ const MODULES: [&str; 19] = [
 ];
 
 /// The end of all JSON keys whose value is a seed: `seed` and `first-seed`.
-const SEED: &str = "seed\":";
+const SEED_KEY_SUFFIX: &str = "seed\":";
 
 /// The maximal number of operations on the page of a recorded history, besides those that are evidence.
 const OPERATIONS_MAX: usize = 20_000;
 
-/// The level of compression: higher ones take longer, and save little.
-const LEVEL: u8 = 6;
+/// Higher levels take longer, and save little.
+const COMPRESSION_LEVEL: u8 = 6;
 const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 /// The data of the page of a run.
@@ -107,54 +107,57 @@ impl<'a> CheckPage<'a> {
         let last = operations.iter().rposition(is_evidence).unwrap_or(0);
         let from = (last + OPERATIONS_MAX / 4).min(operations.len()).saturating_sub(OPERATIONS_MAX);
         let around = from..(from + OPERATIONS_MAX).min(operations.len());
-        let kept = operations.iter().enumerate();
-        let kept = kept.filter(|(index, one)| around.contains(index) || is_evidence(one));
-        let operations_kept: Vec<_> = kept.map(|(_, operation)| operation).collect();
-        let omitted = operations.len() - operations_kept.len();
-        Self { check, operations: operations_kept, omitted }
+        let shown = operations.iter().enumerate();
+        let shown =
+            shown.filter(|(index, operation)| around.contains(index) || is_evidence(operation));
+        let shown_operations: Vec<_> = shown.map(|(_, operation)| operation).collect();
+        let omitted = operations.len() - shown_operations.len();
+        Self { check, operations: shown_operations, omitted }
     }
 }
 
-/// The greatest number up to which JavaScript represents every whole number exactly.
-const EXACT_MAX: u64 = 1 << 53;
+const JS_EXACT_INTEGER_MAX: u64 = 1 << 53;
 
-/// The data of a page as JSON, also for other pages that show runs. A seed that JavaScript would round is written as text.
+/// The data of a page as JSON, also for other pages that show runs. A seed that JavaScript would round is written as a string.
 #[must_use]
 pub fn data(page: &impl Serialize) -> String {
     let json = serde_json::to_string(page).expect("plain data can be written as JSON");
-    // Inside a text, the quotation mark would be escaped.
-    let exact = |part: &str| {
+    // The suffix cannot occur inside a JSON string, where its quotation mark would be escaped.
+    let quote_if_large = |part: &str| {
         let digits = part.bytes().take_while(u8::is_ascii_digit).count();
         let (seed, rest) = part.split_at(digits);
-        let is_rounded = seed.parse().is_ok_and(|seed: u64| seed > EXACT_MAX);
+        let is_rounded = seed.parse().is_ok_and(|seed: u64| seed > JS_EXACT_INTEGER_MAX);
         if is_rounded { format!("\"{seed}\"{rest}") } else { part.to_owned() }
     };
-    json.split(SEED).map(exact).collect::<Vec<_>>().join(SEED)
+    json.split(SEED_KEY_SUFFIX).map(quote_if_large).collect::<Vec<_>>().join(SEED_KEY_SUFFIX)
 }
 
 /// The page of a [`RunPage`], a [`ComparePage`], a [`SweepPage`] or a [`CheckPage`].
 #[must_use]
 pub fn render(page: &impl Serialize) -> String {
     let lines = MODULES.iter().flat_map(|module| module.lines());
-    let script: String = lines.filter_map(joined).collect();
-    let data = base64(&compress_to_vec_zlib(data(page).as_bytes(), LEVEL));
-    SHELL.replace("{{style}}", STYLE).replace("{{script}}", &script).replace("{{data}}", &data)
+    let script: String = lines.filter_map(strip_module_syntax).collect();
+    let data = base64(&compress_to_vec_zlib(data(page).as_bytes(), COMPRESSION_LEVEL));
+    TEMPLATE.replace("{{style}}", STYLE).replace("{{script}}", &script).replace("{{data}}", &data)
 }
 
 fn base64(bytes: &[u8]) -> String {
     let digits = bytes.chunks(3).flat_map(|chunk| {
         let [one, two, three] = [0, 1, 2].map(|index| chunk.get(index).copied().unwrap_or(0));
         let bits = u32::from_be_bytes([0, one, two, three]);
-        (0..4).map(move |digit| match digit {
-            0..4 if digit <= chunk.len() => BASE64[(bits >> (18 - 6 * digit)) as usize & 63],
-            _ => b'=',
+        (0..4).map(move |digit| {
+            if digit <= chunk.len() {
+                BASE64[(bits >> (18 - 6 * digit)) as usize & 63]
+            } else {
+                b'='
+            }
         })
     });
     digits.map(char::from).collect()
 }
 
 /// Removes imports and exports, because all modules become one script.
-fn joined(line: &str) -> Option<String> {
+fn strip_module_syntax(line: &str) -> Option<String> {
     let is_import = line.starts_with("import ");
     (!is_import).then(|| format!("{}\n", line.strip_prefix("export ").unwrap_or(line)))
 }

@@ -1,6 +1,6 @@
 //! The trace of a run for [Perfetto](https://ui.perfetto.dev) and other viewers of Chrome's JSON trace events.
 //!
-//! Nodes and clients do one thing at a time: these are slices on a thread. Faults, background syncs and absences may overlap:
+//! Nodes and clients do one thing at a time: these are slices on a thread. Faults, background syncs and downtimes may overlap:
 //! these are asynchronous slices. An arrow connects the handler or the operation that sent a message with the one that received
 //! it.
 //!
@@ -13,31 +13,29 @@ use serde_json::{Value, json};
 
 use crate::run::report::{Claim, Endpoint, Event, Fact, HistoryEvent, Phase, RunReport};
 
-/// The minimal length of a slice, in nanoseconds.
-const LENGTH_MIN: u64 = 3;
+const SLICE_NS_MIN: u64 = 3;
 /// The process id of faults, phases and violations.
-const WORLD: u32 = 1;
-/// The process id of all clients.
-const CLIENTS: u32 = 2;
-/// The process id of the first node. Each node has its own.
-const NODES: u32 = 3;
+const WORLD_PID: u32 = 1;
+const CLIENTS_PID: u32 = 2;
+/// Each node is a process of its own.
+const FIRST_NODE_PID: u32 = 3;
 
 /// The trace as one JSON document, with one event per line.
 #[must_use]
 pub fn render(run: &RunReport) -> String {
     let mut writer = TraceWriter { run, events: Vec::new() };
-    writer.names();
-    writer.world();
+    writer.add_names();
+    writer.add_world();
     let mut lanes = SortedMap::new();
-    writer.handlers(&mut lanes);
-    writer.operations(&mut lanes);
-    writer.roles();
+    writer.add_handlers(&mut lanes);
+    writer.add_operations(&mut lanes);
+    writer.add_roles();
     for (endpoint, lane) in &lanes {
-        lane.slices.iter().for_each(|slice| writer.slice(writer.thread(*endpoint), slice));
+        lane.slices.iter().for_each(|slice| writer.add_slice(writer.thread(*endpoint), slice));
     }
-    writer.messages(&lanes);
-    let written: Vec<String> = writer.events.iter().map(Value::to_string).collect();
-    format!("{{\"displayTimeUnit\":\"ns\",\"traceEvents\":[\n{}\n]}}\n", written.join(",\n"))
+    writer.add_arrows(&lanes);
+    let lines: Vec<String> = writer.events.iter().map(Value::to_string).collect();
+    format!("{{\"displayTimeUnit\":\"ns\",\"traceEvents\":[\n{}\n]}}\n", lines.join(",\n"))
 }
 
 /// A process id and a thread id.
@@ -63,18 +61,18 @@ impl Lane {
     /// Begins a slice at this time, or at the end of the last one. Returns its index.
     fn begin(&mut self, at: u64, name: String, args: Value) -> usize {
         let from = self.slices.last().map_or(at, |last| last.to.max(at));
-        self.slices.push(Slice { from, to: from + LENGTH_MIN, name, args });
+        self.slices.push(Slice { from, to: from + SLICE_NS_MIN, name, args });
         self.slices.len() - 1
     }
 
     /// The time nearest to `at` that is strictly inside a slice.
-    fn within(&self, index: usize, at: u64) -> u64 {
+    fn clamp_into(&self, index: usize, at: u64) -> u64 {
         let Slice { from, to, .. } = self.slices[index];
         at.clamp(from, to - 2)
     }
 
     /// The slice of a client's operation at this time.
-    fn at(&self, at: u64) -> Option<usize> {
+    fn slice_at(&self, at: u64) -> Option<usize> {
         let index = self.slices.partition_point(|slice| slice.from <= at).checked_sub(1)?;
         (at < self.slices[index].to).then_some(index)
     }
@@ -87,9 +85,9 @@ struct TraceWriter<'a> {
 
 impl TraceWriter<'_> {
     /// The thread of a node's handlers, or of a client's operations.
-    fn thread(&self, Endpoint(number): Endpoint) -> Thread {
+    fn thread(&self, Endpoint(index): Endpoint) -> Thread {
         let nodes = self.run.overview.cluster.size() as u32;
-        (if number < nodes { NODES + number } else { CLIENTS }, number + 1)
+        (if index < nodes { FIRST_NODE_PID + index } else { CLIENTS_PID }, index + 1)
     }
 
     fn add_name(&mut self, kind: &str, (process, thread): Thread, name: &str) {
@@ -98,14 +96,14 @@ impl TraceWriter<'_> {
             .push(json!({ "ph": "M", "name": kind, "pid": process, "tid": thread, "args": args }));
     }
 
-    fn names(&mut self) {
-        self.add_name("process_name", (WORLD, 0), "world");
-        self.add_name("process_name", (CLIENTS, 0), "clients");
+    fn add_names(&mut self) {
+        self.add_name("process_name", (WORLD_PID, 0), "world");
+        self.add_name("process_name", (CLIENTS_PID, 0), "clients");
         let overview = &self.run.overview;
         let count = (overview.cluster.size() + overview.clients.len()) as u32 + 1;
         for endpoint in (0..count).map(Endpoint) {
             let (thread, name) = (self.thread(endpoint), overview.endpoint_name(endpoint));
-            if thread.0 == CLIENTS {
+            if thread.0 == CLIENTS_PID {
                 self.add_name("thread_name", thread, &name);
             } else {
                 self.add_name("process_name", (thread.0, 0), &name);
@@ -114,11 +112,11 @@ impl TraceWriter<'_> {
         }
     }
 
-    fn slice(&mut self, (process, thread): Thread, slice: &Slice) {
+    fn add_slice(&mut self, (process, thread): Thread, slice: &Slice) {
         let Slice { from, to, name, args } = slice;
         self.events.push(json!({
-            "ph": "X", "name": name, "pid": process, "tid": thread, "ts": moment(*from),
-            "dur": length(to - from), "args": args,
+            "ph": "X", "name": name, "pid": process, "tid": thread, "ts": timestamp_us(*from),
+            "dur": duration_us(to - from), "args": args,
         }));
     }
 
@@ -128,69 +126,68 @@ impl TraceWriter<'_> {
         for (phase, at, args) in [("b", from, args), ("e", to, &json!({}))] {
             self.events.push(json!({
                 "ph": phase, "cat": kind, "id": id, "name": name, "pid": process, "tid": 0,
-                "ts": moment(*at), "args": args,
+                "ts": timestamp_us(*at), "args": args,
             }));
         }
     }
 
-    /// Phases, faults, absences and violations.
-    fn world(&mut self) {
+    /// Phases, faults, downtimes and violations.
+    fn add_world(&mut self) {
         let overview = &self.run.overview;
         for phase in &overview.phases {
             let (from, to) = (phase.from.as_nanos(), phase.to.as_nanos());
             let slice = Slice { from, to, name: phase.name.into(), args: json!({}) };
-            self.add_async(WORLD, "phase", &slice);
+            self.add_async(WORLD_PID, "phase", &slice);
         }
         for fault in &overview.faults {
             let nodes: Vec<String> = fault.nodes.iter().map(|it| overview.name(*it)).collect();
             let args = json!({ "nodes": nodes, "sides": overview.sides.get(&fault.index) });
             let (from, to) = (fault.from.as_nanos(), fault.to.as_nanos());
             let slice = Slice { from, to, name: fault.fault.kind().into(), args };
-            self.add_async(WORLD, "fault", &slice);
+            self.add_async(WORLD_PID, "fault", &slice);
         }
-        for absence in &overview.downtimes {
-            let (from, to) = (absence.from.as_nanos(), absence.to.as_nanos());
-            let args = json!({ "said": absence.exit_reason });
-            let slice = Slice { from, to, name: absence.why.into(), args };
-            self.add_async(NODES + absence.node.0, "absence", &slice);
+        for downtime in &overview.downtimes {
+            let (from, to) = (downtime.from.as_nanos(), downtime.to.as_nanos());
+            let args = json!({ "said": downtime.exit_reason });
+            let slice = Slice { from, to, name: downtime.why.into(), args };
+            self.add_async(FIRST_NODE_PID + downtime.node.0, "absence", &slice);
         }
         for found in &self.run.violations {
             let name = format!("{} is violated", found.checker);
             self.events.push(json!({
-                "ph": "i", "s": "g", "name": name, "pid": WORLD, "tid": 0,
-                "ts": moment(found.at_ns), "args": { "message": self.run.with_names(&found.message) },
+                "ph": "i", "s": "g", "name": name, "pid": WORLD_PID, "tid": 0,
+                "ts": timestamp_us(found.at_ns), "args": { "message": self.run.with_names(&found.message) },
             }));
         }
     }
 
     /// The handlers of nodes, each until its last effect.
-    fn handlers(&mut self, lanes: &mut SortedMap<Endpoint, Lane>) {
+    fn add_handlers(&mut self, lanes: &mut SortedMap<Endpoint, Lane>) {
         let trace = &self.run.recording.trace;
         // A background sync triggers a handler. Any other disk operation is part of a handler.
         let causes: SortedSet<u64> = trace.iter().map(|event| event.cause).collect();
         for event in trace {
             let Some(node) = event.node else { continue };
             let (lane, at) = (lanes.entry(Endpoint(node.0)).or_default(), event.at.as_nanos());
-            let begun_by = lane.by_trigger.get(&event.cause).copied();
-            let is_current = begun_by.is_some_and(|index| index + 1 == lane.slices.len());
+            let parent = lane.by_trigger.get(&event.cause).copied();
+            let is_current = parent.is_some_and(|index| index + 1 == lane.slices.len());
             if let Some(name) = triggered_slice(event, self.run, causes.contains(&event.number)) {
                 let index = lane.begin(at, name, json!({ "event": event.number }));
                 lane.by_trigger.insert(event.number, index);
-                if let (Fact::Disk { .. }, Some(begun_by)) = (&event.fact, begun_by) {
-                    let (from, args) =
-                        (lane.slices[begun_by].from, json!({ "event": event.number }));
+                if let (Fact::Disk { .. }, Some(parent)) = (&event.fact, parent) {
+                    let (from, args) = (lane.slices[parent].from, json!({ "event": event.number }));
                     let slice = Slice { from, to: at.max(from), name: "sync".into(), args };
-                    self.add_async(NODES + node.0, "disk", &slice);
+                    self.add_async(FIRST_NODE_PID + node.0, "disk", &slice);
                 }
             } else if is_current && !matches!(event.fact, Fact::Stopped(_)) {
                 let slice = lane.slices.last_mut().expect("it is the last one");
-                slice.to = slice.to.max(at + LENGTH_MIN);
+                slice.to = slice.to.max(at + SLICE_NS_MIN);
             }
         }
     }
 
     /// The operations of clients, each until its end.
-    fn operations(&mut self, lanes: &mut SortedMap<Endpoint, Lane>) {
+    fn add_operations(&mut self, lanes: &mut SortedMap<Endpoint, Lane>) {
         let end = self.run.virtual_ns;
         for event in &self.run.recording.history {
             let HistoryEvent { phase, operation, .. } = event;
@@ -202,7 +199,7 @@ impl TraceWriter<'_> {
                 continue;
             }
             let slice = lane.slices.last_mut().expect("an operation ends after its invocation");
-            slice.to = event.at.as_nanos().max(slice.from) + LENGTH_MIN;
+            slice.to = event.at.as_nanos().max(slice.from) + SLICE_NS_MIN;
             slice.args["outcome"] = json!(phase.to_string());
             let (name, value) = match phase {
                 Phase::Ok => ("result", operation.value.to_string()),
@@ -213,9 +210,9 @@ impl TraceWriter<'_> {
     }
 
     /// The roles of nodes, each until the next one or until the node stopped. Each group of a node has its own thread.
-    fn roles(&mut self) {
+    fn add_roles(&mut self) {
         let overview = &self.run.overview;
-        let mut free = (overview.cluster.size() + overview.clients.len()) as u32 + 2;
+        let mut last_thread_id = (overview.cluster.size() + overview.clients.len()) as u32 + 2;
         let mut threads: SortedMap<(u32, u32), (Thread, Option<Slice>)> = SortedMap::new();
         for event in &self.run.recording.trace {
             let (Some(node), at) = (event.node, event.at.as_nanos()) else { continue };
@@ -226,43 +223,43 @@ impl TraceWriter<'_> {
                 Fact::Claimed(Claim::Role { .. }) => vec![(node.0, event.group.0)],
                 _ => continue,
             };
-            for part in ended {
+            for key in ended {
                 if let Some((thread, Some(slice))) =
-                    threads.get_mut(&part).map(|it| (it.0, it.1.take()))
+                    threads.get_mut(&key).map(|it| (it.0, it.1.take()))
                 {
-                    self.slice(thread, &Slice { to: at.max(slice.from + 1), ..slice });
+                    self.add_slice(thread, &Slice { to: at.max(slice.from + 1), ..slice });
                 }
             }
             if let Fact::Claimed(Claim::Role { generation, role, .. }) = &event.fact {
                 let args = json!({ "generation": generation });
                 let name = format!("{role:?}").to_lowercase();
                 let slice = Slice { from: at, to: at, name, args };
-                let known = threads.len();
+                let thread_count = threads.len();
                 let (_, current) = threads.entry((node.0, event.group.0)).or_insert_with(|| {
-                    free += 1;
-                    ((NODES + node.0, free), None)
+                    last_thread_id += 1;
+                    ((FIRST_NODE_PID + node.0, last_thread_id), None)
                 });
                 *current = Some(slice);
-                if threads.len() > known {
+                if threads.len() > thread_count {
                     let name = if event.group.0 == 0 {
                         "role".into()
                     } else {
                         format!("role in {}", event.group)
                     };
-                    self.add_name("thread_name", (NODES + node.0, free), &name);
+                    self.add_name("thread_name", (FIRST_NODE_PID + node.0, last_thread_id), &name);
                 }
             }
         }
         for (thread, slice) in threads.into_values() {
             if let Some(slice) = slice {
                 let to = self.run.virtual_ns.max(slice.from + 1);
-                self.slice(thread, &Slice { to, ..slice });
+                self.add_slice(thread, &Slice { to, ..slice });
             }
         }
     }
 
     /// An arrow for each message that arrived.
-    fn messages(&mut self, lanes: &SortedMap<Endpoint, Lane>) {
+    fn add_arrows(&mut self, lanes: &SortedMap<Endpoint, Lane>) {
         for event in &self.run.recording.trace {
             let Fact::Delivered { kind, .. } = event.fact else { continue };
             let Some(sent) = self.run.recording.event(event.cause) else { continue };
@@ -271,9 +268,9 @@ impl TraceWriter<'_> {
                 let (lane, at) = (lanes.get(&endpoint)?, event.at.as_nanos());
                 let slice = match event.node {
                     Some(_) => lane.by_trigger.get(&trigger).copied(),
-                    None => lane.at(at),
+                    None => lane.slice_at(at),
                 }?;
-                Some((self.thread(endpoint), lane.within(slice, at)))
+                Some((self.thread(endpoint), lane.clamp_into(slice, at)))
             });
             // A late answer may reach its client after the operation.
             let [Some(from), Some(to)] = ends else { continue };
@@ -284,7 +281,7 @@ impl TraceWriter<'_> {
             for (phase, ((process, thread), at)) in [("s", from), ("f", to)] {
                 let mut arrow = json!({
                     "ph": phase, "cat": "message", "id": event.number, "name": kind,
-                    "pid": process, "tid": thread, "ts": moment(at),
+                    "pid": process, "tid": thread, "ts": timestamp_us(at),
                 });
                 if phase == "f" {
                     arrow["bp"] = json!("e");
@@ -310,12 +307,12 @@ fn triggered_slice(event: &Event, run: &RunReport, is_cause: bool) -> Option<Str
 }
 
 /// A time in microseconds, plus a tenth of a nanosecond, because viewers truncate binary fractions.
-fn moment(nanos: u64) -> f64 {
+fn timestamp_us(nanos: u64) -> f64 {
     (nanos as f64).mul_add(10.0, 1.0) / 10_000.0
 }
 
 /// A length in microseconds, minus half a nanosecond, so that a slice does not overlap with the next one.
-fn length(nanos: u64) -> f64 {
+fn duration_us(nanos: u64) -> f64 {
     (nanos as f64).mul_add(10.0, -5.0) / 10_000.0
 }
 

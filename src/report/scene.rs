@@ -24,7 +24,7 @@ use crate::report::scene::operations::{activity, operations};
 use crate::report::scene::window::Window;
 use crate::report::text::expectation;
 use crate::run::report::{Claim, Event, Fact, Role, RunReport, ViolationReport};
-use crate::story::{StepSeverity, Story, gives_promises};
+use crate::story::{StepSeverity, Story, uses_promises};
 
 /// The number of colours for generations.
 const COLOURS: usize = 6;
@@ -81,7 +81,7 @@ pub struct Scene {
     pub missing: Vec<(u64, u64)>,
     /// The evidence of the violation: each fact, with its event if it has one.
     pub evidence: Vec<(String, Option<u64>)>,
-    /// The meaning of the digests in these events.
+    /// A description of each log entry in these events, by its digest.
     pub contents: SortedMap<String, String>,
     /// The same in one or two words, for the boxes of a diagram.
     #[serde(skip)]
@@ -185,7 +185,7 @@ impl Scene {
         Self::around(run, story, None)
     }
 
-    /// The same, but with all events around this time, if there is one.
+    /// Like [`Scene::of`], but shows all events around `at`, if given, instead of those around the focus.
     #[must_use]
     pub fn around(run: &RunReport, story: Option<&Story>, at: Option<Instant>) -> Self {
         let overview = &run.overview;
@@ -218,8 +218,8 @@ impl Scene {
             off => format!(" without {}", off.join(" and ")),
         };
         let (mut events, missing) = window.events(run);
-        if gives_promises(run) {
-            events.iter_mut().for_each(promise);
+        if uses_promises(run) {
+            events.iter_mut().for_each(reword_vote_as_promise);
         }
         let wrong = story
             .and_then(|story| story.steps.iter().find(|it| it.severity == StepSeverity::RootCause));
@@ -270,7 +270,7 @@ impl Scene {
 }
 
 /// In Paxos, a vote is a promise.
-fn promise(event: &mut Map<String, Value>) {
+fn reword_vote_as_promise(event: &mut Map<String, Value>) {
     if event.get("claim").is_some_and(|claim| claim == "vote")
         && let Some(Value::String(text)) = event.get_mut("text")
     {

@@ -27,24 +27,24 @@ pub fn render(run: &RunReport) -> String {
         run.recording.trace.iter().map(|event| run.endpoint_of(event)).collect();
     let mut last_uses = last_uses(run, &endpoints);
     let mut hosts: SortedMap<Option<Endpoint>, Clock> = SortedMap::new();
-    let mut causes: SortedMap<u64, Clock> = SortedMap::new();
+    let mut cause_clocks: SortedMap<u64, Clock> = SortedMap::new();
     let mut text = format!("{EXPRESSION}\n\n");
     for (event, endpoint) in run.recording.trace.iter().zip(endpoints) {
         let clock = hosts.entry(endpoint).or_default();
-        for (host, count) in causes.get(&event.cause).into_iter().flatten() {
-            let known = clock.entry(*host).or_default();
-            *known = (*known).max(*count);
+        for (host, count) in cause_clocks.get(&event.cause).into_iter().flatten() {
+            let seen = clock.entry(*host).or_default();
+            *seen = (*seen).max(*count);
         }
         *clock.entry(endpoint).or_default() += 1;
-        text += &format!("{} {}\n", name(run, endpoint), clock_value(run, clock));
+        text += &format!("{} {}\n", host_name(run, endpoint), clock_value(run, clock));
         text += &format!("{} {}\n", event.at, describe(event, run));
         if last_uses.contains_key(&event.number) {
-            causes.insert(event.number, clock.clone());
+            cause_clocks.insert(event.number, clock.clone());
         }
         // This clock is not needed any more.
         if last_uses.get(&event.cause) == Some(&event.number) {
             last_uses.remove(&event.cause);
-            causes.remove(&event.cause);
+            cause_clocks.remove(&event.cause);
         }
     }
     text
@@ -63,28 +63,28 @@ fn last_uses(run: &RunReport, endpoints: &[Option<Endpoint>]) -> SortedMap<u64, 
     uses
 }
 
-fn name(run: &RunReport, endpoint: Option<Endpoint>) -> String {
+fn host_name(run: &RunReport, endpoint: Option<Endpoint>) -> String {
     endpoint.map_or_else(|| WORLD.to_owned(), |endpoint| run.overview.endpoint_name(endpoint))
 }
 
 fn clock_value(run: &RunReport, clock: &Clock) -> Value {
-    let entries = clock.iter().map(|(endpoint, count)| (name(run, *endpoint), json!(count)));
+    let entries = clock.iter().map(|(endpoint, count)| (host_name(run, *endpoint), json!(count)));
     Value::Object(entries.collect::<Map<_, _>>())
 }
 
 /// Describes an event in one line: its kind, its fields and its text.
 fn describe(event: &Event, run: &RunReport) -> String {
     let record = record(event, run);
-    let word = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let mut line = word(&record["kind"]);
+    let to_text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let mut line = to_text(&record["kind"]);
     for (name, value) in record.iter().filter(|(name, _)| !UNLISTED_FIELDS.contains(&name.as_str()))
     {
         // `phase calm` is clear without the name of the field.
         let name = if record["kind"] == **name { String::new() } else { format!(" {name}") };
-        line += &format!("{name} {}", word(value));
+        line += &format!("{name} {}", to_text(value));
     }
     if let Some(text) = record.get("text") {
-        line += &format!(": {}", word(text));
+        line += &format!(": {}", to_text(text));
     }
     line.split_whitespace().collect::<Vec<_>>().join(" ")
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::explore::shrink::{Shrunk, Size};
 use crate::report::text::{ColorMode, Detail, Style, TextColor, span, wrapped};
 
-/// Data that only the command line has.
+/// Where the command line saved the shrunk failure, and how long shrinking took.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SavedRecord {
     /// The file that the record was written to.
@@ -20,7 +20,7 @@ pub struct SavedRecord {
 #[must_use]
 pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
     let colors = style.colors;
-    let mut text = head(shrunk, colors);
+    let mut text = header(shrunk, colors);
     if style.detail != Detail::Quiet {
         text += &table(shrunk, colors);
         text += &format!("\n{}\n", colors.paint(TextColor::Bold, "What happens"));
@@ -53,7 +53,7 @@ pub fn story_text(story: &[String], width: usize) -> String {
     text
 }
 
-fn head(shrunk: &Shrunk, colors: ColorMode) -> String {
+fn header(shrunk: &Shrunk, colors: ColorMode) -> String {
     let scenario = &shrunk.scenario;
     let mut parts = vec![scenario.system.name().to_owned(), format!("seed {}", shrunk.seed)];
     if !scenario.without.is_empty() {

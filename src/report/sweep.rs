@@ -7,7 +7,7 @@ use crate::explore::causes::CauseReport;
 use crate::explore::failure::Failure;
 use crate::explore::summary::{Stopped, SweepReport};
 use crate::report::text::{
-    Detail, Page, Style, TextColor, span, with_thousands_separators, wrapped,
+    Detail, Page, Style, TextColor, comma_list, count_of, span, with_thousands_separators, wrapped,
 };
 
 /// The maximal number of listed causes, of listed failures of one cause, and of listed reasons for unknown verdicts.
@@ -32,23 +32,23 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
         table("Held back", &sweep.held_back, &mut page);
         table("Coverage", &sweep.coverage, &mut page);
     } else {
-        page.wrapped_fact("Faults", &listed(sweep.faults.keys()));
+        page.wrapped_field("Faults", &comma_list(sweep.faults.keys()));
         let marks = sweep.coverage.len();
-        page.fact("Coverage", &format!("{marks} marks reached (-v shows in how many runs)"));
+        page.field("Coverage", &format!("{marks} marks reached (-v shows in how many runs)"));
     }
     if !sweep.never_reached.is_empty() {
-        let missing = format!("never reached: {}", listed(&sweep.never_reached));
-        for line in wrapped(&missing, page.room()) {
-            page.more(&page.colors.paint(TextColor::Yellow, &line));
+        let missing = format!("never reached: {}", comma_list(&sweep.never_reached));
+        for line in wrapped(&missing, page.value_width()) {
+            page.line(&page.colors.paint(TextColor::Yellow, &line));
         }
     }
     checkers(sweep, style, &mut page);
     unknown_reasons(sweep, &mut page);
     failures(sweep, style, &mut page);
-    page.fact("Verdict", &outcome(sweep, style));
+    page.field("Verdict", &outcome(sweep, style));
     let (virtual_time, events) = (span(sweep.virtual_ns), with_thousands_separators(sweep.events));
     let wall = span(sweep.wall_ns);
-    page.fact("Sweep", &format!("{virtual_time} of virtual time in {wall}, {events} events"));
+    page.field("Sweep", &format!("{virtual_time} of virtual time in {wall}, {events} events"));
     page.text
 }
 
@@ -65,41 +65,40 @@ fn title(sweep: &SweepReport, page: &mut Page) {
 }
 
 fn runs(sweep: &SweepReport, page: &mut Page) {
-    let [runs, ok, violations, unknown] =
-        [sweep.runs, sweep.ok, sweep.violations, sweep.unknown].map(with_thousands_separators);
-    let found = if sweep.violations == 1 { "violation" } else { "violations" };
-    page.fact("Runs", &format!("{runs}: {ok} ok, {violations} {found}, {unknown} unknown"));
+    let [runs, ok, unknown] = [sweep.runs, sweep.ok, sweep.unknown].map(with_thousands_separators);
+    let violations = count_of(sweep.violations, "violation");
+    page.field("Runs", &format!("{runs}: {ok} ok, {violations}, {unknown} unknown"));
     if sweep.remembered.runs > 0 {
         let [runs, failures] =
             [sweep.remembered.runs, sweep.remembered.failures].map(with_thousands_separators);
-        page.more(&format!("{runs} remembered seeds ran first: {failures} failed"));
+        page.line(&format!("{runs} remembered seeds ran first: {failures} failed"));
     }
     if sweep.not_deterministic.is_empty() && sweep.run_twice > 0 {
-        page.more(&format!("{} repeated: identical", counted(sweep.run_twice)));
+        page.line(&format!("{} repeated: identical", count_of(sweep.run_twice, "run")));
     } else if !sweep.not_deterministic.is_empty() {
-        let seeds = listed(sweep.not_deterministic.iter().take(LISTED_MAX));
+        let seeds = comma_list(sweep.not_deterministic.iter().take(LISTED_MAX));
         let different = format!("not deterministic: seeds {seeds}");
-        page.more(&page.colors.paint(TextColor::Red, &different));
+        page.line(&page.colors.paint(TextColor::Red, &different));
         if let Some((seed, difference)) = sweep.differences.first_key_value() {
-            format!("seed {seed}: {difference}").lines().for_each(|line| page.more(line));
+            format!("seed {seed}: {difference}").lines().for_each(|line| page.line(line));
         }
     }
     if let Some(stopped) = sweep.stopped {
-        let why = match stopped {
+        let reason = match stopped {
             Stopped::Time => "the time is up",
             Stopped::Interrupted => "interrupted",
             Stopped::MaxFailures => "--max-failures is reached",
         };
-        page.more(&page.colors.paint(TextColor::Yellow, &format!("stopped early: {why}")));
+        page.line(&page.colors.paint(TextColor::Yellow, &format!("stopped early: {reason}")));
     }
 }
 
 /// The number of runs for each entry.
 fn table(name: &str, counts: &SortedMap<String, u64>, page: &mut Page) {
     let width = counts.keys().map(String::len).max().unwrap_or(0);
-    page.fact(name, if counts.is_empty() { "none" } else { "number of runs" });
+    page.field(name, if counts.is_empty() { "none" } else { "number of runs" });
     for (entry, runs) in counts {
-        page.more(&format!("  {entry:<width$} {:>9}", with_thousands_separators(*runs)));
+        page.line(&format!("  {entry:<width$} {:>9}", with_thousands_separators(*runs)));
     }
 }
 
@@ -108,41 +107,41 @@ fn unknown_reasons(sweep: &SweepReport, page: &mut Page) {
     {
         let runs = with_thousands_separators(occurrences.runs);
         let text = format!("{reason} (runs: {runs}, first seed: {})", occurrences.first_seed);
-        page.wrapped_fact(if index == 0 { "Unknown" } else { "" }, &text);
+        page.wrapped_field(if index == 0 { "Unknown" } else { "" }, &text);
     }
     let reasons = sweep.unknown_because.len();
     if reasons > LISTED_MAX {
-        page.more(&format!("and {} more reasons", reasons - LISTED_MAX));
+        page.line(&format!("and {} more reasons", reasons - LISTED_MAX));
     }
 }
 
-/// The checkers that failed or had nothing to check by name, and the number of the others.
+/// Names the checkers that failed or had nothing to check, and counts the others.
 fn checkers(sweep: &SweepReport, style: Style, page: &mut Page) {
     if style.detail == Detail::Verbose {
-        page.fact("Checkers", if sweep.checkers.is_empty() { "none" } else { "number of runs" });
+        page.field("Checkers", if sweep.checkers.is_empty() { "none" } else { "number of runs" });
         for (checker, runs) in &sweep.checkers {
-            let idle = format!("nothing to check: {}", runs.why.as_deref().unwrap_or_default());
+            let vacuous = format!("nothing to check: {}", runs.why.as_deref().unwrap_or_default());
             let verdicts =
-                [(runs.held, "held"), (runs.failed, "failed"), (runs.nothing_to_check, &idle)];
+                [(runs.held, "held"), (runs.failed, "failed"), (runs.nothing_to_check, &vacuous)];
             let verdicts = verdicts.iter().filter(|(runs, _)| *runs > 0);
             let verdicts = verdicts
                 .map(|(runs, verdict)| format!("{} {verdict}", with_thousands_separators(*runs)));
-            indented(&format!("{checker}: {}", listed(verdicts)), page);
+            indented(&format!("{checker}: {}", comma_list(verdicts)), page);
         }
         return;
     }
     let held = sweep.checkers.values().filter(|runs| runs.failed == 0 && runs.held > 0);
-    page.fact("Checkers", &format!("{} held", held.count()));
+    page.field("Checkers", &format!("{} held", held.count()));
     let failed = sweep.checkers.iter().filter(|(_, runs)| runs.failed > 0);
     let failed: Vec<String> =
-        failed.map(|(name, runs)| format!("{name} ({})", counted(runs.failed))).collect();
+        failed.map(|(name, runs)| format!("{name} ({})", count_of(runs.failed, "run"))).collect();
     if !failed.is_empty() {
-        page.wrapped_more(&format!("failed: {}", listed(failed)));
+        page.wrapped_line(&format!("failed: {}", comma_list(failed)));
     }
-    let idle = sweep.checkers.iter().filter(|(_, runs)| runs.is_never_reached());
-    let idle: Vec<&String> = idle.map(|(name, _)| name).collect();
-    if !idle.is_empty() {
-        page.wrapped_more(&format!("nothing to check: {} (-v shows why)", listed(idle)));
+    let vacuous = sweep.checkers.iter().filter(|(_, runs)| runs.is_never_reached());
+    let vacuous: Vec<&String> = vacuous.map(|(name, _)| name).collect();
+    if !vacuous.is_empty() {
+        page.wrapped_line(&format!("nothing to check: {} (-v shows why)", comma_list(vacuous)));
     }
 }
 
@@ -151,30 +150,33 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         let CauseReport { runs, example, .. } = group;
         let name = if index == 0 { "Failures" } else { "" };
         let clearest = if *runs == 1 { "" } else { "; the clearest" };
-        page.wrapped_fact(name, &format!("{}{clearest}: {}", counted(*runs), example.headline()));
+        page.wrapped_field(
+            name,
+            &format!("{}{clearest}: {}", count_of(*runs, "run"), example.headline()),
+        );
         if let Some(rule) = &example.first_broken {
             indented(&format!("first broken rule: {rule}"), page);
         }
-        page.more(&format!("  {}", style.colors.paint(TextColor::Bold, &example.replay)));
+        page.line(&format!("  {}", style.colors.paint(TextColor::Bold, &example.replay)));
         if style.detail == Detail::Verbose {
-            others(sweep, group, page);
+            other_failures(sweep, group, page);
         }
     }
     if sweep.causes.len() > LISTED_MAX {
         let more = sweep.causes.len() - LISTED_MAX;
-        page.more(&format!("and {more} more causes (--format json lists all)"));
+        page.line(&format!("and {more} more causes (--format json lists all)"));
     }
 }
 
 /// The failures of a cause besides its example.
-fn others(sweep: &SweepReport, group: &CauseReport, page: &mut Page) {
+fn other_failures(sweep: &SweepReport, group: &CauseReport, page: &mut Page) {
     let is_other = |it: &&Failure| it.cause == group.cause && it.seed != group.example.seed;
     for failure in sweep.failures.iter().filter(is_other).take(LISTED_MAX) {
         indented(&format!("seed {}: {}", failure.seed, failure.headline()), page);
     }
     let more = (group.runs - 1).saturating_sub(LISTED_MAX as u64);
     if more > 0 {
-        page.more(&format!(
+        page.line(&format!(
             "  and {} more (--format json lists all)",
             with_thousands_separators(more)
         ));
@@ -183,14 +185,14 @@ fn others(sweep: &SweepReport, group: &CauseReport, page: &mut Page) {
 
 /// Adds a text that belongs to the line above it.
 fn indented(text: &str, page: &mut Page) {
-    for line in wrapped(text, page.room() - 2) {
-        page.more(&format!("  {line}"));
+    for line in wrapped(text, page.value_width() - 2) {
+        page.line(&format!("  {line}"));
     }
 }
 
 fn outcome(sweep: &SweepReport, style: Style) -> String {
-    let all = sweep.runs + sweep.remembered.runs;
-    let (colour, text) = if !sweep.not_deterministic.is_empty() {
+    let total = with_thousands_separators(sweep.runs + sweep.remembered.runs);
+    let (color, text) = if !sweep.not_deterministic.is_empty() {
         let different = with_thousands_separators(sweep.not_deterministic.len() as u64);
         let twice = with_thousands_separators(sweep.run_twice);
         (TextColor::Red, format!("not deterministic: {different} of {twice} repeated runs differ"))
@@ -200,41 +202,22 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
             1 => String::new(),
             causes => format!(", with {causes} causes"),
         };
-        (
-            TextColor::Red,
-            format!("{failures} of {} runs failed{causes}", with_thousands_separators(all)),
-        )
+        (TextColor::Red, format!("{failures} of {total} runs failed{causes}"))
     } else if sweep.is_untried() {
         (TextColor::Yellow, "unknown, because it ended before the first run".to_owned())
     } else if !sweep.as_expected() && sweep.unknown == 0 {
         (TextColor::Yellow, "unknown, because of a remembered seed".to_owned())
     } else if !sweep.as_expected() {
         let unknown = with_thousands_separators(sweep.unknown);
-        (
-            TextColor::Yellow,
-            format!("unknown, {unknown} of {} runs", with_thousands_separators(all)),
-        )
+        (TextColor::Yellow, format!("unknown, {unknown} of {total} runs"))
     } else if !sweep.without.is_empty() && sweep.violations == 0 {
         let off = sweep.without.join(" and ");
-        let text = format!(
-            "ok, though {off} is off: none of the {} runs needed it",
-            with_thousands_separators(all)
-        );
+        let text = format!("ok, though {off} is off: none of the {total} runs needed it");
         (TextColor::Yellow, text)
     } else {
-        (TextColor::Green, format!("as expected, all {} runs", with_thousands_separators(all)))
+        (TextColor::Green, format!("as expected, all {total} runs"))
     };
-    style.colors.paint(colour, &text)
-}
-
-fn counted(runs: u64) -> String {
-    let name = if runs == 1 { "run" } else { "runs" };
-    format!("{} {name}", with_thousands_separators(runs))
-}
-
-fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
-    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
-    if items.is_empty() { "none".into() } else { items.join(", ") }
+    style.colors.paint(color, &text)
 }
 
 #[cfg(test)]

@@ -1,11 +1,9 @@
 //! The report of a run as text, in reading order: the scenario, the phases and the timeline, the verdict with its reasons, and
 //! the command that replays the run.
 
-use std::fmt::Write;
-
 use crate::kernel::ids::GroupId;
 use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
+use crate::kernel::time::{Instant, nanos};
 use crate::report::shrink::story_text;
 use crate::report::{chaos, operations, timeline};
 use crate::run::report::{Expectation, RunReport, RunVerdict, ViolationReport};
@@ -69,8 +67,8 @@ pub enum TextColor {
 impl ColorMode {
     /// Colours a text.
     #[must_use]
-    pub fn paint(self, colour: TextColor, text: &str) -> String {
-        let code = match colour {
+    pub fn paint(self, color: TextColor, text: &str) -> String {
+        let code = match color {
             TextColor::Bold => "1",
             TextColor::Dim => "2",
             TextColor::Red => "1;31",
@@ -86,10 +84,10 @@ impl ColorMode {
 
 /// The default number of columns.
 pub const WIDTH: usize = 80;
-/// The column at which values begin, after their names.
-pub(super) const FACTS: usize = 12;
-/// The column at which events begin, after their times.
-const EVENTS: usize = 15;
+/// The width of the names of fields.
+const NAME_COLUMNS: usize = 12;
+/// The width of the time before an event.
+const TIME_COLUMNS: usize = 15;
 /// The maximal number of events in a phase, and of facts of evidence, unless the report is verbose.
 const SHOWN_MAX: usize = 12;
 
@@ -101,28 +99,28 @@ pub fn render(run: &RunReport, story: Option<&Story>, style: Style) -> String {
     }
     let mut text = String::new();
     title(run, style, &mut text);
-    text += &chaos::drawn(run);
+    text += &chaos::swarm_generators(run);
     phases(run, style, &mut text);
     text += &timeline::render(&run.overview, run.virtual_ns, style);
     let mut page = Page { text, colors: style.colors, width: style.width };
-    numbers(run, style, &mut page);
-    page.facts("Held back", &chaos::held_back(run, page.room()));
-    page.facts("Quiet phase", chaos::core(run).as_slice());
+    statistics(run, style, &mut page);
+    page.field_lines("Held back", &chaos::held_back(run, page.value_width()));
+    page.field_lines("Quiet phase", chaos::healed_nodes(run).as_slice());
     coverage(run, style, &mut page);
     verdict(run, story, style, &mut page);
     // The real duration is unknown if the run was one of many.
     let wall = if run.wall_ns == 0 { String::new() } else { format!(" in {}", span(run.wall_ns)) };
     let events = with_thousands_separators(run.events);
     let virtual_time = span(run.virtual_ns);
-    page.fact("Run", &format!("{virtual_time} of virtual time{wall}, {events} events"));
-    page.more(&format!("digest {}", run.digest));
-    page.fact("Replay", &page.colors.paint(TextColor::Bold, &run.replay));
+    page.field("Run", &format!("{virtual_time} of virtual time{wall}, {events} events"));
+    page.line(&format!("digest {}", run.digest));
+    page.field("Replay", &page.colors.paint(TextColor::Bold, &run.replay));
     page.text
 }
 
 fn quiet(run: &RunReport, colors: ColorMode) -> String {
-    let (colour, outcome) = outcome(run);
-    let outcome = colors.paint(colour, &outcome);
+    let (color, outcome) = outcome(run);
+    let outcome = colors.paint(color, &outcome);
     let mut text = format!("{} seed {}: {outcome}\n", run.scenario, run.seed);
     if !run.as_expected {
         text += &format!("  replay: {}\n", run.replay);
@@ -148,25 +146,27 @@ fn phases(run: &RunReport, style: Style, text: &mut String) {
     let events = events(run);
     *text += &format!("{}\n", style.colors.paint(TextColor::Bold, "What happened"));
     for (index, phase) in run.overview.phases.iter().enumerate() {
-        let head = format!("{} {} to {}", phase.name, seconds(phase.from), seconds(phase.to));
+        let (from, to) = (span(phase.from.as_nanos()), span(phase.to.as_nanos()));
+        let head = format!("{} {from} to {to}", phase.name);
         let counts = phase.operations;
-        let outcome = if counts.total() == 0 { String::new() } else { operations::ended(counts) };
+        let outcome =
+            if counts.total() == 0 { String::new() } else { operations::outcome_counts(counts) };
         *text += format!("  {head:<22} {outcome}").trim_end();
         text.push('\n');
         // An event at the very end belongs to the last phase.
         let is_last = index + 1 == run.overview.phases.len();
         let within = |at: Instant| phase.from <= at && (at < phase.to || is_last);
-        let shown: Vec<_> = events.iter().filter(|(at, _)| within(*at)).collect();
+        let in_phase: Vec<_> = events.iter().filter(|(at, _)| within(*at)).collect();
         let limit = if style.detail == Detail::Verbose { usize::MAX } else { SHOWN_MAX };
-        for (at, event) in shown.iter().take(limit) {
-            for (index, line) in wrapped(event, style.width - EVENTS).iter().enumerate() {
+        for (at, event) in in_phase.iter().take(limit) {
+            for (index, line) in wrapped(event, style.width - TIME_COLUMNS).iter().enumerate() {
                 let at = if index == 0 { precise(*at) } else { String::new() };
                 *text += &format!("    {at:>9}  {line}\n");
             }
         }
-        if shown.len() > limit {
+        if in_phase.len() > limit {
             *text +=
-                &format!("    {:>9}  and {} more (-v shows all)\n", "...", shown.len() - limit);
+                &format!("    {:>9}  and {} more (-v shows all)\n", "...", in_phase.len() - limit);
         }
     }
     text.push('\n');
@@ -188,25 +188,22 @@ fn events(run: &RunReport) -> Vec<(Instant, String)> {
     let violations = run.violations.iter().map(|violation| {
         (Instant::from_nanos(violation.at_ns), format!("{} is violated", violation.checker))
     });
-    let exits =
-        overview.downtimes.iter().filter(|absence| !absence.exit_reason.is_empty()).map(|it| {
-            let back = if it.to.as_nanos() < run.virtual_ns {
-                format!("it is back after {}", span(nanos_between(it.from, it.to)))
-            } else {
-                "it does not come back".to_owned()
-            };
-            (
-                it.from,
-                format!("{} stops itself: {}; {back}", overview.name(it.node), it.exit_reason),
-            )
-        });
+    let exits = overview.downtimes.iter().filter(|it| !it.exit_reason.is_empty()).map(|exit| {
+        let back = if exit.to < end {
+            format!("it is back after {}", span(nanos(exit.to.since(exit.from))))
+        } else {
+            "it does not come back".to_owned()
+        };
+        let name = overview.name(exit.node);
+        (exit.from, format!("{name} stops itself: {}; {back}", exit.exit_reason))
+    });
     let mut events: Vec<(Instant, String)> =
         faults.chain(exits).chain(leaders).chain(violations).collect();
     events.sort_by_key(|(at, _)| *at);
     events
 }
 
-/// A text that consists of named facts.
+/// A text of named fields: the name on the left, and the lines of its value on the right.
 pub(super) struct Page {
     pub text: String,
     pub colors: ColorMode,
@@ -216,100 +213,102 @@ pub(super) struct Page {
 
 impl Page {
     /// The number of columns for a value, after its name.
-    pub const fn room(&self) -> usize {
-        self.width - FACTS - 1
+    pub const fn value_width(&self) -> usize {
+        self.width - NAME_COLUMNS - 1
     }
 
-    pub fn fact(&mut self, name: &str, value: &str) {
-        let name = self.colors.paint(TextColor::Bold, &format!("{name:<FACTS$}"));
+    pub fn field(&mut self, name: &str, value: &str) {
+        let name = self.colors.paint(TextColor::Bold, &format!("{name:<NAME_COLUMNS$}"));
         self.text += &format!("{name} {value}\n");
     }
 
-    /// Adds a fact with several lines, if there are any.
-    pub fn facts(&mut self, name: &str, lines: &[String]) {
+    /// Adds a field with several lines, if there are any.
+    pub fn field_lines(&mut self, name: &str, lines: &[String]) {
         for (index, line) in lines.iter().enumerate() {
-            if index == 0 { self.fact(name, line) } else { self.more(line) }
+            if index == 0 { self.field(name, line) } else { self.line(line) }
         }
     }
 
-    pub fn more(&mut self, value: &str) {
-        self.text += &format!("{:<FACTS$} {value}\n", "");
+    /// Adds a line to the value of the last field.
+    pub fn line(&mut self, value: &str) {
+        self.text += &format!("{:<NAME_COLUMNS$} {value}\n", "");
     }
 
-    /// Adds a fact, wrapped into as many lines as it needs.
-    pub fn wrapped_fact(&mut self, name: &str, value: &str) {
-        self.facts(name, &wrapped(value, self.room()));
+    /// Adds a field, wrapped into as many lines as it needs.
+    pub fn wrapped_field(&mut self, name: &str, value: &str) {
+        self.field_lines(name, &wrapped(value, self.value_width()));
     }
 
-    pub fn wrapped_more(&mut self, value: &str) {
-        for line in wrapped(value, self.room()) {
-            self.more(&line);
+    pub fn wrapped_line(&mut self, value: &str) {
+        for line in wrapped(value, self.value_width()) {
+            self.line(&line);
         }
     }
 }
 
-fn numbers(run: &RunReport, style: Style, page: &mut Page) {
+fn statistics(run: &RunReport, style: Style, page: &mut Page) {
     let latency = run.latency_ns;
     let (p50, p99, max) = (span(latency.p50), span(latency.p99), span(latency.max));
-    page.fact("Operations", &operations::ended(run.operations));
+    page.field("Operations", &operations::outcome_counts(run.operations));
     let latency = format!("latency: p50 {p50}, p99 {p99}, max {max}");
     let latency = if run.operations.ok == 0 { String::new() } else { latency };
-    for text in [operations::failed(run), latency] {
-        page.wrapped_more(&text);
+    for text in [operations::failure_reasons(run), latency] {
+        page.wrapped_line(&text);
     }
     let messages = run.messages;
     let [sent, delivered, lost, cut] =
         [messages.sent, messages.delivered, messages.lost, messages.cut]
             .map(with_thousands_separators);
-    page.wrapped_fact(
+    page.wrapped_field(
         "Messages",
         &format!("{sent} sent, {delivered} delivered, {lost} lost, {cut} cut"),
     );
     if style.detail == Detail::Verbose {
-        page.more(&format!("{} duplicated", with_thousands_separators(messages.duplicated)));
+        page.line(&format!("{} duplicated", with_thousands_separators(messages.duplicated)));
         let disk = run.disk;
         let [writes, syncs, bytes] =
             [disk.writes, disk.syncs, disk.bytes].map(with_thousands_separators);
-        page.fact("Disks", &format!("{writes} writes, {syncs} syncs, {bytes} bytes"));
-        page.more(&format!(
+        page.field("Disks", &format!("{writes} writes, {syncs} syncs, {bytes} bytes"));
+        page.line(&format!(
             "{} sectors lost, {} torn",
             with_thousands_separators(disk.lost_sectors),
             with_thousands_separators(disk.torn_sectors)
         ));
-        page.fact("Faults", &listed(&counted(&run.faults)));
+        page.field("Faults", &names_with_counts(&run.faults));
     }
 }
 
 fn coverage(run: &RunReport, style: Style, page: &mut Page) {
-    page.wrapped_fact("Coverage", &listed(&counted(&run.coverage)));
+    page.wrapped_field("Coverage", &names_with_counts(&run.coverage));
     let required = &run.overview.required_but_not_reached;
     if !required.is_empty() {
         let missing = format!("required, but never reached: {}", required.join(", "));
-        page.more(&page.colors.paint(TextColor::Yellow, &missing));
+        page.line(&page.colors.paint(TextColor::Yellow, &missing));
     } else if style.detail == Detail::Verbose && !run.never_reached.is_empty() {
         let missing = format!("never reached: {}", run.never_reached.join(", "));
-        page.wrapped_more(&missing);
+        page.wrapped_line(&missing);
     } else if !run.never_reached.is_empty() {
         let marks = match run.never_reached.len() {
             1 => format!("1 other coverage mark of {} was", run.system),
             count => format!("{count} other coverage marks of {} were", run.system),
         };
-        page.wrapped_more(&format!("{marks} not reached; none is required here (-v lists them)"));
+        page.wrapped_line(&format!("{marks} not reached; none is required here (-v lists them)"));
     }
 }
 
 fn verdict(run: &RunReport, story: Option<&Story>, style: Style, page: &mut Page) {
-    let (colour, outcome) = outcome(run);
-    let lines = wrapped(&outcome, page.room()).into_iter();
-    page.facts("Verdict", &lines.map(|line| page.colors.paint(colour, &line)).collect::<Vec<_>>());
-    // These reasons explain an unknown verdict. A violation stands without them, so they are then shown only with -v.
+    let (color, outcome) = outcome(run);
+    let lines = wrapped(&outcome, page.value_width());
+    let lines: Vec<String> = lines.iter().map(|line| page.colors.paint(color, line)).collect();
+    page.field_lines("Verdict", &lines);
+    // These reasons explain an unknown verdict. After any other verdict they matter little, and need -v.
     if run.verdict == RunVerdict::Unknown || style.detail == Detail::Verbose {
         for reason in &run.unknown_because {
-            page.wrapped_more(&run.with_names(reason));
+            page.wrapped_line(&run.with_names(reason));
         }
     }
     if run.verdict == RunVerdict::Ok || style.detail == Detail::Verbose {
-        checked(run, style, page);
+        passed_checks(run, style, page);
     }
     if let Some(story) = story {
         page.text += &format!("\n{}\n", story_text(&story.lines(), page.width));
@@ -322,27 +321,27 @@ fn verdict(run: &RunReport, story: Option<&Story>, style: Style, page: &mut Page
 }
 
 /// The checks that passed, and those that had nothing to check.
-fn checked(run: &RunReport, style: Style, page: &mut Page) {
-    page.wrapped_fact("Held", &listed(&run.held));
+fn passed_checks(run: &RunReport, style: Style, page: &mut Page) {
+    page.wrapped_field("Held", &comma_list(&run.held));
     let nothing = &run.nothing_to_check;
     if style.detail == Detail::Verbose {
-        for (checker, why) in nothing {
-            page.wrapped_more(&format!("nothing to check for {checker}: {why}"));
+        for (checker, reason) in nothing {
+            page.wrapped_line(&format!("nothing to check for {checker}: {reason}"));
         }
     } else if !nothing.is_empty() {
-        page.more(&format!("{} checkers had nothing to check (-v shows why)", nothing.len()));
+        page.line(&format!("{} checkers had nothing to check (-v shows why)", nothing.len()));
     }
 }
 
 fn evidence(run: &RunReport, violation: &ViolationReport, style: Style, page: &mut Page) {
     let message = format!("{}: {}", violation.checker, run.with_names(&violation.message));
-    page.wrapped_more(&message);
+    page.wrapped_line(&message);
     let limit = if style.detail == Detail::Verbose { usize::MAX } else { SHOWN_MAX };
     for fact in violation.evidence.iter().take(limit) {
-        page.more(&format!("  {}", run.with_names(fact)));
+        page.line(&format!("  {}", run.with_names(fact)));
     }
     if violation.evidence.len() > limit {
-        page.more(&format!("  and {} more (-v shows all)", violation.evidence.len() - limit));
+        page.line(&format!("  and {} more (-v shows all)", violation.evidence.len() - limit));
     }
 }
 
@@ -355,16 +354,15 @@ fn outcome(run: &RunReport) -> (TextColor, String) {
         RunVerdict::Violation => format!("violation of {}", checkers.join(", ")),
         RunVerdict::Unknown => "unknown".into(),
     };
-    let colour = match (run.as_expected, run.verdict) {
+    let color = match (run.as_expected, run.verdict) {
         (true, _) => TextColor::Green,
         (false, RunVerdict::Unknown) => TextColor::Yellow,
         (false, _) => TextColor::Red,
     };
-    (colour, format!("{verdict}, {}", expectation(run)))
+    (color, format!("{verdict}, {}", expectation(run)))
 }
 
-/// Compares the verdict with the one that the scenario expects. If patterns are off, it names them when the run was ok as
-/// expected, or had an unexpected violation.
+/// Compares the verdict with the one that the scenario expects, and names the patterns that were off where that matters.
 pub(super) fn expectation(run: &RunReport) -> String {
     match (&run.overview.expect, run.as_expected) {
         (_, true) if run.verdict == RunVerdict::Ok && !run.without.is_empty() => {
@@ -382,14 +380,19 @@ pub(super) fn expectation(run: &RunReport) -> String {
     }
 }
 
-/// Each name with its count.
-fn counted(counts: &SortedMap<String, u64>) -> Vec<String> {
-    let counts = counts.iter();
-    counts.map(|(name, count)| format!("{name} {}", with_thousands_separators(*count))).collect()
+fn names_with_counts(counts: &SortedMap<String, u64>) -> String {
+    let entry = |(name, count): (_, &u64)| format!("{name} {}", with_thousands_separators(*count));
+    comma_list(counts.iter().map(entry))
 }
 
-fn listed(items: &[String]) -> String {
+pub(super) fn comma_list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     if items.is_empty() { "none".into() } else { items.join(", ") }
+}
+
+/// A count with its noun: `1 run`, `2,000 runs`.
+pub(super) fn count_of(count: u64, noun: &str) -> String {
+    format!("{} {noun}{}", with_thousands_separators(count), if count == 1 { "" } else { "s" })
 }
 
 /// A duration in a suitable unit. Values below 100 have decimals, unless these are zero.
@@ -416,18 +419,10 @@ pub fn span(nanos: u64) -> String {
     format!("{whole}{point}{fraction}{unit}")
 }
 
-fn seconds(at: Instant) -> String {
-    span(at.as_nanos())
-}
-
 /// A time in seconds, to the millisecond.
 pub(super) fn precise(at: Instant) -> String {
     let millis = at.as_nanos() / 1_000_000;
     format!("{}.{:03}s", millis / 1_000, millis % 1_000)
-}
-
-fn nanos_between(from: Instant, to: Instant) -> u64 {
-    to.as_nanos().saturating_sub(from.as_nanos())
 }
 
 /// Wraps a text into lines of at most `width` columns, unless a word is longer.
@@ -437,7 +432,7 @@ pub fn wrapped(text: &str, width: usize) -> Vec<String> {
     for word in text.split_whitespace() {
         match lines.last_mut() {
             Some(line) if line.chars().count() + 1 + word.chars().count() <= width => {
-                write!(line, " {word}").expect("writing to a string cannot fail");
+                *line += &format!(" {word}");
             }
             _ => lines.push(word.to_owned()),
         }

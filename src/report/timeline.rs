@@ -12,7 +12,7 @@ use crate::run::report::{Overview, TimelineStep};
 /// The number of labels on the axis.
 const TICKS: u64 = 5;
 /// The minimal and the maximal width of the names. A longer name loses its middle, because names often differ at their ends.
-const NAMES: (usize, usize) = (10, 20);
+const NAME_WIDTHS: (usize, usize) = (10, 20);
 /// The maximal number of nodes with a row.
 const NODES_MAX: usize = 24;
 
@@ -28,12 +28,12 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
     }
     let colors = style.colors;
     let groups: Vec<String> = overview.groups.iter().map(|name| format!("ok {name}")).collect();
-    let shown = overview.cluster.names.iter().take(NODES_MAX).chain(&groups);
-    let longest = shown.map(|name| name.chars().count()).max().unwrap_or(0);
-    let names = longest.clamp(NAMES.0, NAMES.1);
+    let labels = overview.cluster.names.iter().take(NODES_MAX).chain(&groups);
+    let longest = labels.map(|name| name.chars().count()).max().unwrap_or(0);
+    let name_width = longest.clamp(NAME_WIDTHS.0, NAME_WIDTHS.1);
     // Each label has the same, even number of columns.
-    let columns = (style.width - names - 3) as u64 / (2 * TICKS) * (2 * TICKS);
-    let chart = Chart { overview, length_ns, colors, names, columns };
+    let columns = (style.width - name_width - 3) as u64 / (2 * TICKS) * (2 * TICKS);
+    let chart = Chart { overview, length_ns, colors, name_width, columns };
     let mut text = colors.paint(TextColor::Bold, "Timeline");
     text.push('\n');
     text += &chart.axis();
@@ -70,7 +70,7 @@ fn legend(width: usize) -> Vec<String> {
 }
 
 /// Shortens a name to at most `width` columns.
-fn shortened(name: &str, width: usize) -> String {
+fn elide_middle(name: &str, width: usize) -> String {
     let count = name.chars().count();
     if count <= width {
         return name.to_owned();
@@ -84,8 +84,7 @@ struct Chart<'a> {
     overview: &'a Overview,
     length_ns: u64,
     colors: ColorMode,
-    /// The width of the names.
-    names: usize,
+    name_width: usize,
     /// The number of columns for the time.
     columns: u64,
 }
@@ -95,7 +94,7 @@ type Cell = (char, Option<TextColor>);
 
 impl Chart<'_> {
     /// The time that a column covers, in nanoseconds.
-    fn covered(&self, column: u64) -> Range<u64> {
+    fn time_range(&self, column: u64) -> Range<u64> {
         let edge = |column: u64| {
             (u128::from(self.length_ns) * u128::from(column) / u128::from(self.columns)) as u64
         };
@@ -106,33 +105,33 @@ impl Chart<'_> {
     fn axis(&self) -> String {
         let step = self.columns / TICKS;
         let ticks = (0..TICKS).map(|tick| {
-            let label = span(self.covered(tick * step).start);
+            let label = span(self.time_range(tick * step).start);
             format!("{label:<width$}", width = step as usize)
         });
-        let line = format!("  {:<1$} {2}", "", self.names, ticks.collect::<String>());
+        let line = format!("  {:<1$} {2}", "", self.name_width, ticks.collect::<String>());
         format!("{}\n", line.trim_end())
     }
 
     fn row(&self, name: &str, cell: impl Fn(Range<u64>) -> Cell) -> String {
-        let mut line = format!("  {:<1$} ", shortened(name, self.names), self.names);
-        let mut run = String::new();
-        let mut colour = None;
+        let mut line = format!("  {:<1$} ", elide_middle(name, self.name_width), self.name_width);
+        let mut segment = String::new();
+        let mut color = None;
         for column in 0..self.columns {
-            let (character, next) = cell(self.covered(column));
-            if next != colour {
-                line += &self.painted(&run, colour);
-                run.clear();
-                colour = next;
+            let (character, next) = cell(self.time_range(column));
+            if next != color {
+                line += &self.paint_if_colored(&segment, color);
+                segment.clear();
+                color = next;
             }
-            run.push(character);
+            segment.push(character);
         }
-        line += &self.painted(&run, colour);
+        line += &self.paint_if_colored(&segment, color);
         format!("{}\n", line.trim_end())
     }
 
-    fn painted(&self, text: &str, colour: Option<TextColor>) -> String {
-        match colour {
-            Some(colour) if !text.is_empty() => self.colors.paint(colour, text),
+    fn paint_if_colored(&self, text: &str, color: Option<TextColor>) -> String {
+        match color {
+            Some(color) if !text.is_empty() => self.colors.paint(color, text),
             _ => text.to_owned(),
         }
     }
@@ -148,16 +147,16 @@ impl Chart<'_> {
 
     fn node(&self, node: NodeId, cell: Range<u64>) -> Cell {
         let overview = self.overview;
-        let absences = overview.downtimes.iter().filter(|absence| absence.node == node);
-        let mut absences = absences.filter(|it| overlaps(it.from, it.to, &cell)).peekable();
-        if absences.peek().is_some() {
-            let down = absences.any(|absence| absence.why != "pause");
+        let downtimes = overview.downtimes.iter().filter(|downtime| downtime.node == node);
+        let mut downtimes = downtimes.filter(|it| overlaps(it.from, it.to, &cell)).peekable();
+        if downtimes.peek().is_some() {
+            let down = downtimes.any(|downtime| downtime.why != "pause");
             return (if down { '·' } else { '░' }, Some(TextColor::Red));
         }
         let mut cuts = overview.faults.iter().filter(|fault| fault.cut_off.contains(&node));
         let is_cut_off = cuts.any(|fault| overlaps(fault.from, fault.to, &cell));
-        let mut terms = overview.leaders.iter().filter(|leader| leader.node == node);
-        let is_leader = terms.any(|leader| overlaps(leader.from, leader.to, &cell));
+        let mut leaderships = overview.leaders.iter().filter(|leader| leader.node == node);
+        let is_leader = leaderships.any(|leader| overlaps(leader.from, leader.to, &cell));
         match (is_cut_off, is_leader) {
             (true, true) => ('█', Some(TextColor::Yellow)),
             (true, false) => ('╌', Some(TextColor::Yellow)),

@@ -77,7 +77,7 @@ const fn kind(fact: &Fact) -> &'static str {
 type Fields = Vec<(&'static str, Value)>;
 
 fn fields(event: &Event, run: &RunReport) -> Fields {
-    let end = |endpoint| json!(run.overview.endpoint_name(endpoint));
+    let name_of = |endpoint| json!(run.overview.endpoint_name(endpoint));
     match &event.fact {
         Fact::Started { incarnation } => vec![("incarnation", json!(incarnation))],
         Fact::Stopped(stop) => match stop {
@@ -86,27 +86,27 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
             Stop::Exit(why) => vec![("reason", json!("exit")), ("why", json!(why))],
         },
         Fact::Sent { from, to, number, kind, .. } => vec![
-            ("from", end(*from)),
-            ("to", end(*to)),
+            ("from", name_of(*from)),
+            ("to", name_of(*to)),
             ("message", json!(kind)),
             ("number", json!(number)),
         ],
         Fact::Delivered { from, number, kind } => {
-            vec![("from", end(*from)), ("message", json!(kind)), ("number", json!(number))]
+            vec![("from", name_of(*from)), ("message", json!(kind)), ("number", json!(number))]
         }
         Fact::Lost { to, number, kind, reason } => vec![
-            ("to", end(*to)),
+            ("to", name_of(*to)),
             ("message", json!(kind)),
             ("number", json!(number)),
             ("reason", json!(reason)),
         ],
-        Fact::Held { to, number } => vec![("to", end(*to)), ("number", json!(number))],
+        Fact::Held { to, number } => vec![("to", name_of(*to)), ("number", json!(number))],
         Fact::Misaddressed { to, kind, .. } => {
             vec![("to", json!(to.to_string())), ("message", json!(kind))]
         }
         Fact::LinkDown { peer } => vec![("peer", json!(run.overview.name(*peer)))],
         Fact::Requested(request) => vec![("request", json!(request.to_string()))],
-        Fact::Replied { to, .. } => vec![("to", end(*to))],
+        Fact::Replied { to, .. } => vec![("to", name_of(*to))],
         Fact::Disk { action, bytes, error } => {
             let file = run.recording.texts.get(&event.number).map_or("", String::as_str);
             let mut fields =
@@ -122,14 +122,14 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
             }
             fields
         }
-        Fact::Claimed(claim) => claimed(claim, run),
+        Fact::Claimed(claim) => claim_fields(claim, run),
         Fact::Marked(mark) => vec![("mark", json!(mark))],
         Fact::FaultBegan { index, kind } | Fact::FaultEnded { index, kind } => {
             vec![("fault", json!(kind)), ("index", json!(index))]
         }
         Fact::LeftCutOff { index } => vec![("index", json!(index))],
         Fact::PhaseBegan(phase) => vec![("phase", json!(phase))],
-        Fact::History(history) => operation(history),
+        Fact::History(history) => operation_fields(history),
         Fact::Note(note) => {
             let known_node = match note.kind {
                 NoteKind::Knows(node) => Some(("knows-of", json!(run.overview.name(node)))),
@@ -147,7 +147,7 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
 }
 
 /// A claim: its name, its numbers if it is about elections or a log, and a sentence.
-fn claimed(claim: &Claim, run: &RunReport) -> Fields {
+fn claim_fields(claim: &Claim, run: &RunReport) -> Fields {
     let mut fields = vec![("claim", json!(claim_name(claim)))];
     fields.extend(match claim {
         Claim::Role { generation, role, .. } => {
@@ -214,7 +214,7 @@ pub const fn claim_name(claim: &Claim) -> &'static str {
 }
 
 /// The invocation or the completion of an operation.
-fn operation(history: &HistoryEvent) -> Fields {
+fn operation_fields(history: &HistoryEvent) -> Fields {
     let mut fields = vec![
         ("phase", json!(history.phase.to_string())),
         ("operation", json!(history.operation.to_string())),

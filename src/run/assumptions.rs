@@ -9,7 +9,7 @@ use crate::kernel::time::Instant;
 use crate::simulation::outcome::FaultSpan;
 use crate::world::assumptions::{Assumptions, BrokenAssumption, PastFault, SilentLoss};
 
-/// Returns the first assumption that was broken: by the faults, or by a disk that lost what it had reported as durable.
+/// The first assumption that was broken: by the faults, or by a disk that lost what it had reported as durable.
 pub(super) fn broken_by(
     assumptions: &Assumptions,
     spans: &[FaultSpan],

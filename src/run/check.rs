@@ -7,7 +7,7 @@
 //!
 //! Reading is separate from checking, so a check that runs out of budget can be repeated without reading the file again.
 
-mod beginning;
+mod initial_value;
 mod levels;
 mod models;
 mod objects;
@@ -57,7 +57,7 @@ pub struct CheckReport {
 /// A violation of the consistency level.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct AnomalyReport {
-    /// The violated property, or the anomaly's name in the field.
+    /// The violated property, or the anomaly's usual name, such as `G1c`.
     #[serde(rename = "type")]
     pub name: String,
     /// The problem, in a sentence.
@@ -74,7 +74,7 @@ pub enum Objects {
     /// Decided by the first invocation.
     #[default]
     Guess,
-    /// One: a list of two is a value.
+    /// One: a list of two elements is a plain value.
     One,
     /// Many: each value is `[key, value]`.
     Many,
@@ -99,7 +99,7 @@ pub struct OperationReport {
     pub outcome: Phase,
 }
 
-/// The origin of an entry in the file.
+/// Where an entry is in the file.
 #[derive(Clone, Copy, Debug)]
 struct Origin {
     index: u64,
@@ -114,7 +114,7 @@ pub struct Recording {
     events: Events,
     origins: Vec<Origin>,
     ignored: u64,
-    /// The initial value of all objects; `None`: that of the model.
+    /// The initial value of all objects; `None` for the model's default.
     initial: Option<Value>,
 }
 
@@ -127,7 +127,7 @@ enum Events {
 /// Reads a history for a model.
 ///
 /// # Errors
-/// It is not a history, or not one of this model: see [`Reader`].
+/// The input is not a history, or not one of this model: see [`Reader`].
 pub fn read(
     file: &str,
     input: impl Read,
@@ -160,10 +160,10 @@ pub fn read(
 fn for_each_entry(
     reader: &mut Reader<impl Read>,
     origins: &mut Vec<Origin>,
-    mut take: impl FnMut(&HistoryEntry) -> Result<(), String>,
+    mut visit: impl FnMut(&HistoryEntry) -> Result<(), String>,
 ) -> Result<(), RecordedError> {
     while let Some(entry) = reader.next().transpose()? {
-        take(&entry).map_err(|message| reader.complaint(entry.line, message))?;
+        visit(&entry).map_err(|message| reader.complaint(entry.line, message))?;
         origins.push(Origin { index: entry.index, line: entry.line });
     }
     Ok(())
@@ -180,51 +180,52 @@ pub fn functions(file: &str, input: impl Read) -> Result<SortedSet<Arc<str>>, Re
 }
 
 impl Recording {
-    /// Checks the history at a level, with at most this many search steps.
+    /// Checks the history at a level, with at most `steps` search steps.
     ///
     /// # Errors
     /// The model cannot check the history, or it does not have the level.
     pub fn check(&self, level: &Level, steps: u64) -> Result<CheckReport, RecordedError> {
-        let mut report = self.check_from(self.initial.as_ref(), (level, steps))?;
+        let mut report = self.check_with_initial(self.initial.as_ref(), level, steps)?;
         if report.verdict == RunVerdict::Violation
             && let Some(initial) = self.apparent_initial().filter(|_| self.initial.is_none())
-            && let Ok(other) = self.check_from(Some(&initial), (level, steps))
-            && other.verdict == RunVerdict::Ok
+            && let Ok(retried) = self.check_with_initial(Some(&initial), level, steps)
+            && retried.verdict == RunVerdict::Ok
         {
-            let cure = format!(
+            let hint = format!(
                 "if each object has the initial value {initial}, the history is correct: say `--initial {initial}`"
             );
-            report.anomalies[0].evidence.push(cure);
+            report.anomalies[0].evidence.push(hint);
         }
         Ok(report)
     }
 
-    fn check_from(
+    fn check_with_initial(
         &self,
         initial: Option<&Value>,
-        (level, steps): (&Level, u64),
+        level: &Level,
+        steps: u64,
     ) -> Result<CheckReport, RecordedError> {
         let mut report = CheckReport {
             history: self.file.clone(),
             model: self.model.name.to_owned(),
             consistency: level.name(),
             verdict: RunVerdict::Ok,
-            operations: self.count(),
+            operations: self.invocation_count(),
             ..CheckReport::default()
         };
         match &self.events {
             Events::Operations(history) => {
                 let model = self.model.object().expect("the model of operations is an object");
-                let model = self.model_from(model.specification, initial)?;
-                let history = self.without_initial(history, (level, initial))?;
+                let model = self.specification_with_initial(model.specification, initial)?;
+                let history = self.initial_as_nil(history, level, initial)?;
                 for (name, verdict) in level.check(&history, &*model, steps) {
-                    self.add(&mut report, (name, level.searches()), verdict);
+                    self.add_verdict(&mut report, name, level.searches(), verdict);
                 }
             }
             Events::Transactions(workload, history) => {
-                let history = self.transactions_without_initial((*workload, history), initial)?;
-                transactions::check_history(&mut report, (*workload, &history), level)
-                    .map_err(|malformed| self.malformed(&malformed))?;
+                let history = self.transactions_with_initial_as_nil(*workload, history, initial)?;
+                transactions::check_history(&mut report, *workload, &history, level)
+                    .map_err(|error| self.malformed_error(&error))?;
             }
         }
         report.verdict = match (report.anomalies.is_empty(), report.unknown_because.is_empty()) {
@@ -241,32 +242,35 @@ impl Recording {
         Ok(report)
     }
 
-    fn malformed(&self, error: &Malformed) -> RecordedError {
+    fn malformed_error(&self, error: &Malformed) -> RecordedError {
         let position = self.origins.partition_point(|origin| origin.index < error.index);
         let line = self.origins.get(position).map_or(0, |origin| origin.line);
-        RecordedError { file: self.file.clone(), line, message: error.message.clone() }
+        self.error_at(line, error.message.clone())
     }
 
-    fn add(
+    fn add_verdict(
         &self,
         report: &mut CheckReport,
-        (name, searches): (&str, bool),
+        name: &str,
+        is_search: bool,
         verdict: HistoryVerdict,
     ) {
         match verdict {
             HistoryVerdict::Ok => {}
-            HistoryVerdict::Vacuous(why) => report.unknown_because.push(why),
-            HistoryVerdict::Unknown(why) => {
-                report.unknown_because.push(why);
-                report.spent = searches;
+            HistoryVerdict::Vacuous(reason) => report.unknown_because.push(reason),
+            HistoryVerdict::Unknown(reason) => {
+                report.unknown_because.push(reason);
+                report.spent = is_search;
             }
-            HistoryVerdict::Violation(found) => report.anomalies.push(self.anomaly(name, found)),
+            HistoryVerdict::Violation(counterexample) => {
+                report.anomalies.push(self.anomaly(name, counterexample));
+            }
         }
     }
 
-    fn anomaly(&self, name: &str, found: Counterexample) -> AnomalyReport {
-        let mut evidence = found.violation.facts();
-        if let Some(last) = found.prefix {
+    fn anomaly(&self, name: &str, counterexample: Counterexample) -> AnomalyReport {
+        let mut evidence = counterexample.violation.facts();
+        if let Some(last) = counterexample.prefix {
             let Origin { index, line } = self.origins[last];
             let fact = format!(
                 "the shortest prefix that fails ends with index {index} on line {line}; {} more events follow",
@@ -276,8 +280,8 @@ impl Recording {
         }
         AnomalyReport {
             name: name.to_owned(),
-            message: found.violation.message,
-            operations: found
+            message: counterexample.violation.message,
+            operations: counterexample
                 .operations
                 .iter()
                 .map(|position| self.origins[*position].index)
@@ -286,7 +290,7 @@ impl Recording {
         }
     }
 
-    fn count(&self) -> u64 {
+    fn invocation_count(&self) -> u64 {
         let is_invoke = |phase: Phase| phase == Phase::Invoke;
         let count = match &self.events {
             Events::Operations(history) => {
@@ -313,7 +317,7 @@ impl Recording {
             }
             Events::Transactions(_, history) => {
                 let lines = history.iter().map(|event| {
-                    let text = transactions::text(&event.operations);
+                    let text = transactions::label(&event.operations);
                     (event.process, event.phase, text.clone(), Some(text))
                 });
                 self.pair_up(lines)
@@ -321,7 +325,7 @@ impl Recording {
         }
     }
 
-    /// Pairs invocations with completions.
+    /// Pairs invocations with completions. Each line has the process, the phase, the operation and its result.
     fn pair_up(
         &self,
         lines: impl Iterator<Item = (u64, Phase, String, Option<String>)>,
@@ -343,8 +347,8 @@ impl Recording {
                 });
                 continue;
             }
-            let number = in_flight.remove(&process).expect("each completion has an invocation");
-            let operation: &mut OperationReport = &mut operations[number];
+            let invocation = in_flight.remove(&process).expect("each completion has an invocation");
+            let operation: &mut OperationReport = &mut operations[invocation];
             (operation.ended, operation.outcome) = (Some(index), phase);
             // An operation with an unknown outcome may take effect at any later time.
             operation.to = (phase != Phase::Info).then_some(position);
@@ -355,7 +359,7 @@ impl Recording {
                 Some(result) if phase == Phase::Ok && !operation.label.ends_with(&result) => {
                     operation.label = format!("{}: {result}", operation.label);
                 }
-                None if phase == Phase::Ok && self.model.reads(&operation.label) => {
+                None if phase == Phase::Ok && self.model.returns_value(&operation.label) => {
                     operation.label += ": nil";
                 }
                 _ => {}

@@ -10,8 +10,8 @@ use crate::checkers::{
 use crate::kernel::ids::{ClientId, NodeId};
 use crate::kernel::random::Probability;
 use crate::run::RunError;
+use crate::scenario::Scenario;
 use crate::scenario::expectations::Checks;
-use crate::scenario::{Scenario, cure};
 use crate::simulation::PANIC;
 use crate::system::{Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds};
 use crate::world::assumptions::Budget;
@@ -30,7 +30,7 @@ pub(super) struct RunCheckers {
 
 impl RunCheckers {
     /// The checkers that the scenario names, or else those that fit its system; and the custom checkers of the system.
-    pub(super) fn of(
+    pub(super) fn select(
         scenario: &Scenario,
         config: &SystemConfig,
         mut custom: Vec<Box<dyn Checker>>,
@@ -42,8 +42,7 @@ impl RunCheckers {
         let custom_names: Vec<&str> = custom.iter().map(|checker| checker.name()).collect();
         let known = || registry::names().into_iter().chain(custom_names.iter().copied());
         if let Some(name) = excluded.iter().find(|name| known().all(|known| known != **name)) {
-            let cure = cure(name, known());
-            return Err(RunError::new(format!("there is no checker `{name}`; {cure}")));
+            return Err(RunError::unknown_checker(name, known()));
         }
         let is_included = |name: &str| excluded.iter().all(|excluded| excluded != name);
         custom.retain(|checker| is_included(checker.name()));
@@ -77,8 +76,7 @@ impl RunCheckers {
         let required = required.into_iter().map(str::to_owned).collect();
         let selected = Self { checkers, required, staleness };
         if let Some(name) = selected.required.iter().find(|name| !selected.has(name)) {
-            let cure = cure(name, registry::names());
-            return Err(RunError::new(format!("there is no checker `{name}`; {cure}")));
+            return Err(RunError::unknown_checker(name, registry::names()));
         }
         Ok(selected)
     }
@@ -92,8 +90,9 @@ impl RunCheckers {
 /// Liveness is checked only if the faults stay within the system's assumptions, and not with `"checks": "safety"`.
 fn can_be_checked(scenario: &Scenario, name: &str) -> bool {
     let is_liveness = registry::entry(name).is_some_and(|it| it.kind == PropertyKind::Liveness);
-    let is_live = scenario.budget == Budget::Assumptions && scenario.checks != Checks::Safety;
-    is_live || !is_liveness
+    let checks_liveness =
+        scenario.budget == Budget::Assumptions && scenario.checks != Checks::Safety;
+    checks_liveness || !is_liveness
 }
 
 /// The checkers enabled by a scenario key, for keys that pass `wanted`.
@@ -125,7 +124,7 @@ fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOptions {
         Budget::Assumptions => Bounds::all(within),
         Budget::Unlimited => Bounds::none(),
     };
-    // Timestamps may be from the upper end of the error that a clock states.
+    // A timestamp may come from the upper end of a clock's uncertainty interval.
     bounds.clock += 2 * scenario.clock.error_max(scenario.duration + scenario.quiet);
     CheckerOptions {
         nodes: cluster.size(),
@@ -134,7 +133,7 @@ fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOptions {
         once: scenario.workload.once,
         bounds,
         lossless: is_lossless(scenario),
-        staleness_bound: times(scenario, config).staleness,
+        staleness_bound: time_bounds(scenario, config).staleness,
         service_level: scenario.service_level,
         watch: scenario.watch.as_ref().map(|watch| {
             let nodes = nodes_of(&watch.minority, cluster);
@@ -154,10 +153,12 @@ fn is_lossless(scenario: &Scenario) -> bool {
     let network = &scenario.network;
     let link = &network.link;
     let changes = network.regions.iter().map(|region| region.change);
-    let shares = changes.flat_map(|change| [change.loss, change.corruption]).flatten();
+    let probabilities = changes.flat_map(|change| [change.loss, change.corruption]).flatten();
     network.fates.is_empty()
         && link.queue_bytes.is_none()
-        && shares.chain([link.loss, link.corruption]).all(|share| share == Probability::default())
+        && probabilities
+            .chain([link.loss, link.corruption])
+            .all(|probability| probability == Probability::default())
 }
 
 /// The voters at the beginning of the run.
@@ -168,10 +169,10 @@ pub(super) fn voters(scenario: &Scenario, config: &SystemConfig) -> SortedSet<No
     }
 }
 
-/// The bound of `progress`: recovery plus up to three attempts of a client, plus one attempt for each node that the quiet phase
-/// leaves faulty.
+/// The time limit of the `progress` checker: the recovery time, three attempts of a client, and one more attempt for each node
+/// that the quiet phase leaves faulty.
 pub(super) fn progress_within(scenario: &Scenario, config: &SystemConfig) -> Duration {
-    let outside = match scenario.tail.unwrap_or_default() {
+    let still_faulty = match scenario.tail.unwrap_or_default() {
         HealScope::All => 0,
         HealScope::Core => (scenario.cluster.size() as u32 - 1) / 2,
     };
@@ -179,11 +180,11 @@ pub(super) fn progress_within(scenario: &Scenario, config: &SystemConfig) -> Dur
         SessionSupport::Opened => scenario.workload.retry,
         SessionSupport::None => scenario.workload.timeout,
     };
-    times(scenario, config).recovery + (3 + outside) * attempt
+    time_bounds(scenario, config).recovery + (3 + still_faulty) * attempt
 }
 
 /// The system's recovery time and staleness on these machines.
-fn times(scenario: &Scenario, config: &SystemConfig) -> TimeBounds {
+fn time_bounds(scenario: &Scenario, config: &SystemConfig) -> TimeBounds {
     let delays = scenario.network.regions.iter().filter_map(|region| region.change.delay);
     let delays = delays.chain([scenario.network.link.delay]).map(|delay| delay.upper());
     let delay = delays.max().expect("there is at least the default link");
@@ -216,5 +217,5 @@ fn clients_near(scenario: &Scenario, nodes: &[NodeId]) -> Vec<ClientId> {
     let groups = scenario.workload.clients.iter();
     let regions = groups.flat_map(|group| std::iter::repeat_n(group.near, group.count as usize));
     let clients = regions.enumerate().filter(|(_, near)| inside(*near));
-    clients.map(|(number, _)| ClientId(number as u32)).collect()
+    clients.map(|(id, _)| ClientId(id as u32)).collect()
 }

@@ -1,4 +1,4 @@
-//! Draws the faults that a scenario leaves to the seed: the result has a time for each fault.
+//! Draws the faults that a scenario leaves to the seed: which generators a swarm uses, and when each fault happens.
 
 use crate::run::RunError;
 use crate::scenario::expectations::Checks;
@@ -6,35 +6,37 @@ use crate::scenario::{self, Scenario};
 use crate::world::nemesis::swarm::swarm;
 use crate::world::nemesis::{self, HealScope, Nemesis, swizzle};
 
-/// Rejects a swarm of fault kinds none of which can happen here: its runs would test nothing.
-pub(super) fn expect_faults(scenario: &Scenario) -> Result<(), RunError> {
+/// Rejects a swarm if none of its fault kinds can happen here: its runs would test nothing.
+pub(super) fn validate_swarm(scenario: &Scenario) -> Result<(), RunError> {
     let Nemesis::Swarm(kinds) = &scenario.nemesis else { return Ok(()) };
-    let Nemesis::Generators(drawn) = drawn(scenario, scenario.seed).nemesis else { return Ok(()) };
-    if kinds.is_empty() || !drawn.is_empty() {
+    let Nemesis::Generators(generators) = resolve_swarm(scenario, scenario.seed).nemesis else {
+        return Ok(());
+    };
+    if kinds.is_empty() || !generators.is_empty() {
         return Ok(());
     }
     let (kinds, name) = (kinds.join(", "), scenario.system.name());
-    let why = format!(
+    let message = format!(
         "a swarm of {kinds} draws nothing: {name} relies on their absence, or the cluster is too small"
     );
-    Err(RunError::new(why))
+    Err(RunError::new(message))
 }
 
 /// The scenario with a swarm replaced by the generators and the quiet phase that this seed draws. A run of it with the same seed
 /// has the same digest.
 #[must_use]
-pub fn drawn(scenario: &Scenario, seed: u64) -> Scenario {
-    let mut drawn = scenario.clone();
-    if let Nemesis::Swarm(only) = &scenario.nemesis {
-        let only: Vec<&str> = only.iter().map(String::as_str).collect();
-        let swarm = swarm(seed, &scenario.cluster, scenario.system.description, &only);
-        drawn.nemesis = Nemesis::Generators(swarm.generators);
+pub fn resolve_swarm(scenario: &Scenario, seed: u64) -> Scenario {
+    let mut resolved = scenario.clone();
+    if let Nemesis::Swarm(kind_names) = &scenario.nemesis {
+        let kind_names: Vec<&str> = kind_names.iter().map(String::as_str).collect();
+        let swarm = swarm(seed, &scenario.cluster, scenario.system.description, &kind_names);
+        resolved.nemesis = Nemesis::Generators(swarm.generators);
         // Only liveness checkers need a quiet phase that leaves nodes faulty.
         if scenario.tail.is_none() && scenario.checks != Checks::Safety {
-            drawn.tail = Some(swarm.tail);
+            resolved.tail = Some(swarm.tail);
         }
     }
-    drawn
+    resolved
 }
 
 /// The scenario with all faults of this seed in its list `faults`, each with its time. A run of it with the same seed has the
@@ -43,7 +45,7 @@ pub fn drawn(scenario: &Scenario, seed: u64) -> Scenario {
 /// # Errors
 /// The nemesis draws too many faults to list.
 pub fn expand(scenario: &Scenario, seed: u64) -> Result<Scenario, RunError> {
-    let mut expanded = drawn(scenario, seed);
+    let mut expanded = resolve_swarm(scenario, seed);
     if let Nemesis::Generators(generators) = std::mem::take(&mut expanded.nemesis)
         && !generators.is_empty()
     {
@@ -61,11 +63,13 @@ pub(super) fn swarm_lines(scenario: &Scenario, seed: u64) -> Vec<String> {
     if !matches!(scenario.nemesis, Nemesis::Swarm(_)) {
         return Vec::new();
     }
-    let drawn = drawn(scenario, seed);
-    let Nemesis::Generators(generators) = &drawn.nemesis else { return Vec::new() };
-    let mut lines: Vec<String> =
-        generators.iter().map(|one| scenario::nemesis::line(one, &drawn.cluster)).collect();
-    if drawn.tail == Some(HealScope::Core) {
+    let resolved = resolve_swarm(scenario, seed);
+    let Nemesis::Generators(generators) = &resolved.nemesis else { return Vec::new() };
+    let mut lines: Vec<String> = generators
+        .iter()
+        .map(|generator| scenario::nemesis::line(generator, &resolved.cluster))
+        .collect();
+    if resolved.tail == Some(HealScope::Core) {
         lines.push("\"tail\": \"core\"".into());
     }
     lines

@@ -20,7 +20,7 @@ use crate::world::fault::{Fault, Partition, PartitionMode, ScheduledFault, Split
 /// Violations of this checker also show what each node waits for.
 const PROGRESS: &str = "progress";
 
-/// The data of a report that the simulation does not have.
+/// The parts of a report that come from the scenario, not from the simulation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RunContext {
     pub scenario: String,
@@ -35,7 +35,7 @@ pub(super) struct RunContext {
     pub expect: Expectation,
     /// The coverage marks that the system can reach.
     pub marks: Vec<&'static str>,
-    /// The coverage marks that the run must reach to test its subject.
+    /// The coverage marks that the run must reach, or else its verdict is unknown.
     pub coverage: Vec<String>,
     /// The run is ok only if each of these checkers had something to check.
     pub required: Vec<String>,
@@ -73,8 +73,8 @@ pub(super) fn report(context: RunContext, mut outcome: Outcome) -> RunReport {
     };
     let coverage = outcome.coverage.iter().map(|(mark, count)| ((*mark).to_owned(), *count));
     let nothing_to_check = outcome.vacuous.iter();
-    let nothing_to_check =
-        nothing_to_check.map(|(checker, why)| ((*checker).to_owned(), overview.with_names(why)));
+    let nothing_to_check = nothing_to_check
+        .map(|(checker, reason)| ((*checker).to_owned(), overview.with_names(reason)));
     let reached = |mark: &&&str| outcome.coverage.contains_key(**mark);
     let never_reached = context.marks.iter().filter(|mark| !reached(mark));
     RunReport {
@@ -136,18 +136,18 @@ fn violations(
     overview: &Overview,
     broken: Option<&BrokenAssumption>,
 ) -> Vec<ViolationReport> {
-    let excused = |checker: &str, at| broken.is_some_and(|broken| excuses(broken, checker, at));
+    let is_excused = |checker: &str, at| broken.is_some_and(|broken| excuses(broken, checker, at));
     let to_report = |(checker, violation): &(&str, crate::checkers::Violation)| {
         let mut found = violation.clone();
         if *checker == PROGRESS {
-            found.evidence.extend(waiting(outcome, overview));
+            found.evidence.extend(waiting_evidence(outcome, overview));
         }
         ViolationReport {
             checker: (*checker).to_owned(),
             at_ns: found.at.as_nanos(),
             message: overview.with_names(&found.message),
             evidence: found.facts().iter().map(|fact| overview.with_names(fact)).collect(),
-            excused: excused(checker, found.at),
+            excused: is_excused(checker, found.at),
             found,
         }
     };
@@ -157,7 +157,10 @@ fn violations(
 }
 
 /// Shows what each node waits for, to explain why the system makes no progress.
-fn waiting<'a>(outcome: &'a Outcome, overview: &'a Overview) -> impl Iterator<Item = Evidence> {
+fn waiting_evidence<'a>(
+    outcome: &'a Outcome,
+    overview: &'a Overview,
+) -> impl Iterator<Item = Evidence> {
     let end = outcome.end;
     overview.cluster.nodes().map(move |node| {
         let downtime =
@@ -165,12 +168,12 @@ fn waiting<'a>(outcome: &'a Outcome, overview: &'a Overview) -> impl Iterator<It
         let waits = outcome.waiting.iter().find(|(it, _)| *it == node);
         let text = match (downtime, waits) {
             (Some(downtime), _) => {
-                let why = if downtime.exit_reason.is_empty() {
+                let reason = if downtime.exit_reason.is_empty() {
                     downtime.why
                 } else {
                     downtime.exit_reason
                 };
-                format!("is still down ({why})")
+                format!("is still down ({reason})")
             }
             (None, Some((_, text))) if !text.is_empty() => {
                 format!("waits for {text}")
@@ -190,19 +193,19 @@ fn unknown_reasons(context: &RunContext, outcome: &Outcome, overview: &Overview)
             format!("the run never reached {mark}, a coverage mark that the scenario requires")
         })
         .collect();
-    for (checker, why) in &outcome.unknown {
-        unknown_reasons.push(format!("{checker}: {}", overview.with_names(why)));
+    for (checker, reason) in &outcome.unknown {
+        unknown_reasons.push(format!("{checker}: {}", overview.with_names(reason)));
     }
-    for (checker, why) in &outcome.vacuous {
+    for (checker, reason) in &outcome.vacuous {
         if context.required.iter().any(|required| required == checker) {
-            unknown_reasons.push(format!("{checker}: {}", overview.with_names(why)));
+            unknown_reasons.push(format!("{checker}: {}", overview.with_names(reason)));
         }
     }
     for missed in &outcome.missed {
         let (kind, index) = (missed.kind, missed.index);
         let has_begun = overview.faults.iter().any(|span| span.index == index);
         let scheduled = context.schedule.get(index as usize);
-        let why = match scheduled {
+        let reason = match scheduled {
             Some(scheduled) if scheduled.trigger.is_some() && !has_begun => {
                 "its trigger never occurred at a time when the fault had a target"
             }
@@ -214,14 +217,14 @@ fn unknown_reasons(context: &RunContext, outcome: &Outcome, overview: &Overview)
             }
             _ => "no matching node was up",
         };
-        unknown_reasons.push(format!("the {kind} of faults[{index}] never took effect: {why}"));
+        unknown_reasons.push(format!("the {kind} of faults[{index}] never took effect: {reason}"));
     }
     let checkers = outcome.ok.iter().copied().chain(context.required.iter().map(String::as_str));
     let needs_reads =
         |name: &str| registry::entry(name).is_some_and(|entry| entry.needs_final_reads);
     let unread: u64 = outcome.unread.values().sum();
     if unread > 0 && checkers.into_iter().any(needs_reads) {
-        let reasons = outcome.unread.iter().map(|(why, count)| format!("{count}: {why}"));
+        let reasons = outcome.unread.iter().map(|(reason, count)| format!("{count}: {reason}"));
         let reasons = reasons.collect::<Vec<_>>().join("; ");
         unknown_reasons.push(format!(
             "{unread} final reads did not end ok ({reasons}), so the final state is not known"
@@ -296,10 +299,10 @@ impl Overview {
 /// The sides of a partition: as the scenario names them, or else as they were drawn.
 fn sides(context: &RunContext, span: &FaultSpan) -> Option<String> {
     let scheduled = context.schedule.get(span.index as usize)?;
-    sides_of(context, &scheduled.fault).or_else(|| sides_of(context, &span.fault))
+    describe_sides(context, &scheduled.fault).or_else(|| describe_sides(context, &span.fault))
 }
 
-fn sides_of(context: &RunContext, fault: &Fault) -> Option<String> {
+fn describe_sides(context: &RunContext, fault: &Fault) -> Option<String> {
     let name = |target: &Target| name_of(context, target);
     match fault {
         Fault::Partition(Partition { shape: Split::Sides(sides), .. }) => {
@@ -313,19 +316,14 @@ fn sides_of(context: &RunContext, fault: &Fault) -> Option<String> {
 }
 
 fn name_of(context: &RunContext, target: &Target) -> String {
+    let names = |targets: &[Target]| -> Vec<String> {
+        targets.iter().map(|target| name_of(context, target)).collect()
+    };
     match target {
         Target::Node(node) => context.cluster.name(*node).to_owned(),
         Target::Region(region) => context.cluster.regions[*region].name.clone(),
-        Target::List(targets) => {
-            let names: Vec<String> =
-                targets.iter().map(|target| name_of(context, target)).collect();
-            names.join(" ")
-        }
-        Target::OneOf(targets) => {
-            let names: Vec<String> =
-                targets.iter().map(|target| name_of(context, target)).collect();
-            names.join(" or ")
-        }
+        Target::List(targets) => names(targets).join(" "),
+        Target::OneOf(targets) => names(targets).join(" or "),
         role => format!("{role:?}").to_lowercase(),
     }
 }

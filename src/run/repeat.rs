@@ -8,20 +8,20 @@ use crate::trace::{Event, Fact};
 /// The number of runs to compare: some causes, such as races, show only in some runs.
 const RUNS: usize = 4;
 
-/// Repeats a run and describes the first event that differs. Returns `None` if all runs are identical and have the digests in
-/// `before`. `run` must keep the trace.
+/// Repeats a run and describes the first event that differs. Returns `None` if all runs are identical and have the
+/// given digests. `run` must keep the trace.
 ///
 /// # Errors
 /// The first error of `run`.
 pub fn difference<E>(
-    before: &[&str],
+    digests: &[&str],
     mut run: impl FnMut() -> Result<RunReport, E>,
 ) -> Result<Option<String>, E> {
     let mut run = || with_call_notes(&mut run);
     let first = run()?;
-    let describe = |event: Option<&Event>, kept: &RunRecording| {
+    let describe = |event: Option<&Event>, recording: &RunRecording| {
         let Some(event) = event else { return "the end of the run".into() };
-        let content = kept.texts.get(&event.number).map(|text| format!(": {text}"));
+        let content = recording.texts.get(&event.number).map(|text| format!(": {text}"));
         first.with_names(&event.to_string()) + &content.unwrap_or_default()
     };
     for _ in 1..RUNS {
@@ -29,14 +29,16 @@ pub fn difference<E>(
         let traces = [&first.recording.trace[..], &repeated.recording.trace];
         if let Some((one, other)) = first_difference(traces) {
             let both = one.zip(other).map(|(one, other)| [(traces[0], one), (traces[1], other)]);
-            let why = both.and_then(why_different).unwrap_or_default();
-            let why = first.with_names(&why);
+            let explanation = both.and_then(why_different).unwrap_or_default();
+            let explanation = first.with_names(&explanation);
             let (one, other) =
                 (describe(one, &first.recording), describe(other, &repeated.recording));
-            return Ok(Some(format!("the first event that differs is\n  {one}\n  {other}{why}")));
+            return Ok(Some(format!(
+                "the first event that differs is\n  {one}\n  {other}{explanation}"
+            )));
         }
     }
-    let differs = before.iter().any(|digest| *digest != first.digest);
+    let differs = digests.iter().any(|digest| *digest != first.digest);
     Ok(differs.then(|| format!("the difference is intermittent: {RUNS} more runs were identical")))
 }
 
@@ -59,7 +61,7 @@ fn first_difference([one, other]: [&[Event]; 2]) -> Option<(Option<&Event>, Opti
 ///
 /// # Errors
 /// The first error of `run`.
-pub fn why_not_recorded<E>(
+pub fn explain_replay_mismatch<E>(
     replay: &RunReport,
     recorded: &RecordedFailure,
     run: impl FnMut() -> Result<RunReport, E>,
@@ -68,9 +70,9 @@ pub fn why_not_recorded<E>(
         return Ok(format!("the nodes are not deterministic; {difference}"));
     }
     let (then, now) = (&recorded.elara, &replay.elara);
-    let elara =
+    let versions =
         if then == now { String::new() } else { format!(" (elara {then} then, {now} now)") };
     Ok(format!(
-        "the run is the same each time, so the program or the scenario file has changed since the recording{elara}"
+        "the run is the same each time, so the program or the scenario file has changed since the recording{versions}"
     ))
 }

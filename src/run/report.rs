@@ -93,7 +93,7 @@ pub enum RunVerdict {
     Ok,
     /// A checker found a violation.
     Violation,
-    /// The run proves neither.
+    /// No violation was found, but the run does not prove that there is none.
     #[default]
     Unknown,
 }
@@ -119,7 +119,7 @@ pub struct ViolationReport {
 }
 
 impl ViolationReport {
-    /// The damage of the violation; `InternalRule` for custom checkers.
+    /// How much harm the violation does; `InternalRule` for custom checkers.
     #[must_use]
     pub fn severity(&self) -> Severity {
         Severity::of(&self.checker)
@@ -207,6 +207,23 @@ pub struct RunRecording {
 }
 
 impl RunRecording {
+    /// The events before the one with this number.
+    #[must_use]
+    pub fn events_before(&self, number: u64) -> &[Event] {
+        &self.trace[..self.trace.partition_point(|event| event.number < number)]
+    }
+
+    /// The event with this number, and all later ones.
+    #[must_use]
+    pub fn events_from(&self, number: u64) -> &[Event] {
+        &self.trace[self.events_before(number).len()..]
+    }
+
+    /// The events up to and including this time.
+    pub fn events_until(&self, end: Instant) -> impl Iterator<Item = &Event> {
+        self.trace.iter().take_while(move |event| event.at <= end)
+    }
+
     /// Finds an event by its number.
     #[must_use]
     pub fn event(&self, number: u64) -> Option<&Event> {
@@ -216,6 +233,11 @@ impl RunRecording {
 }
 
 impl RunReport {
+    /// The violations that no broken assumption explains, in the order of time.
+    pub fn conclusive_violations(&self) -> impl Iterator<Item = &ViolationReport> {
+        self.violations.iter().filter(|violation| !violation.excused)
+    }
+
     /// The beginning of the audit; `Instant::MAX` if the run did not reach it.
     #[must_use]
     pub fn audit(&self) -> Instant {

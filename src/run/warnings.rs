@@ -1,7 +1,7 @@
 //! Settings of a scenario that defeat its purpose. The scenario is valid and runs, but its author has probably made a mistake.
 //!
-//! A time causes a warning only if it is too short even for fast messages. So a scenario may test a slow network without a
-//! warning.
+//! A time limit gets a warning only if it is too short even for fast messages, so a scenario can still test a slow
+//! network.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::world::fault::Fault;
 use crate::world::nemesis::Nemesis;
 
 /// A recovery usually takes a tenth of its time limit, which allows for several failed elections.
-const FAST_RECOVERY: u32 = 10;
+const RECOVERY_LIMIT_FACTOR: u32 = 10;
 
 /// A setting that defeats the purpose of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,32 +31,31 @@ pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
     let config = scenario.system.config(&scenario.without);
     let (Ok(config), None) = (config, &scenario.failure) else { return Vec::new() };
     let mut warnings = Warnings(Vec::new());
-    let pace = fast_pace(scenario);
-    config.too_low(pace).iter().for_each(|option| warnings.option(option));
+    let latencies = fast_latencies(scenario);
+    config.too_low(latencies).iter().for_each(|option| warnings.check_option(option));
     if !scenario.workload.clients.is_empty() {
-        warnings.clients(scenario, pace.round_trip);
-        warnings.quiet_phase(scenario, &config);
+        warnings.check_clients(scenario, latencies.round_trip);
+        warnings.check_quiet_phase(scenario, &config);
     }
-    warnings.scheduled_faults(scenario);
-    warnings.random_faults(scenario);
+    warnings.check_scheduled_faults(scenario);
+    warnings.check_random_faults(scenario);
     warnings.0
 }
 
 /// The latencies of fast messages and fast disk writes.
-fn fast_pace(scenario: &Scenario) -> LatencyBounds {
+fn fast_latencies(scenario: &Scenario) -> LatencyBounds {
     let regions = scenario.network.regions.iter().filter_map(|region| region.change.delay);
-    let delays = regions.chain([scenario.network.link.delay]).map(|delay| fast(&delay));
+    let delays = regions.chain([scenario.network.link.delay]).map(|delay| tenth_percentile(&delay));
     LatencyBounds {
         nodes: scenario.cluster.size(),
         round_trip: 2 * delays.min().expect("there is at least the default link"),
-        write: fast(&scenario.disk.sync) + fast(&scenario.disk.access),
+        write: tenth_percentile(&scenario.disk.sync) + tenth_percentile(&scenario.disk.access),
     }
 }
 
-/// A duration that nine of ten samples exceed.
-fn fast(distribution: &Distribution) -> Duration {
-    // A sample is computed from a random word. This word is a tenth of the largest one. Log-normal samples are computed from the
-    // sum of its bytes, which is less in one of ten words.
+fn tenth_percentile(distribution: &Distribution) -> Duration {
+    // A sample is a function of one random word. This word is the tenth percentile both by its value and by the sum of its
+    // bytes, which log-normal samples use.
     const WORD: u64 = 0x1a68_6868_6868_6868;
     // Some distributions grow with the word, and others shrink.
     distribution.sample(WORD).min(distribution.sample(!WORD))
@@ -70,11 +69,11 @@ impl Warnings {
         self.0.push(Warning { paths, message });
     }
 
-    fn option(&mut self, too_low: &TooLow) {
+    fn check_option(&mut self, too_low: &TooLow) {
         let TooLow { option, value, bound, least } = *too_low;
         let path = |name| format!("system.options.{name}");
-        let (value, least) = (duration_text(value), rounded(least));
-        let (other, name, effect) = match bound {
+        let (value, least) = (duration_text(value), rounded_text(least));
+        let (other_path, name, effect) = match bound {
             LowerBound::Option(name, effect) => (path(name), format!("`{name}`"), effect),
             LowerBound::RoundTrips(1, effect) => {
                 ("network.delay".to_owned(), "a round trip".to_owned(), effect)
@@ -84,10 +83,10 @@ impl Warnings {
             }
         };
         let message = format!("`{option}` ({value}) is not longer than {name} ({least}): {effect}");
-        self.add(&[&path(option), &other, "system"], message);
+        self.add(&[&path(option), &other_path, "system"], message);
     }
 
-    fn clients(&mut self, scenario: &Scenario, round_trip: Duration) {
+    fn check_clients(&mut self, scenario: &Scenario, round_trip: Duration) {
         let Scenario { workload, service_level, duration, network, .. } = scenario;
         let within = service_level.map(|level| level.within);
         let times = [
@@ -105,16 +104,17 @@ impl Warnings {
         ];
         for (path, time, effect) in times {
             if let Some(time) = time.filter(|time| *time <= round_trip) {
-                let (time, trip) = (duration_text(time), rounded(round_trip));
-                let message = format!("{time} is not longer than a round trip ({trip}): {effect}");
+                let (time, round_trip_text) = (duration_text(time), rounded_text(round_trip));
+                let message =
+                    format!("{time} is not longer than a round trip ({round_trip_text}): {effect}");
                 self.add(&[path, "network.delay"], message);
             }
         }
-        let think = fast(&workload.think);
+        let think = tenth_percentile(&workload.think);
         if workload.script.is_none() && think >= *duration {
             let message = format!(
                 "clients pause for {} after each operation, and the run lasts {}: each client invokes at most one operation",
-                rounded(think),
+                rounded_text(think),
                 duration_text(*duration)
             );
             self.add(&["workload.think", "duration"], message);
@@ -125,10 +125,11 @@ impl Warnings {
         }
     }
 
-    /// After the quiet phase, clients only read.
-    fn quiet_phase(&mut self, scenario: &Scenario, config: &SystemConfig) {
+    /// After the quiet phase clients only read, so writes are tested only if the system recovers within it.
+    fn check_quiet_phase(&mut self, scenario: &Scenario, config: &SystemConfig) {
         let has_faults = !scenario.faults.is_empty() || !scenario.nemesis.is_none();
-        if has_faults && scenario.quiet < progress_within(scenario, config) / FAST_RECOVERY {
+        if has_faults && scenario.quiet < progress_within(scenario, config) / RECOVERY_LIMIT_FACTOR
+        {
             let message = format!(
                 "{} usually takes longer than {} to recover from faults: if it never accepts writes again, nobody notices",
                 scenario.system.name(),
@@ -138,7 +139,7 @@ impl Warnings {
         }
     }
 
-    fn scheduled_faults(&mut self, scenario: &Scenario) {
+    fn check_scheduled_faults(&mut self, scenario: &Scenario) {
         let end = scenario.chaos().to;
         for (index, scheduled) in scenario.faults.iter().enumerate() {
             let Some(lasts) = scheduled.lasts else { continue };
@@ -158,7 +159,7 @@ impl Warnings {
         }
     }
 
-    fn random_faults(&mut self, scenario: &Scenario) {
+    fn check_random_faults(&mut self, scenario: &Scenario) {
         let window = scenario.duration.saturating_sub(scenario.calm);
         if window.is_zero() && !scenario.nemesis.is_none() {
             let message = "the whole run is calm: there are no random faults".to_owned();
@@ -166,9 +167,9 @@ impl Warnings {
         }
         let Nemesis::Generators(generators) = &scenario.nemesis else { return };
         for (index, generator) in generators.iter().enumerate() {
-            let every = fast(&generator.every);
+            let every = tenth_percentile(&generator.every);
             if every > window {
-                let (every, window) = (rounded(every), duration_text(window));
+                let (every, window) = (rounded_text(every), duration_text(window));
                 let message = format!(
                     "the first one comes after {every}, and the time for random faults is {window}: \
                      most runs have none"
@@ -179,8 +180,7 @@ impl Warnings {
     }
 }
 
-/// A computed duration, rounded for readers.
-fn rounded(span: Duration) -> String {
+fn rounded_text(span: Duration) -> String {
     let is_long = span >= Duration::from_millis(10);
     duration_text(if is_long { Duration::from_millis(span.as_millis() as u64) } else { span })
 }

@@ -9,14 +9,14 @@ use crate::kernel::ids::RequestId;
 use crate::kernel::time::Instant;
 use crate::run::report::{Event, Fact, RunReport, Severity, ViolationReport};
 use crate::story::answers::ServedAnswer;
-use crate::story::headline::sum;
-use crate::story::past::{causing_message, lasted};
-use crate::story::words::listed;
+use crate::story::causes::{causing_message, elapsed_text};
+use crate::story::headline::balance_sum;
+use crate::story::words::join_list;
 use crate::story::{StepSeverity, StoryStep};
 
 /// If a run has at most this many operations, all of them are shown.
 const ALL_SHOWN_MAX: usize = 6;
-/// The maximal number of shown operations among those that a violation names.
+/// At most this many of the operations that a violation names are shown.
 const NAMED_MAX: usize = 2;
 
 pub(super) struct ClientOperation<'a> {
@@ -29,45 +29,48 @@ pub(super) struct ClientOperation<'a> {
 pub(super) fn steps(run: &RunReport, violation: &ViolationReport) -> (Vec<StoryStep>, Vec<Value>) {
     let all = operations(run, Instant::from_nanos(violation.at_ns));
     let relevant = relevant(run, &all, violation);
-    let mut keys: Vec<Value> = relevant.iter().flat_map(|it| keys(&it.invoked.operation)).collect();
+    let mut keys: Vec<Value> =
+        relevant.iter().flat_map(|candidate| keys(&candidate.invoked.operation)).collect();
     keys.sort_unstable();
     keys.dedup();
-    let is_relevant =
-        |operation: &ClientOperation<'_>| relevant.iter().any(|it| std::ptr::eq(*it, operation));
+    let is_relevant = |operation: &ClientOperation<'_>| {
+        relevant.iter().any(|candidate| std::ptr::eq(*candidate, operation))
+    };
     // Other reads matter if they show a loss, or if no single write contradicts the read.
     let needs_reads = violation.severity() == Severity::DataLoss
         || violation.checker == "linearizability" && stale_read(run, violation).is_none();
-    let is_shown = |it: &&ClientOperation<'_>| {
-        let operation = &it.invoked.operation;
-        let reads = is_read(it.invoked) || operation.function == functions::BALANCES;
-        let is_about = relevant.iter().any(|other| other.invoked.operation.key == operation.key);
-        let is_useful = !reads || needs_reads && it.ended.is_some();
-        is_relevant(it)
-            || all.len() <= ALL_SHOWN_MAX && is_useful && (is_about || relevant.is_empty())
+    let is_shown = |candidate: &&ClientOperation<'_>| {
+        let operation = &candidate.invoked.operation;
+        let reads = is_read(candidate.invoked) || operation.function == functions::BALANCES;
+        let has_relevant_key =
+            relevant.iter().any(|other| other.invoked.operation.key == operation.key);
+        let is_useful = !reads || needs_reads && candidate.ended.is_some();
+        is_relevant(candidate)
+            || all.len() <= ALL_SHOWN_MAX && is_useful && (has_relevant_key || relevant.is_empty())
     };
-    let events = events_of(run);
+    let events = history_events(run);
     let steps = all.iter().filter(is_shown).map(|operation| {
-        let step = step(run, operation, &events);
         if is_relevant(operation) {
-            with_objection(run, &all, operation, violation, (&events, step))
+            explained_step(run, &all, operation, violation, &events)
         } else {
-            step
+            step(run, operation, &events)
         }
     });
     (steps.collect(), keys)
 }
 
-/// Adds the fact that should have prevented the answer to an operation.
-fn with_objection(
+/// The step for an operation, with the fact that should have prevented its answer.
+fn explained_step(
     run: &RunReport,
     all: &[ClientOperation<'_>],
     operation: &ClientOperation<'_>,
     violation: &ViolationReport,
-    (events, mut step): (&Events<'_>, StoryStep),
+    events: &HistoryEvents<'_>,
 ) -> StoryStep {
+    let mut step = step(run, operation, events);
     let ended = operation.ended.filter(|ended| ended.phase == Phase::Ok);
     let ended = ended.and_then(|ended| events.get(&(ended.process, ended.at, ended.phase)));
-    let Some(answer) = ended.and_then(|ended| ServedAnswer::of(run, ended)) else { return step };
+    let Some(answer) = ended.and_then(|ended| ServedAnswer::find(run, ended)) else { return step };
     let request = operation.invoked.request;
     match violation.severity() {
         Severity::DataLoss if !is_read(operation.invoked) => {
@@ -82,17 +85,19 @@ fn with_objection(
             step
         }
         _ => {
-            let Some(newest) = newest_before(all, operation, staleness_allowed(run, operation))
+            let Some(newest) =
+                last_required_write(all, operation, staleness_allowed(run, operation))
             else {
                 return step;
             };
             if returned(operation) == Some(&newest.invoked.operation.value) {
                 return step;
             }
-            if let Some((lacks, severity)) = answer.lacks(newest.invoked, operation.invoked.at) {
-                return step.contradicted_by(lacks).with_severity(severity);
+            if let Some((reason, severity)) = answer.why_stale(newest.invoked, operation.invoked.at)
+            {
+                return step.contradicted_by(reason).with_severity(severity);
             }
-            let Some((event, note)) = answer.noted(request) else { return step };
+            let Some((event, note)) = answer.last_note(request) else { return step };
             let owner = note.partition.and_then(|partition| answer.other_owner(partition));
             let contradicted_by = [note.contradicted_by.clone(), owner.unwrap_or_default()];
             let contradicted_by: Vec<String> =
@@ -106,24 +111,26 @@ fn with_objection(
     }
 }
 
-/// When the first operation began that a violation names; the time of the violation if it names none.
-pub(super) fn begin_of(run: &RunReport, violation: &ViolationReport) -> Instant {
+/// The invocation time of the first operation that a violation names; the time of the violation if it names none.
+pub(super) fn start_time(run: &RunReport, violation: &ViolationReport) -> Instant {
     let end = Instant::from_nanos(violation.at_ns);
     let all = operations(run, end);
-    let first = named(&all, violation).next().map(|first| first.invoked.at);
+    let first = named_operations(&all, violation).next().map(|first| first.invoked.at);
     first.unwrap_or(end)
 }
 
 /// The invocations of an acknowledged write, and of a later read that returned an older value.
 pub(super) fn stale_read(run: &RunReport, violation: &ViolationReport) -> Option<(u64, u64)> {
     let all = operations(run, Instant::from_nanos(violation.at_ns));
-    let read = named(&all, violation).find(|it| returned(it).is_some())?;
-    let newest = newest_before(&all, read, Duration::ZERO)?;
-    let is_old = returned(read) != Some(&newest.invoked.operation.value);
-    let events = events_of(run);
-    let event = |of: &HistoryEvent| Some(events.get(&(of.process, of.at, of.phase))?.number);
+    let read = named_operations(&all, violation).find(|it| returned(it).is_some())?;
+    let newest = last_required_write(&all, read, Duration::ZERO)?;
+    let is_stale = returned(read) != Some(&newest.invoked.operation.value);
+    let events = history_events(run);
+    let event = |history: &HistoryEvent| {
+        Some(events.get(&(history.process, history.at, history.phase))?.number)
+    };
     let both = event(newest.invoked).zip(event(read.invoked));
-    both.filter(|_| violation.checker == "linearizability" && is_old)
+    both.filter(|_| violation.checker == "linearizability" && is_stale)
 }
 
 pub(super) fn is_read(invoked: &HistoryEvent) -> bool {
@@ -135,7 +142,7 @@ pub(crate) fn is_still_read(run: &RunReport, violation: &ViolationReport) -> boo
     let (all, audit) = (operations(run, Instant::MAX), run.audit());
     let mut final_reads = all.iter().filter(|it| it.invoked.at >= audit);
     final_reads.any(|read| {
-        named(&all, violation).any(|lost| {
+        named_operations(&all, violation).any(|lost| {
             let (written, read_operation) = (&lost.invoked.operation, &read.invoked.operation);
             written.key == read_operation.key && returned(read) == Some(&written.value)
         })
@@ -177,29 +184,30 @@ fn relevant<'a, 'b>(
     all: &'b [ClientOperation<'a>],
     violation: &'b ViolationReport,
 ) -> Vec<&'b ClientOperation<'a>> {
-    let mut operations: Vec<&ClientOperation<'_>> = named(all, violation).take(NAMED_MAX).collect();
+    let mut operations: Vec<&ClientOperation<'_>> =
+        named_operations(all, violation).take(NAMED_MAX).collect();
     for read in operations.clone() {
         let source =
             updates(all, read).find(|it| Some(&it.invoked.operation.value) == returned(read));
-        let newest = newest_before(all, read, staleness_allowed(run, read));
+        let newest = last_required_write(all, read, staleness_allowed(run, read));
         operations.extend(source.into_iter().chain(newest));
         // If the time of the write is unknown, an earlier read of the value shows that it is older than the newest one.
         let is_unknown =
             source.is_some_and(|it| it.ended.is_none_or(|end| end.phase == Phase::Info));
         if let Some(newest) = newest.filter(|_| is_unknown) {
-            let saw_it = |it: &&ClientOperation<'_>| {
+            let saw_value = |it: &&ClientOperation<'_>| {
                 it.invoked.operation.key == read.invoked.operation.key
                     && returned(it) == returned(read)
                     && it.ended.is_some_and(|end| end.at <= newest.invoked.at)
             };
-            operations.extend(all.iter().find(saw_it));
+            operations.extend(all.iter().find(saw_value));
         }
     }
     operations
 }
 
 /// The operations that a violation names, the most important one first.
-pub(super) fn named<'a, 'b>(
+pub(super) fn named_operations<'a, 'b>(
     all: &'b [ClientOperation<'a>],
     violation: &'b ViolationReport,
 ) -> impl Iterator<Item = &'b ClientOperation<'a>> {
@@ -216,9 +224,9 @@ fn returned<'a>(read: &ClientOperation<'a>) -> Option<&'a Value> {
 /// The updates of the same key.
 fn updates<'a, 'b>(
     all: &'b [ClientOperation<'a>],
-    of: &ClientOperation<'a>,
+    operation: &ClientOperation<'a>,
 ) -> impl Iterator<Item = &'b ClientOperation<'a>> {
-    let key = &of.invoked.operation.key;
+    let key = &operation.invoked.operation.key;
     all.iter().filter(move |other| other.invoked.operation.key == *key && !is_read(other.invoked))
 }
 
@@ -229,7 +237,7 @@ pub(super) fn staleness_allowed(run: &RunReport, read: &ClientOperation<'_>) -> 
 }
 
 /// The last update of a read's key that ended early enough that the read had to see it.
-pub(super) fn newest_before<'a, 'b>(
+pub(super) fn last_required_write<'a, 'b>(
     all: &'b [ClientOperation<'a>],
     read: &ClientOperation<'a>,
     age: Duration,
@@ -243,9 +251,9 @@ pub(super) fn newest_before<'a, 'b>(
 
 /// Events of invocations and completions. The phase is part of the key, because a client may send a request at the moment of an
 /// answer.
-type Events<'a> = SortedMap<(u64, Instant, Phase), &'a Event>;
+type HistoryEvents<'a> = SortedMap<(u64, Instant, Phase), &'a Event>;
 
-fn events_of(run: &RunReport) -> Events<'_> {
+fn history_events(run: &RunReport) -> HistoryEvents<'_> {
     let events = run.recording.trace.iter().filter_map(|event| match &event.fact {
         Fact::History(history) => Some(((history.process, history.at, history.phase), event)),
         _ => None,
@@ -253,9 +261,10 @@ fn events_of(run: &RunReport) -> Events<'_> {
     events.collect()
 }
 
-fn step(run: &RunReport, operation: &ClientOperation<'_>, events: &Events<'_>) -> StoryStep {
+fn step(run: &RunReport, operation: &ClientOperation<'_>, events: &HistoryEvents<'_>) -> StoryStep {
     let ClientOperation { invoked, ended } = operation;
-    let event = |of: &HistoryEvent| events.get(&(of.process, of.at, of.phase)).copied();
+    let event =
+        |history: &HistoryEvent| events.get(&(history.process, history.at, history.phase)).copied();
     let answered_by = ended
         .and_then(event)
         .and_then(|event| causing_message(run, event))
@@ -269,8 +278,8 @@ fn step(run: &RunReport, operation: &ClientOperation<'_>, events: &Events<'_>) -
     StoryStep::new(invoked.at, text, numbers.map(|event| event.number))
 }
 
-fn outcome(invoked: &HistoryEvent, ended: &HistoryEvent, by: &str) -> String {
-    let after = lasted(invoked.at, ended.at);
+fn outcome(invoked: &HistoryEvent, ended: &HistoryEvent, responder: &str) -> String {
+    let after = elapsed_text(invoked.at, ended.at);
     match ended.phase {
         Phase::Ok
             if !is_read(invoked)
@@ -278,9 +287,9 @@ fn outcome(invoked: &HistoryEvent, ended: &HistoryEvent, by: &str) -> String {
                 && (ended.operation.value == invoked.operation.value
                     || invoked.operation.function == functions::TRANSFER) =>
         {
-            format!("; {by} acknowledges it after {after}")
+            format!("; {responder} acknowledges it after {after}")
         }
-        Phase::Ok => format!("; {by} answers {} after {after}", answer(&ended.operation)),
+        Phase::Ok => format!("; {responder} answers {} after {after}", answer(&ended.operation)),
         Phase::Fail => format!("; after {after} it has failed ({})", ended.reason),
         Phase::Info | Phase::Invoke => {
             format!("; after {after} its outcome is unknown ({})", ended.reason)
@@ -288,7 +297,7 @@ fn outcome(invoked: &HistoryEvent, ended: &HistoryEvent, by: &str) -> String {
     }
 }
 
-/// The answer to an operation. Of balances, those that are not nil.
+/// The answer to an operation. Balances that are nil are left out.
 fn answer(operation: &Operation) -> String {
     let Value::List(pairs) = &operation.value else { return operation.value.to_string() };
     if operation.function != functions::BALANCES {
@@ -307,7 +316,7 @@ fn answer(operation: &Operation) -> String {
     if balances.len() < pairs.len() {
         balances.push("nothing else".to_owned());
     }
-    listed(balances)
+    join_list(balances)
 }
 
 /// An operation in few words, for pictures.
@@ -325,7 +334,7 @@ pub fn short_request(operation: &Operation) -> String {
 /// The answer to an operation in few words, for pictures.
 #[must_use]
 pub fn short_answer(operation: &Operation) -> String {
-    match (&*operation.function, sum(&operation.value)) {
+    match (&*operation.function, balance_sum(&operation.value)) {
         (functions::BALANCES, Some(sum)) => format!("sum {sum}"),
         (functions::TRANSFER, _) => "done".to_owned(),
         _ => operation.value.to_string(),
@@ -364,14 +373,14 @@ fn describe(run: &RunReport, operation: &Operation) -> String {
     }
 }
 
-/// A step for each further time that a request of the violation reached the log, with the fate of the earlier answer.
-pub(super) fn repeats(run: &RunReport, violation: &ViolationReport) -> Vec<StoryStep> {
+/// A step for each retry that put a request of the violation into the log again.
+pub(super) fn retries(run: &RunReport, violation: &ViolationReport) -> Vec<StoryStep> {
     let end = Instant::from_nanos(violation.at_ns);
     let requests = &violation.found.requests;
     let mut steps = Vec::new();
     let mut arrived: SortedMap<u64, RequestId> = SortedMap::new();
     let mut logged: SortedMap<RequestId, &Event> = SortedMap::new();
-    for event in run.recording.trace.iter().take_while(|event| event.at <= end) {
+    for event in run.recording.events_until(end) {
         match event.fact {
             Fact::Requested(request) if requests.contains(&request) => {
                 arrived.insert(event.cause, request);
@@ -393,15 +402,16 @@ fn retry(run: &RunReport, first: &Event, second: &Event) -> Option<StoryStep> {
     let client = run.endpoint_of(sent)?;
     let (first_node, second_node) =
         (run.overview.name(first.node?), run.overview.name(second.node?));
-    let since = run.recording.trace.partition_point(|event| event.number < first.number);
-    let answer_lost = run.recording.trace[since..]
+    let answer_lost = run
+        .recording
+        .events_from(first.number)
         .iter()
         .take_while(|it| it.number < sent.number)
         .any(|event| matches!(event.fact, Fact::Lost { to, kind: "reply", .. } if to == client));
-    let why = if answer_lost { "whose answer was lost" } else { "which has not answered yet" };
+    let reason = if answer_lost { "whose answer was lost" } else { "which has not answered yet" };
     let to = if first_node == second_node { "it".into() } else { second_node };
     let text = format!(
-        "{} had asked {first_node}, {why}, and asks {to} again",
+        "{} had asked {first_node}, {reason}, and asks {to} again",
         run.overview.endpoint_name(client)
     );
     Some(StoryStep::new(sent.at, text, [sent.number, delivered.number]))

@@ -6,15 +6,16 @@ use crate::claim::{Claim, Role, RoleEvent};
 use crate::kernel::ids::{Generation, GroupId, NodeId};
 use crate::kernel::time::Instant;
 use crate::run::report::{Event, Fact, FaultSpan, NoteKind, RunReport, Severity};
-use crate::story::past::{Member, causing_message, gives_promises, leader_before, silence};
-use crate::story::words::listed;
+use crate::story::causes::{ReplicaId, causing_message, leader_before, silence, uses_promises};
+use crate::story::words::join_list;
 use crate::story::{StepSeverity, StoryStep};
 use crate::world::fault::Fault;
 
 /// The elections that a node has started since it last had a leader, or was one.
-struct Attempts {
-    first: Instant,
-    why: String,
+struct Candidacy {
+    started_at: Instant,
+    /// Why the node started, as a relative clause; empty if that is unknown.
+    motive: String,
     generation: Generation,
     events: Vec<u64>,
     /// Whether a leader stepped down because of one of them, although no other node had voted in it.
@@ -22,12 +23,12 @@ struct Attempts {
 }
 
 struct Elections<'a> {
-    /// Split votes are normal, but if clients wait, they may be the reason.
-    split_vote: StepSeverity,
+    /// Split votes are normal, but they may be the reason if clients get no answer.
+    split_vote_severity: StepSeverity,
     run: &'a RunReport,
-    steps: Vec<(Member, StoryStep)>,
-    leader_generations: SortedMap<Member, Generation>,
-    attempts: SortedMap<Member, Attempts>,
+    steps: Vec<(ReplicaId, StoryStep)>,
+    leader_generations: SortedMap<ReplicaId, Generation>,
+    candidacies: SortedMap<ReplicaId, Candidacy>,
     /// The voters of each candidate.
     votes: SortedMap<(GroupId, Generation, NodeId), Vec<NodeId>>,
     /// The members, as each node's last note describes them.
@@ -39,23 +40,23 @@ struct Elections<'a> {
 }
 
 /// A step for each election that was won, for those that failed, and for each leader that stepped down.
-pub(super) fn steps(run: &RunReport, end: Instant, damage: Severity) -> Vec<StoryStep> {
-    let split_vote =
-        if damage == Severity::NoAnswer { StepSeverity::Minor } else { StepSeverity::None };
+pub(super) fn steps(run: &RunReport, end: Instant, severity: Severity) -> Vec<StoryStep> {
+    let split_vote_severity =
+        if severity == Severity::NoAnswer { StepSeverity::Minor } else { StepSeverity::None };
     let mut elections = Elections {
-        split_vote,
+        split_vote_severity,
         run,
         steps: Vec::new(),
         leader_generations: SortedMap::new(),
-        attempts: SortedMap::new(),
+        candidacies: SortedMap::new(),
         votes: SortedMap::new(),
         members: SortedMap::new(),
         has_groups: run.recording.trace.iter().any(|event| event.group != GroupId(0)),
-        has_promises: gives_promises(run),
+        has_promises: uses_promises(run),
     };
-    for event in run.recording.trace.iter().take_while(|event| event.at <= end) {
+    for event in run.recording.events_until(end) {
         let Some(node) = event.node else { continue };
-        let member = (node, event.group);
+        let replica = (node, event.group);
         match event.fact {
             Fact::Note(ref note) if note.kind == NoteKind::Members => {
                 elections.members.insert(node, run.with_names(&note.text));
@@ -65,20 +66,20 @@ pub(super) fn steps(run: &RunReport, end: Instant, damage: Severity) -> Vec<Stor
                 votes.or_default().push(node);
             }
             Fact::Claimed(Claim::Role { generation, role, reason }) => match role {
-                Role::Leader => elections.won(event, member, generation),
-                Role::Candidate => elections.started(event, member, generation),
-                Role::Follower | Role::Learner => elections.follows(event, member, reason),
+                Role::Leader => elections.on_leader(event, replica, generation),
+                Role::Candidate => elections.on_candidate(event, replica, generation),
+                Role::Follower | Role::Learner => elections.on_follower(event, replica, reason),
             },
             Fact::Stopped(_) => {
-                elections.leader_generations.retain(|(of, _), _| *of != node);
-                elections.attempts.retain(|(of, _), _| *of != node);
+                elections.leader_generations.retain(|(other, _), _| *other != node);
+                elections.candidacies.retain(|(other, _), _| *other != node);
             }
             _ => {}
         }
     }
-    let unfinished: Vec<Member> = elections.attempts.keys().copied().collect();
-    for member in unfinished {
-        elections.add_failed(member);
+    let unfinished: Vec<ReplicaId> = elections.candidacies.keys().copied().collect();
+    for replica in unfinished {
+        elections.add_failed_elections(replica);
     }
     let steps = elections.steps;
     let mut counts: SortedMap<GroupId, usize> = SortedMap::new();
@@ -86,53 +87,55 @@ pub(super) fn steps(run: &RunReport, end: Instant, damage: Severity) -> Vec<Stor
         *counts.entry(*group).or_default() += 1;
     }
     // If a group has one leader all the time, and nothing happens to it, its election explains nothing.
-    let matters = |((node, group), step): &(Member, StoryStep)| {
-        counts[group] > 1 || step.severity > StepSeverity::None || is_hit(run, *node, end)
+    let matters = |((node, group), step): &(ReplicaId, StoryStep)| {
+        counts[group] > 1 || step.severity > StepSeverity::None || was_faulty(run, *node, end)
     };
     steps.into_iter().filter(matters).map(|(_, step)| step).collect()
 }
 
 /// Whether a node was down, paused or cut off before this time.
-fn is_hit(run: &RunReport, node: NodeId, end: Instant) -> bool {
+fn was_faulty(run: &RunReport, node: NodeId, end: Instant) -> bool {
     let overview = &run.overview;
     overview.downtimes.iter().any(|it| it.node == node && it.from <= end)
         || overview.faults.iter().any(|it| it.from <= end && it.cut_off.contains(&node))
 }
 
 impl Elections<'_> {
-    fn started(&mut self, event: &Event, member: Member, generation: Generation) {
-        self.leader_generations.remove(&member);
-        if let Some(attempts) = self.attempts.get_mut(&member) {
-            attempts.generation = generation;
-            attempts.events.push(event.number);
+    fn on_candidate(&mut self, event: &Event, replica: ReplicaId, generation: Generation) {
+        self.leader_generations.remove(&replica);
+        if let Some(candidacy) = self.candidacies.get_mut(&replica) {
+            candidacy.generation = generation;
+            candidacy.events.push(event.number);
             return;
         }
-        let leader = leader_before(self.run, event, member);
-        let why = leader.and_then(|leader| silence(self.run, event, member.0, leader));
-        let why = why.map(|why| format!(", which {why},")).unwrap_or_default();
-        let (first, events) = (event.at, vec![event.number]);
-        self.attempts
-            .insert(member, Attempts { first, why, generation, events, is_disruptive: false });
+        let leader = leader_before(self.run, event, replica);
+        let silence = leader.and_then(|leader| silence(self.run, event, replica.0, leader));
+        let motive = silence.map(|silence| format!(", which {silence},")).unwrap_or_default();
+        let (started_at, events) = (event.at, vec![event.number]);
+        self.candidacies.insert(
+            replica,
+            Candidacy { started_at, motive, generation, events, is_disruptive: false },
+        );
     }
 
-    fn won(&mut self, event: &Event, member: Member, generation: Generation) {
-        if self.leader_generations.insert(member, generation).is_some() {
+    fn on_leader(&mut self, event: &Event, replica: ReplicaId, generation: Generation) {
+        if self.leader_generations.insert(replica, generation).is_some() {
             return; // it still leads
         }
-        let (node, group) = member;
-        let attempts = self.attempts.remove(&member);
-        let why = attempts.map(|attempts| attempts.why).unwrap_or_default();
+        let (node, group) = replica;
+        let candidacy = self.candidacies.remove(&replica);
+        let motive = candidacy.map(|candidacy| candidacy.motive).unwrap_or_default();
         let (votes, severity) = self.describe_votes(event.at, (node, group), generation);
-        let text = format!("{}{why} becomes leader of {generation}{votes}", self.name(member));
+        let text = format!("{}{motive} becomes leader of {generation}{votes}", self.name(replica));
         let step = StoryStep::new(event.at, text, [event.number]).with_severity(severity);
-        self.steps.push((member, step));
+        self.steps.push((replica, step));
     }
 
     /// Describes the votes for a new leader: the voters and their share, or the members if they have changed.
     fn describe_votes(
         &self,
         at: Instant,
-        (node, group): Member,
+        (node, group): ReplicaId,
         generation: Generation,
     ) -> (String, StepSeverity) {
         let mut voters = self.votes.get(&(group, generation, node)).cloned().unwrap_or_default();
@@ -143,40 +146,41 @@ impl Elections<'_> {
         voters.dedup();
         let overview = &self.run.overview;
         let names = voters.iter().map(|&voter| overview.name(voter)).collect();
-        let (count, all) = (voters.len(), overview.voters.len());
-        let changes =
+        let (count, total) = (voters.len(), overview.voters.len());
+        let is_reconfiguration =
             |it: &FaultSpan| it.from <= at && matches!(it.fault, Fault::Reconfigure { .. });
-        let (share, severity) = match 2 * count > all {
-            _ if overview.faults.iter().any(changes) => {
+        let (share, severity) = match 2 * count > total {
+            _ if overview.faults.iter().any(is_reconfiguration) => {
                 let members = self.members.get(&node).map(|counts| format!(" ({counts})"));
                 (members.unwrap_or_default(), StepSeverity::None)
             }
-            true => (format!(" ({count} of {all})"), StepSeverity::None),
-            false => (format!(" ({count} of {all}: no majority)"), StepSeverity::Major),
+            true => (format!(" ({count} of {total})"), StepSeverity::None),
+            false => (format!(" ({count} of {total}: no majority)"), StepSeverity::Major),
         };
-        let what = if self.has_promises { "promises" } else { "votes" };
-        (format!(" with the {what} of {}{share}", listed(names)), severity)
+        let noun = if self.has_promises { "promises" } else { "votes" };
+        (format!(" with the {noun} of {}{share}", join_list(names)), severity)
     }
 
-    fn follows(&mut self, event: &Event, member: Member, reason: Option<RoleEvent>) {
+    fn on_follower(&mut self, event: &Event, replica: ReplicaId, reason: Option<RoleEvent>) {
         if matches!(reason, Some(RoleEvent::HeardLeader(_))) {
-            self.add_failed(member);
+            self.add_failed_elections(replica);
         }
-        let Some(generation) = self.leader_generations.remove(&member) else { return };
-        let is_newer =
-            |((_, group), newer): (&Member, &Generation)| *group == member.1 && *newer > generation;
+        let Some(generation) = self.leader_generations.remove(&replica) else { return };
+        let is_newer = |((_, group), newer): (&ReplicaId, &Generation)| {
+            *group == replica.1 && *newer > generation
+        };
         if reason.is_none() && self.leader_generations.iter().any(is_newer) {
             return; // another node leads already
         }
-        let name = self.name(member);
-        let by = causing_message(self.run, event);
+        let name = self.name(replica);
+        let message = causing_message(self.run, event);
         let mut contradicted_by = String::new();
-        let why = match (reason, by) {
+        let reason_clause = match (reason, message) {
             (Some(RoleEvent::NewerGeneration), Some((from, kind))) => {
                 let from = self.run.overview.endpoint_name(from);
-                if let Some(candidate) = self.sole_voter(member.1, event) {
-                    if let Some(attempts) = self.attempts.get_mut(&(candidate, member.1)) {
-                        attempts.is_disruptive = true;
+                if let Some(candidate) = self.sole_voter(replica.1, event) {
+                    if let Some(candidacy) = self.candidacies.get_mut(&(candidate, replica.1)) {
+                        candidacy.is_disruptive = true;
                     }
                     let candidate = self.run.overview.name(candidate);
                     contradicted_by = format!("nobody but {candidate} has voted in it");
@@ -186,93 +190,103 @@ impl Elections<'_> {
             (Some(reason), _) => format!(": {reason}"),
             (None, _) => String::new(),
         };
-        let text =
-            self.run.with_names(&format!("{name}, the leader of {generation}, steps down{why}"));
-        // The leader had no choice.
+        let text = self
+            .run
+            .with_names(&format!("{name}, the leader of {generation}, steps down{reason_clause}"));
+        // At most minor: a leader must step down when it sees a newer generation.
         let severity =
             if contradicted_by.is_empty() { StepSeverity::None } else { StepSeverity::Minor };
         let step = StoryStep::new(event.at, text, [event.number]).contradicted_by(contradicted_by);
-        self.steps.push((member, step.with_severity(severity)));
+        self.steps.push((replica, step.with_severity(severity)));
     }
 
     /// The only node that has voted in the generation of this event, if it voted for itself.
     fn sole_voter(&self, group: GroupId, event: &Event) -> Option<NodeId> {
         let Fact::Claimed(Claim::Role { generation, .. }) = event.fact else { return None };
-        let is_newest =
-            |it: &(&(GroupId, Generation, NodeId), _)| (it.0.0, it.0.1) == (group, generation);
-        let mut candidates = self.votes.iter().filter(is_newest);
-        let ((.., candidate), voters) = candidates.next()?;
-        let is_alone = candidates.next().is_none() && voters[..] == [*candidate];
-        is_alone.then_some(*candidate)
+        let mut candidates = self.candidates(group, generation);
+        let (candidate, voters) = candidates.next()?;
+        (candidates.next().is_none() && voters == [candidate]).then_some(candidate)
+    }
+
+    /// The nodes that got votes in a generation, each with its voters.
+    fn candidates(
+        &self,
+        group: GroupId,
+        generation: Generation,
+    ) -> impl Iterator<Item = (NodeId, &[NodeId])> {
+        let all = (group, generation, NodeId(0))..=(group, generation, NodeId(u32::MAX));
+        self.votes.range(all).map(|((.., candidate), voters)| (*candidate, &voters[..]))
     }
 
     /// Adds a step for the elections that this node has started without success.
-    fn add_failed(&mut self, member: Member) {
-        let Some(attempts) = self.attempts.remove(&member) else { return };
-        let is_harmful = attempts.is_disruptive && self.is_unheard(&attempts);
-        let Attempts { first, why, generation, events, .. } = attempts;
-        let name = self.name(member);
-        let is_rival =
-            |((of, at, candidate), _): &(&(GroupId, Generation, NodeId), &Vec<NodeId>)| {
-                (*of, *at) == (member.1, generation) && *candidate != member.0
-            };
-        let rivals = self.votes.iter().filter(is_rival);
-        let rivals: Vec<String> =
-            rivals.map(|((.., rival), _)| self.run.overview.name(*rival)).collect();
+    fn add_failed_elections(&mut self, replica: ReplicaId) {
+        let Some(candidacy) = self.candidacies.remove(&replica) else { return };
+        let is_harmful = candidacy.is_disruptive && self.were_requests_lost(&candidacy);
+        let Candidacy { started_at, motive, generation, events, .. } = candidacy;
+        let name = self.name(replica);
+        let rivals =
+            self.candidates(replica.1, generation).filter(|(rival, _)| *rival != replica.0);
+        let rivals: Vec<String> = rivals.map(|(rival, _)| self.run.overview.name(rival)).collect();
         let (rivals, severity) = match &rivals[..] {
             [] => (String::new(), StepSeverity::None),
-            [one] => {
-                (format!(", as {one} asks at the same time and votes for itself"), self.split_vote)
-            }
+            [one] => (
+                format!(", as {one} asks at the same time and votes for itself"),
+                self.split_vote_severity,
+            ),
             _ => {
-                let all = listed(rivals);
+                let all = join_list(rivals);
                 (
                     format!(", as {all} ask at the same time and vote for themselves"),
-                    self.split_vote,
+                    self.split_vote_severity,
                 )
             }
         };
         let count = events.len();
         if is_harmful && severity == StepSeverity::None {
-            // Its last election made the leader step down.
+            // The node's last election made the leader step down.
             let last = events.last().and_then(|last| self.run.recording.event(*last));
             let before = match count {
                 1 => ", and gets too few".into(),
                 2 => ", after a failed election".into(),
                 _ => format!(", after {} failed elections", count - 1),
             };
-            let text = format!("{name}{why} asks for votes in {generation}{before}");
-            let at = last.map_or(first, |event| event.at);
+            let text = format!("{name}{motive} asks for votes in {generation}{before}");
+            let at = last.map_or(started_at, |event| event.at);
             self.steps.push((
-                member,
+                replica,
                 StoryStep::new(at, text, events).contradicted_by("nobody can hear it"),
             ));
             return;
         }
         let text = if count == 1 {
-            format!("{name}{why} asks for votes in {generation}, and gets too few{rivals}")
+            format!("{name}{motive} asks for votes in {generation}, and gets too few{rivals}")
         } else {
             format!(
-                "{name}{why} starts the first of {count} failed elections, the last in {generation}{rivals}"
+                "{name}{motive} starts the first of {count} failed elections, the last in {generation}{rivals}"
             )
         };
-        self.steps.push((member, StoryStep::new(first, text, events).with_severity(severity)));
+        self.steps
+            .push((replica, StoryStep::new(started_at, text, events).with_severity(severity)));
     }
 
     /// Whether all vote requests of a node were lost.
-    fn is_unheard(&self, attempts: &Attempts) -> bool {
-        let kept = &self.run.recording;
-        let asks = |event: &Event| {
-            let cause = kept.event(event.cause).map(|sent| sent.cause);
-            attempts.events.iter().any(|&ask| kept.event(ask).map(|ask| ask.cause) == cause)
+    fn were_requests_lost(&self, candidacy: &Candidacy) -> bool {
+        let recording = &self.run.recording;
+        let is_vote_request = |event: &Event| {
+            let cause = recording.event(event.cause).map(|sent| sent.cause);
+            candidacy
+                .events
+                .iter()
+                .any(|&election| recording.event(election).map(|election| election.cause) == cause)
         };
         let is_end =
             |event: &&Event| matches!(event.fact, Fact::Lost { .. } | Fact::Delivered { .. });
-        let mut ends = kept.trace.iter().filter(is_end).filter(|event| asks(event)).peekable();
+        let mut ends =
+            recording.trace.iter().filter(is_end).filter(|event| is_vote_request(event)).peekable();
         ends.peek().is_some() && ends.all(|event| matches!(event.fact, Fact::Lost { .. }))
     }
 
-    fn name(&self, (node, group): Member) -> String {
+    fn name(&self, (node, group): ReplicaId) -> String {
         let name = self.run.overview.name(node);
         if self.has_groups { format!("{name} ({group})") } else { name }
     }

@@ -11,16 +11,16 @@ use crate::run::report::{
     ViolationReport,
 };
 use crate::story::StoryStep;
+use crate::story::causes::{ReplicaId, causing_message, silence};
 use crate::story::names::Names;
-use crate::story::past::{Member, causing_message, silence};
 use crate::world::options::DiskOptions;
 
-/// The maximal number of shown facts that prove a violation.
+/// At most this many pieces of evidence are shown.
 const PROOF_MAX: usize = 6;
 /// The evidence of `progress` begins like this if a node waits.
-const WAITS: &str = "waits for ";
-/// A lost message is near an important step if it was lost within this time of it, in nanoseconds.
-const NEAR: u64 = 1_000_000;
+const WAITS_PREFIX: &str = "waits for ";
+/// The distance from an important step within which a lost message counts as near.
+const NEAR_NS: u64 = 1_000_000;
 /// If more messages than this were lost by chance, only those near important steps are shown.
 const LOST_MAX: usize = 6;
 
@@ -43,18 +43,20 @@ pub(super) fn proof(
         let claim = event.and_then(Event::claim).map(|(_, claim)| claim);
         matches!(claim, Some(Claim::Apply { .. } | Claim::Versioning(_)))
     };
-    let of_client = violation.severity() <= Severity::WrongAnswer;
+    let is_visible_to_clients = violation.severity() <= Severity::WrongAnswer;
     let facts = facts.filter_map(|fact| match fact.actor {
-        Some(Actor::Node(node)) if !(of_client && is_answer(fact)) => Some((fact, node)),
+        Some(Actor::Node(node)) if !(is_visible_to_clients && is_answer(fact)) => {
+            Some((fact, node))
+        }
         _ => None,
     });
     let waiting: Vec<NodeId> = facts
         .clone()
-        .filter(|(fact, _)| fact.text.starts_with(WAITS))
+        .filter(|(fact, _)| fact.text.starts_with(WAITS_PREFIX))
         .map(|(_, node)| node)
         .collect();
     let step = |(fact, node): (&Evidence, NodeId)| {
-        let text = names.put_into(&format!("{node} {}", fact.text));
+        let text = names.substitute(&format!("{node} {}", fact.text));
         let step = StoryStep::new(fact.at.unwrap_or(end), text, fact.event);
         // Waiting for a node that is itself waiting is a deadlock, unless that node leads.
         match waits_for(fact).filter(|other| waiting.contains(other) && !leads(*other)) {
@@ -68,30 +70,31 @@ pub(super) fn proof(
 
 /// The node that another one waits for, if the evidence names it.
 fn waits_for(fact: &Evidence) -> Option<NodeId> {
-    let name = fact.text.strip_prefix(WAITS)?.strip_prefix("node#")?;
+    let name = fact.text.strip_prefix(WAITS_PREFIX)?.strip_prefix("node#")?;
     let digits = name.split(|c: char| !c.is_ascii_digit()).next()?;
     digits.parse().ok().map(NodeId)
 }
 
 /// Steps for nodes that recovered, stopped themselves or removed entries from their log, and for disks that failed.
-pub(super) fn nodes(run: &RunReport, disk: &DiskOptions, end: Instant) -> Vec<StoryStep> {
+pub(super) fn node_steps(run: &RunReport, disk: &DiskOptions, end: Instant) -> Vec<StoryStep> {
     let mut steps: Vec<StoryStep> = Vec::new();
-    let mut logs: SortedMap<Member, LogIndex> = SortedMap::new();
-    let mut recovering: SortedSet<Member> = SortedSet::new();
-    let mut failed: SortedSet<NodeId> = SortedSet::new();
-    let mut generations: SortedMap<Member, Generation> = SortedMap::new();
-    let mut returns: SortedMap<NodeId, usize> = SortedMap::new();
-    for event in run.recording.trace.iter().take_while(|event| event.at <= end) {
+    let mut last_indices: SortedMap<ReplicaId, LogIndex> = SortedMap::new();
+    let mut recovering: SortedSet<ReplicaId> = SortedSet::new();
+    let mut failed_disks: SortedSet<NodeId> = SortedSet::new();
+    let mut generations: SortedMap<ReplicaId, Generation> = SortedMap::new();
+    let mut restart_steps: SortedMap<NodeId, usize> = SortedMap::new();
+    for event in run.recording.events_until(end) {
         let Some(node) = event.node else { continue };
         let replica = (node, event.group);
         let name = run.overview.name(node);
         let text = match &event.fact {
-            Fact::Stopped(Stop::Exit(why)) => format!("{name} stops itself: {why}"),
+            Fact::Stopped(Stop::Exit(reason)) => format!("{name} stops itself: {reason}"),
             Fact::Claimed(Claim::Truncate { from }) => {
-                let Some(last) = logs.get(&replica).copied().filter(|last| from <= last) else {
+                let Some(last) = last_indices.get(&replica).copied().filter(|last| from <= last)
+                else {
                     continue;
                 };
-                logs.insert(replica, from.previous());
+                last_indices.insert(replica, from.previous());
                 steps.push(truncation(run, event, (*from, last), &generations));
                 continue;
             }
@@ -100,7 +103,7 @@ pub(super) fn nodes(run: &RunReport, disk: &DiskOptions, end: Instant) -> Vec<St
                 continue;
             }
             Fact::Started { .. } => {
-                returns.remove(&node);
+                restart_steps.remove(&node);
                 continue;
             }
             Fact::Claimed(Claim::Recovering) => {
@@ -109,13 +112,13 @@ pub(super) fn nodes(run: &RunReport, disk: &DiskOptions, end: Instant) -> Vec<St
             }
             Fact::Claimed(Claim::Append { index, .. } | Claim::Snapshot { index, .. }) => {
                 if !recovering.contains(&replica) {
-                    logs.insert(replica, *index);
+                    last_indices.insert(replica, *index);
                 }
                 continue;
             }
             Fact::Claimed(Claim::Recovered { last, .. }) => {
                 recovering.remove(&replica);
-                match logs.insert(replica, *last) {
+                match last_indices.insert(replica, *last) {
                     Some(previous) if *last < previous => {
                         format!(
                             "{name} is back, and its log ends at {last}; it had ended at {previous}"
@@ -123,13 +126,13 @@ pub(super) fn nodes(run: &RunReport, disk: &DiskOptions, end: Instant) -> Vec<St
                     }
                     Some(_) => {
                         // A node of several groups has a log in each, and comes back once.
-                        if let Some(step) = returns.get(&node) {
+                        if let Some(step) = restart_steps.get(&node) {
                             let step: &mut StoryStep = &mut steps[*step];
                             step.text = format!("{name} is back with all its logs");
                             step.events.push(event.number);
                             continue;
                         }
-                        returns.insert(node, steps.len());
+                        restart_steps.insert(node, steps.len());
                         match last {
                             LogIndex(0) => format!("{name} is back"),
                             _ => format!("{name} is back with its whole log, through {last}"),
@@ -139,7 +142,7 @@ pub(super) fn nodes(run: &RunReport, disk: &DiskOptions, end: Instant) -> Vec<St
                 }
             }
             Fact::Disk { error: Some(error), .. } if *error > DiskError::WrongKind => {
-                if !failed.insert(node) {
+                if !failed_disks.insert(node) {
                     continue;
                 }
                 let size = disk.capacity.filter(|_| *error == DiskError::Full);
@@ -159,7 +162,7 @@ fn truncation(
     run: &RunReport,
     event: &Event,
     (first, last): (LogIndex, LogIndex),
-    generations: &SortedMap<Member, Generation>,
+    generations: &SortedMap<ReplicaId, Generation>,
 ) -> StoryStep {
     let name = event.node.map(|node| run.overview.name(node)).unwrap_or_default();
     let step = |text: String| StoryStep::new(event.at, text, [event.number]);
@@ -175,10 +178,12 @@ fn truncation(
     if kind.contains("snapshot") {
         return step(format!("{name} replaces its log with a snapshot from {other}"));
     }
-    let of = |node| generations.get(&(node, event.group));
-    let old = of(NodeId(from.0)).zip(event.node.and_then(of)).filter(|(old, new)| old < new);
-    let why = format!("because of a conflicting {kind} from {other}");
-    step(format!("{name} removes {removed} from its log, {why}")).contradicted_by(
+    let generation_of = |node| generations.get(&(node, event.group));
+    let old = generation_of(NodeId(from.0))
+        .zip(event.node.and_then(generation_of))
+        .filter(|(old, new)| old < new);
+    let reason = format!("because of a conflicting {kind} from {other}");
+    step(format!("{name} removes {removed} from its log, {reason}")).contradicted_by(
         old.map(|(old, _)| format!("{other} is the deposed leader of {old}")).unwrap_or_default(),
     )
 }
@@ -201,12 +206,12 @@ pub(super) fn suspicions(run: &RunReport, facts: &[StoryStep]) -> Vec<StoryStep>
         else {
             return None;
         };
-        let by = causing_message(run, event).map(|(from, _)| from);
-        let why = match by.filter(|from| *from != Endpoint(of.0)) {
+        let sender = causing_message(run, event).map(|(from, _)| from);
+        let reason = match sender.filter(|from| *from != Endpoint(of.0)) {
             Some(from) => format!("heard this from {}", run.overview.endpoint_name(from)),
             None => silence(run, event, node, of)?,
         };
-        let text = run.with_names(&format!("{node} suspects {of}: it {why}"));
+        let text = run.with_names(&format!("{node} suspects {of}: it {reason}"));
         Some(StoryStep::new(event.at, text, [event.number]))
     });
     steps.collect()
@@ -214,11 +219,11 @@ pub(super) fn suspicions(run: &RunReport, facts: &[StoryStep]) -> Vec<StoryStep>
 
 /// The messages that were lost by chance. If there are many, only those that were lost near one of these times.
 pub(super) fn lost_messages(run: &RunReport, end: Instant, near: &[Instant]) -> Vec<StoryStep> {
-    let events = run.recording.trace.iter().take_while(|event| event.at <= end);
+    let events = run.recording.events_until(end);
     let mut lost: Vec<StoryStep> = events.filter_map(|event| lost_message(run, event)).collect();
     if lost.len() > LOST_MAX {
         let is_near =
-            |at: Instant| near.iter().any(|it| it.as_nanos().abs_diff(at.as_nanos()) < NEAR);
+            |at: Instant| near.iter().any(|it| it.as_nanos().abs_diff(at.as_nanos()) < NEAR_NS);
         lost.retain(|step| is_near(step.at));
     }
     lost

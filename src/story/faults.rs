@@ -5,9 +5,9 @@ use std::time::Duration;
 use crate::claim::Claim;
 use crate::kernel::ids::NodeId;
 use crate::kernel::time::Instant;
-use crate::run::report::{DiskAction, Event, Fact, FaultSpan, Overview, RunReport};
-use crate::story::past::gives_promises;
-use crate::story::words::{self, listed};
+use crate::run::report::{Event, Fact, FaultSpan, Overview, RunReport};
+use crate::story::causes::{earlier, is_sync, uses_promises};
+use crate::story::words::{self, join_list};
 use crate::story::{StepSeverity, StoryStep};
 use crate::world::fault::{Fault, MachineFault};
 
@@ -18,9 +18,10 @@ pub(super) fn steps(run: &RunReport, end: Instant) -> Vec<StoryStep> {
         _ => None,
     });
     let faults = run.overview.faults.iter().zip(began);
-    let matters = |span: &FaultSpan| span.from <= end && no_effect(&run.overview, span).is_none();
+    let matters =
+        |span: &FaultSpan| span.from <= end && why_no_effect(&run.overview, span).is_none();
     let steps = faults.filter(|(span, _)| matters(span)).map(|(span, number)| {
-        let text = describe(&run.overview, span, end) + &losses(run, number);
+        let text = describe(&run.overview, span, end) + &describe_losses(run, number);
         let text = text + &interruptions(run, number);
         let has_lied = disk_losses(run, number).any(|loss| loss.was_reported_durable);
         let severity = if has_lied { StepSeverity::Major } else { StepSeverity::None };
@@ -64,7 +65,7 @@ fn disk_losses(run: &RunReport, fault: u64) -> impl Iterator<Item = DiskLoss<'_>
 }
 
 /// The data that disks lost because of this fault.
-fn losses(run: &RunReport, fault: u64) -> String {
+fn describe_losses(run: &RunReport, fault: u64) -> String {
     let lost = disk_losses(run, fault).map(|loss| {
         let name = run.overview.name(loss.node);
         if loss.was_reported_durable {
@@ -77,14 +78,14 @@ fn losses(run: &RunReport, fault: u64) -> String {
             }
             data => {
                 let part = if loss.is_partial { "a part of it" } else { "it" };
-                format!("; {name} had not synced {}, and loses {part}", listed(data))
+                format!("; {name} had not synced {}, and loses {part}", join_list(data))
             }
         }
     });
     lost.collect()
 }
 
-/// The notes of nodes that this fault stopped while they changed their disk, unless the lost data says the same.
+/// The notes of nodes that this fault interrupted during a disk update. Left out where [`describe_losses`] names the data.
 fn interruptions(run: &RunReport, fault: u64) -> String {
     let notes = run.recording.trace.iter().filter_map(|event| {
         let Fact::Note(note) = &event.fact else { return None };
@@ -98,18 +99,14 @@ fn interruptions(run: &RunReport, fault: u64) -> String {
 
 /// The votes and log entries that a node had not synced when it stopped.
 fn unsynced(run: &RunReport, stopped: &Event, node: NodeId) -> Vec<String> {
-    let end = run.recording.trace.partition_point(|event| event.number < stopped.number);
-    let events = run.recording.trace[..end].iter().rev().filter(|event| event.node == Some(node));
-    let is_sync = |event: &&Event| {
-        matches!(event.fact, Fact::Disk { action: DiskAction::Sync, error: None, .. })
-    };
+    let events = earlier(run, stopped).filter(|event| event.node == Some(node));
     let (mut vote, mut entries) = (None, None);
     for event in events.take_while(|event| !is_sync(event)) {
         match event.fact {
             Fact::Claimed(Claim::Vote { generation, candidate }) => {
                 vote.get_or_insert_with(|| {
-                    let what = if gives_promises(run) { "promise to" } else { "vote for" };
-                    format!("its {what} {} in {generation}", run.overview.name(candidate))
+                    let noun = if uses_promises(run) { "promise to" } else { "vote for" };
+                    format!("its {noun} {} in {generation}", run.overview.name(candidate))
                 });
             }
             Fact::Claimed(Claim::Append { index, .. }) => {
@@ -131,23 +128,23 @@ fn unsynced(run: &RunReport, stopped: &Event, node: NodeId) -> Vec<String> {
 
 /// Describes a fault as a clause, with its duration if it ended before `end`.
 pub(crate) fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
-    let lasted = if span.to < end { span.to.since(span.from) } else { Duration::ZERO };
+    let duration = if span.to < end { span.to.since(span.from) } else { Duration::ZERO };
     let describe_fault =
-        |lasted| words::describe_fault(&span.fault, &span.nodes, &overview.cluster, lasted);
-    match no_effect(overview, span) {
-        Some(why) => format!("{} (without effect: {why})", describe_fault(Duration::ZERO)),
-        None => describe_fault(lasted),
+        |duration| words::describe_fault(&span.fault, &span.nodes, &overview.cluster, duration);
+    match why_no_effect(overview, span) {
+        Some(reason) => format!("{} (without effect: {reason})", describe_fault(Duration::ZERO)),
+        None => describe_fault(duration),
     }
 }
 
 /// The reason why a fault had no effect: a node that is down cannot crash or be paused, and a running node cannot start.
-fn no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static str> {
+fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static str> {
     let (at, starts) = (span.from, matches!(span.fault, Fault::Restart { .. }));
-    // A start ends the time for which a node is down, perhaps at once.
+    // A restart ends a downtime at the same instant, so for a restart the end of the downtime counts as down.
     let is_down = |node: &NodeId| {
-        let mut absences =
+        let mut downtimes =
             overview.downtimes.iter().filter(|it| it.node == *node && it.why != "pause");
-        absences.any(|it| it.from < at && (at < it.to || starts && at == it.to))
+        downtimes.any(|it| it.from < at && (at < it.to || starts && at == it.to))
     };
     match span.fault {
         Fault::Crash { .. } | Fault::Machine { effect: MachineFault::Pause, .. } => {
@@ -167,15 +164,15 @@ mod tests {
 
     /// Describes a fault of a node that is down from 1 s to 2 s.
     fn at(millis: u64, fault: Fault) -> String {
-        let moment = |millis: u64| Instant::from_nanos(millis * 1_000_000);
+        let instant = |millis: u64| Instant::from_nanos(millis * 1_000_000);
         let (node, why) = (NodeId(0), "crash");
-        let absence =
-            Downtime { node, why, exit_reason: "", from: moment(1_000), to: moment(2_000) };
+        let downtime =
+            Downtime { node, why, exit_reason: "", from: instant(1_000), to: instant(2_000) };
         let cluster = Cluster::of_size(1);
-        let overview = Overview { cluster, downtimes: vec![absence], ..Overview::default() };
-        let (from, to) = (moment(millis), Instant::MAX);
+        let overview = Overview { cluster, downtimes: vec![downtime], ..Overview::default() };
+        let (from, to) = (instant(millis), Instant::MAX);
         let span = FaultSpan { index: 0, fault, nodes: vec![node], cut_off: Vec::new(), from, to };
-        describe(&overview, &span, moment(9_000))
+        describe(&overview, &span, instant(9_000))
     }
 
     #[test]

@@ -4,12 +4,12 @@ use crate::history::{Operation, Phase, Value, functions};
 use crate::kernel::ids::NodeId;
 use crate::kernel::time::Instant;
 use crate::run::report::{Endpoint, Event, Fact, LeaderSpan, RunReport, Severity, ViolationReport};
+use crate::story::causes::elapsed_text;
 use crate::story::clients::{
-    is_read, is_still_read, named, newest_before, operations, staleness_allowed,
+    is_read, is_still_read, last_required_write, named_operations, operations, staleness_allowed,
 };
 use crate::story::names::noun;
-use crate::story::past::lasted;
-use crate::story::words::{span, with_thousands_separators};
+use crate::story::words::{format_duration, with_thousands_separators};
 
 /// The violation, prefixed with "Two leaders" or "Power failure" where that applies. `None` if it cannot be put in the terms of
 /// a client.
@@ -33,7 +33,7 @@ pub(super) fn headline(run: &RunReport, violation: &ViolationReport) -> Option<S
 /// The violation without its cause.
 pub(super) fn problem(run: &RunReport, violation: &ViolationReport) -> Option<String> {
     let all = &operations(run, Instant::from_nanos(violation.at_ns));
-    let first = named(all, violation).next()?;
+    let first = named_operations(all, violation).next()?;
     let (client, operation) = (first.invoked.client, &first.invoked.operation);
     let (noun, answer) = (noun(operation), first.ended.map(|ended| &ended.operation.value));
     Some(match &*violation.checker {
@@ -49,27 +49,27 @@ pub(super) fn problem(run: &RunReport, violation: &ViolationReport) -> Option<St
             }
             let reads = format!("{client} reads {returned} from key {key}");
             let age = staleness_allowed(run, first);
-            let newest = newest_before(all, first, age);
+            let newest = last_required_write(all, first, age);
             match newest.filter(|it| *returned != it.invoked.operation.value) {
                 None => format!("{reads}, which no order of the operations explains"),
                 Some(newest) => {
-                    let after = match lasted(newest.ended?.at, first.invoked.at) {
+                    let after = match elapsed_text(newest.ended?.at, first.invoked.at) {
                         none if none == "0 s" => "right after".into(),
                         elapsed => format!("{elapsed} after"),
                     };
-                    let (writer, change) =
-                        (newest.invoked.client, change(&newest.invoked.operation));
+                    let (writer, update_noun) =
+                        (newest.invoked.client, update_noun(&newest.invoked.operation));
                     let allowed = if age.is_zero() {
                         String::new()
                     } else {
-                        format!(", though the staleness bound is {}", span(age))
+                        format!(", though the staleness bound is {}", format_duration(age))
                     };
-                    format!("{reads}, {after} {writer}'s {change} was acknowledged{allowed}")
+                    format!("{reads}, {after} {writer}'s {update_noun} was acknowledged{allowed}")
                 }
             }
         }
         "snapshot-read" if operation.function == functions::BALANCES => {
-            format!("{client} reads accounts that add up to {}, not to 0", sum(answer?)?)
+            format!("{client} reads accounts that add up to {}, not to 0", balance_sum(answer?)?)
         }
         "no-lost-update" => format!("{client}'s acknowledged {noun} is lost"),
         "durability" => {
@@ -77,14 +77,14 @@ pub(super) fn problem(run: &RunReport, violation: &ViolationReport) -> Option<St
             match (violation.found.requests.len() as u64, is_readable) {
                 (1, true) => format!("the last leader lacks {client}'s acknowledged {noun}"),
                 (1, false) => format!("{client}'s acknowledged {noun} is lost"),
-                (all, true) => {
+                (count, true) => {
                     format!(
                         "the last leader lacks {} acknowledged writes",
-                        with_thousands_separators(all)
+                        with_thousands_separators(count)
                     )
                 }
-                (all, false) => {
-                    format!("{} acknowledged writes are lost", with_thousands_separators(all))
+                (count, false) => {
+                    format!("{} acknowledged writes are lost", with_thousands_separators(count))
                 }
             }
         }
@@ -99,7 +99,7 @@ pub(super) fn problem(run: &RunReport, violation: &ViolationReport) -> Option<St
 }
 
 /// An update as a noun, without its key.
-fn change(operation: &Operation) -> String {
+fn update_noun(operation: &Operation) -> String {
     match &*operation.function {
         functions::WRITE => format!("write of {}", operation.value),
         functions::DELETE => "deletion".into(),
@@ -108,7 +108,7 @@ fn change(operation: &Operation) -> String {
 }
 
 /// The sum of all balances.
-pub(super) fn sum(balances: &Value) -> Option<i64> {
+pub(super) fn balance_sum(balances: &Value) -> Option<i64> {
     let Value::List(pairs) = balances else { return None };
     let balance = |pair: &Value| match pair {
         Value::List(pair) => Some(pair.get(1)?.as_int().unwrap_or(0)),
@@ -133,8 +133,8 @@ fn has_two_leaders(run: &RunReport, violation: &ViolationReport) -> bool {
     leaders.iter().enumerate().any(|(index, old)| {
         let next = leaders[index + 1..].iter().find(|new| is_deposed(old, new));
         next.is_some_and(|next| {
-            let both = next.from..=old.to;
-            answers.iter().any(|(at, node)| *node == old.node && both.contains(at))
+            let overlap = next.from..=old.to;
+            answers.iter().any(|(at, node)| *node == old.node && overlap.contains(at))
         })
     })
 }

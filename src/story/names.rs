@@ -10,7 +10,7 @@ use crate::kernel::ids::RequestId;
 use crate::run::report::{Event, Fact, RunReport};
 
 /// The maximal number of causes between a request and its log entry.
-const CAUSES_MAX: usize = 32;
+const CAUSE_DEPTH_MAX: usize = 32;
 
 const NO_OP: &str = "the no-op of a new leader";
 const NEW_SESSION: &str = "new session";
@@ -27,7 +27,7 @@ pub(super) struct Names<'a> {
 }
 
 impl<'a> Names<'a> {
-    pub fn of(run: &'a RunReport) -> Self {
+    pub fn new(run: &'a RunReport) -> Self {
         let requests = run.recording.history.iter().filter(|event| event.phase == Phase::Invoke);
         let requests = requests.map(|event| {
             let client = run.overview.endpoint_name(run.overview.client(event.client));
@@ -41,8 +41,8 @@ impl<'a> Names<'a> {
             letters: RefCell::default(),
         };
         names.name_sessions();
-        // Applied entries name their request. Other entries need their cause, which is the same for entries that were appended
-        // together.
+        // An applied entry names its request, so those come first. The others are named by their cause, which is less exact:
+        // entries that were appended together share one.
         for event in &run.recording.trace {
             if let Fact::Claimed(Claim::Apply { digest, request: Some(request), .. }) = event.fact {
                 let name = names.request(request);
@@ -115,7 +115,7 @@ impl<'a> Names<'a> {
     /// The name of the request that caused an event, perhaps indirectly.
     pub fn request_of(&self, event: &Event) -> Option<String> {
         let mut cause = event.cause;
-        for _ in 0..CAUSES_MAX {
+        for _ in 0..CAUSE_DEPTH_MAX {
             if let Some(request) = self.arrivals.get(&cause) {
                 return Some(self.request(*request));
             }
@@ -140,17 +140,17 @@ impl<'a> Names<'a> {
     }
 
     /// Replaces the ids in a text by names.
-    pub fn put_into(&self, text: &str) -> String {
+    pub fn substitute(&self, text: &str) -> String {
         let mut words: Vec<String> = Vec::new();
         for word in self.run.with_names(text).split(' ') {
-            let core = word.trim_matches(|c: char| !c.is_alphanumeric());
-            let name = self.digests.get(core).or_else(|| self.requests.get(core));
-            if self.requests.contains_key(core) && words.last().is_some_and(|it| it == "request") {
+            let id = word.trim_matches(|c: char| !c.is_alphanumeric());
+            let name = self.digests.get(id).or_else(|| self.requests.get(id));
+            if self.requests.contains_key(id) && words.last().is_some_and(|it| it == "request") {
                 words.pop();
                 // "applies index 4 (c0's write) for c0's write" would say it twice.
                 if let ([.., entry, last], Some(name)) = (&words[..], name)
                     && last == "for"
-                    && word == core
+                    && word == id
                     && entry.contains(name)
                 {
                     words.pop();
@@ -158,9 +158,9 @@ impl<'a> Names<'a> {
                 }
             }
             words.push(match name {
-                Some(name) => word.replace(core, name),
-                None if is_digest(core) => word.replace(core, &self.letter(core)),
-                None if is_long_number(core) => word.replace(core, &format!("{}…", &core[..4])),
+                Some(name) => word.replace(id, name),
+                None if is_digest(id) => word.replace(id, &self.letter(id)),
+                None if is_long_number(id) => word.replace(id, &format!("{}…", &id[..4])),
                 None => word.to_owned(),
             });
         }
@@ -168,7 +168,7 @@ impl<'a> Names<'a> {
     }
 }
 
-/// Whether it is a random number, of which a few digits are enough.
+/// Long numbers are random ids, so a few digits are enough to tell them apart.
 fn is_long_number(word: &str) -> bool {
     word.len() >= 16 && word.bytes().all(|byte| byte.is_ascii_digit())
 }

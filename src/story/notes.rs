@@ -6,16 +6,15 @@ use crate::history::Value;
 use crate::kernel::ids::NodeId;
 use crate::kernel::time::Instant;
 use crate::run::report::{Endpoint, Event, Fact, Note, NoteKind, RunReport, ViolationReport};
-use crate::story::past::earlier;
+use crate::story::causes::earlier;
 use crate::story::{StepSeverity, StoryStep};
 
 /// A note that was made more often than this is routine, and only shown once.
-const ROUTINE: usize = 5;
+const REPEATS_MAX: usize = 5;
 
 /// The notes until this time, each with its event and its node.
-fn all(run: &RunReport, end: Instant) -> impl Iterator<Item = (&Event, NodeId, &Note)> {
-    let events = run.recording.trace.iter().take_while(move |event| event.at <= end);
-    events.filter_map(|event| match &event.fact {
+fn notes_until(run: &RunReport, end: Instant) -> impl Iterator<Item = (&Event, NodeId, &Note)> {
+    run.recording.events_until(end).filter_map(|event| match &event.fact {
         Fact::Note(note) => Some((event, event.node?, &**note)),
         _ => None,
     })
@@ -39,15 +38,15 @@ pub(super) fn steps(
     let evidence = evidence.filter_map(|event| run.recording.event(*event));
     let moments: Vec<_> = evidence.map(|event| (event.at, event.node)).collect();
     let mut replicated = SortedSet::new();
-    let notes = all(run, end).filter_map(|(event, node, note)| {
+    let notes = notes_until(run, end).filter_map(|(event, node, note)| {
         let is_proof = moments.contains(&(event.at, event.node));
         let is_decision = match note.kind {
             NoteKind::Decision | NoteKind::Files => true,
             NoteKind::Replicated => replicated.insert((&note.text, &note.contradicted_by)),
             NoteKind::Routine | NoteKind::Knows(_) | NoteKind::Members => false,
         };
-        let is_about = note.key.as_ref().is_none_or(|key| keys.contains(key));
-        let is_shown = is_decision && (is_proof || is_about);
+        let has_relevant_key = note.key.as_ref().is_none_or(|key| keys.contains(key));
+        let is_shown = is_decision && (is_proof || has_relevant_key);
         is_shown.then(|| (is_proof, step(run, event, node, note)))
     });
     let mut notes: Vec<(bool, StoryStep)> = notes.collect();
@@ -61,7 +60,11 @@ pub(super) fn steps(
     // Only the first of many equal notes is shown.
     let is_first = |step: &StoryStep| {
         let count = counts.get_mut(&step.text).expect("it was counted");
-        std::mem::replace(count, if *count > ROUTINE { 0 } else { *count }) > 0
+        let is_shown = *count > 0;
+        if *count > REPEATS_MAX {
+            *count = 0;
+        }
+        is_shown
     };
     notes.into_iter().map(|(_, step)| step).filter(is_first).collect()
 }
@@ -92,21 +95,27 @@ pub(super) fn missed_update(run: &RunReport, violation: &ViolationReport) -> Vec
         return Vec::new();
     }
     let end = Instant::from_nanos(violation.at_ns);
-    let mut known: SortedMap<(NodeId, NodeId), (&str, &Event)> = SortedMap::new();
-    for event in run.recording.trace.iter().take_while(|event| event.at <= end) {
+    let mut beliefs: SortedMap<(NodeId, NodeId), (&str, &Event)> = SortedMap::new();
+    for event in run.recording.events_until(end) {
         match (&event.fact, event.node) {
             (Fact::Note(note), Some(node)) => {
-                if let NoteKind::Knows(of) = note.kind {
-                    known.insert((node, of), (&note.text, event));
+                if let NoteKind::Knows(source) = note.kind {
+                    beliefs.insert((node, source), (&note.text, event));
                 }
             }
-            (Fact::Stopped(_), Some(node)) => known.retain(|(of, _), _| *of != node),
+            (Fact::Stopped(_), Some(node)) => beliefs.retain(|(holder, _), _| *holder != node),
             _ => {}
         }
     }
-    let missed = known.iter().filter_map(|((node, of), (belief, _))| {
-        let (truth, announcement) = *known.get(&(*of, *of)).filter(|(truth, _)| truth != belief)?;
-        Some((announcement, lost_update(run, announcement, (*of, *node))?, truth, (*of, *node)))
+    let missed = beliefs.iter().filter_map(|((node, source), (belief, _))| {
+        let (truth, announcement) =
+            *beliefs.get(&(*source, *source)).filter(|(truth, _)| truth != belief)?;
+        Some((
+            announcement,
+            lost_update(run, announcement, *source, *node)?,
+            truth,
+            (*source, *node),
+        ))
     });
     let Some((announcement, lost, truth, (sender, node))) =
         missed.max_by_key(|(announcement, ..)| announcement.number)
@@ -126,10 +135,10 @@ pub(super) fn missed_update(run: &RunReport, violation: &ViolationReport) -> Vec
 fn lost_update(
     run: &RunReport,
     announcement: &Event,
-    (from, to): (NodeId, NodeId),
+    from: NodeId,
+    to: NodeId,
 ) -> Option<StoryStep> {
-    let since = run.recording.trace.partition_point(|event| event.number < announcement.number);
-    let after = &run.recording.trace[since..];
+    let after = run.recording.events_from(announcement.number);
     let ends = (Endpoint(from.0), Endpoint(to.0));
     let is_sent =
         |it: &&Event| matches!(it.fact, Fact::Sent { from, to, .. } if (from, to) == ends);

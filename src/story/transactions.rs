@@ -12,47 +12,55 @@ use crate::story::{StepSeverity, StoryStep};
 struct Transaction<'a> {
     begun: &'a Event,
     participants: usize,
-    agreed: SortedSet<u64>,
-    first: Option<&'a Event>,
-    done: SortedSet<u64>,
+    voted_yes: SortedSet<u64>,
+    first_commit: Option<&'a Event>,
+    committed: SortedSet<u64>,
 }
 
 /// A step for each transaction that one participant committed before all had voted yes, and that some participant had still not
 /// committed at `end`.
-pub(super) fn half_done(run: &RunReport, end: Instant, names: &Names<'_>) -> Vec<StoryStep> {
+pub(super) fn partial_commits(run: &RunReport, end: Instant, names: &Names<'_>) -> Vec<StoryStep> {
     let mut all: SortedMap<u64, Transaction<'_>> = SortedMap::new();
-    for event in run.recording.trace.iter().take_while(|event| event.at <= end) {
+    for event in run.recording.events_until(end) {
         let Fact::Claimed(Claim::Agreement(claim)) = event.fact else { continue };
         match claim {
             Agreement::Began { transaction, participants } => {
-                let (participants, agreed) = (participants as usize, SortedSet::new());
-                let done = SortedSet::new();
-                let new = Transaction { begun: event, participants, agreed, first: None, done };
+                let (participants, voted_yes) = (participants as usize, SortedSet::new());
+                let committed = SortedSet::new();
+                let new = Transaction {
+                    begun: event,
+                    participants,
+                    voted_yes,
+                    first_commit: None,
+                    committed,
+                };
                 all.insert(transaction, new);
             }
             Agreement::Voted { transaction, participant, vote: CommitVote::Yes } => {
-                if let Some(it) = all.get_mut(&transaction).filter(|it| it.first.is_none()) {
-                    it.agreed.insert(participant);
+                if let Some(state) =
+                    all.get_mut(&transaction).filter(|state| state.first_commit.is_none())
+                {
+                    state.voted_yes.insert(participant);
                 }
             }
             Agreement::Decided { transaction, participant, decision: Decision::Commit } => {
-                if let Some(it) = all.get_mut(&transaction) {
-                    it.first.get_or_insert(event);
-                    it.done.insert(participant);
+                if let Some(state) = all.get_mut(&transaction) {
+                    state.first_commit.get_or_insert(event);
+                    state.committed.insert(participant);
                 }
             }
             _ => {}
         }
     }
-    let is_half_done = |it: &&Transaction<'_>| {
-        it.done.len() < it.participants && it.agreed.len() < it.participants
+    let is_partial = |state: &&Transaction<'_>| {
+        state.committed.len() < state.participants && state.voted_yes.len() < state.participants
     };
-    let half_done = all.values().filter(is_half_done);
-    let steps = half_done.filter_map(|it| {
-        let first = it.first?;
-        let (node, request) = (run.overview.name(first.node?), names.request_of(it.begun)?);
+    let steps = all.values().filter(is_partial).filter_map(|state| {
+        let first_commit = state.first_commit?;
+        let (node, request) =
+            (run.overview.name(first_commit.node?), names.request_of(state.begun)?);
         let text = format!("{node} executes its part of {request}");
-        let step = StoryStep::new(first.at, text, [first.number]);
+        let step = StoryStep::new(first_commit.at, text, [first_commit.number]);
         Some(
             step.contradicted_by("another part has not been executed yet")
                 .with_severity(StepSeverity::Minor),

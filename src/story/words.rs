@@ -1,6 +1,5 @@
 //! Describes faults, lists and durations.
 
-use std::fmt::Write;
 use std::time::Duration;
 
 use crate::kernel::distribution::Distribution;
@@ -17,7 +16,7 @@ pub(super) fn describe_fault(
     fault: &Fault,
     nodes: &[NodeId],
     cluster: &Cluster,
-    lasted: Duration,
+    duration: Duration,
 ) -> String {
     let restart = match fault {
         Fault::Crash { restart, .. } => *restart,
@@ -26,38 +25,42 @@ pub(super) fn describe_fault(
     };
     // If the time is random, it differs from node to node.
     let is_random = restart.is_some_and(|it| !matches!(it, Distribution::Constant(_)));
-    let most = if is_random && nodes.len() > 1 { "up to " } else { "" };
-    let lasts =
-        &if lasted.is_zero() { String::new() } else { format!(" for {most}{}", span(lasted)) };
-    let whom = listed(nodes.iter().map(|&node| cluster.name(node).to_owned()).collect());
-    let each = if nodes.len() > 1 { format!("each of {whom}") } else { whom.clone() };
+    let up_to = if is_random && nodes.len() > 1 { "up to " } else { "" };
+    let lasts = &if duration.is_zero() {
+        String::new()
+    } else {
+        format!(" for {up_to}{}", format_duration(duration))
+    };
+    let names = join_list(nodes.iter().map(|&node| cluster.name(node).to_owned()).collect());
+    let each = if nodes.len() > 1 { format!("each of {names}") } else { names.clone() };
     match fault {
         Fault::Partition(partition) => {
-            format!("{}{lasts}", partition_effect(partition, &whom, cluster))
+            format!("{}{lasts}", partition_effect(partition, &names, cluster))
         }
         Fault::Link(LinkFault { from, to, both_ways, change }) => {
-            let (from, to) = (target(from, cluster), target(to, cluster));
+            let (from, to) = (describe_target(from, cluster), describe_target(to, cluster));
             let back = if *both_ways { " and back" } else { "" };
             format!("the links from {from} to {to}{back} {}{lasts}", link_effect(change))
         }
         Fault::DropMessage(drop) => {
             let kind = drop.kind.as_deref().unwrap_or("message");
-            let (from, to) = (target(&drop.from, cluster), target(&drop.to, cluster));
+            let (from, to) =
+                (describe_target(&drop.from, cluster), describe_target(&drop.to, cluster));
             match drop.nth {
                 0 | 1 => format!("the next {kind} from {from} to {to} is lost"),
                 nth => format!("{kind} number {nth} from now on, from {from} to {to}, is lost"),
             }
         }
-        Fault::Crash { .. } if nodes.len() > 1 => format!("{whom} crash{lasts}"),
-        Fault::Crash { .. } => format!("{whom} crashes{lasts}"),
-        Fault::PowerFailure(_) => format!("power fails at {whom}{lasts}"),
+        Fault::Crash { .. } if nodes.len() > 1 => format!("{names} crash{lasts}"),
+        Fault::Crash { .. } => format!("{names} crashes{lasts}"),
+        Fault::PowerFailure(_) => format!("power fails at {names}{lasts}"),
         Fault::Restart { .. } => format!("{each} is started"),
         Fault::Wipe { .. } => format!("the disk of {each} is replaced by an empty one"),
-        Fault::Swizzle { .. } => format!("half of {whom} fail one after the other{lasts}"),
+        Fault::Swizzle { .. } => format!("half of {names} fail one after the other{lasts}"),
         Fault::Machine { effect, .. } => match effect {
             MachineFault::Pause => format!("{each} is paused{lasts}"),
             MachineFault::SlowCpu(handler) => {
-                format!("each handler of {whom} takes {}{lasts}", span(*handler))
+                format!("each handler of {names} takes {}{lasts}", format_duration(*handler))
             }
             MachineFault::Point(name) => {
                 format!("the fault point `{name}` fires on {each}{lasts}")
@@ -71,114 +74,119 @@ pub(super) fn describe_fault(
                 format!("the clock of {each} {}{lasts}", clock_effect(effect))
             }
         },
-        Fault::Reconfigure { .. } => format!("the administrator changes the members to {whom}"),
-        Fault::Heal { .. } => format!("all faults on {whom} end"),
+        Fault::Reconfigure { .. } => format!("the administrator changes the members to {names}"),
+        Fault::Heal { .. } => format!("all faults on {names} end"),
     }
 }
 
-fn partition_effect(partition: &Partition, whom: &str, cluster: &Cluster) -> String {
-    let what = match partition.mode {
+fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> String {
+    let state = match partition.mode {
         PartitionMode::Cut => "cut",
         PartitionMode::Stalled => "stalled",
         PartitionMode::Slowed(_) => "slow",
     };
-    let what = match partition.flapping.map(span) {
-        Some(turn) => format!("{what}, {turn} on and {turn} off,"),
-        None => what.to_owned(),
+    let state = match partition.flapping.map(format_duration) {
+        Some(turn) => format!("{state}, {turn} on and {turn} off,"),
+        None => state.to_owned(),
     };
     match &partition.shape {
         Split::Sides(sides) => {
             let side = |side: &Target| match side {
-                Target::List(nodes) if nodes.len() > 1 => format!("({})", target(side, cluster)),
-                side => target(side, cluster),
+                Target::List(nodes) if nodes.len() > 1 => {
+                    format!("({})", describe_target(side, cluster))
+                }
+                side => describe_target(side, cluster),
             };
             let sides: Vec<String> = sides.iter().map(side).collect();
-            format!("the links between {} are {what}", listed(sides))
+            format!("the links between {} are {state}", join_list(sides))
         }
-        Split::Isolate(_) => format!("the links between {whom} and everybody else are {what}"),
+        Split::Isolate(_) => format!("the links between {names} and everybody else are {state}"),
         Split::OneWay(from, to) => {
-            let (from, to) = (target(from, cluster), target(to, cluster));
-            format!("the links from {from} to {to} are {what}")
+            let (from, to) = (describe_target(from, cluster), describe_target(to, cluster));
+            format!("the links from {from} to {to} are {state}")
         }
-        Split::Pairs(pairs) if pairs.is_empty() => format!("no links are {what}"),
+        Split::Pairs(pairs) if pairs.is_empty() => format!("no links are {state}"),
         Split::Pairs(pairs) => {
             let pair =
                 |&(a, b): &(NodeId, NodeId)| format!("{} | {}", cluster.name(a), cluster.name(b));
-            format!("the links {} are {what}", listed(pairs.iter().map(pair).collect()))
+            format!("the links {} are {state}", join_list(pairs.iter().map(pair).collect()))
         }
         // They are resolved to sides or pairs when the fault begins.
         Split::RandomSides | Split::Bridge(_) | Split::RingMajority => {
-            format!("some links of {whom} are {what}")
+            format!("some links of {names} are {state}")
         }
     }
 }
 
 fn link_effect(change: &LinkChange) -> String {
-    let harms = [
+    let effects = [
         change.delay.map(|_| "are slow".to_owned()),
         share("lose messages", change.loss),
         share("repeat messages", change.duplication),
         share("damage messages", change.corruption),
         change.bandwidth.map(|_| "have little bandwidth".to_owned()),
     ];
-    harms_listed(harms)
+    join_effects(effects)
 }
 
-fn harms_listed<const N: usize>(harms: [Option<String>; N]) -> String {
-    let harms: Vec<String> = harms.into_iter().flatten().collect();
-    if harms.is_empty() { "work without faults".into() } else { listed(harms) }
+fn join_effects<const N: usize>(effects: [Option<String>; N]) -> String {
+    let effects: Vec<String> = effects.into_iter().flatten().collect();
+    if effects.is_empty() { "work without faults".into() } else { join_list(effects) }
 }
 
 /// An effect, with the percentage of the messages or operations that it hits; `None` if it hits none.
-fn share(what: &str, of_them: Option<Probability>) -> Option<String> {
-    let percent = of_them.filter(|it| !it.is_never())?.as_f64() * 100.0;
+fn share(effect: &str, probability: Option<Probability>) -> Option<String> {
+    let percent = probability.filter(|it| !it.is_never())?.as_f64() * 100.0;
     let part = if percent < 1.0 { format!("{percent:.2}") } else { format!("{percent:.0}") };
-    Some(if percent < 100.0 { format!("{what} ({part} %)") } else { what.to_owned() })
+    Some(if percent < 100.0 { format!("{effect} ({part} %)") } else { effect.to_owned() })
 }
 
 fn disk_effect(effect: &DiskFault) -> String {
-    let some = |what: &str, is_there: bool| is_there.then(|| what.to_owned());
-    let harms = [
+    let flag = |text: &str, applies: bool| applies.then(|| text.to_owned());
+    let effects = [
         share("fails to sync", effect.sync_failure),
         share("lies about syncs", effect.lying_sync),
         share("fails to read", effect.read_error),
         share("fails to write", effect.write_error),
-        some("is full", effect.full == Some(true)),
+        flag("is full", effect.full == Some(true)),
         effect.slower.map(|times| format!("is {times} times slower")),
-        some("is stalled", effect.stalled == Some(true)),
-        some("flips bits", effect.bit_rot.is_some()),
+        flag("is stalled", effect.stalled == Some(true)),
+        flag("flips bits", effect.bit_rot.is_some()),
         share("writes to the wrong place", effect.misdirected_write),
-        some("loses sectors", effect.latent_sectors.is_some()),
+        flag("loses sectors", effect.latent_sectors.is_some()),
     ];
-    harms_listed(harms)
+    join_effects(effects)
 }
 
 fn clock_effect(effect: &ClockFault) -> String {
     let mut text = Vec::new();
     if let Some(step) = effect.step {
-        let by = span(Duration::from_nanos(step.unsigned_abs()));
+        let by = format_duration(Duration::from_nanos(step.unsigned_abs()));
         text.push(format!("jumps {} by {by}", if step < 0 { "back" } else { "forward" }));
     }
     if let Some(drift) = effect.drift_ppm {
         text.push(format!("drifts by {drift} ppm"));
     }
     if let Some(bound) = effect.bound {
-        text.push(format!("claims an error of at most {}", span(bound)));
+        text.push(format!("claims an error of at most {}", format_duration(bound)));
     }
-    listed(text)
+    join_list(text)
 }
 
-fn target(target_: &Target, cluster: &Cluster) -> String {
-    match target_ {
+fn describe_target(target: &Target, cluster: &Cluster) -> String {
+    match target {
         Target::Node(node) => cluster.name(*node).to_owned(),
         Target::Region(region) => {
             let region = &cluster.regions[*region];
             let nodes = region.nodes.iter().map(|&node| cluster.name(node).to_owned()).collect();
-            format!("{} ({})", region.name, listed(nodes))
+            format!("{} ({})", region.name, join_list(nodes))
         }
-        Target::List(parts) => listed(parts.iter().map(|one| target(one, cluster)).collect()),
+        Target::List(parts) => {
+            join_list(parts.iter().map(|one| describe_target(one, cluster)).collect())
+        }
         Target::OneOf(parts) => {
-            let parts: Vec<String> = parts.iter().map(|one| target(one, cluster)).collect();
+            let parts: Vec<String> =
+                parts.iter().map(|one| describe_target(one, cluster)).collect();
             parts.join(" or ")
         }
         role => format!("{role:?}").to_lowercase(),
@@ -186,14 +194,9 @@ fn target(target_: &Target, cluster: &Cluster) -> String {
 }
 
 /// Joins items as in a sentence.
-pub(super) fn listed(mut items: Vec<String>) -> String {
+pub(super) fn join_list(mut items: Vec<String>) -> String {
     let Some(last) = items.pop() else { return "nobody".to_owned() };
-    if items.is_empty() {
-        return last;
-    }
-    let mut text = items.join(", ");
-    write!(text, " and {last}").expect("writing to a string cannot fail");
-    text
+    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
 }
 
 /// A number with thousands separators.
@@ -210,14 +213,14 @@ pub(crate) fn with_thousands_separators(number: u64) -> String {
 }
 
 /// A span of time, rounded down to the millisecond, or to the microsecond if it is shorter than a millisecond.
-pub(super) fn span(span: Duration) -> String {
+pub(super) fn format_duration(span: Duration) -> String {
     let (seconds, millis) = (span.as_secs(), span.subsec_millis());
     match (seconds, millis) {
         (0, 0) if span.is_zero() => "0 s".into(),
         (0, 0) => format!("{} us", span.subsec_micros()),
         (0, _) => format!("{millis} ms"),
         (_, 0) => format!("{seconds} s"),
-        _ => format!("{seconds}.{}", format!("{millis:03}").trim_end_matches('0')) + " s",
+        _ => format!("{seconds}.{} s", format!("{millis:03}").trim_end_matches('0')),
     }
 }
 

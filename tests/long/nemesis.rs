@@ -10,7 +10,7 @@ use elara::kernel::random::Probability;
 use elara::kernel::time::Instant;
 use elara::run::options::RunOptions;
 use elara::run::report::{Overview, RunVerdict};
-use elara::run::{drawn, expand};
+use elara::run::{expand, resolve_swarm};
 use elara::scenario::Scenario;
 use elara::scenario::nemesis::line;
 use elara::system::{Assumption, Description};
@@ -238,7 +238,7 @@ fn a_swarm_can_keep_or_lose_what_is_under_way_when_a_link_is_cut() {
 fn the_drawn_scenario_is_valid_and_its_run_is_the_same_run() {
     let scenario = swarming();
     for seed in 1..=8 {
-        let spelled_out = reread(&drawn(&scenario, seed));
+        let spelled_out = reread(&resolve_swarm(&scenario, seed));
         assert!(!matches!(spelled_out.nemesis, Nemesis::Swarm(_)));
         let expanded = reread(&expand(&scenario, seed).expect("few faults"));
         let [one, other, third] =

@@ -10,7 +10,7 @@ use crate::run::report::RunVerdict;
 pub enum ShrinkError {
     /// The scenario cannot be run.
     Run(RunError),
-    /// The run does not fail, or not by this checker.
+    /// The run does not fail, or this checker finds no violation.
     DoesNotFail {
         /// The seed.
         seed: u64,
@@ -19,7 +19,7 @@ pub enum ShrinkError {
         /// The verdict.
         verdict: RunVerdict,
         /// The checkers that found violations.
-        objecting: Vec<String>,
+        violated: Vec<String>,
     },
     /// The checker also finds a violation in the other program.
     FailsInOtherProgram {
@@ -38,10 +38,10 @@ impl fmt::Display for ShrinkError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Run(error) => error.fmt(f),
-            Self::DoesNotFail { seed, checker: Some(checker), objecting, .. }
-                if !objecting.is_empty() =>
+            Self::DoesNotFail { seed, checker: Some(checker), violated, .. }
+                if !violated.is_empty() =>
             {
-                let others = objecting.join(", ");
+                let others = violated.join(", ");
                 write!(f, "{checker} finds no violation with seed {seed}; choose {others} instead")
             }
             Self::DoesNotFail { seed, verdict: RunVerdict::Unknown, .. } => write!(

@@ -27,14 +27,14 @@ pub fn explain(
     scenario: &Scenario,
     checker: &str,
 ) -> Result<ExplainedRun, ShrinkError> {
-    let keep = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let report = run_valid(system, scenario, &keep).map_err(ShrinkError::Run)?;
+    let options = RunOptions { keep_trace: true, ..RunOptions::default() };
+    let report = run_valid(system, scenario, &options).map_err(ShrinkError::Run)?;
     let Some(found) = violation_by(&report, checker) else {
         return Err(ShrinkError::DoesNotFail {
             seed: scenario.seed,
             checker: Some(checker.to_owned()),
             verdict: report.verdict,
-            objecting: violated_checkers(&report),
+            violated: violated_checkers(&report),
         });
     };
     let story = Story::of(scenario, &report, found);

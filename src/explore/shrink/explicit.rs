@@ -3,9 +3,9 @@
 //! Each step is a candidate like any other: if the explicit scenario does not fail, that part stays random.
 
 use crate::client::script::{ScriptedOperation, script_of};
-use crate::explore::shrink::lists::{self, clients_of};
-use crate::explore::shrink::simpler::constant;
-use crate::explore::shrink::{ScenarioEdit, Shrinker, set};
+use crate::explore::shrink::lists::{self, client_count};
+use crate::explore::shrink::simplify::constant;
+use crate::explore::shrink::{ScenarioEdit, Shrinker, edit};
 use crate::kernel::distribution::Distribution;
 use crate::run::options::RunOptions;
 use crate::run::report::FaultSpan;
@@ -19,26 +19,30 @@ use crate::world::network::fates::fates_of;
 const MESSAGES_MAX: usize = 20;
 
 /// Keeps only the faults that took effect, fixes their random draws, and turns the operations into a script.
-pub(super) fn write_down(shrinker: &mut Shrinker<'_>) {
+pub(super) fn fix_faults_and_operations(shrinker: &mut Shrinker<'_>) {
     let spans = &shrinker.report().overview.faults;
     let effective: Vec<usize> = spans.iter().map(|span| span.index as usize).collect();
     let script = script(shrinker);
-    shrinker.pass(vec![
-        set(fix_draws),
-        set(move |it| it.workload.script = it.workload.script.take().or(Some(script.clone()))),
-        set(move |it| {
+    shrinker.apply_all(vec![
+        edit(fix_stream_ids),
+        edit(move |scenario| {
+            scenario.workload.script = scenario.workload.script.take().or(Some(script.clone()));
+        }),
+        edit(move |scenario| {
             let mut index = 0;
-            it.faults.retain(|_| {
+            scenario.faults.retain(|_| {
                 index += 1;
                 effective.contains(&(index - 1))
             });
         }),
-        set(|it| it.faults.iter_mut().for_each(|fault| fault.can_be_held_back = false)),
+        edit(|scenario| {
+            scenario.faults.iter_mut().for_each(|fault| fault.can_be_held_back = false);
+        }),
     ]);
 }
 
-/// Numbers the random stream of each fault, so that its draws stay the same when other faults are removed.
-fn fix_draws(scenario: &mut Scenario) {
+/// Gives each fault a fixed random stream, so that its draws stay the same when other faults are removed.
+fn fix_stream_ids(scenario: &mut Scenario) {
     for (index, fault) in scenario.faults.iter_mut().enumerate() {
         fault.stream_id.get_or_insert(index as u64);
     }
@@ -46,26 +50,26 @@ fn fix_draws(scenario: &mut Scenario) {
 
 /// The operations that clients invoke in the best scenario, with their times and nodes.
 pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
-    let report = shrinker.runner.traced(shrinker.best());
-    script_of(&report.recording.trace, clients_of(shrinker.best()), report.audit())
+    let report = shrinker.runner.run_with_trace(shrinker.best());
+    script_of(&report.recording.trace, client_count(shrinker.best()), report.audit())
 }
 
 /// Makes the fates of the important messages explicit, if they are still random. Returns whether it did.
-pub(super) fn name_messages(shrinker: &mut Shrinker<'_>, system: &dyn System) -> bool {
+pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System) -> bool {
     let random = shrinker.best.clone();
     let network = &random.scenario.network;
     let Distribution::Constant(delay) = constant(network.link.delay) else { return false };
     if network.without_chance(delay) == *network {
         return false;
     }
-    let keep = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let Ok(run) = run_valid(system, &random.scenario, &keep) else { return false };
+    let options = RunOptions { keep_trace: true, ..RunOptions::default() };
+    let Ok(run) = run_valid(system, &random.scenario, &options) else { return false };
     let mut explicit = network.without_chance(delay);
     explicit.fates = fates_of(&run.recording.trace, random.scenario.cluster.size());
-    if !shrinker.pass(vec![set(move |it| it.network = explicit.clone())]) {
+    if !shrinker.apply_all(vec![edit(move |scenario| scenario.network = explicit.clone())]) {
         return false;
     }
-    lists::messages(shrinker);
+    lists::remove_fates(shrinker);
     // A long list explains less than a probability.
     let is_short = shrinker.best().network.fates.len() <= MESSAGES_MAX;
     if !is_short {
@@ -76,16 +80,16 @@ pub(super) fn name_messages(shrinker: &mut Shrinker<'_>, system: &dyn System) ->
 
 /// Replaces roles, random shapes and triggers by the actual nodes and times, or only by the nodes if the failure needs the
 /// trigger.
-pub(super) fn name_nodes(shrinker: &mut Shrinker<'_>) {
+pub(super) fn fix_fault_targets(shrinker: &mut Shrinker<'_>) {
     let mut edits: Vec<ScenarioEdit> = Vec::new();
     for FaultSpan { index, fault, from, .. } in &shrinker.report().overview.faults {
         let (index, fault, from) = (*index as usize, fault.clone(), *from);
-        let named = fault.clone();
-        edits.push(set(move |it| {
-            let scheduled = &mut it.faults[index];
-            (scheduled.fault, scheduled.at, scheduled.trigger) = (named.clone(), from, None);
+        let resolved = fault.clone();
+        edits.push(edit(move |scenario| {
+            let scheduled = &mut scenario.faults[index];
+            (scheduled.fault, scheduled.at, scheduled.trigger) = (resolved.clone(), from, None);
         }));
-        edits.push(set(move |it| it.faults[index].fault = fault.clone()));
+        edits.push(edit(move |scenario| scenario.faults[index].fault = fault.clone()));
     }
-    shrinker.pass(edits);
+    shrinker.apply_all(edits);
 }

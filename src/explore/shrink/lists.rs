@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use crate::explore::shrink::node_removal::{with_link_ends, without_node};
+use crate::explore::shrink::node_removal::{map_link_ends, without_node};
 use crate::explore::shrink::{ScenarioEdit, Shrinker};
 use crate::kernel::ids::ClientId;
 use crate::scenario::Scenario;
 use crate::world::network::fates::LinkEnd;
 
 /// Removes the faults that the failure does not need.
-pub(super) fn faults(shrinker: &mut Shrinker<'_>) -> bool {
+pub(super) fn remove_faults(shrinker: &mut Shrinker<'_>) -> bool {
     let all = shrinker.best().faults.clone();
     shrinker.minimize(all.len(), |scenario, kept| {
         scenario.faults = kept.iter().map(|&index| all[index].clone()).collect();
@@ -17,7 +17,7 @@ pub(super) fn faults(shrinker: &mut Shrinker<'_>) -> bool {
 }
 
 /// Switches patterns on again if the failure does not need them off.
-pub(super) fn patterns(shrinker: &mut Shrinker<'_>) -> bool {
+pub(super) fn restore_patterns(shrinker: &mut Shrinker<'_>) -> bool {
     let all = shrinker.best().without.clone();
     shrinker.minimize(all.len(), |scenario, kept| {
         scenario.without = kept.iter().map(|&index| all[index].clone()).collect();
@@ -25,7 +25,7 @@ pub(super) fn patterns(shrinker: &mut Shrinker<'_>) -> bool {
 }
 
 /// Removes the explicit fates that the failure does not need.
-pub(super) fn messages(shrinker: &mut Shrinker<'_>) -> bool {
+pub(super) fn remove_fates(shrinker: &mut Shrinker<'_>) -> bool {
     let all = shrinker.best().network.fates.clone();
     shrinker.minimize(all.len(), |scenario, kept| {
         scenario.network.fates = kept.iter().map(|&index| all[index]).collect();
@@ -33,36 +33,35 @@ pub(super) fn messages(shrinker: &mut Shrinker<'_>) -> bool {
 }
 
 /// Removes clients without operations, and merges pairs of clients.
-pub(super) fn clients(shrinker: &mut Shrinker<'_>) -> bool {
-    let count = clients_of(shrinker.best());
-    let idle = (0..count).rev().map(|client| edit(move |it| without_client(it, client)));
+pub(super) fn remove_clients(shrinker: &mut Shrinker<'_>) -> bool {
+    let count = client_count(shrinker.best());
+    let idle = (0..count).rev().map(|client| fallible_edit(move |it| without_client(it, client)));
     let merged = (1..count).rev().flat_map(|from| {
-        (0..from)
-            .map(move |to| edit(move |it| with_client_merged(it, from, to).map(with_extra_time)))
-    });
-    let all = edit(|scenario| {
-        let count = clients_of(scenario);
-        (0..count).rev().try_fold(scenario.clone(), |it, client| {
-            Some(without_client(&it, client).unwrap_or(it))
+        (0..from).map(move |to| {
+            fallible_edit(move |it| with_client_merged(it, from, to).map(with_extra_time))
         })
     });
-    let changed = shrinker.pass(std::iter::once(all).chain(idle).collect());
+    let all_idle = fallible_edit(|scenario| {
+        let clients = (0..client_count(scenario)).rev();
+        Some(clients.fold(scenario.clone(), |it, client| without_client(&it, client).unwrap_or(it)))
+    });
+    let changed = shrinker.apply_all(std::iter::once(all_idle).chain(idle).collect());
     // Merging tries each pair, which takes too long with many clients.
-    let few = clients_of(shrinker.best()) <= CLIENTS_MERGED_MAX;
-    (few && shrinker.pass(merged.collect())) || changed
+    let is_few = client_count(shrinker.best()) <= CLIENTS_MERGED_MAX;
+    (is_few && shrinker.apply_all(merged.collect())) || changed
 }
 
 /// The maximal number of clients to merge.
 const CLIENTS_MERGED_MAX: u32 = 8;
-/// Extra time: with fewer nodes, a client may have to ask another one first, and with fewer clients, each has more to do. Later
-/// passes remove it.
+/// Added to the run after a node or a client is removed: clients may need redirects, or have more to do. Later passes remove
+/// it again.
 const EXTRA_TIME: Duration = Duration::from_secs(2);
 
-fn edit(change: impl Fn(&Scenario) -> Option<Scenario> + Sync + 'static) -> ScenarioEdit {
+fn fallible_edit(change: impl Fn(&Scenario) -> Option<Scenario> + Sync + 'static) -> ScenarioEdit {
     Box::new(change)
 }
 
-pub(super) fn clients_of(scenario: &Scenario) -> u32 {
+pub(super) fn client_count(scenario: &Scenario) -> u32 {
     scenario.workload.clients.iter().map(|group| group.count).sum()
 }
 
@@ -70,7 +69,7 @@ pub(super) fn clients_of(scenario: &Scenario) -> u32 {
 fn without_client(scenario: &Scenario, removed: u32) -> Option<Scenario> {
     let mut smaller = scenario.clone();
     let script = smaller.workload.script.as_mut()?;
-    if script.iter().any(|entry| entry.client == removed) || removed >= clients_of(scenario) {
+    if script.iter().any(|entry| entry.client == removed) || removed >= client_count(scenario) {
         return None;
     }
     for entry in script.iter_mut().filter(|entry| entry.client > removed) {
@@ -84,7 +83,7 @@ fn without_client(scenario: &Scenario, removed: u32) -> Option<Scenario> {
     })?;
     group.count -= 1;
     groups.retain(|group| group.count > 0);
-    with_link_ends(&mut smaller, |link_end| match link_end {
+    map_link_ends(&mut smaller, |link_end| match link_end {
         LinkEnd::Client(client) if client.0 == removed => None,
         LinkEnd::Client(client) if client.0 > removed => {
             Some(LinkEnd::Client(ClientId(client.0 - 1)))
@@ -98,7 +97,7 @@ fn without_client(scenario: &Scenario, removed: u32) -> Option<Scenario> {
 fn with_client_merged(scenario: &Scenario, from: u32, to: u32) -> Option<Scenario> {
     let mut merged = scenario.clone();
     let script = merged.workload.script.as_mut()?;
-    if !script.iter().any(|entry| entry.client == from) || from >= clients_of(scenario) {
+    if !script.iter().any(|entry| entry.client == from) || from >= client_count(scenario) {
         return None;
     }
     for entry in script.iter_mut().filter(|entry| entry.client == from) {
@@ -110,29 +109,29 @@ fn with_client_merged(scenario: &Scenario, from: u32, to: u32) -> Option<Scenari
 
 /// Removes the nodes that the failure does not need. A system that elects leaders never shrinks to two nodes, because both would
 /// have to be up.
-pub(super) fn nodes(shrinker: &mut Shrinker<'_>) -> bool {
-    let elects = !shrinker.report().overview.leaders.is_empty();
+pub(super) fn remove_nodes(shrinker: &mut Shrinker<'_>) -> bool {
+    let elects_leaders = !shrinker.report().overview.leaders.is_empty();
     let nodes = |shrinker: &Shrinker<'_>| shrinker.best().cluster.nodes().collect::<Vec<_>>();
     let all = nodes(shrinker);
     // Pairs first, so that an odd number of voters stays odd.
-    let pairs = all.iter().rev().filter(|_| !elects || all.len() != 4).flat_map(|&one| {
+    let pairs = all.iter().rev().filter(|_| !elects_leaders || all.len() != 4).flat_map(|&one| {
         let others = all.iter().rev().filter(move |&&other| other < one);
         others.flat_map(move |&other| {
             also_with_extra_time(move |it| without_node(&without_node(it, one)?, other))
         })
     });
-    let changed = shrinker.pass_until_first(&pairs.collect::<Vec<_>>());
+    let changed = shrinker.apply_first(&pairs.collect::<Vec<_>>());
     let all = nodes(shrinker);
-    let single = all.iter().rev().filter(|_| !elects || all.len() != 3);
+    let single = all.iter().rev().filter(|_| !elects_leaders || all.len() != 3);
     let single = single.flat_map(|&node| also_with_extra_time(move |it| without_node(it, node)));
-    shrinker.pass_until_first(&single.collect::<Vec<_>>()) || changed
+    shrinker.apply_first(&single.collect::<Vec<_>>()) || changed
 }
 
 /// The edit, and the same edit with extra time.
 fn also_with_extra_time(
     change: impl Fn(&Scenario) -> Option<Scenario> + Copy + Sync + 'static,
 ) -> [ScenarioEdit; 2] {
-    [edit(change), edit(move |it| change(it).map(with_extra_time))]
+    [fallible_edit(change), fallible_edit(move |it| change(it).map(with_extra_time))]
 }
 
 fn with_extra_time(mut scenario: Scenario) -> Scenario {

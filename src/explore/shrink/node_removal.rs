@@ -15,7 +15,7 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
         return None;
     }
     for region in &mut smaller.cluster.regions {
-        region.nodes = renumbered(&region.nodes, removed);
+        region.nodes = renumber(&region.nodes, removed);
         if region.nodes.is_empty() {
             return None;
         }
@@ -24,7 +24,7 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
         match value {
             OptionValue::Node(node) => *node = new_id(*node, removed)?,
             OptionValue::Nodes(nodes) => {
-                *nodes = renumbered(nodes, removed);
+                *nodes = renumber(nodes, removed);
                 if nodes.is_empty() {
                     return None;
                 }
@@ -42,16 +42,15 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
     if let Some(WatchedMinority { minority, .. }) = &mut smaller.watch {
         *minority = target_without(minority, removed)?;
     }
-    with_link_ends(&mut smaller, |link_end| match link_end {
+    map_link_ends(&mut smaller, |link_end| match link_end {
         LinkEnd::Node(node) => new_id(node, removed).map(LinkEnd::Node),
         client @ LinkEnd::Client(_) => Some(client),
     });
     Some(smaller)
 }
 
-/// A scenario can fix the fate of a single message: lost, or delivered after a time. Renames the sender and the receiver in
-/// these entries, and removes those whose sender or receiver is gone.
-pub(super) fn with_link_ends(scenario: &mut Scenario, rename: impl Fn(LinkEnd) -> Option<LinkEnd>) {
+/// Renames the sender and the receiver of each message with an explicit fate. Drops the fate if `rename` returns `None`.
+pub(super) fn map_link_ends(scenario: &mut Scenario, rename: impl Fn(LinkEnd) -> Option<LinkEnd>) {
     scenario.network.fates.retain_mut(|fate| match (rename(fate.from), rename(fate.to)) {
         (Some(from), Some(to)) => {
             (fate.from, fate.to) = (from, to);
@@ -78,19 +77,19 @@ fn fault_without(scheduled: &ScheduledFault, removed: NodeId) -> Option<Schedule
 }
 
 fn target_without(target: &Target, removed: NodeId) -> Option<Target> {
-    let rest = |targets: &[Target]| {
+    let remaining = |targets: &[Target]| {
         let kept = targets.iter().filter_map(|target| target_without(target, removed));
         Some(kept.collect::<Vec<Target>>()).filter(|kept| !kept.is_empty())
     };
     match target {
         Target::Node(node) => new_id(*node, removed).map(Target::Node),
-        Target::List(targets) => rest(targets).map(Target::List),
-        Target::OneOf(targets) => rest(targets).map(Target::OneOf),
+        Target::List(targets) => remaining(targets).map(Target::List),
+        Target::OneOf(targets) => remaining(targets).map(Target::OneOf),
         other => Some(other.clone()),
     }
 }
 
-fn renumbered(nodes: &[NodeId], removed: NodeId) -> Vec<NodeId> {
+fn renumber(nodes: &[NodeId], removed: NodeId) -> Vec<NodeId> {
     nodes.iter().filter_map(|&node| new_id(node, removed)).collect()
 }
 

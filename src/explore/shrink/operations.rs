@@ -4,51 +4,51 @@ use crate::kernel::sorted::SortedSet;
 use std::time::Duration;
 
 use crate::client::script::ScriptedOperation;
-use crate::explore::shrink::{ScenarioEdit, Shrinker, explicit, set};
+use crate::explore::shrink::{ScenarioEdit, Shrinker, edit, explicit};
 use crate::history::Value;
 use crate::kernel::distribution::Distribution;
 
-/// A script with at most this many operations is short enough to be listed.
+/// A script with at most this many operations is short enough to read.
 const SHORT_SCRIPT_MAX: usize = 12;
 /// The number of seeds for each attempt with a much shorter script.
 const SHORT_SCRIPT_SEEDS: u64 = 64;
-/// The access times of the slow disks in [`substitutes`].
+/// The access times of the slow disks in [`try_substitutes`].
 const SLOW_DISKS: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(10)];
 
 /// Removes the operations that the failure does not need: whole clients and whole keys, then pieces of the script.
-pub(super) fn fewer(shrinker: &mut Shrinker<'_>) -> bool {
+pub(super) fn remove_unneeded(shrinker: &mut Shrinker<'_>) -> bool {
     let Some(script) = shrinker.best().workload.script.clone() else { return false };
-    let clients: SortedSet<u32> = script.iter().map(|entry| entry.client).collect();
-    let keys: SortedSet<Value> = script.iter().map(|entry| entry.operation.key.clone()).collect();
-    let of_clients =
+    let clients: SortedSet<u32> = script.iter().map(|it| it.client).collect();
+    let keys: SortedSet<Value> = script.iter().map(|it| it.operation.key.clone()).collect();
+    let by_client =
         clients.into_iter().rev().map(|client| remove_operations(move |it| it.client == client));
-    let of_keys =
+    let by_key =
         keys.into_iter().rev().map(|key| remove_operations(move |it| it.operation.key == key));
-    let changed = shrinker.pass(of_clients.chain(of_keys).collect());
-    keep_last_operations(shrinker) | remove_pieces(shrinker) | substitutes(shrinker) || changed
+    let changed = shrinker.apply_all(by_client.chain(by_key).collect());
+    keep_last_operations(shrinker) | remove_pieces(shrinker) | try_substitutes(shrinker) || changed
 }
 
 /// Keeps only the last operations, and tries many seeds. A failure that needs a late message is rarer with fewer messages, and
 /// each removed operation changes which message is late.
 fn keep_last_operations(shrinker: &mut Shrinker<'_>) -> bool {
     let seeds = std::mem::replace(&mut shrinker.seeds, SHORT_SCRIPT_SEEDS);
-    let mut found = false;
+    let mut changed = false;
     while !is_short(shrinker) {
-        let last = [1, 2, 4, 8, 12, 14].map(|sixteenths| {
-            set(move |it| {
-                if let Some(script) = &mut it.workload.script {
+        let edits = [1, 2, 4, 8, 12, 14].map(|sixteenths| {
+            edit(move |scenario| {
+                if let Some(script) = &mut scenario.workload.script {
                     script.sort_by_key(|entry| entry.at);
                     script.drain(..script.len() - script.len() * sixteenths / 16);
                 }
             })
         });
-        if !shrinker.pass_until_first(&last) {
+        if !shrinker.apply_first(&edits) {
             break;
         }
-        found = true;
+        changed = true;
     }
     shrinker.seeds = seeds;
-    found
+    changed
 }
 
 fn is_short(shrinker: &Shrinker<'_>) -> bool {
@@ -68,18 +68,18 @@ fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
 ///
 /// - The actual invocation times: a client runs one operation after the other, so an early one delays the next.
 /// - A slow disk: reading a short log then takes as long as reading a long one.
-fn substitutes(shrinker: &mut Shrinker<'_>) -> bool {
+fn try_substitutes(shrinker: &mut Shrinker<'_>) -> bool {
     let script = explicit::script(shrinker);
-    let actual_times = set(move |it| it.workload.script = Some(script.clone()));
-    let slow_disks =
-        SLOW_DISKS.map(|access| set(move |it| it.disk.access = Distribution::Constant(access)));
+    let actual_times = edit(move |scenario| scenario.workload.script = Some(script.clone()));
+    let slow_disks = SLOW_DISKS
+        .map(|access| edit(move |scenario| scenario.disk.access = Distribution::Constant(access)));
     let mut shorter = false;
     for substitute in std::iter::once(actual_times).chain(slow_disks) {
         if is_short(shrinker) {
             break;
         }
         let best = shrinker.best.clone();
-        if shrinker.pass(vec![substitute]) && remove_pieces(shrinker) {
+        if shrinker.apply_all(vec![substitute]) && remove_pieces(shrinker) {
             shorter = true;
         } else {
             shrinker.best = best;

@@ -18,8 +18,8 @@ use crate::story::is_still_read;
 /// The maximal number of events of a candidate, as a multiple of the failing run's. A longer run is not simpler, and may never
 /// end.
 const EVENTS_GROWTH_MAX: u64 = 4;
-/// Every candidate may have at least this many events.
-const EVENTS_MAX_LEAST: u64 = 200_000;
+/// The event limit of a candidate is never lower than this.
+const EVENTS_LIMIT_MIN: u64 = 200_000;
 
 /// A failing scenario, and its run up to the violation.
 #[derive(Clone, Debug)]
@@ -49,9 +49,9 @@ pub(super) struct CandidateRunner<'a> {
     runs: u64,
     events_max: Option<u64>,
     /// The digests of the candidates that did not fail.
-    tried: SortedSet<u64>,
-    /// Whether the original scenario only fails with its ablations. Candidates must not fail without them either, or the cause
-    /// could be another one, such as a checker that does not fit the shrunk scenario.
+    passing: SortedSet<u64>,
+    /// Whether the original scenario passes with all patterns on. If so, candidates must too. Otherwise they may fail for another
+    /// reason, such as a checker that does not fit the shrunk scenario.
     needs_ablations: bool,
     /// Whether no client reads the lost write again in the original run. This must hold for candidates too, or the loss is not
     /// visible.
@@ -61,16 +61,16 @@ pub(super) struct CandidateRunner<'a> {
 }
 
 /// The digest of a candidate that did not fail, if it was run.
-type Passed = Option<u64>;
+type PassedDigest = Option<u64>;
 
 /// The reason why the search for a failing candidate ended.
 enum SearchEnd {
     /// This candidate fails.
     Found(usize, Box<FailingRun>),
     /// The budget of runs or time is spent.
-    Spent,
+    OutOfBudget,
     /// The other program cannot run the candidate.
-    Refused(String),
+    OtherProgramError(String),
 }
 
 impl<'a> CandidateRunner<'a> {
@@ -87,7 +87,7 @@ impl<'a> CandidateRunner<'a> {
             options,
             runs: 0,
             events_max: None,
-            tried: SortedSet::new(),
+            passing: SortedSet::new(),
             needs_ablations: false,
             stays_lost: false,
             other_program_error: None,
@@ -108,12 +108,12 @@ impl<'a> CandidateRunner<'a> {
     }
 
     /// Limits later runs to a multiple of this number of events.
-    pub fn bound_events(&mut self, events: u64) {
-        self.events_max = Some((events * EVENTS_GROWTH_MAX).max(EVENTS_MAX_LEAST));
+    pub fn limit_events(&mut self, events: u64) {
+        self.events_max = Some((events * EVENTS_GROWTH_MAX).max(EVENTS_LIMIT_MIN));
     }
 
     /// Whether the search must end, because its budget is spent or another program failed.
-    pub fn is_spent(&self) -> bool {
+    pub fn must_stop(&self) -> bool {
         self.other_program_error.is_some()
             || self.runs >= self.options.runs_max
             || (self.options.stop)()
@@ -127,40 +127,52 @@ impl<'a> CandidateRunner<'a> {
     }
 
     /// The first failing candidate of `count`, with its index.
-    pub fn first(&mut self, count: usize, make: MakeCandidate<'_>) -> Option<(usize, FailingRun)> {
-        let mut tried = SortedSet::new();
+    pub fn first_failing(
+        &mut self,
+        count: usize,
+        make: MakeCandidate<'_>,
+    ) -> Option<(usize, FailingRun)> {
+        let mut passing = SortedSet::new();
         let runs_left = self.options.runs_max - self.runs;
         let end = self.options.pool.in_order(
             count as u64,
-            |index| self.attempt(index as usize, make),
-            |_, passed: Passed| {
+            |index| self.try_candidate(index as usize, make),
+            |_, passed: PassedDigest| {
                 // A candidate may occur twice, and even run twice in parallel, but counts once.
-                tried.extend(passed);
-                if tried.len() as u64 == runs_left { Break(SearchEnd::Spent) } else { Continue(()) }
+                passing.extend(passed);
+                if passing.len() as u64 == runs_left {
+                    Break(SearchEnd::OutOfBudget)
+                } else {
+                    Continue(())
+                }
             },
         );
-        self.runs += tried.len() as u64;
-        self.tried.append(&mut tried);
+        self.runs += passing.len() as u64;
+        self.passing.append(&mut passing);
         match end {
             Break(SearchEnd::Found(index, failing)) => {
                 self.runs += 1;
                 Some((index, *failing))
             }
-            Break(SearchEnd::Refused(message)) => {
+            Break(SearchEnd::OtherProgramError(message)) => {
                 self.other_program_error = Some(message);
                 None
             }
-            Break(SearchEnd::Spent) | Continue(()) => None,
+            Break(SearchEnd::OutOfBudget) | Continue(()) => None,
         }
     }
 
-    fn attempt(&self, index: usize, make: MakeCandidate<'_>) -> ControlFlow<SearchEnd, Passed> {
-        if self.is_spent() {
-            return Break(SearchEnd::Spent);
+    fn try_candidate(
+        &self,
+        index: usize,
+        make: MakeCandidate<'_>,
+    ) -> ControlFlow<SearchEnd, PassedDigest> {
+        if self.must_stop() {
+            return Break(SearchEnd::OutOfBudget);
         }
         let Some(scenario) = make(index) else { return Continue(None) };
         let digest = Digest::of_debug(&scenario);
-        if self.tried.contains(&digest) {
+        if self.passing.contains(&digest) {
             return Continue(None);
         }
         // Few candidates fail, so only those are validated.
@@ -174,8 +186,8 @@ impl<'a> CandidateRunner<'a> {
                     Ok(false) => Break(SearchEnd::Found(index, Box::new(failing))),
                     Ok(true) => Continue(Some(digest)),
                     // Ctrl-C may have stopped the other program too.
-                    Err(_) if self.is_spent() => Break(SearchEnd::Spent),
-                    Err(message) => Break(SearchEnd::Refused(message)),
+                    Err(_) if self.must_stop() => Break(SearchEnd::OutOfBudget),
+                    Err(message) => Break(SearchEnd::OtherProgramError(message)),
                 }
             }
             _ => Continue(Some(digest)),
@@ -187,7 +199,7 @@ impl<'a> CandidateRunner<'a> {
     }
 
     /// Repeats the run of a failing scenario up to the violation, with its trace.
-    pub fn traced(&self, scenario: &Scenario) -> RunReport {
+    pub fn run_with_trace(&self, scenario: &Scenario) -> RunReport {
         let options = RunOptions {
             keep_trace: true,
             stop_at: Some(self.checker.clone()),
@@ -216,7 +228,7 @@ pub(super) fn violation_by<'a>(
     report: &'a RunReport,
     checker: &str,
 ) -> Option<&'a ViolationReport> {
-    report.violations.iter().find(|found| found.checker == checker && !found.excused)
+    report.conclusive_violations().find(|found| found.checker == checker)
 }
 
 fn without_ablations(scenario: &Scenario) -> Scenario {

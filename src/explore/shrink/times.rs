@@ -3,7 +3,7 @@
 use crate::kernel::sorted::SortedSet;
 use std::time::Duration;
 
-use crate::explore::shrink::{ScenarioEdit, Shrinker, set};
+use crate::explore::shrink::{ScenarioEdit, Shrinker, edit};
 use crate::kernel::time::{Instant, nanos};
 use crate::scenario::Scenario;
 
@@ -11,7 +11,7 @@ use crate::scenario::Scenario;
 const GAP_MIN: Duration = Duration::from_millis(20);
 /// The beginning is only removed from longer runs.
 const LONG_RUN: Duration = Duration::from_secs(4);
-/// A run without its beginning starts with this much time to elect a leader.
+/// The time to elect a leader, left at the start of a run whose beginning was removed.
 const ELECTION_TIME: Duration = Duration::from_secs(1);
 /// If a scenario has more times than this, only long gaps are removed, and operations are rounded together.
 const TIMES_MAX: usize = 80;
@@ -24,11 +24,11 @@ const UNITS: [Duration; 4] = [
 ];
 
 /// Ends the run immediately after the violation, or as early as possible if it is only found at the end.
-pub(super) fn cut(shrinker: &mut Shrinker<'_>) -> bool {
+pub(super) fn drop_end(shrinker: &mut Shrinker<'_>) -> bool {
     let scenario = shrinker.best();
     let (duration, quiet) = (scenario.duration, scenario.quiet);
-    let end = shrinker.found_at().since(Instant::ZERO) + Duration::from_millis(1);
-    let end = rounded_up(end, Duration::from_millis(10));
+    let end = shrinker.violation_time().since(Instant::ZERO) + Duration::from_millis(1);
+    let end = round_up(end, Duration::from_millis(10));
     let mut ends = Vec::new();
     if end < duration {
         ends.push((end, Duration::ZERO));
@@ -37,11 +37,11 @@ pub(super) fn cut(shrinker: &mut Shrinker<'_>) -> bool {
     }
     ends.extend([1, 2, 4, 6, 7].map(|eighths| (duration * eighths / 8, quiet)));
     ends.extend([0, 1, 2, 4, 6, 7].map(|eighths| (duration, quiet * eighths / 8)));
-    let edit = |(duration, quiet)| -> ScenarioEdit {
+    let to_edit = |(duration, quiet)| -> ScenarioEdit {
         Box::new(move |scenario| ending_at(scenario, duration, quiet))
     };
-    let edits: Vec<ScenarioEdit> = ends.into_iter().map(edit).collect();
-    shrinker.pass_until_first(&edits)
+    let edits: Vec<ScenarioEdit> = ends.into_iter().map(to_edit).collect();
+    shrinker.apply_first(&edits)
 }
 
 /// The scenario with an earlier end, without later events.
@@ -66,32 +66,32 @@ fn ending_at(scenario: &Scenario, duration: Duration, quiet: Duration) -> Option
 }
 
 /// Removes the beginning: the last events before the violation often suffice.
-pub(super) fn begin_late(shrinker: &mut Shrinker<'_>) -> bool {
-    let found = shrinker.found_at();
-    let elapsed = found.since(Instant::ZERO);
+pub(super) fn drop_beginning(shrinker: &mut Shrinker<'_>) -> bool {
+    let violation_time = shrinker.violation_time();
+    let elapsed = violation_time.since(Instant::ZERO);
     let edits = [15, 14, 12, 8, 4].map(|sixteenths| -> ScenarioEdit {
         let by = Duration::from_millis((elapsed * sixteenths / 16).as_millis() as u64);
-        Box::new(move |scenario| beginning_at(scenario, Instant::ZERO + by))
+        Box::new(move |scenario| starting_at(scenario, Instant::ZERO + by))
     });
-    elapsed >= LONG_RUN && shrinker.pass_until_first(&edits)
+    elapsed >= LONG_RUN && shrinker.apply_first(&edits)
 }
 
 /// The scenario without the events before this time. The rest starts after [`ELECTION_TIME`].
-fn beginning_at(scenario: &Scenario, begin: Instant) -> Option<Scenario> {
+fn starting_at(scenario: &Scenario, begin: Instant) -> Option<Scenario> {
     let mut shorter = scenario.clone();
     shorter.faults.retain(|fault| fault.at >= begin);
     shorter.workload.script.as_mut()?.retain(|entry| entry.at >= begin);
-    let first = moments(&shorter).into_iter().find(|at| *at > Instant::ZERO)?;
+    let first = event_times(&shorter).into_iter().find(|at| *at > Instant::ZERO)?;
     let by = first.since(Instant::ZERO).checked_sub(ELECTION_TIME)?;
     move_earlier(&shorter, first, by)
 }
 
 /// Removes time in which no operation and no fault starts: whole gaps, or parts of them.
-pub(super) fn squeeze(shrinker: &mut Shrinker<'_>) -> bool {
+pub(super) fn remove_idle_time(shrinker: &mut Shrinker<'_>) -> bool {
     let scenario = shrinker.best();
-    let moments: Vec<Instant> = moments(scenario).into_iter().collect();
-    let gap_min = if moments.len() <= TIMES_MAX { GAP_MIN } else { scenario.length() / 50 };
-    let gaps = moments.windows(2).map(|two| (two[1], two[1].since(two[0])));
+    let event_times: Vec<Instant> = event_times(scenario).into_iter().collect();
+    let gap_min = if event_times.len() <= TIMES_MAX { GAP_MIN } else { scenario.length() / 50 };
+    let gaps = event_times.windows(2).map(|two| (two[1], two[1].since(two[0])));
     let gaps = gaps.filter(|(_, gap)| *gap >= gap_min.max(GAP_MIN));
     let parts = |(at, gap): (Instant, Duration)| {
         [8, 6, 4, 2, 1].map(|eighths| -> ScenarioEdit {
@@ -101,24 +101,24 @@ pub(super) fn squeeze(shrinker: &mut Shrinker<'_>) -> bool {
     };
     // Gaps are removed from the end, so that earlier times stay valid.
     let edits: Vec<ScenarioEdit> = gaps.rev().flat_map(parts).collect();
-    shrinker.pass(edits)
+    shrinker.apply_all(edits)
 }
 
 /// All times that a scenario refers to.
-fn moments(scenario: &Scenario) -> SortedSet<Instant> {
+fn event_times(scenario: &Scenario) -> SortedSet<Instant> {
     let end = Instant::ZERO + scenario.duration;
-    let mut moments = SortedSet::from([Instant::ZERO, end, end + scenario.quiet]);
-    moments.extend(scenario.faults.iter().map(|fault| fault.at));
-    moments.extend(scenario.workload.script.iter().flatten().map(|entry| entry.at));
-    moments.extend(scenario.watch.iter().flat_map(|watch| [watch.from, watch.to]));
-    moments
+    let mut event_times = SortedSet::from([Instant::ZERO, end, end + scenario.quiet]);
+    event_times.extend(scenario.faults.iter().map(|fault| fault.at));
+    event_times.extend(scenario.workload.script.iter().flatten().map(|entry| entry.at));
+    event_times.extend(scenario.watch.iter().flat_map(|watch| [watch.from, watch.to]));
+    event_times
 }
 
-/// Moves everything from `from` on earlier by this duration; `None` if the gap before it is shorter.
+/// Shortens the gap that ends at `from`, so that everything after it moves earlier; `None` if the gap is shorter than `by`.
 fn move_earlier(scenario: &Scenario, from: Instant, by: Duration) -> Option<Scenario> {
-    let moments = moments(scenario);
-    let before = moments.range(..from).next_back()?;
-    if by.is_zero() || !moments.contains(&from) || from.since(*before) < by {
+    let event_times = event_times(scenario);
+    let before = event_times.range(..from).next_back()?;
+    if by.is_zero() || !event_times.contains(&from) || from.since(*before) < by {
         return None;
     }
     let shifted = |at: Instant| {
@@ -147,50 +147,52 @@ pub(super) fn round(shrinker: &mut Shrinker<'_>) {
     let operations = shrinker.best().workload.script.as_ref().map_or(0, Vec::len);
     let mut edits: Vec<ScenarioEdit> = Vec::new();
     for unit in UNITS {
-        edits.push(set(move |it| {
-            round_end(it, unit);
-            (0..faults).for_each(|index| round_fault(it, index, unit));
-            (0..operations).for_each(|index| round_operation(it, index, unit));
+        edits.push(edit(move |scenario| {
+            round_end(scenario, unit);
+            (0..faults).for_each(|index| round_fault(scenario, index, unit));
+            (0..operations).for_each(|index| round_operation(scenario, index, unit));
         }));
     }
     for unit in UNITS {
-        edits.push(set(move |it| round_end(it, unit)));
-        edits.extend((0..faults).map(|index| set(move |it| round_fault(it, index, unit))));
-        edits.push(set(move |it| {
-            (0..operations).for_each(|index| round_operation(it, index, unit));
+        edits.push(edit(move |scenario| round_end(scenario, unit)));
+        edits.extend(
+            (0..faults).map(|index| edit(move |scenario| round_fault(scenario, index, unit))),
+        );
+        edits.push(edit(move |scenario| {
+            (0..operations).for_each(|index| round_operation(scenario, index, unit));
         }));
         if operations <= TIMES_MAX {
-            let single = |index| set(move |it| round_operation(it, index, unit));
+            let single = |index| edit(move |scenario| round_operation(scenario, index, unit));
             edits.extend((0..operations).map(single));
         }
     }
-    shrinker.pass(edits);
+    shrinker.apply_all(edits);
 }
 
 fn round_end(scenario: &mut Scenario, unit: Duration) {
-    scenario.duration = rounded_up(scenario.duration, unit);
-    scenario.quiet = rounded_up(scenario.quiet, unit);
+    scenario.duration = round_up(scenario.duration, unit);
+    scenario.quiet = round_up(scenario.quiet, unit);
 }
 
 fn round_fault(scenario: &mut Scenario, index: usize, unit: Duration) {
     let Some(fault) = scenario.faults.get_mut(index) else { return };
-    fault.at = rounded_time(fault.at, unit);
-    fault.lasts = fault.lasts.map(|lasts| rounded_up(lasts, unit));
+    fault.at = round_instant(fault.at, unit);
+    fault.lasts = fault.lasts.map(|lasts| round_up(lasts, unit));
 }
 
 fn round_operation(scenario: &mut Scenario, index: usize, unit: Duration) {
     let entry = scenario.workload.script.as_mut().and_then(|script| script.get_mut(index));
     if let Some(entry) = entry {
-        entry.at = rounded_time(entry.at, unit);
+        entry.at = round_instant(entry.at, unit);
     }
 }
 
-fn rounded_time(at: Instant, unit: Duration) -> Instant {
+fn round_instant(at: Instant, unit: Duration) -> Instant {
     let unit = nanos(unit);
     Instant::from_nanos((at.as_nanos() + unit / 2) / unit * unit)
 }
 
-pub(super) fn rounded_up(span: Duration, unit: Duration) -> Duration {
+fn round_up(span: Duration, unit: Duration) -> Duration {
     Duration::from_nanos(nanos(span).next_multiple_of(nanos(unit)))
 }
 

@@ -8,10 +8,9 @@ use crate::report::scene::{Scene, SceneOperation};
 use crate::report::xml::escaped;
 use crate::run::report::functions;
 
-/// The font size, the height of a line, and the padding.
-const SIZE: i32 = 11;
-const LINE: i32 = 13;
-const APART: i32 = 6;
+const FONT_SIZE: i32 = 11;
+const LINE_HEIGHT: i32 = 13;
+const PADDING: i32 = 6;
 
 /// The texts for the beginning and the end of an operation.
 fn label(operation: &SceneOperation) -> (String, String) {
@@ -22,9 +21,9 @@ fn label(operation: &SceneOperation) -> (String, String) {
     let end = match (&*operation.outcome, &*operation.result) {
         ("ok", result) if is_echo(result) => "ok".into(),
         ("ok", result) => format!("ok: {result}"),
-        ("fail", why) => format!("failed: {why}"),
+        ("fail", reason) => format!("failed: {reason}"),
         ("", _) => String::new(),
-        (_, why) => format!("unknown: {why}"),
+        (_, reason) => format!("unknown: {reason}"),
     };
     (operation.asked.clone(), end)
 }
@@ -42,13 +41,17 @@ pub(super) struct EventBox {
 impl EventBox {
     /// Half of its width.
     pub fn half(&self) -> i32 {
-        self.lines.iter().map(|line| width(line, SIZE)).max().unwrap_or(0) / 2 + 5
+        self.lines.iter().map(|line| width(line, FONT_SIZE)).max().unwrap_or(0) / 2 + 5
     }
 
     /// The height that it needs, if its lane is shown.
     pub fn need(&self, lanes: &[usize]) -> Option<SpaceNeed> {
         let column = lanes.iter().position(|lane| *lane == self.lane)?;
-        Some(SpaceNeed { at: self.at, column, height: LINE * self.lines.len() as i32 + APART })
+        Some(SpaceNeed {
+            at: self.at,
+            column,
+            height: LINE_HEIGHT * self.lines.len() as i32 + PADDING,
+        })
     }
 }
 
@@ -57,7 +60,7 @@ fn implies(one: &str, other: &str) -> bool {
     let (verb, object) = one.split_once(' ').unwrap_or_default();
     let (other_verb, other_object) = other.split_once(' ').unwrap_or_default();
     let implied: &[&str] = match verb {
-        // The node replays its log.
+        // "log ends at ...": the appends only replay the log after a restart.
         "log" => return other_verb == "appends",
         "accepts" => &["proposes"],
         "leads" => &["candidate"],
@@ -70,7 +73,7 @@ fn implies(one: &str, other: &str) -> bool {
 
 /// All boxes. `distance` is the distance between two lanes.
 pub(super) fn event_boxes(scene: &Scene, choice: &Choice, distance: i32) -> Vec<EventBox> {
-    let widest = (distance - 22).min(130);
+    let width_max = (distance - 22).min(130);
     let mut event_boxes: Vec<EventBox> = Vec::new();
     let simultaneous = choice.node_events.chunk_by(|a, b| (a.at, a.lane) == (b.at, b.lane));
     for events in simultaneous {
@@ -85,7 +88,7 @@ pub(super) fn event_boxes(scene: &Scene, choice: &Choice, distance: i32) -> Vec<
         }
         let lines = labels.into_iter().flat_map(|(label, count)| {
             let times = if count > 1 { format!(" ×{count}") } else { String::new() };
-            wrapped(&format!("{label}{times}"), SIZE, widest, 3)
+            wrapped(&format!("{label}{times}"), FONT_SIZE, width_max, 3)
         });
         let lines = lines.collect();
         event_boxes.push(EventBox {
@@ -106,7 +109,7 @@ pub(super) fn event_boxes(scene: &Scene, choice: &Choice, distance: i32) -> Vec<
         let event_box = |at, text: &str| EventBox {
             lane: operation.lane as usize,
             at,
-            lines: wrapped(text, SIZE, widest, 3),
+            lines: wrapped(text, FONT_SIZE, width_max, 3),
             title: format!("{invocation}: {result}"),
             class: match &*operation.outcome {
                 "ok" => "ok",
@@ -137,16 +140,16 @@ pub(super) fn draw(plan: &Plan<'_>, canvas: &mut Canvas) {
     for event_box in &plan.event_boxes {
         let Some(x) = plan.x(event_box.lane) else { continue };
         let (y, half) = (plan.scale.y(event_box.at), event_box.half());
-        let (left, top, height) = (x - half, y - 8, LINE * event_box.lines.len() as i32 + 3);
+        let (left, top, height) = (x - half, y - 8, LINE_HEIGHT * event_box.lines.len() as i32 + 3);
         let (box_width, class, title) = (2 * half, event_box.class, escaped(&event_box.title));
         canvas.push(format_args!(
             "<rect x=\"{left}\" y=\"{top}\" width=\"{box_width}\" height=\"{height}\" rx=\"4\" class=\"{class}\">\
              <title>{title}</title></rect>"
         ));
         canvas.cover([left, top, left + box_width, top + height]);
-        for (number, line) in event_box.lines.iter().enumerate() {
-            let baseline = y + 4 + LINE * number as i32;
-            canvas.text((x, baseline), ("small", SIZE), Anchor::Middle, line);
+        for (index, line) in event_box.lines.iter().enumerate() {
+            let baseline = y + 4 + LINE_HEIGHT * index as i32;
+            canvas.text((x, baseline), ("small", FONT_SIZE), Anchor::Middle, line);
         }
     }
 }

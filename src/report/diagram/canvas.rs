@@ -84,7 +84,7 @@ pub(super) fn overlap(a: &Area, b: &Area) -> bool {
     a[0] < b[2] && b[0] < a[2] && a[1] < b[3] && b[1] < a[3]
 }
 
-/// The maximal width of a text, measured with a wide font. The widths of its characters are in hundredths of the font size.
+/// An upper bound for the width of a text. Character widths are those of a wide font, in hundredths of the font size.
 pub(super) fn width(text: &str, size: i32) -> i32 {
     let hundredths: i32 = text
         .chars()
@@ -104,7 +104,7 @@ pub(super) fn width(text: &str, size: i32) -> i32 {
 pub(super) fn wrapped(text: &str, size: i32, width_max: i32, lines_max: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ').filter(|word| !word.is_empty()) {
-        let word = cut_to(word, size, width_max);
+        let word = truncate_to(word, size, width_max);
         match lines.last_mut() {
             Some(line) if width(&format!("{line} {word}"), size) <= width_max => {
                 line.push(' ');
@@ -116,13 +116,13 @@ pub(super) fn wrapped(text: &str, size: i32, width_max: i32, lines_max: usize) -
     if lines.len() > lines_max {
         lines.truncate(lines_max);
         let last = lines.last_mut().expect("there is at least one line");
-        *last = cut_to(&format!("{last} \u{2026}"), size, width_max);
+        *last = truncate_to(&format!("{last} \u{2026}"), size, width_max);
     }
     lines
 }
 
 /// Cuts a text to at most this width.
-fn cut_to(text: &str, size: i32, width_max: i32) -> String {
+fn truncate_to(text: &str, size: i32, width_max: i32) -> String {
     if width(text, size) <= width_max {
         return text.to_owned();
     }

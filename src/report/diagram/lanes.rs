@@ -12,8 +12,8 @@ use crate::report::scene::{Scene, SceneOperation, Span};
 use crate::report::xml::escaped;
 
 /// If there are at most this many nodes, all of them are shown, even idle ones.
-const IDLE_MAX: usize = 5;
-const HALF: i32 = LANE / 2;
+const ALL_SHOWN_MAX: usize = 5;
+const HALF_LANE: i32 = LANE / 2;
 
 /// Selects and orders the lanes: nodes on the same side of a partition are together, and clients are at the edges, near the node
 /// that answered them.
@@ -26,9 +26,9 @@ pub(super) fn shown(scene: &Scene, choice: &Choice) -> Vec<usize> {
         .flat_map(|message| [message.from, message.to])
         .chain(choice.node_events.iter().map(|it| it.lane))
         .collect();
-    let few = nodes.len() <= IDLE_MAX;
+    let is_few = nodes.len() <= ALL_SHOWN_MAX;
     let mut lanes: Vec<usize> =
-        nodes.into_iter().filter(|node| few || active.contains(node)).collect();
+        nodes.into_iter().filter(|node| is_few || active.contains(node)).collect();
     sort_by_side(scene, &mut lanes);
     let nodes = lanes.clone();
     let mut clients: SortedMap<usize, &SceneOperation> = SortedMap::new();
@@ -37,9 +37,9 @@ pub(super) fn shown(scene: &Scene, choice: &Choice) -> Vec<usize> {
         clients.entry(operation.lane as usize).or_insert(operation);
     }
     for (client, operation) in clients {
-        let ends = |it: &&Message| it.to == client && it.ended == operation.to_ns;
-        let answers = choice.messages.iter().find(ends).map(|message| message.from);
-        let position = nodes.iter().position(|node| Some(*node) == answers);
+        let is_answer = |it: &&Message| it.to == client && it.ended == operation.to_ns;
+        let responder = choice.messages.iter().find(is_answer).map(|message| message.from);
+        let position = nodes.iter().position(|node| Some(*node) == responder);
         if position.is_some_and(|position| position * 2 + 1 < nodes.len()) {
             lanes.insert(0, client);
         } else {
@@ -101,12 +101,12 @@ pub(super) fn draw(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend) {
 /// The middle and half the width of the strip that shows the role of a node in one of its groups.
 fn strip(x: i32, role: &Span) -> (i32, i32) {
     let (part, count) = role.part.map_or((0, 1), |(part, count)| (part as i32, count as i32));
-    let half = (HALF / count).max(1);
-    (x - HALF + half * (2 * part + 1), half)
+    let half = (HALF_LANE / count).max(1);
+    (x - HALF_LANE + half * (2 * part + 1), half)
 }
 
 fn band(canvas: &mut Canvas, (x, top, bottom): (i32, i32, i32), look: &str) {
-    wide_band(canvas, (x, HALF), (top, bottom), look);
+    wide_band(canvas, (x, HALF_LANE), (top, bottom), look);
 }
 
 fn wide_band(canvas: &mut Canvas, (x, half): (i32, i32), (top, bottom): (i32, i32), look: &str) {
@@ -121,7 +121,7 @@ fn wide_band(canvas: &mut Canvas, (x, half): (i32, i32), (top, bottom): (i32, i3
 }
 
 /// The top and the bottom of a span in the picture; `None` if it is outside.
-fn stretch(plan: &Plan<'_>, end: i32, span: &Span) -> Option<(i32, i32)> {
+fn vertical_extent(plan: &Plan<'_>, end: i32, span: &Span) -> Option<(i32, i32)> {
     let moments = plan.scale.moments();
     let (first, last) = (moments.first()?.0, moments.last()?.0);
     if span.to_ns < first || span.from_ns > last {
@@ -146,7 +146,7 @@ fn draw_role(
     (x, end): (i32, i32),
     role: &Span,
 ) {
-    let Some((top, bottom)) = stretch(plan, end, role) else { return };
+    let Some((top, bottom)) = vertical_extent(plan, end, role) else { return };
     let look = look(role);
     let strip = strip(x, role);
     wide_band(canvas, strip, (top, bottom), &look);
@@ -172,7 +172,9 @@ pub(super) fn label_generations(plan: &Plan<'_>, canvas: &mut Canvas) {
         .filter(|role| role.text.len() <= 2 && role.text != "0" && role.part.is_none())
     {
         let lane = role.lanes.first().and_then(|lane| plan.x(*lane as usize));
-        let (Some(x), Some((top, bottom))) = (lane, stretch(plan, end, role)) else { continue };
+        let (Some(x), Some((top, bottom))) = (lane, vertical_extent(plan, end, role)) else {
+            continue;
+        };
         let positions = (top + 12..bottom - 3).step_by(3).map(|y| (x, y));
         let is_free = |&(x, y): &(i32, i32)| canvas.is_free([x - 8, y - 10, x + 8, y + 2]);
         if let Some(position) = positions.take(20).find(is_free) {
@@ -189,7 +191,7 @@ fn draw_absence(
     (x, end): (i32, i32),
     absence: &Span,
 ) {
-    let Some((top, bottom)) = stretch(plan, end, absence) else { return };
+    let Some((top, bottom)) = vertical_extent(plan, end, absence) else { return };
     let is_paused = absence.kind.starts_with("pause");
     band(canvas, (x, top, bottom), "class=\"card\"");
     if is_paused {
@@ -223,7 +225,7 @@ fn draw_walls(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend) {
     let end = plan.scale.end.max(plan.top) + 6;
     for wall in &plan.walls {
         let span = Span { from_ns: wall.from, to_ns: wall.to, ..Span::default() };
-        let Some((top, bottom)) = stretch(plan, end, &span) else { continue };
+        let Some((top, bottom)) = vertical_extent(plan, end, &span) else { continue };
         let (x, height, title) = (wall.x - 5, bottom - top, escaped(&wall.text));
         canvas.push(format_args!(
             "<rect x=\"{x}\" y=\"{top}\" width=\"10\" height=\"{height}\" fill=\"url(#w)\"><title>{title}</title></rect>"

@@ -5,9 +5,9 @@ use crate::kernel::sorted::SortedMap;
 use crate::report::diagram::EDGE;
 use crate::report::diagram::canvas::{Anchor, Canvas, width};
 
-const LINE: i32 = 20;
-const NOTE_LINE: i32 = 15;
-const SAMPLE: i32 = 40;
+const LINE_HEIGHT: i32 = 20;
+const NOTE_LINE_HEIGHT: i32 = 15;
+const SAMPLE_WIDTH: i32 = 40;
 
 /// The symbols that occur, each drawn as a sample, 34 wide and 14 high around (0, 0).
 #[derive(Default)]
@@ -27,20 +27,20 @@ impl Legend {
     pub fn draw(&self, canvas: &mut Canvas, top: i32, picture_width: i32) -> i32 {
         let (mut x, mut y) = (EDGE, top);
         for (symbol, meaning) in self.symbols.values() {
-            let needed = SAMPLE + width(meaning, 11) + 16;
+            let needed = SAMPLE_WIDTH + width(meaning, 11) + 16;
             if x + needed > picture_width - EDGE {
-                (x, y) = (EDGE, y + LINE);
+                (x, y) = (EDGE, y + LINE_HEIGHT);
             }
             canvas.push(format_args!(
                 "<g transform=\"translate({} {})\">{symbol}</g>",
                 x + 17,
                 y - 4
             ));
-            canvas.text((x + SAMPLE, y), ("small dim", 11), Anchor::Start, meaning);
+            canvas.text((x + SAMPLE_WIDTH, y), ("small dim", 11), Anchor::Start, meaning);
             x += needed;
         }
-        for (number, note) in self.notes.iter().enumerate() {
-            y += if number == 0 { LINE } else { NOTE_LINE };
+        for (index, note) in self.notes.iter().enumerate() {
+            y += if index == 0 { LINE_HEIGHT } else { NOTE_LINE_HEIGHT };
             canvas.text((EDGE, y), ("small dim", 11), Anchor::Start, note);
         }
         y

@@ -7,7 +7,7 @@ use crate::report::diagram::walls::Wall;
 use crate::report::scene::choice::{Fate, Message};
 use crate::report::xml::escaped;
 
-/// The ends of an arrow.
+/// The ends of an arrow, as `[x1, y1, x2, y2]`.
 fn ends(plan: &Plan<'_>, message: &Message) -> Option<[i32; 4]> {
     let (from, to) = (plan.x(message.from)?, plan.x(message.to)?);
     let side = (to - from).signum();
@@ -39,7 +39,7 @@ pub(super) fn draw(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend) {
     for message in &plan.choice.messages {
         let Some([x1, y1, x2, y2]) = ends(plan, message) else { continue };
         let class = if message.is_causal { " leads" } else { "" };
-        let (form, order, meaning) = form(message.fate, message.is_causal);
+        let (arrow_style, order, meaning) = arrow_style(message.fate, message.is_causal);
         let names = |lane: usize| &plan.scene.lanes[lane].name;
         let title = format!(
             "{} from {} to {}: {}",
@@ -50,17 +50,18 @@ pub(super) fn draw(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend) {
         );
         let title = escaped(&title);
         canvas.push(format_args!(
-            "<path d=\"M{x1} {y1}L{x2} {y2}\" class=\"arrow{class}\" {form}><title>{title}</title></path>"
+            "<path d=\"M{x1} {y1}L{x2} {y2}\" class=\"arrow{class}\" {arrow_style}><title>{title}</title></path>"
         ));
         legend.explain(
             order,
-            &format!("<path d=\"M-16 0H16\" class=\"arrow{class}\" {form}/>"),
+            &format!("<path d=\"M-16 0H16\" class=\"arrow{class}\" {arrow_style}/>"),
             meaning,
         );
     }
 }
 
-fn form(fate: Fate, is_causal: bool) -> (&'static str, u32, &'static str) {
+/// The SVG attributes of an arrow, its position in the legend, and its meaning.
+fn arrow_style(fate: Fate, is_causal: bool) -> (&'static str, u32, &'static str) {
     match (fate, is_causal) {
         (Fate::Arrived, false) => ("marker-end=\"url(#a)\"", 11, "a message"),
         (Fate::Arrived, true) => {

@@ -10,23 +10,19 @@ use crate::report::diagram::{EDGE, WIDTH, heading, lanes};
 use crate::report::scene::{Scene, Span};
 use crate::report::xml::escaped;
 
-/// The width of the names on the left.
-const NAMES: i32 = 76;
+const NAME_WIDTH: i32 = 76;
 /// The height of a lane, the distance to the next one, and the extra distance for a partition between two of them.
 const LANE: i32 = 20;
-const NEXT: i32 = 27;
-const WALL: i32 = 24;
-/// The height of a row of faults, and the maximal number of rows.
-const FAULT: i32 = 18;
-const FAULTS_MAX: usize = 6;
-/// The height of a chart.
-const CHART: i32 = 44;
+const LANE_STEP: i32 = 27;
+const WALL_HEIGHT: i32 = 24;
+const FAULT_ROW_HEIGHT: i32 = 18;
+const FAULT_ROWS_MAX: usize = 6;
+const CHART_HEIGHT: i32 = 44;
 /// The maximal number of nodes, and of groups of clients.
 const LANES_MAX: usize = 12;
-/// The height of a line of text.
-const LINE: i32 = 17;
+const LINE_HEIGHT: i32 = 17;
 /// A chart says `none` where no write was acknowledged for at least this many steps.
-const SILENCE: usize = 4;
+const OUTAGE_STEPS_MIN: usize = 4;
 
 /// The picture so far.
 struct Overview<'a> {
@@ -55,14 +51,14 @@ pub(super) fn draw(scene: &Scene) -> (Canvas, i32, i32) {
 impl Overview<'_> {
     /// The position of a time.
     fn x(&self, at: u64) -> i32 {
-        let wide = u128::from((WIDTH - 2 * EDGE - NAMES) as u32);
+        let wide = u128::from((WIDTH - 2 * EDGE - NAME_WIDTH) as u32);
         let share = u128::from(at.min(self.scene.length_ns)) * wide;
-        EDGE + NAMES + (share / u128::from(self.scene.length_ns.max(1))) as i32
+        EDGE + NAME_WIDTH + (share / u128::from(self.scene.length_ns.max(1))) as i32
     }
 
     fn name(&mut self, y: i32, name: &str) {
-        let name = wrapped(name, 13, NAMES - 8, 1).concat();
-        self.canvas.text((EDGE + NAMES - 10, y), ("name", 14), Anchor::End, &name);
+        let name = wrapped(name, 13, NAME_WIDTH - 8, 1).concat();
+        self.canvas.text((EDGE + NAME_WIDTH - 10, y), ("name", 14), Anchor::End, &name);
     }
 
     fn rect(&mut self, (from, to): (i32, i32), (top, height): (i32, i32), look: &str, title: &str) {
@@ -99,10 +95,10 @@ impl Overview<'_> {
                 for wall in walls {
                     self.wall(wall);
                 }
-                self.y += WALL;
+                self.y += WALL_HEIGHT;
             }
             self.node(node);
-            self.y += NEXT;
+            self.y += LANE_STEP;
         }
         self.faults(&nodes);
     }
@@ -119,18 +115,18 @@ impl Overview<'_> {
         for fault in scene.faults.iter().filter(|fault| !is_visible(fault)) {
             let (from, to) = (self.x(fault.from_ns), self.x(fault.to_ns));
             let row = row_ends.iter().position(|end| *end < from).unwrap_or(row_ends.len());
-            if row == FAULTS_MAX {
+            if row == FAULT_ROWS_MAX {
                 continue;
             }
             row_ends.resize(row_ends.len().max(row + 1), 0);
             row_ends[row] = to.max(from + 2) + 2;
-            let top = self.y + FAULT * row as i32;
-            self.rect((from, to), (top, FAULT - 4), "class=\"up\"", &fault.kind);
+            let top = self.y + FAULT_ROW_HEIGHT * row as i32;
+            self.rect((from, to), (top, FAULT_ROW_HEIGHT - 4), "class=\"up\"", &fault.kind);
             self.label((from, to), top + 11, "small", &[&fault.kind]);
         }
         if !row_ends.is_empty() {
             self.name(self.y + 12, "faults");
-            self.y += FAULT * row_ends.len() as i32 + 6;
+            self.y += FAULT_ROW_HEIGHT * row_ends.len() as i32 + 6;
         }
     }
 
@@ -219,14 +215,14 @@ impl Overview<'_> {
         }
         self.y += 22;
         let title = "Writes that were acknowledged to clients";
-        self.canvas.text((EDGE + NAMES, self.y), ("small dim", 11), Anchor::Start, title);
+        self.canvas.text((EDGE + NAME_WIDTH, self.y), ("small dim", 11), Anchor::Start, title);
         self.y += 10;
         for (group, counts) in activity.groups.iter().zip(&activity.changes).take(LANES_MAX) {
-            let baseline = self.y + CHART;
+            let baseline = self.y + CHART_HEIGHT;
             self.name(baseline - 4, &group.0);
             let at = |step: usize| self.x(step as u64 * activity.step_ns);
             let column = |(step, &count): (usize, &u64)| {
-                let height = (count * (CHART as u64 - 4)).div_ceil(count_max) as i32;
+                let height = (count * (CHART_HEIGHT as u64 - 4)).div_ceil(count_max) as i32;
                 format!("V{}H{}", baseline - height, at(step + 1))
             };
             let path: Vec<String> = counts.iter().enumerate().map(column).collect();
@@ -243,12 +239,12 @@ impl Overview<'_> {
                 );
                 // At the end, clients may have nothing to send.
                 let is_before_end = from + run.len() < counts.len();
-                if run[0] == 0 && run.len() >= SILENCE && is_before_end {
+                if run[0] == 0 && run.len() >= OUTAGE_STEPS_MIN && is_before_end {
                     self.label(ends, baseline - 6, "halo", &["none", "0"]);
                 }
                 from += run.len();
             }
-            self.y += CHART + 10;
+            self.y += CHART_HEIGHT + 10;
         }
     }
 
@@ -297,9 +293,9 @@ impl Overview<'_> {
             self.badge((x, y), number + 1, step.is_wrong);
             let class = if step.is_wrong { "step bad" } else { "step" };
             for (line, text) in wrapped(&step_text(step), 13, half - 36, 5).iter().enumerate() {
-                let baseline = y + 5 + LINE * line as i32;
+                let baseline = y + 5 + LINE_HEIGHT * line as i32;
                 self.canvas.text((x + 16, baseline), (class, 13), Anchor::Start, text);
-                ends[column] = baseline + LINE + 3;
+                ends[column] = baseline + LINE_HEIGHT + 3;
             }
             let at = self.x(step.at_ns).max(free);
             if at < WIDTH - EDGE - 8 {

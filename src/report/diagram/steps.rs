@@ -7,12 +7,12 @@ use crate::report::scene::fact::Fact;
 use crate::report::scene::wording::short;
 use crate::report::scene::{Scene, SceneStep};
 
-const SIZE: i32 = 13;
-const HEIGHT: i32 = 17;
+const FONT_SIZE: i32 = 13;
+const LINE_HEIGHT: i32 = 17;
 /// The space between two steps.
 const GAP: i32 = 8;
 /// The space for the number before a step.
-const NUMBER: i32 = 24;
+const NUMBER_WIDTH: i32 = 24;
 
 /// The time and the lines of each step.
 pub(super) struct Steps {
@@ -23,8 +23,8 @@ pub(super) struct Steps {
 
 /// The text of a step in the picture.
 pub(super) fn step_text(step: &SceneStep) -> String {
-    let here = if step.is_wrong { "ROOT CAUSE: " } else { "" };
-    format!("{here}{}", short(&step.text))
+    let prefix = if step.is_wrong { "ROOT CAUSE: " } else { "" };
+    format!("{prefix}{}", short(&step.text))
 }
 
 impl Steps {
@@ -33,7 +33,7 @@ impl Steps {
         // The title describes the violation, so the last step only names the checker.
         let violated = format!("{} is violated", scene.checker);
         let end = (!scene.violation.is_empty()).then_some((scene.focus_ns, violated));
-        let lines = |text: &str| wrapped(text, SIZE, STEPS - NUMBER, 7);
+        let lines = |text: &str| wrapped(text, FONT_SIZE, STEPS - NUMBER_WIDTH, 7);
         let lanes = scene.story.iter().map(|step| lane_of(scene, step)).collect();
         Self { steps: steps.chain(end).map(|(at, text)| (at, lines(&text))).collect(), lanes }
     }
@@ -42,7 +42,7 @@ impl Steps {
     pub fn needs_on(&self, lanes: &[usize]) -> impl Iterator<Item = SpaceNeed> {
         self.steps.iter().enumerate().map(|(number, (at, _))| {
             let column = lanes.iter().position(|lane| self.lanes.get(number) == Some(&Some(*lane)));
-            SpaceNeed { at: *at, column: column.unwrap_or(0), height: HEIGHT }
+            SpaceNeed { at: *at, column: column.unwrap_or(0), height: LINE_HEIGHT }
         })
     }
 
@@ -64,7 +64,8 @@ impl Steps {
     pub fn needs(&self, column: usize) -> Vec<SpaceNeed> {
         let simultaneous = self.steps.chunk_by(|a, b| a.0 == b.0);
         let need = |steps: &[(u64, Vec<String>)]| {
-            let height = steps.iter().map(|(_, lines)| HEIGHT * lines.len() as i32 + GAP).sum();
+            let height =
+                steps.iter().map(|(_, lines)| LINE_HEIGHT * lines.len() as i32 + GAP).sum();
             SpaceNeed { at: steps[0].0, column, height }
         };
         simultaneous.map(need).collect()
@@ -86,10 +87,15 @@ impl Steps {
             }
             let class = if is_end || is_wrong { "step bad" } else { "step" };
             for (line, text) in lines.iter().enumerate() {
-                let baseline = y + 5 + HEIGHT * line as i32;
-                canvas.text((x + NUMBER - 8, baseline), (class, SIZE), Anchor::Start, text);
+                let baseline = y + 5 + LINE_HEIGHT * line as i32;
+                canvas.text(
+                    (x + NUMBER_WIDTH - 8, baseline),
+                    (class, FONT_SIZE),
+                    Anchor::Start,
+                    text,
+                );
             }
-            free = y + HEIGHT * lines.len() as i32 + GAP;
+            free = y + LINE_HEIGHT * lines.len() as i32 + GAP;
         }
     }
 }

@@ -7,10 +7,9 @@ use crate::kernel::sorted::SortedMap;
 
 /// The minimal distance between two moments.
 const GAP: i32 = 15;
-/// The height of a break.
-const BREAK: i32 = 38;
+const BREAK_HEIGHT: i32 = 38;
 /// A gap between two moments is cut short if it is this many times as long as the median.
-const LONG: u64 = 25;
+const LONG_GAP_FACTOR: u64 = 25;
 
 /// Something that is drawn at a moment, and needs this height below it in its column.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +25,7 @@ pub(super) struct TimeScale {
     moments: Vec<(u64, i32)>,
     /// The breaks: the middle of each, and the time that it stands for.
     pub breaks: Vec<(i32, u64)>,
-    /// The lower end of everything.
+    /// The bottom of the last label.
     pub end: i32,
 }
 
@@ -46,10 +45,10 @@ impl TimeScale {
             let lowest = lowest.copied().unwrap_or(top);
             let y = match scale.moments.last() {
                 None => top,
-                Some(&(previous, y)) if at - previous > median_gap * LONG => {
+                Some(&(previous, y)) if at - previous > median_gap * LONG_GAP_FACTOR => {
                     let below = lowest.max(y + GAP);
-                    scale.breaks.push((below + BREAK / 2 - 6, at - previous));
-                    below + BREAK
+                    scale.breaks.push((below + BREAK_HEIGHT / 2 - 6, at - previous));
+                    below + BREAK_HEIGHT
                 }
                 Some(&(_, y)) => lowest.max(y + GAP),
             };
@@ -63,7 +62,7 @@ impl TimeScale {
         scale
     }
 
-    /// The position of a time. Before the first moment and after the last one, it does not change.
+    /// The position of a time. Times before the first moment or after the last one are clamped.
     pub fn y(&self, at: u64) -> i32 {
         let next = self.moments.partition_point(|(moment, _)| *moment < at);
         match (next.checked_sub(1).map(|previous| self.moments[previous]), self.moments.get(next)) {

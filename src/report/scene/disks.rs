@@ -20,7 +20,7 @@ pub struct NodeFiles {
     pub deleted: usize,
 }
 
-/// A file.
+/// A file that a node has written.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct WrittenFile {
     /// Its path.
@@ -56,35 +56,35 @@ pub(super) fn disks(run: &RunReport, end_ns: u64) -> Vec<NodeFiles> {
         match event.fact {
             Fact::Disk { action, error: None, .. } => {
                 let text = run.recording.texts.get(&event.number).map_or("", String::as_str);
-                *deleted += usize::from(change(files, action, text));
+                *deleted += usize::from(apply_operation(files, action, text));
             }
             // After a failed sync, the unsynced data is gone.
             Fact::Disk { action: DiskAction::Sync, .. } => {
                 let text = run.recording.texts.get(&event.number).map_or("", String::as_str);
                 let path = text.rsplit_once(" (").map_or(text, |(path, _)| path);
-                files.get_mut(path).into_iter().for_each(WrittenFile::lose);
+                files.get_mut(path).into_iter().for_each(WrittenFile::lose_unsynced);
             }
             // A lying disk may have lost data of any file.
             Fact::DiskLost { was_reported_durable: true, .. } => {
                 files.values_mut().for_each(|file| file.state = FileState::Lost);
             }
             Fact::DiskLost { lost, torn, .. } if lost + torn > 0 => {
-                files.values_mut().for_each(WrittenFile::lose);
+                files.values_mut().for_each(WrittenFile::lose_unsynced);
             }
             Fact::Wiped => files.clear(),
             _ => {}
         }
     }
-    let shown = disks.into_iter().map(|(lane, (files, deleted))| {
+    let nodes = disks.into_iter().map(|(lane, (files, deleted))| {
         let first = files.len().saturating_sub(FILES_MAX);
         NodeFiles { lane, files: files.into_values().skip(first).collect(), deleted }
     });
-    shown.filter(|disk| !disk.files.is_empty()).collect()
+    nodes.filter(|disk| !disk.files.is_empty()).collect()
 }
 
 impl WrittenFile {
     /// Marks the file as partly lost if its end was not synced.
-    fn lose(&mut self) {
+    fn lose_unsynced(&mut self) {
         if self.bytes > self.durable {
             self.state = FileState::Lost;
         }
@@ -92,7 +92,11 @@ impl WrittenFile {
 }
 
 /// Applies a successful disk operation to the files. `text` is its description in the trace. Returns whether it deletes a file.
-fn change(files: &mut SortedMap<String, WrittenFile>, action: DiskAction, text: &str) -> bool {
+fn apply_operation(
+    files: &mut SortedMap<String, WrittenFile>,
+    action: DiskAction,
+    text: &str,
+) -> bool {
     let length = || {
         let (path, length) = text.strip_suffix(" bytes)")?.rsplit_once(" (")?;
         Some((path.to_owned(), length.parse().ok()?))
@@ -109,7 +113,7 @@ fn change(files: &mut SortedMap<String, WrittenFile>, action: DiskAction, text: 
                 file.state = FileState::Unsynced;
             }
         }
-        // Its length may have changed in a power failure.
+        // A read shows the real length, which a power failure may have changed.
         DiskAction::Read => {
             let file = length().and_then(|(path, bytes)| Some((files.get_mut(&path)?, bytes)));
             if let Some((file, bytes)) = file {

@@ -8,13 +8,13 @@ use crate::report::scene::choice::Choice;
 use crate::report::scene::fact::Fact;
 
 /// A message is late if it took more than this many times the median delay of its link.
-const LATE: u64 = 4;
+const LATE_FACTOR: u64 = 4;
 /// A link with fewer messages is compared with the median delay of all links.
-const FEW: usize = 5;
+const LINK_SAMPLES_MIN: usize = 5;
 /// A kind of message or claim is rare if it has at most this many events.
-const RARE: usize = 12;
+const RARE_MAX: usize = 12;
 /// The same limit for the events of operations.
-const RARE_OPERATIONS: usize = 60;
+const RARE_OPERATIONS_MAX: usize = 60;
 
 /// Adds the violation as an event, right after its causes.
 pub(super) fn add_violation(scene: &mut Scene) {
@@ -58,10 +58,12 @@ pub(super) fn mark_late(events: &mut [Map<String, Value>]) {
             link.push((fact.at() - sent, index));
         }
     }
-    let usual = median(links.values().flatten());
+    let usual_delay = median(links.values().flatten());
     let late = links.values().flat_map(|link| {
-        let usual = if link.len() < FEW { usual } else { median(link) };
-        link.iter().filter(move |(took, _)| *took > LATE * usual).map(|(_, index)| *index)
+        let usual_delay = if link.len() < LINK_SAMPLES_MIN { usual_delay } else { median(link) };
+        link.iter()
+            .filter(move |(delay, _)| *delay > LATE_FACTOR * usual_delay)
+            .map(|(_, index)| *index)
     });
     for index in late.collect::<Vec<usize>>() {
         events[index].insert("late".into(), json!(true));
@@ -99,10 +101,10 @@ pub(super) fn rank(scene: &mut Scene) {
 fn usual_rank(fact: Fact<'_>, count: usize) -> u8 {
     let if_rare = |most| if count <= most { 2 } else { 1 };
     match (fact.kind(), fact.text("claim")) {
-        ("operation", _) => if_rare(RARE_OPERATIONS),
+        ("operation", _) => if_rare(RARE_OPERATIONS_MAX),
         ("delivered" | "fault-ended" | "phase", _) | ("claim", "recovering") => 1,
         ("claim", "role" | "vote") => 2,
-        ("sent" | "claim", _) => if_rare(RARE),
+        ("sent" | "claim", _) => if_rare(RARE_MAX),
         ("disk", _)
             if fact.text("action").starts_with("sync") && !fact.text("error").is_empty() =>
         {

@@ -48,13 +48,15 @@ pub(super) fn operations(
     (operations, latencies.into_iter().map(summary).collect())
 }
 
-/// Whether the violation is about an operation, or has it as evidence.
+/// The value of [`SceneOperation::proves`].
 fn proves(violation: &ViolationReport, request: RequestId) -> &'static str {
     let found = &violation.found;
-    match () {
-        () if found.requests.contains(&request) => "bad",
-        () if found.evidence.iter().any(|fact| fact.request == Some(request)) => "proof",
-        () => "",
+    if found.requests.contains(&request) {
+        "bad"
+    } else if found.evidence.iter().any(|fact| fact.request == Some(request)) {
+        "proof"
+    } else {
+        ""
     }
 }
 

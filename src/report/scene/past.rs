@@ -12,16 +12,16 @@ use crate::report::scene::wording::{content, label};
 /// The maximal number of events that are marked as causes.
 const CAUSES_MAX: usize = 6;
 /// The weight that is lost with each step back: within a node, over the network, and to the handler that set a timer.
-const STEP: u32 = 2;
-const MESSAGE: u32 = 10;
-const TIMER: u32 = 12;
+const LOCAL_COST: u32 = 2;
+const MESSAGE_COST: u32 = 10;
+const TIMER_COST: u32 = 12;
 /// The weight of steps of the story, and of events about the same entry or the same node as the violation.
-const STORY: u32 = 80;
-const SAME_SUBJECT: u32 = 38;
+const STORY_WEIGHT: u32 = 80;
+const SAME_SUBJECT_WEIGHT: u32 = 38;
 /// The weight of the requests and log entries of operations that are drawn.
-const ENTRY: u32 = 23;
+const ENTRY_WEIGHT: u32 = 23;
 /// The earlier operations of a client, and its retries, are not causes, so they lose all weight.
-const RETRY: u32 = 100;
+const RETRY_COST: u32 = 100;
 
 /// The weights of events, and the events that led to the violation.
 pub(in crate::report) struct Past {
@@ -31,14 +31,15 @@ pub(in crate::report) struct Past {
 
 impl Past {
     pub fn of(scene: &Scene, facts: &[Fact<'_>], operations: &[usize]) -> Self {
-        let known: SortedMap<u64, Fact<'_>> = facts.iter().map(|it| (it.event(), *it)).collect();
+        let facts_by_event: SortedMap<u64, Fact<'_>> =
+            facts.iter().map(|it| (it.event(), *it)).collect();
         let causes = causes(scene, facts);
         // The first and the last event of a step are enough.
         let story_events =
             scene.story.iter().flat_map(|step| [step.events.first(), step.events.last()]);
         let story_events: SortedSet<u64> = story_events.flatten().copied().collect();
         let cause_facts: Vec<Fact<'_>> =
-            causes.iter().filter_map(|cause| known.get(cause).copied()).collect();
+            causes.iter().filter_map(|cause| facts_by_event.get(cause).copied()).collect();
         let ends: SortedSet<(u64, u64)> = operations
             .iter()
             .map(|&index| &scene.operations[index])
@@ -72,26 +73,26 @@ impl Past {
             let own_weight = match () {
                 () if is_cause => 100,
                 () if fact.at() < start => 0,
-                () if is_related => SAME_SUBJECT,
-                () if content(*fact).is_some_and(|it| entries.contains(it)) => ENTRY,
-                () if last_arrivals.get(fact.text("request")) == Some(&event) => ENTRY,
+                () if is_related => SAME_SUBJECT_WEIGHT,
+                () if content(*fact).is_some_and(|it| entries.contains(it)) => ENTRY_WEIGHT,
+                () if last_arrivals.get(fact.text("request")) == Some(&event) => ENTRY_WEIGHT,
                 // Every replica of a participant claims its vote and its decision.
                 () if fact.claims("agreement")
                     && content(*fact).is_none()
                     && seen.insert(fact.text("text")) =>
                 {
-                    ENTRY
+                    ENTRY_WEIGHT
                 }
                 () => weight(*fact, &ends),
             };
-            past.follow(event, (own_weight, is_cause), &known, &clients);
+            past.propagate(event, (own_weight, is_cause), &facts_by_event, &clients);
             // The steps of the story are drawn. Their causes are drawn only if they have their own weight.
             if story_events.contains(&event) {
                 let weight = past.weights.entry(event).or_default();
-                *weight = STORY.max(*weight);
+                *weight = STORY_WEIGHT.max(*weight);
                 // A note shows little without the message that led to it.
                 if fact.kind() == "note" {
-                    past.follow(fact.cause(), (ENTRY, false), &known, &clients);
+                    past.propagate(fact.cause(), (ENTRY_WEIGHT, false), &facts_by_event, &clients);
                 }
             }
         }
@@ -99,30 +100,30 @@ impl Past {
     }
 
     /// Passes the weight of an event on to its causes.
-    fn follow(
+    fn propagate(
         &mut self,
         mut event: u64,
         (mut weight, mut is_causal): (u32, bool),
-        known: &SortedMap<u64, Fact<'_>>,
+        facts_by_event: &SortedMap<u64, Fact<'_>>,
         clients: &SortedSet<&str>,
     ) {
         while weight > 0 {
-            let Some(fact) = known.get(&event) else { return };
-            let known = self.weights.entry(event).or_default();
+            let Some(fact) = facts_by_event.get(&event) else { return };
+            let current = self.weights.entry(event).or_default();
             let is_new = is_causal && self.is_causal.insert(event);
-            if *known >= weight && !is_new {
+            if *current >= weight && !is_new {
                 return;
             }
-            *known = weight.max(*known);
+            *current = weight.max(*current);
             let cost = match fact.kind() {
-                "timer" => TIMER,
-                "delivered" => MESSAGE,
-                "sent" if clients.contains(fact.text("on")) => RETRY,
-                "operation" if fact.text("phase") == "invoke" => RETRY,
-                _ => STEP,
+                "timer" => TIMER_COST,
+                "delivered" => MESSAGE_COST,
+                "sent" if clients.contains(fact.text("on")) => RETRY_COST,
+                "operation" if fact.text("phase") == "invoke" => RETRY_COST,
+                _ => LOCAL_COST,
             };
             // Neither setting a timer nor the earlier attempt of a client leads to a violation.
-            is_causal &= cost < TIMER;
+            is_causal &= cost < TIMER_COST;
             weight = weight.saturating_sub(cost);
             event = fact.cause();
         }

@@ -77,11 +77,11 @@ impl Window {
         let mut latest: SortedMap<(Option<u32>, u32, &str), &Event> = SortedMap::new();
         let mut events: Vec<&Event> = Vec::new();
         let mut landmarks = 0;
-        let (mut missing, mut count) = (Vec::new(), 0);
+        let (mut missing, mut skipped) = (Vec::new(), 0);
         for (event, shown) in run.recording.trace.iter().zip(&self.0) {
             let is_landmark = !*shown && is_landmark(event) && landmarks < LANDMARKS_MAX;
-            if (*shown || is_landmark) && count > 0 {
-                missing.push((event.number, take(&mut count)));
+            if (*shown || is_landmark) && skipped > 0 {
+                missing.push((event.number, take(&mut skipped)));
             }
             if *shown {
                 events.extend(take(&mut latest).into_values());
@@ -93,15 +93,15 @@ impl Window {
                 landmarks += 1;
                 events.push(event);
                 if matches!(event.fact, Fact::Stopped(_)) {
-                    latest.retain(|(of, ..), _| *of != node);
+                    latest.retain(|(other, ..), _| *other != node);
                 }
                 continue;
             }
-            count += 1;
+            skipped += 1;
             let (part, kind) = match &event.fact {
                 Fact::Claimed(claim) => (event.group.0, claim_name(claim)),
                 Fact::Note(note) => match note.kind {
-                    NoteKind::Knows(of) => (of.0, "knows"),
+                    NoteKind::Knows(other) => (other.0, "knows"),
                     _ => continue,
                 },
                 _ => continue,
@@ -109,16 +109,15 @@ impl Window {
             latest.insert((node, part, kind), event);
         }
         events.sort_by_key(|event| event.number);
-        if let Some(last) = run.recording.trace.last().filter(|_| count > 0) {
-            missing.push((last.number + 1, count));
+        if let Some(last) = run.recording.trace.last().filter(|_| skipped > 0) {
+            missing.push((last.number + 1, skipped));
         }
-        missing.retain(|(_, count)| *count >= MISSING_MIN);
-        (events.into_iter().map(|event| bounded(record(event, run))).collect(), missing)
+        missing.retain(|(_, skipped)| *skipped >= MISSING_MIN);
+        (events.into_iter().map(|event| truncate_text(record(event, run))).collect(), missing)
     }
 }
 
-/// Cuts the text of an event if it is too long.
-fn bounded(mut event: Map<String, Value>) -> Map<String, Value> {
+fn truncate_text(mut event: Map<String, Value>) -> Map<String, Value> {
     if let Some(Value::String(text)) = event.get_mut("text")
         && let Some((end, _)) = text.char_indices().nth(TEXT_MAX)
     {

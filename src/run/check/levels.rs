@@ -89,10 +89,17 @@ const LEVELS: &[(&str, OperationLevel, &str)] = &[
     ),
 ];
 
+impl OperationLevel {
+    /// Whether the checker searches for an order of the operations. The other levels need the model `register`.
+    const fn searches(self) -> bool {
+        matches!(self, Self::Linearizable | Self::Sequential)
+    }
+}
+
 impl Level {
     /// The default level of a model: its strongest.
     #[must_use]
-    pub fn of(model: &Model) -> Self {
+    pub fn default_for(model: &Model) -> Self {
         if model.workload().is_some() {
             let strict = Consistency::named("strict-serializable");
             return Self::Transactions(strict.expect("it is in the table"));
@@ -122,9 +129,7 @@ impl Level {
         }
         let found = LEVELS.iter().find(|(known, ..)| *known == name);
         let &(name, level, _) = found.ok_or_else(unknown)?;
-        if !matches!(level, OperationLevel::Linearizable | OperationLevel::Sequential)
-            && model.name != "register"
-        {
+        if !level.searches() && model.name != "register" {
             return Err(format!(
                 "{name} can only be checked for the model `register`, not for {}",
                 model.name
@@ -139,11 +144,8 @@ impl Level {
         if model.workload().is_some() {
             return CONSISTENCIES.iter().map(|level| (level.name, level.about)).collect();
         }
-        let for_all = |level: &OperationLevel| {
-            matches!(level, OperationLevel::Linearizable | OperationLevel::Sequential)
-        };
         let levels =
-            LEVELS.iter().filter(|(_, level, _)| model.name == "register" || for_all(level));
+            LEVELS.iter().filter(|(_, level, _)| model.name == "register" || level.searches());
         let bounded = (
             "bounded-staleness=DURATION",
             "Linearizable, but operations that only read may return a state that is old by at most the bound.",
@@ -161,13 +163,13 @@ impl Level {
         }
     }
 
-    /// Whether the checker searches, so that a budget may cut it short.
+    /// Whether the checker searches, and so can run out of budget.
     pub(super) const fn searches(&self) -> bool {
-        matches!(
-            self,
-            Self::Bounded(_)
-                | Self::Operations(OperationLevel::Linearizable | OperationLevel::Sequential, _)
-        )
+        match self {
+            Self::Operations(level, _) => level.searches(),
+            Self::Bounded(_) => true,
+            Self::Transactions(_) => false,
+        }
     }
 
     pub(super) fn check(
@@ -196,12 +198,12 @@ impl Level {
             OperationLevel::Causal(strength) => {
                 vec![(causal_consistency::NAME, causal_consistency::check(history, *strength))]
             }
-            OperationLevel::Session => session(history),
+            OperationLevel::Session => check_session(history),
             OperationLevel::Guarantee(wanted) => {
                 let (each, _) = session_guarantees::check(history);
                 each.into_iter()
                     .filter(|(guarantee, _)| guarantee == wanted)
-                    .map(|(guarantee, verdict)| (name(guarantee), verdict))
+                    .map(|(guarantee, verdict)| (guarantee_name(guarantee), verdict))
                     .collect()
             }
         }
@@ -209,17 +211,17 @@ impl Level {
 }
 
 /// The violated guarantees, or the combined verdict if there are none.
-fn session(history: &[HistoryEvent]) -> Vec<(&'static str, HistoryVerdict)> {
-    let (single, all) = session_guarantees::check(history);
-    let broken: Vec<_> = single
+fn check_session(history: &[HistoryEvent]) -> Vec<(&'static str, HistoryVerdict)> {
+    let (each, combined) = session_guarantees::check(history);
+    let violated: Vec<_> = each
         .into_iter()
         .filter(|(_, verdict)| matches!(verdict, HistoryVerdict::Violation(_)))
-        .map(|(guarantee, verdict)| (name(guarantee), verdict))
+        .map(|(guarantee, verdict)| (guarantee_name(guarantee), verdict))
         .collect();
-    if broken.is_empty() { vec![("session-guarantees", all)] } else { broken }
+    if violated.is_empty() { vec![("session-guarantees", combined)] } else { violated }
 }
 
-fn name(guarantee: Guarantee) -> &'static str {
+fn guarantee_name(guarantee: Guarantee) -> &'static str {
     let found = LEVELS.iter().find(|(_, level, _)| *level == OperationLevel::Guarantee(guarantee));
     found.expect("each guarantee is in the table").0
 }

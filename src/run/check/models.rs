@@ -104,7 +104,7 @@ impl Model {
     }
 
     /// Whether the operation returns a value.
-    pub(super) fn reads(&self, operation: &str) -> bool {
+    pub(super) fn returns_value(&self, operation: &str) -> bool {
         let name = operation.split(' ').next();
         self.functions
             .iter()
@@ -116,13 +116,13 @@ impl Model {
 #[must_use]
 pub fn missing_model(functions: &SortedSet<Arc<str>>) -> String {
     let is_extra = |name: &str| EXTRA_FUNCTIONS.contains(&name);
-    let has = |model: &Model, name: &str| {
+    let has_function = |model: &Model, name: &str| {
         model.function(name).is_some() || (model.name == "key-value" && is_extra(name))
     };
-    let takes = |model: &Model| functions.iter().all(|name| has(model, name));
+    let fits = |model: &Model| functions.iter().all(|name| has_function(model, name));
     let models = models();
     let fitting: Vec<&str> =
-        models.iter().filter(|model| takes(model)).map(|model| model.name).collect();
+        models.iter().filter(|model| fits(model)).map(|model| model.name).collect();
     let names: Vec<&str> =
         functions.iter().map(|name| &**name).filter(|name| !name.is_empty()).collect();
     let names = match names.as_slice() {
@@ -137,10 +137,11 @@ pub fn missing_model(functions: &SortedSet<Arc<str>>) -> String {
             "no model is named, and none has all of {names}; `elara list models` shows them"
         ),
         (_, [one]) => format!("no model is named; say `--model {one}`, which has {names}"),
-        (_, some) => {
-            let some: Vec<String> = some.iter().map(|name| format!("--model {name}")).collect();
-            let some: Vec<&str> = some.iter().map(String::as_str).collect();
-            format!("no model is named; say {}, which have {names}", one_of(&some))
+        (_, several) => {
+            let several: Vec<String> =
+                several.iter().map(|name| format!("--model {name}")).collect();
+            let several: Vec<&str> = several.iter().map(String::as_str).collect();
+            format!("no model is named; say {}, which have {names}", one_of(&several))
         }
     }
 }

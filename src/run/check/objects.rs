@@ -19,8 +19,8 @@ pub(super) struct Operations<'a> {
     model: &'a Model,
     objects: Objects,
     /// The line that decided whether there are many objects; 0 if an option did.
-    decided_on: u64,
-    /// Operations in flight, each with its result if the invocation already had it.
+    decided_on_line: u64,
+    /// Operations in flight, each with its prefilled result: see [`Self::parse_invocation`].
     in_flight: SortedMap<u64, (Operation, Value)>,
     at: Instant,
     pub history: Vec<HistoryEvent>,
@@ -30,19 +30,19 @@ impl<'a> Operations<'a> {
     pub fn new(model: &'a Model, objects: Objects) -> Self {
         let objects = if model.has_keys { objects } else { Objects::One };
         let (in_flight, history) = (SortedMap::new(), Vec::new());
-        Self { model, objects, decided_on: 0, in_flight, at: Instant::ZERO, history }
+        Self { model, objects, decided_on_line: 0, in_flight, at: Instant::ZERO, history }
     }
 
     pub fn add(&mut self, entry: &HistoryEntry) -> Result<(), String> {
         let operation = if entry.phase == Phase::Invoke {
-            let (operation, early) = self.invoked(entry)?;
-            self.in_flight.insert(entry.process, (operation.clone(), early));
+            let (operation, prefilled) = self.parse_invocation(entry)?;
+            self.in_flight.insert(entry.process, (operation.clone(), prefilled));
             operation
         } else {
-            let (invoked, early) =
+            let (invoked, prefilled) =
                 self.in_flight.remove(&entry.process).expect("each completion has an invocation");
             match entry.phase {
-                Phase::Ok => self.answered((invoked, early), entry)?,
+                Phase::Ok => self.parse_completion(invoked, &prefilled, entry)?,
                 _ => invoked,
             }
         };
@@ -65,27 +65,26 @@ impl<'a> Operations<'a> {
         Ok(())
     }
 
-    /// Converts an invocation. Some tools write a read's result into its invocation afterwards: it is returned as the second
-    /// value.
-    fn invoked(&mut self, entry: &HistoryEntry) -> Result<(Operation, Value), String> {
+    /// Returns the operation, and its result or nil: some tools write a read's result into its invocation afterwards.
+    fn parse_invocation(&mut self, entry: &HistoryEntry) -> Result<(Operation, Value), String> {
         let function = self.function(&entry.function)?;
-        let (shape, answer) = shapes(self.model.name, function);
+        let (shape, result_shape) = shapes(self.model.name, function);
         if self.objects == Objects::Guess {
             // `[key, [from, to]]` could also be a compare-and-swap from `key` to a list, but that is rare.
-            let many = matches!(&entry.value, Value::List(pair) if pair.len() == 2
+            let has_key = matches!(&entry.value, Value::List(pair) if pair.len() == 2
                 && shape.fits(&pair[1]));
-            self.objects = if many { Objects::Many } else { Objects::One };
-            self.decided_on = entry.line;
+            self.objects = if has_key { Objects::Many } else { Objects::One };
+            self.decided_on_line = entry.line;
         }
-        let (key, value) = self.split(entry)?;
+        let (key, value) = self.split_key(entry)?;
         if shape.fits(&value) {
             return Ok((Operation { function: function.into(), key, value }, Value::Nil));
         }
-        if shape != Shape::Nil || !answer.fits(&value) {
-            return Err(self.misshapen(entry, ("invoked", shape)));
+        if shape != Shape::Nil || !result_shape.fits(&value) {
+            return Err(self.shape_error(entry, "invoked", shape));
         }
         let is_pair = matches!(&value, Value::List(pair) if pair.len() == 2);
-        if is_pair && self.decided_on > 0 {
+        if is_pair && self.decided_on_line > 0 {
             return Err(format!(
                 "`{function}` is invoked with {value}; if that is a key, say `--objects many`, and if it is the answer, say \
                  `--objects one`"
@@ -95,16 +94,17 @@ impl<'a> Operations<'a> {
         Ok((operation, value))
     }
 
-    fn answered(
+    fn parse_completion(
         &self,
-        (invoked, early): (Operation, Value),
+        invoked: Operation,
+        prefilled: &Value,
         entry: &HistoryEntry,
     ) -> Result<Operation, String> {
         let (_, shape) = shapes(self.model.name, &invoked.function);
         let (key, value) = match (&entry.value, self.objects) {
             // An empty result still belongs to the key of the invocation.
             (Value::Nil, Objects::Many) => (invoked.key.clone(), Value::Nil),
-            _ => self.split(entry)?,
+            _ => self.split_key(entry)?,
         };
         if key != invoked.key {
             return Err(format!(
@@ -113,11 +113,11 @@ impl<'a> Operations<'a> {
             ));
         }
         if !shape.fits(&value) {
-            return Err(self.misshapen(entry, ("answered", shape)));
+            return Err(self.shape_error(entry, "answered", shape));
         }
-        if early != Value::Nil && early != value {
+        if *prefilled != Value::Nil && *prefilled != value {
             return Err(format!(
-                "`{}` was invoked with {early} and is answered with {value}; expected nil in the invocation, or the answer",
+                "`{}` was invoked with {prefilled} and is answered with {value}; expected nil in the invocation, or the answer",
                 invoked.function
             ));
         }
@@ -137,8 +137,9 @@ impl<'a> Operations<'a> {
             return Err(format!("the entry has no `f`; expected {}", one_of(&known)));
         }
         let models = models();
-        let has = |model: &&Model| model.functions.iter().any(|(known, _)| *known == name);
-        let others: Vec<&str> = models.iter().filter(has).map(|model| model.name).collect();
+        let has_function = |model: &&Model| model.functions.iter().any(|(known, _)| *known == name);
+        let others: Vec<&str> =
+            models.iter().filter(has_function).map(|model| model.name).collect();
         let model = self.model.name;
         Err(if others.is_empty() {
             format!("{model} has no function `{name}`; {}", cure(name, known))
@@ -150,28 +151,34 @@ impl<'a> Operations<'a> {
         })
     }
 
-    fn split(&self, entry: &HistoryEntry) -> Result<(Value, Value), String> {
+    fn split_key(&self, entry: &HistoryEntry) -> Result<(Value, Value), String> {
         if self.objects != Objects::Many {
             return Ok((Value::Nil, entry.value.clone()));
         }
         match &entry.value {
             Value::List(pair) if pair.len() == 2 => Ok((pair[0].clone(), pair[1].clone())),
-            other => Err(format!("the value is {other}; expected [key, value]{}", self.why(entry))),
+            other => Err(format!(
+                "the value is {other}; expected [key, value]{}",
+                self.objects_hint(entry)
+            )),
         }
     }
 
-    fn misshapen(&self, entry: &HistoryEntry, (done, shape): (&str, Shape)) -> String {
+    fn shape_error(&self, entry: &HistoryEntry, verb: &str, shape: Shape) -> String {
         let HistoryEntry { function, value, .. } = entry;
         let expected = match self.objects {
             Objects::Many => format!("[key, {}]", shape.expected()),
             _ => shape.expected().to_owned(),
         };
-        format!("`{function}` is {done} with {value}; expected {expected}{}", self.why(entry))
+        format!(
+            "`{function}` is {verb} with {value}; expected {expected}{}",
+            self.objects_hint(entry)
+        )
     }
 
     /// Explains why a key is expected or not, with the fix.
-    fn why(&self, entry: &HistoryEntry) -> String {
-        match (self.objects, self.decided_on) {
+    fn objects_hint(&self, entry: &HistoryEntry) -> String {
+        match (self.objects, self.decided_on_line) {
             (Objects::Many, 0) => ", as `--objects many` says".into(),
             (_, 0) => ", as `--objects one` says".into(),
             (Objects::Many, line) => {

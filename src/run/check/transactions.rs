@@ -22,14 +22,17 @@ pub(super) fn event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
         Phase::Fail | Phase::Info => Vec::new(),
     };
     if let (Phase::Ok, Some(invoked)) = (phase, &entry.invoked) {
-        let invoked_as = self::operations(&invoked.value)?;
-        let same = |one: &MicroOperation, other: &MicroOperation| {
+        let invoked_operations = self::operations(&invoked.value)?;
+        let is_same_step = |one: &MicroOperation, other: &MicroOperation| {
             one.function == other.function
                 && one.key == other.key
                 && (one.function == Function::Read || one.value == other.value)
         };
-        let is_same = invoked_as.len() == operations.len()
-            && invoked_as.iter().zip(&operations).all(|(one, other)| same(one, other));
+        let is_same = invoked_operations.len() == operations.len()
+            && invoked_operations
+                .iter()
+                .zip(&operations)
+                .all(|(one, other)| is_same_step(one, other));
         if !is_same {
             return Err(format!(
                 "the transaction ends as {value}, but was invoked as {} on line {}; only the results of reads may differ",
@@ -51,7 +54,8 @@ fn operations(value: &Value) -> Result<Vec<MicroOperation>, String> {
 
 pub(super) fn check_history(
     report: &mut CheckReport,
-    (workload, history): (Workload, &[TransactionEvent]),
+    workload: Workload,
+    history: &[TransactionEvent],
     level: &Level,
 ) -> Result<(), Malformed> {
     let Level::Transactions(consistency) = level else {
@@ -59,22 +63,22 @@ pub(super) fn check_history(
     };
     match check(history, workload, consistency)? {
         TransactionsVerdict::Ok => {}
-        TransactionsVerdict::Vacuous(why) | TransactionsVerdict::Unknown(why) => {
-            report.unknown_because.push(why);
+        TransactionsVerdict::Vacuous(reason) | TransactionsVerdict::Unknown(reason) => {
+            report.unknown_because.push(reason);
         }
         TransactionsVerdict::Violation(Anomalies { examples, counts }) => {
-            for found in examples {
-                let name = found.name.to_owned();
-                let count = counts.get(found.name).copied().unwrap_or(1);
-                let mut evidence = found.because;
-                let is_known = report.anomalies.iter().any(|known| known.name == name);
-                if count > 1 && !is_known {
+            for anomaly in examples {
+                let name = anomaly.name.to_owned();
+                let count = counts.get(anomaly.name).copied().unwrap_or(1);
+                let mut evidence = anomaly.because;
+                let is_repeated = report.anomalies.iter().any(|known| known.name == name);
+                if count > 1 && !is_repeated {
                     evidence.push(format!("{count} of this kind were found in all"));
                 }
                 report.anomalies.push(AnomalyReport {
                     name,
-                    message: found.message,
-                    operations: found.operations,
+                    message: anomaly.message,
+                    operations: anomaly.operations,
                     evidence,
                 });
             }
@@ -83,8 +87,8 @@ pub(super) fn check_history(
     Ok(())
 }
 
-pub(super) fn text(operations: &[MicroOperation]) -> String {
-    let one = |operation: &MicroOperation| {
+pub(super) fn label(operations: &[MicroOperation]) -> String {
+    let describe = |operation: &MicroOperation| {
         let MicroOperation { function, key, value } = operation;
         match (function, value) {
             (Function::Read, Value::Nil) => format!("r {key}"),
@@ -93,5 +97,5 @@ pub(super) fn text(operations: &[MicroOperation]) -> String {
             (Function::Write, value) => format!("w {key} {value}"),
         }
     };
-    operations.iter().map(one).collect::<Vec<_>>().join(", ")
+    operations.iter().map(describe).collect::<Vec<_>>().join(", ")
 }

@@ -9,22 +9,22 @@ use crate::claim::agreement::Agreement;
 use crate::claim::{Claim, Role};
 use crate::kernel::ids::{Generation, GroupId, LogIndex, NodeId, RequestId};
 use crate::kernel::time::Instant;
-use crate::run::report::{DiskAction, Endpoint, Event, Fact, RunReport};
+use crate::run::report::{Endpoint, Event, Fact, RunReport};
+use crate::story::causes::{ReplicaId, causing_message, is_sync, uses_promises};
 use crate::story::names::Names;
-use crate::story::past::{Member, causing_message, gives_promises};
 use crate::story::{StepSeverity, StoryStep};
 
 /// The generation and the digest of an entry.
-type Entry = (Generation, u64);
+type LoggedEntry = (Generation, u64);
 
-/// The fact against applying an entry. Only the first node that applies it is to blame.
+/// Why an entry must not be applied. Only the first node that applies it makes a major mistake.
 const NOT_COMMITTED: &str = "it is not committed yet";
 
 /// The claims of a replica so far.
 #[derive(Default)]
 struct Replica {
     /// The entries, each with the number of the event that appended it.
-    log: SortedMap<LogIndex, (Entry, u64)>,
+    log: SortedMap<LogIndex, (LoggedEntry, u64)>,
     /// The last generation and the last index that its snapshot covers.
     snapshot: (Generation, LogIndex),
     leader_generation: Option<Generation>,
@@ -46,11 +46,12 @@ impl Replica {
     }
 }
 
-struct Review<'a> {
+/// Replays the claims of a run, and checks each decision against the earlier ones.
+struct DecisionAudit<'a> {
     run: &'a RunReport,
     /// The evidence of the violation.
     proof: &'a [StoryStep],
-    members: SortedMap<Member, Replica>,
+    replicas: SortedMap<ReplicaId, Replica>,
     /// For each voter, the candidate that got its vote (in Paxos, its promise), and the event.
     votes: SortedMap<(GroupId, Generation, NodeId), (NodeId, u64)>,
     /// The last entry that a leader reported as committed.
@@ -65,82 +66,83 @@ pub(super) fn steps(
     names: &Names<'_>,
     proof: &[StoryStep],
 ) -> Vec<StoryStep> {
-    let commits = |event: &Event| matches!(event.fact, Fact::Claimed(Claim::Commit { .. }));
-    let mut review = Review {
+    let is_commit = |event: &Event| matches!(event.fact, Fact::Claimed(Claim::Commit { .. }));
+    let mut audit = DecisionAudit {
         run,
         proof,
-        members: SortedMap::new(),
+        replicas: SortedMap::new(),
         votes: SortedMap::new(),
         committed: SortedMap::new(),
-        has_commits: run.recording.trace.iter().any(commits),
+        has_commits: run.recording.trace.iter().any(is_commit),
     };
     let mut steps = Vec::new();
-    // The replicas whose logs differ from their leader's. Until they match again, all that they do is a consequence.
-    let mut diverged: SortedSet<Member> = SortedSet::new();
-    for event in run.recording.trace.iter().take_while(|event| event.at <= end) {
+    // The replicas whose logs differ from their leader's. Their further mistakes only follow from that, and are skipped.
+    let mut diverged: SortedSet<ReplicaId> = SortedSet::new();
+    for event in run.recording.events_until(end) {
         let Some((node, claim)) = event.claim() else { continue };
-        let objection = review.objection((node, event.group), event, claim);
-        if objection.is_none() && matches!(claim, Claim::Append { .. }) {
-            diverged.remove(&(node, event.group));
+        let id = (node, event.group);
+        let broken_rule = audit.broken_rule(id, event, claim);
+        if broken_rule.is_none() && matches!(claim, Claim::Append { .. }) {
+            diverged.remove(&id);
         }
-        if let Some((objection, mut severity)) = objection {
-            if objection == NOT_COMMITTED
+        if let Some((broken_rule, mut severity)) = broken_rule {
+            if broken_rule == NOT_COMMITTED
                 && steps.iter().any(|step: &StoryStep| step.contradicted_by == NOT_COMMITTED)
             {
                 severity = StepSeverity::Minor;
             }
             let is_about_log =
                 matches!(claim, Claim::Append { .. } | Claim::Apply { .. } | Claim::Commit { .. });
-            if is_about_log && diverged.contains(&(node, event.group)) {
-                review.record((node, event.group), event, claim);
+            if is_about_log && diverged.contains(&id) {
+                audit.record(id, event, claim);
                 continue;
             }
             if matches!(claim, Claim::Append { .. }) {
-                diverged.insert((node, event.group));
+                diverged.insert(id);
             }
-            if let Some(lost) = review.lost_promise((node, event.group), event, claim) {
+            if let Some(lost) = audit.lost_promise(id, event, claim) {
                 severity = StepSeverity::Minor;
                 if !steps.contains(&lost) {
                     steps.push(lost);
                 }
             }
             // The evidence describes the event in the words of the violated rule.
-            let text = proof.iter().find(|fact| fact.has(event.number));
+            let text = proof.iter().find(|fact| fact.has_event(event.number));
             let text = text.map(|fact| fact.text.clone());
-            let text = text.unwrap_or_else(|| names.put_into(&format!("{node} {claim}")));
+            let text = text.unwrap_or_else(|| names.substitute(&format!("{node} {claim}")));
             let step = StoryStep::new(event.at, text, [event.number])
-                .contradicted_by(names.put_into(&objection));
+                .contradicted_by(names.substitute(&broken_rule));
             steps.push(step.with_severity(severity));
         }
-        review.record((node, event.group), event, claim);
+        audit.record(id, event, claim);
     }
     steps
 }
 
-impl Review<'_> {
-    fn replica(&self, member: Member) -> Option<&Replica> {
-        self.members.get(&member)
+impl DecisionAudit<'_> {
+    fn replica(&self, id: ReplicaId) -> Option<&Replica> {
+        self.replicas.get(&id)
     }
 
     /// The fact that should have prevented a claim, as a clause.
-    fn objection(
+    fn broken_rule(
         &self,
-        member: Member,
+        id: ReplicaId,
         event: &Event,
         claim: &Claim,
     ) -> Option<(String, StepSeverity)> {
-        let replica = self.replica(member)?;
-        let objection = match *claim {
-            Claim::Vote { generation, candidate } => self.vote(member, generation, candidate),
+        let replica = self.replica(id)?;
+        let broken_rule = match *claim {
+            Claim::Vote { generation, candidate } => self.check_vote(id, generation, candidate),
             Claim::Append { index, generation, digest }
                 if !replica.is_recovering && replica.leader_generation.is_none() =>
             {
-                self.append(member, event, (index, (generation, digest)))
+                self.check_append(id, event, index, (generation, digest))
             }
             Claim::Commit { index } => {
                 let ((generation, _), _) = replica.log.get(&index)?;
-                // Where nobody votes, a new leader is not chosen by its log.
-                let has_votes = self.votes.keys().any(|(group, ..)| *group == member.1);
+                // The rule (figure 8 in the Raft paper) only applies to systems that elect leaders by their logs.
+                let has_votes = self.votes.keys().any(|(group, ..)| *group == id.1);
                 let is_older = has_votes
                     && replica
                         .leader_generation
@@ -149,26 +151,26 @@ impl Review<'_> {
                     "a later leader may still replace an entry of an older generation".into()
                 })
             }
-            Claim::Apply { index, request, .. } => self.apply(member, event, index, request),
+            Claim::Apply { index, request, .. } => self.check_apply(id, event, index, request),
             Claim::Agreement(Agreement::Accepted { generation, .. }) => {
                 let (promised, to) =
                     replica.promise.filter(|(promised, _)| generation < *promised)?;
                 Some(format!("it had promised {to} to accept nothing older than {promised}"))
             }
-            // The proposer may not have known that.
+            // Minor, because the proposer may not have known of the accepted value.
             Claim::Agreement(Agreement::Proposed { instance, value }) => {
-                return Some((self.proposal(member, instance, value)?, StepSeverity::Minor));
+                return Some((self.check_proposal(id, instance, value)?, StepSeverity::Minor));
             }
             _ => None,
         };
-        Some((objection?, StepSeverity::Major))
+        Some((broken_rule?, StepSeverity::Major))
     }
 
     /// The earlier vote or promise that a decision breaks, if the node sent it before it was on disk, and then lost it in a power
     /// failure. Sending it was the mistake.
     fn lost_promise(
         &self,
-        (node, group): Member,
+        (node, group): ReplicaId,
         event: &Event,
         claim: &Claim,
     ) -> Option<StoryStep> {
@@ -178,48 +180,51 @@ impl Review<'_> {
             _ => return None,
         };
         let (to, vote) = *self.votes.get(&(group, generation, node))?;
-        let since = self.run.recording.trace.partition_point(|it| it.number <= vote);
-        let mut later =
-            self.run.recording.trace[since..].iter().take_while(|it| it.number < event.number);
-        let is_lost = later.find_map(|it| match it.fact {
-            _ if it.node != Some(node) => None,
-            Fact::Disk { action: DiskAction::Sync, error: None, .. } => Some(false),
+        let mut later = self
+            .run
+            .recording
+            .events_from(vote + 1)
+            .iter()
+            .take_while(|other| other.number < event.number);
+        let is_lost = later.find_map(|other| match other.fact {
+            _ if other.node != Some(node) => None,
+            _ if is_sync(other) => Some(false),
             Fact::DiskLost { .. } => Some(true),
             _ => None,
         });
         let vote = self.run.recording.event(vote).filter(|_| is_lost == Some(true))?;
-        let what = if gives_promises(self.run) {
+        let action = if uses_promises(self.run) {
             format!("promises {to} to accept nothing older than {generation}")
         } else {
             format!("votes for {to} in {generation}")
         };
-        let text = self.run.with_names(&format!("{node} {what}"));
+        let text = self.run.with_names(&format!("{node} {action}"));
         let step = StoryStep::new(vote.at, text, [vote.number]);
         Some(step.contradicted_by("its disk has not synced that yet"))
     }
 
-    fn apply(
+    fn check_apply(
         &self,
-        member: Member,
+        id: ReplicaId,
         event: &Event,
         index: LogIndex,
         request: Option<RequestId>,
     ) -> Option<String> {
-        let replica = self.replica(member)?;
+        let replica = self.replica(id)?;
         let earlier = request.and_then(|request| replica.executed.get(&request));
         if let Some(earlier) = earlier.filter(|earlier| **earlier != index) {
             return Some(format!("it had executed the same request at {earlier}"));
         }
         // If no node reports commits, it is unknown whether an entry is committed.
-        let is_agreed =
-            !self.has_commits || self.committed.get(&member.1).is_some_and(|last| index <= *last);
-        let is_proof = self.proof.iter().any(|fact| fact.has(event.number));
-        (is_proof && !is_agreed).then(|| NOT_COMMITTED.into())
+        let is_committed =
+            !self.has_commits || self.committed.get(&id.1).is_some_and(|last| index <= *last);
+        let is_proof = self.proof.iter().any(|fact| fact.has_event(event.number));
+        (is_proof && !is_committed).then(|| NOT_COMMITTED.into())
     }
 
-    fn vote(
+    fn check_vote(
         &self,
-        (node, group): Member,
+        (node, group): ReplicaId,
         generation: Generation,
         candidate: NodeId,
     ) -> Option<String> {
@@ -228,7 +233,7 @@ impl Review<'_> {
         {
             return Some(format!("it had voted for {earlier} in the same one"));
         }
-        // A candidate that has restarted since it asked has not claimed its whole log yet.
+        // A candidate that is recovering from a restart has not claimed its whole log yet.
         let candidate_replica =
             self.replica((candidate, group)).filter(|replica| !replica.is_recovering)?;
         let (own_last, candidate_last) =
@@ -245,16 +250,17 @@ impl Review<'_> {
     }
 
     /// An entry that a follower appends must match the log that the leader had when it sent the entry.
-    fn append(
+    fn check_append(
         &self,
-        member: Member,
+        id: ReplicaId,
         event: &Event,
-        (index, entry): (LogIndex, Entry),
+        index: LogIndex,
+        entry: LoggedEntry,
     ) -> Option<String> {
         let (Endpoint(from), _) = causing_message(self.run, event)?;
         let leader = NodeId(from);
-        let leader_log = &self.replica((leader, member.1)).filter(|_| leader != member.0)?.log;
-        let own_log = &self.replica(member)?.log;
+        let leader_log = &self.replica((leader, id.1)).filter(|_| leader != id.0)?.log;
+        let own_log = &self.replica(id)?.log;
         let sent = self.run.recording.event(event.cause)?.cause;
         match leader_log.get(&index) {
             Some((_, appended)) if *appended > sent => return None,
@@ -268,29 +274,36 @@ impl Review<'_> {
             Some(_) => {}
         }
         let previous = index.previous();
-        let ((here, _), (there, appended)) = (own_log.get(&previous)?, leader_log.get(&previous)?);
-        let describe = |(generation, digest): &Entry| format!("{digest:016x} of {generation}");
-        (here != there && *appended < sent).then(|| {
+        let ((own_previous, _), (leader_previous, appended)) =
+            (own_log.get(&previous)?, leader_log.get(&previous)?);
+        let describe =
+            |(generation, digest): &LoggedEntry| format!("{digest:016x} of {generation}");
+        (own_previous != leader_previous && *appended < sent).then(|| {
             format!(
                 "the entry before it is {} here, and {} at {leader}",
-                describe(here),
-                describe(there)
+                describe(own_previous),
+                describe(leader_previous)
             )
         })
     }
 
     /// A proposer must adopt the values that its followers had accepted before their promise.
-    fn proposal(&self, (node, group): Member, instance: u64, value: u64) -> Option<String> {
-        let promises = self
-            .votes
-            .iter()
-            .filter(|((of, _, _), (candidate, _))| (*of, *candidate) == (group, node));
+    fn check_proposal(
+        &self,
+        (node, group): ReplicaId,
+        instance: u64,
+        value: u64,
+    ) -> Option<String> {
+        let promises = self.votes.iter().filter(|((vote_group, _, _), (candidate, _))| {
+            (*vote_group, *candidate) == (group, node)
+        });
         let latest = promises.clone().map(|((_, generation, _), _)| *generation).max()?;
         let mut accepted = promises
             .filter(|((_, generation, _), _)| *generation == latest)
             .filter_map(|((_, _, voter), (_, event))| {
-                let (when, other) = self.replica((*voter, group))?.accepted.get(&instance)?;
-                (when < event && *other != value).then_some((*voter, *other))
+                let (accepted_in, other) =
+                    self.replica((*voter, group))?.accepted.get(&instance)?;
+                (accepted_in < event && *other != value).then_some((*voter, *other))
             });
         let (voter, other) = accepted.next()?;
         Some(if voter == node {
@@ -300,14 +313,14 @@ impl Review<'_> {
         })
     }
 
-    fn record(&mut self, member: Member, event: &Event, claim: &Claim) {
-        let replica = self.members.entry(member).or_default();
+    fn record(&mut self, id: ReplicaId, event: &Event, claim: &Claim) {
+        let replica = self.replicas.entry(id).or_default();
         match *claim {
             Claim::Role { generation, role, .. } => {
                 replica.leader_generation = (role == Role::Leader).then_some(generation);
             }
             Claim::Vote { generation, candidate } => {
-                let (node, group) = member;
+                let (node, group) = id;
                 self.votes.insert((group, generation, node), (candidate, event.number));
                 replica.promise = replica.promise.max(Some((generation, candidate)));
             }
@@ -324,7 +337,7 @@ impl Review<'_> {
             Claim::Snapshot { index, generation, .. } => replica.snapshot = (generation, index),
             // Only the claims of leaders count, because a follower may report too much as committed.
             Claim::Commit { index } if replica.leader_generation.is_some() => {
-                let committed = self.committed.entry(member.1).or_default();
+                let committed = self.committed.entry(id.1).or_default();
                 *committed = index.max(*committed);
             }
             Claim::Apply { index, request: Some(request), .. } => {

@@ -4,7 +4,7 @@ use crate::claim::Claim;
 use crate::claim::agreement::Agreement;
 use crate::kernel::ids::{GroupId, LogIndex, RequestId};
 use crate::run::report::{Fact, RunReport, ViolationReport};
-use crate::story::answers::entry;
+use crate::story::answers::log_entry_of;
 
 /// The subject of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,8 +18,8 @@ enum Subject {
 impl Subject {
     fn overlaps(self, other: Self) -> bool {
         match (self, other) {
-            (Self::Entries(log, first, last), Self::Entries(same, from, to)) => {
-                log == same && first <= to && from <= last
+            (Self::Entries(log, first, last), Self::Entries(other_log, from, to)) => {
+                log == other_log && first <= to && from <= last
             }
             _ => self == other,
         }
@@ -27,16 +27,16 @@ impl Subject {
 }
 
 /// The subjects of a violation: those of its first request, or else those of its evidence.
-pub(super) struct About<'a> {
+pub(super) struct Subjects<'a> {
     run: &'a RunReport,
     subjects: Vec<Subject>,
 }
 
-impl<'a> About<'a> {
-    pub fn of(run: &'a RunReport, violation: &ViolationReport) -> Self {
+impl<'a> Subjects<'a> {
+    pub fn new(run: &'a RunReport, violation: &ViolationReport) -> Self {
         let found = &violation.found;
         let subjects = if let Some(request) = found.requests.first() {
-            let entry = entry(run, *request);
+            let entry = log_entry_of(run, *request);
             let entry = entry.map(|(group, index, _)| Subject::Entries(group, index, index));
             entry.into_iter().chain([Subject::Request(*request)]).collect()
         } else {
@@ -48,8 +48,8 @@ impl<'a> About<'a> {
 
     /// Whether one of these events is about a subject of the violation.
     pub fn overlaps(&self, events: &[u64]) -> bool {
-        let mut theirs = events.iter().filter_map(|event| subject(self.run, *event));
-        theirs.any(|its| self.subjects.iter().any(|own| own.overlaps(its)))
+        let mut others = events.iter().filter_map(|event| subject(self.run, *event));
+        others.any(|other| self.subjects.iter().any(|subject| subject.overlaps(other)))
     }
 }
 

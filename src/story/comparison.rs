@@ -1,4 +1,4 @@
-//! The stories of two runs that are compared: about the same operations and the same time, even if only one of them failed.
+//! The stories of two compared runs. Both cover the same operations and the same time, even if only one run failed.
 
 use crate::claim::Claim;
 use crate::claim::membership::Membership;
@@ -6,7 +6,7 @@ use crate::kernel::sorted::SortedSet;
 use crate::kernel::time::Instant;
 use crate::run::report::{Event, Fact, NoteKind, RunReport, Severity, ViolationReport};
 use crate::scenario::Scenario;
-use crate::story::past::causing_message;
+use crate::story::causes::causing_message;
 use crate::story::{STEPS_MAX, StepSeverity, Story, StoryStep};
 
 /// The stories of two runs, each of which must have its trace. If only one of them has a violation, the story of the other one
@@ -16,28 +16,28 @@ pub fn side_by_side(runs: [(&Scenario, &RunReport); 2]) -> [Story; 2] {
     let stories = runs.map(|(scenario, run)| Story::of_first(scenario, run));
     [0, 1].map(|side| {
         let other = stories[1 - side].as_ref().map(|story| (runs[1 - side].1, story));
-        stories[side].clone().unwrap_or_else(|| without_violation(runs[side], other))
+        stories[side].clone().unwrap_or_else(|| story_without_violation(runs[side], other))
     })
 }
 
 impl StoryStep {
-    /// Whether all events of this step of the run `own` happen in the other run too, at the same time.
+    /// Whether all events of this step, which is from `origin`, also happen in `other` at the same time.
     #[must_use]
-    pub fn happens_in(&self, other: &RunReport, own: &RunReport) -> bool {
-        let same = |number: &u64| {
-            let Some(event) = own.recording.event(*number) else { return false };
+    pub fn happens_in(&self, other: &RunReport, origin: &RunReport) -> bool {
+        let happens = |number: &u64| {
+            let Some(event) = origin.recording.event(*number) else { return false };
             let trace = &other.recording.trace;
-            let at_once = trace[trace.partition_point(|it| it.at < event.at)..].iter();
-            let mut at_once = at_once.take_while(|it| it.at == event.at);
-            at_once.any(|it| (it.node, &it.fact) == (event.node, &event.fact))
+            let simultaneous = trace[trace.partition_point(|it| it.at < event.at)..].iter();
+            let mut simultaneous = simultaneous.take_while(|it| it.at == event.at);
+            simultaneous.any(|it| (it.node, &it.fact) == (event.node, &event.fact))
         };
-        !self.events.is_empty() && self.events.iter().all(same)
+        !self.events.is_empty() && self.events.iter().all(happens)
     }
 }
 
 /// The story of a run without a violation: up to the end of the operations in the story of the failed run, or to the end of
 /// the run.
-fn without_violation(
+fn story_without_violation(
     (scenario, run): (&Scenario, &RunReport),
     failed: Option<(&RunReport, &Story)>,
 ) -> Story {
@@ -65,7 +65,7 @@ fn without_violation(
     }
     subject.found.at = Instant::from_nanos(subject.at_ns);
     let mut story = Story::of(scenario, run, &subject);
-    // Nothing was wrong in the end.
+    // This run passed, so no step was a mistake.
     for step in &mut story.steps {
         step.severity = StepSeverity::None;
         step.contradicted_by.clear();
@@ -81,14 +81,14 @@ fn without_violation(
     Story { at, off: story.off, steps: story.steps, omitted: story.omitted, ..Story::default() }
 }
 
-/// If events of the failed run are about an announcement, the steps in which nodes learn of it here. If they are about a node's
-/// choice of a leader, the leaders that it names here.
+/// The steps of this run that correspond to events of the failed run: how nodes learn of the same announcement, and which
+/// leaders the same node chooses.
 fn counterparts(run: &RunReport, failed: &[&Event]) -> Vec<StoryStep> {
-    let leader_in = |event: &Event| match event.claim()? {
+    let viewed_leader = |event: &Event| match event.claim()? {
         (node, Claim::Membership(Membership::Viewed { leader, .. })) => Some((node, *leader)),
         _ => None,
     };
-    let chooser = failed.iter().find_map(|event| Some(leader_in(event)?.0));
+    let chooser = failed.iter().find_map(|event| Some(viewed_leader(event)?.0));
     let (mut informed, mut last_leader) = (SortedSet::new(), None);
     let steps = run.recording.trace.iter().filter_map(|event| {
         let node = event.node?;
@@ -104,7 +104,7 @@ fn counterparts(run: &RunReport, failed: &[&Event]) -> Vec<StoryStep> {
                 format!("{node} learns it from {}", run.overview.endpoint_name(from))
             }
         } else {
-            let (_, leader) = leader_in(event).filter(|_| Some(node) == chooser)?;
+            let (_, leader) = viewed_leader(event).filter(|_| Some(node) == chooser)?;
             (last_leader.replace(leader) != Some(leader))
                 .then(|| format!("{node} names {leader} leader"))?
         };

@@ -28,8 +28,8 @@ impl fmt::Display for RunReport {
                 write!(f, "\n    and {} more", violation.evidence.len() - EVIDENCE_MAX)?;
             }
         }
-        for why in &self.unknown_because {
-            write!(f, "\n  unknown: {why}")?;
+        for reason in &self.unknown_because {
+            write!(f, "\n  unknown: {reason}")?;
         }
         if !self.replay.is_empty() {
             write!(f, "\n  replay: {}", self.replay)?;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::client::workload::Workload;
-use crate::explore::shrink::{ScenarioEdit, Shrinker, set};
+use crate::explore::shrink::{ScenarioEdit, Shrinker, edit};
 use crate::history::{Operation, Value, functions};
 use crate::kernel::distribution::Distribution;
 use crate::kernel::random::Probability;
@@ -19,73 +19,73 @@ use crate::world::options::{ClockOptions, CpuOptions, DiskOptions};
 
 /// Removes all randomness from the network and the machines at once.
 pub(super) fn remove_randomness(shrinker: &mut Shrinker<'_>) -> bool {
-    shrinker.pass(vec![
-        set(|it| {
+    shrinker.apply_all(vec![
+        edit(|it| {
             remove_loss(it);
             constant_network_delay(it);
             it.disk = constant_disk_times(it.disk);
             it.clock = ClockOptions::default();
         }),
-        set(remove_loss),
-        set(constant_network_delay),
+        edit(remove_loss),
+        edit(constant_network_delay),
     ]) | raise_loss(shrinker)
 }
 
-/// Makes necessary losses and duplications frequent: a rare loss would need a long run.
+/// Raises the loss, duplication and corruption rates that the failure needs: a rare loss would need a long run.
 fn raise_loss(shrinker: &mut Shrinker<'_>) -> bool {
-    let edits = [500_000, 300_000, 100_000, 30_000].map(Probability::per_million).map(|more| {
-        set(move |it| {
+    let edits = [500_000, 300_000, 100_000, 30_000].map(Probability::per_million).map(|raised| {
+        edit(move |it| {
             let link = &mut it.network.link;
             for chance in [&mut link.loss, &mut link.duplication, &mut link.corruption] {
                 if !chance.is_never() {
-                    *chance = more.max(*chance);
+                    *chance = raised.max(*chance);
                 }
             }
         })
     });
-    shrinker.pass_until_first(&edits)
+    shrinker.apply_first(&edits)
 }
 
 /// Simplifies network, disks, clocks, processors and workload.
-pub(super) fn surroundings(shrinker: &mut Shrinker<'_>) -> bool {
+pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
     let regions = shrinker.best().network.regions.len();
     let changed = remove_randomness(shrinker);
     let mut edits: Vec<ScenarioEdit> = vec![
-        set(|it| it.network.regions.clear()),
-        set(|it| it.network.link.bandwidth = None),
-        set(|it| it.network.link.queue_bytes = None),
-        set(|it| it.disk = DiskOptions { survival: it.disk.survival, ..DiskOptions::default() }),
-        set(|it| it.disk = constant_disk_times(it.disk)),
-        set(|it| it.disk.tearing = Probability::NEVER),
-        set(|it| it.disk.survival = Probability::NEVER),
-        set(|it| it.clock = ClockOptions::default()),
-        set(|it| it.clock.drift_ppm = (0, 0)),
-        set(|it| it.clock.offset = (0, 0)),
-        set(|it| it.cpu = CpuOptions::default()),
-        set(|it| it.tail = None),
+        edit(|it| it.network.regions.clear()),
+        edit(|it| it.network.link.bandwidth = None),
+        edit(|it| it.network.link.queue_bytes = None),
+        edit(|it| it.disk = DiskOptions { survival: it.disk.survival, ..DiskOptions::default() }),
+        edit(|it| it.disk = constant_disk_times(it.disk)),
+        edit(|it| it.disk.tearing = Probability::NEVER),
+        edit(|it| it.disk.survival = Probability::NEVER),
+        edit(|it| it.clock = ClockOptions::default()),
+        edit(|it| it.clock.drift_ppm = (0, 0)),
+        edit(|it| it.clock.offset = (0, 0)),
+        edit(|it| it.cpu = CpuOptions::default()),
+        edit(|it| it.tail = None),
     ];
     edits.extend((0..regions).rev().map(|index| {
-        set(move |it| {
+        edit(move |it| {
             if index < it.network.regions.len() {
                 it.network.regions.remove(index);
             }
         })
     }));
-    edits.extend(workload());
-    shrinker.pass(edits) || changed
+    edits.extend(workload_edits());
+    shrinker.apply_all(edits) || changed
 }
 
 /// Lowers the system's limits, so that two operations may be enough to reach one, instead of a thousand.
-pub(super) fn limits(shrinker: &mut Shrinker<'_>) -> bool {
-    lower(shrinker, |_| true)
+pub(super) fn lower_all_limits(shrinker: &mut Shrinker<'_>) -> bool {
+    lower_limits(shrinker, true)
 }
 
-/// Lowers only the limits that are below their default already, because fewer operations may reach an even lower one.
-pub(super) fn lowered_limits(shrinker: &mut Shrinker<'_>) -> bool {
-    lower(shrinker, |is_default| !is_default)
+/// Lowers only the limits that differ from their default, because fewer operations may reach an even lower one.
+pub(super) fn lower_custom_limits(shrinker: &mut Shrinker<'_>) -> bool {
+    lower_limits(shrinker, false)
 }
 
-fn lower(shrinker: &mut Shrinker<'_>, is_tried: fn(bool) -> bool) -> bool {
+fn lower_limits(shrinker: &mut Shrinker<'_>, include_defaults: bool) -> bool {
     let mut changed = false;
     for option in shrinker.best().system.description.options {
         let (OptionKind::Limit(default) | OptionKind::Size(default)) = option.kind else {
@@ -94,13 +94,13 @@ fn lower(shrinker: &mut Shrinker<'_>, is_tried: fn(bool) -> bool) -> bool {
         let config =
             shrinker.best().system.config(&[]).expect("only an unknown pattern is an error");
         let current = config.number(option.name);
-        if !is_tried(current == default) {
+        if current == default && !include_defaults {
             continue;
         }
         let counts = (0..u64::BITS).map(|power| 1 << power).take_while(|&count| count < current);
         let edits: Vec<ScenarioEdit> = counts
             .map(|count| {
-                set(move |it| {
+                edit(move |it| {
                     it.system.options.retain(|(name, _)| name != option.name);
                     let value = match option.kind {
                         OptionKind::Size(_) => OptionValue::Size(count),
@@ -110,7 +110,7 @@ fn lower(shrinker: &mut Shrinker<'_>, is_tried: fn(bool) -> bool) -> bool {
                 })
             })
             .collect();
-        changed |= shrinker.pass_until_first(&edits);
+        changed |= shrinker.apply_first(&edits);
     }
     changed
 }
@@ -138,9 +138,9 @@ fn constant_disk_times(disk: DiskOptions) -> DiskOptions {
 }
 
 /// Removes properties that a script does not use, and the regions and targets of clients.
-fn workload() -> Vec<ScenarioEdit> {
+fn workload_edits() -> Vec<ScenarioEdit> {
     vec![
-        set(|it| {
+        edit(|it| {
             if it.workload.script.is_none() {
                 return;
             }
@@ -156,12 +156,12 @@ fn workload() -> Vec<ScenarioEdit> {
             it.workload.limit = defaults.limit;
             it.workload.clients.iter_mut().for_each(|group| group.operations.clear());
         }),
-        set(|it| it.workload.routing = Workload::default().routing),
-        set(|it| it.workload.clients.iter_mut().for_each(|group| group.routing = None)),
-        set(|it| it.workload.clients.iter_mut().for_each(|group| group.near = None)),
-        set(|it| it.workload.timeout = Workload::default().timeout),
-        set(|it| it.workload.retry = Workload::default().retry),
-        set(|it| it.workload.backoff = Workload::default().backoff),
+        edit(|it| it.workload.routing = Workload::default().routing),
+        edit(|it| it.workload.clients.iter_mut().for_each(|group| group.routing = None)),
+        edit(|it| it.workload.clients.iter_mut().for_each(|group| group.near = None)),
+        edit(|it| it.workload.timeout = Workload::default().timeout),
+        edit(|it| it.workload.retry = Workload::default().retry),
+        edit(|it| it.workload.backoff = Workload::default().backoff),
     ]
 }
 
@@ -171,13 +171,13 @@ pub(super) fn faults(shrinker: &mut Shrinker<'_>) -> bool {
     let nodes: Vec<Target> = shrinker.best().cluster.nodes().map(Target::Node).collect();
     let edits = indices.flat_map(|index| {
         let fault = &shrinker.best().faults[index];
-        let mut edits = shorter(index, fault);
-        edits.extend(properties(index));
+        let mut edits = duration_edits(index, fault);
+        edits.extend(property_edits(index));
         if let Fault::Partition(partition) = &fault.fault
             && !matches!(partition.shape, Split::Isolate(_) | Split::Sides(_) | Split::OneWay(..))
         {
             edits.extend(nodes.iter().cloned().map(|node| {
-                at_fault(index, move |it| {
+                edit_fault(index, move |it| {
                     if let Fault::Partition(partition) = &mut it.fault {
                         partition.shape = Split::Isolate(node.clone());
                     }
@@ -187,24 +187,23 @@ pub(super) fn faults(shrinker: &mut Shrinker<'_>) -> bool {
         edits
     });
     let edits: Vec<ScenarioEdit> = edits.collect();
-    shrinker.pass(edits)
+    shrinker.apply_all(edits)
 }
 
-fn at_fault(index: usize, change: impl Fn(&mut ScheduledFault) + Sync + 'static) -> ScenarioEdit {
-    set(move |scenario| {
+fn edit_fault(index: usize, change: impl Fn(&mut ScheduledFault) + Sync + 'static) -> ScenarioEdit {
+    edit(move |scenario| {
         if let Some(fault) = scenario.faults.get_mut(index) {
             change(fault);
         }
     })
 }
 
-/// Edits that shorten a fault.
-fn shorter(index: usize, scheduled: &ScheduledFault) -> Vec<ScenarioEdit> {
+fn duration_edits(index: usize, scheduled: &ScheduledFault) -> Vec<ScenarioEdit> {
     let Some(lasts) = scheduled.lasts else { return Vec::new() };
     let parts = [1, 2, 4, 6].map(|eighths| lasts * eighths / 8);
     let shorter = |part: Duration| {
         let part = Duration::from_millis(part.as_millis() as u64);
-        at_fault(index, move |it| {
+        edit_fault(index, move |it| {
             if !part.is_zero() && it.lasts == Some(lasts) {
                 it.lasts = Some(part);
             }
@@ -214,7 +213,7 @@ fn shorter(index: usize, scheduled: &ScheduledFault) -> Vec<ScenarioEdit> {
 }
 
 /// Edits that remove a fault's properties one by one, or make them constant.
-fn properties(index: usize) -> Vec<ScenarioEdit> {
+fn property_edits(index: usize) -> Vec<ScenarioEdit> {
     let changes: [fn(&mut Fault); 5] = [
         never_restart,
         restart_after_constant_time,
@@ -224,10 +223,10 @@ fn properties(index: usize) -> Vec<ScenarioEdit> {
     ];
     let mut edits: Vec<ScenarioEdit> = Vec::new();
     for change in changes {
-        edits.push(at_fault(index, move |it| change(&mut it.fault)));
+        edits.push(edit_fault(index, move |it| change(&mut it.fault)));
     }
     for keep_one in DISK_EDITS {
-        edits.push(at_fault(index, move |it| {
+        edits.push(edit_fault(index, move |it| {
             if let Fault::Machine { effect: MachineFault::Disk(effect), .. } = &mut it.fault {
                 keep_one(effect);
             }
@@ -289,12 +288,12 @@ fn plain_partition(fault: &mut Fault) {
 
 /// Each edit makes one kind of disk fault certain and removes the others, or limits the damage to one bit and one sector.
 const DISK_EDITS: [fn(&mut DiskFault); 6] = [
-    |it| always(it.sync_failure, it, |sync_failure, none| DiskFault { sync_failure, ..none }),
-    |it| always(it.lying_sync, it, |lying_sync, none| DiskFault { lying_sync, ..none }),
-    |it| always(it.read_error, it, |read_error, none| DiskFault { read_error, ..none }),
-    |it| always(it.write_error, it, |write_error, none| DiskFault { write_error, ..none }),
+    |it| make_certain(it.sync_failure, it, |sync_failure, none| DiskFault { sync_failure, ..none }),
+    |it| make_certain(it.lying_sync, it, |lying_sync, none| DiskFault { lying_sync, ..none }),
+    |it| make_certain(it.read_error, it, |read_error, none| DiskFault { read_error, ..none }),
+    |it| make_certain(it.write_error, it, |write_error, none| DiskFault { write_error, ..none }),
     |it| {
-        always(it.misdirected_write, it, |misdirected_write, none| DiskFault {
+        make_certain(it.misdirected_write, it, |misdirected_write, none| DiskFault {
             misdirected_write,
             ..none
         });
@@ -305,7 +304,7 @@ const DISK_EDITS: [fn(&mut DiskFault); 6] = [
     },
 ];
 
-fn always(
+fn make_certain(
     chance: Option<Probability>,
     effect: &mut DiskFault,
     only: fn(Option<Probability>, DiskFault) -> DiskFault,
@@ -328,44 +327,44 @@ pub(super) fn constant(distribution: Distribution) -> Distribution {
     Distribution::Constant(Duration::from_nanos((nanos(middle) + digit / 2) / digit * digit))
 }
 
+/// The index of a value in `seen`, to which it is added if it is new.
+fn intern(seen: &mut Vec<Value>, value: &Value) -> i64 {
+    let index = seen.iter().position(|other| other == value).unwrap_or(seen.len());
+    if index == seen.len() {
+        seen.push(value.clone());
+    }
+    index as i64
+}
+
 /// Renames keys and written values to small numbers, sorts faults and operations by time, and resets targets, stream ids and
 /// the seed.
-pub(super) fn names(shrinker: &mut Shrinker<'_>) {
-    shrinker.pass(vec![
-        set(|it| {
+pub(super) fn normalize(shrinker: &mut Shrinker<'_>) {
+    shrinker.apply_all(vec![
+        edit(|it| {
             let script = it.workload.script.iter_mut().flatten();
             let mut seen = Vec::new();
             // Transactions have their keys in their steps.
             for entry in script.filter(|entry| entry.operation.key != Value::Nil) {
-                let key = &entry.operation.key;
-                let index = seen.iter().position(|known| known == key).unwrap_or_else(|| {
-                    seen.push(key.clone());
-                    seen.len() - 1
-                });
-                entry.operation.key = (index as i64).into();
+                entry.operation.key = intern(&mut seen, &entry.operation.key).into();
             }
         }),
-        set(|it| {
+        edit(|it| {
             let script = it.workload.script.iter_mut().flatten();
             let mut seen = Vec::new();
             for Operation { function, value, .. } in script.map(|entry| &mut entry.operation) {
                 if [functions::WRITE, functions::APPEND, functions::SEND].contains(&&**function) {
-                    let index = seen.iter().position(|known| known == value).unwrap_or_else(|| {
-                        seen.push(value.clone());
-                        seen.len() - 1
-                    });
-                    *value = (10 * (index as i64 + 1)).into();
+                    *value = (10 * (intern(&mut seen, value) + 1)).into();
                 }
             }
         }),
-        set(|it| {
+        edit(|it| {
             if let Some(script) = &mut it.workload.script {
                 script.sort_by_key(|entry| (entry.at, entry.client));
             }
         }),
-        set(|it| it.workload.script.iter_mut().flatten().for_each(|entry| entry.to = None)),
-        set(|it| it.faults.sort_by_key(|fault| fault.at)),
-        set(|it| it.faults.iter_mut().for_each(|fault| fault.stream_id = None)),
-        set(|it| it.seed = 1),
+        edit(|it| it.workload.script.iter_mut().flatten().for_each(|entry| entry.to = None)),
+        edit(|it| it.faults.sort_by_key(|fault| fault.at)),
+        edit(|it| it.faults.iter_mut().for_each(|fault| fault.stream_id = None)),
+        edit(|it| it.seed = 1),
     ]);
 }

@@ -6,14 +6,14 @@ use crate::claim::agreement::Agreement;
 use crate::claim::{Claim, Role};
 use crate::kernel::ids::{GroupId, NodeId};
 use crate::kernel::time::Instant;
-use crate::run::report::{Endpoint, Event, Fact, LossReason, RunReport};
-use crate::story::words::span;
+use crate::run::report::{DiskAction, Endpoint, Event, Fact, LossReason, RunReport};
+use crate::story::words::format_duration;
 
 /// A replica: a node in a group.
-pub(super) type Member = (NodeId, GroupId);
+pub(super) type ReplicaId = (NodeId, GroupId);
 
 /// How many events to search back for the last message.
-const LOOK_BACK: usize = 200_000;
+const LOOK_BACK_EVENTS: usize = 200_000;
 /// Shorter gaps between messages are not mentioned.
 const SILENCE_MIN: Duration = Duration::from_millis(50);
 
@@ -25,9 +25,14 @@ pub(super) fn causing_message(run: &RunReport, event: &Event) -> Option<(Endpoin
     }
 }
 
+/// Whether the event is a successful sync of a disk.
+pub(super) const fn is_sync(event: &Event) -> bool {
+    matches!(event.fact, Fact::Disk { action: DiskAction::Sync, error: None, .. })
+}
+
 /// Whether any node has accepted a Paxos proposal. Votes are then promises.
 #[must_use]
-pub fn gives_promises(run: &RunReport) -> bool {
+pub fn uses_promises(run: &RunReport) -> bool {
     let accepts = |event: &Event| {
         matches!(event.fact, Fact::Claimed(Claim::Agreement(Agreement::Accepted { .. })))
     };
@@ -38,7 +43,7 @@ pub fn gives_promises(run: &RunReport) -> bool {
 pub(super) fn leader_before(
     run: &RunReport,
     before: &Event,
-    (node, group): Member,
+    (node, group): ReplicaId,
 ) -> Option<NodeId> {
     let leads = |event: &&Event| {
         let is_leader = matches!(event.fact, Fact::Claimed(Claim::Role { role: Role::Leader, .. }));
@@ -51,7 +56,7 @@ pub(super) fn leader_before(
 pub(super) fn silence(run: &RunReport, now: &Event, node: NodeId, other: NodeId) -> Option<String> {
     let name = run.overview.name(other);
     let (mut lost, mut is_late, mut since) = (None, false, None);
-    for event in earlier(run, now).take(LOOK_BACK) {
+    for event in earlier(run, now).take(LOOK_BACK_EVENTS) {
         match event.fact {
             Fact::Delivered { from, .. }
                 if event.node == Some(node) && from == Endpoint(other.0) =>
@@ -73,28 +78,30 @@ pub(super) fn silence(run: &RunReport, now: &Event, node: NodeId, other: NodeId)
     if since.is_some_and(|since| now.at.since(since) < SILENCE_MIN) {
         return None;
     }
-    let absences = run.overview.downtimes.iter().rev();
-    let absence = absences
-        .filter(|absence| absence.node == other)
-        .find(|absence| absence.from <= now.at && now.at <= absence.to);
-    let why = match (absence, lost) {
-        (Some(absence), _) => format!(" ({name} {})", absent(absence.why)),
-        (None, Some(reason)) => format!(" ({})", lost_because(reason, &name)),
+    let downtimes = run.overview.downtimes.iter().rev();
+    let downtime = downtimes
+        .filter(|downtime| downtime.node == other)
+        .find(|downtime| downtime.from <= now.at && now.at <= downtime.to);
+    let explanation = match (downtime, lost) {
+        (Some(downtime), _) => format!(" ({name} {})", describe_downtime(downtime.why)),
+        (None, Some(reason)) => format!(" ({})", describe_loss(reason, &name)),
         (None, None) if is_late => format!(" (messages from {name} are still in flight)"),
         (None, None) => String::new(),
     };
     Some(match since {
-        Some(since) => format!("has heard nothing from {name} for {}{why}", lasted(since, now.at)),
-        None if earlier(run, now).nth(LOOK_BACK).is_some() => {
-            format!("has heard nothing from {name} for a long time{why}")
+        Some(since) => format!(
+            "has heard nothing from {name} for {}{explanation}",
+            elapsed_text(since, now.at)
+        ),
+        None if earlier(run, now).nth(LOOK_BACK_EVENTS).is_some() => {
+            format!("has heard nothing from {name} for a long time{explanation}")
         }
-        None => format!("has never heard from {name}{why}"),
+        None => format!("has never heard from {name}{explanation}"),
     })
 }
 
-/// Describes the state of a node that does not run.
-const fn absent(why: &str) -> &'static str {
-    match why.as_bytes() {
+const fn describe_downtime(cause: &str) -> &'static str {
+    match cause.as_bytes() {
         b"pause" => "is paused",
         b"power-failure" => "has no power",
         b"exit" => "has stopped itself",
@@ -102,7 +109,7 @@ const fn absent(why: &str) -> &'static str {
     }
 }
 
-fn lost_because(reason: LossReason, sender: &str) -> String {
+fn describe_loss(reason: LossReason, sender: &str) -> String {
     match reason {
         LossReason::Cut | LossReason::CutInFlight => format!("the link from {sender} is cut"),
         _ => format!("messages from {sender} are lost"),
@@ -111,10 +118,9 @@ fn lost_because(reason: LossReason, sender: &str) -> String {
 
 /// The events before this one, the latest first.
 pub(super) fn earlier<'a>(run: &'a RunReport, event: &Event) -> impl Iterator<Item = &'a Event> {
-    let end = run.recording.trace.partition_point(|other| other.number < event.number);
-    run.recording.trace[..end].iter().rev()
+    run.recording.events_before(event.number).iter().rev()
 }
 
-pub(super) fn lasted(from: Instant, to: Instant) -> String {
-    span(to.since(from))
+pub(super) fn elapsed_text(from: Instant, to: Instant) -> String {
+    format_duration(to.since(from))
 }

@@ -16,12 +16,11 @@ type Specification<'a> = dyn SequentialSpecification<State = Value> + 'a;
 impl Recording {
     /// The same history, with this initial value for all objects.
     #[must_use]
-    pub fn beginning_with(self, initial: Option<Value>) -> Self {
+    pub fn with_initial(self, initial: Option<Value>) -> Self {
         Self { initial, ..self }
     }
 
-    /// The model with this initial value.
-    pub(super) fn model_from(
+    pub(super) fn specification_with_initial(
         &self,
         specification: &'static Specification<'static>,
         initial: Option<&Value>,
@@ -29,17 +28,18 @@ impl Recording {
         let initial = match initial {
             None => specification.initial(),
             Some(value) => specification.begins_with(value).ok_or_else(|| {
-                self.complaint(0, format!("a {} cannot start with {value}", self.model.name))
+                self.error_at(0, format!("a {} cannot start with {value}", self.model.name))
             })?,
         };
         Ok(Box::new(WithInitialState { specification, initial }))
     }
 
     /// For levels that look up the writer of each value: replaces the initial value by nil in all reads.
-    pub(super) fn without_initial<'a>(
+    pub(super) fn initial_as_nil<'a>(
         &self,
         history: &'a [HistoryEvent],
-        (level, initial): (&Level, Option<&Value>),
+        level: &Level,
+        initial: Option<&Value>,
     ) -> Result<Cow<'a, [HistoryEvent]>, RecordedError> {
         let Some(initial) = initial.filter(|_| !level.searches()) else {
             return Ok(Cow::Borrowed(history));
@@ -47,47 +47,47 @@ impl Recording {
         let mut history = history.to_vec();
         for (position, event) in history.iter_mut().enumerate() {
             if event.operation.value != *initial {
-            } else if event.operation.function == functions::READ {
-                event.operation.value = Value::Nil;
-            } else {
-                return Err(self.initial_is_written(position, initial));
+                continue;
             }
+            if event.operation.function != functions::READ {
+                return Err(self.initial_written_error(position, initial));
+            }
+            event.operation.value = Value::Nil;
         }
         Ok(Cow::Owned(history))
     }
 
-    pub(super) fn transactions_without_initial<'a>(
+    pub(super) fn transactions_with_initial_as_nil<'a>(
         &self,
-        (workload, history): (Workload, &'a [TransactionEvent]),
+        workload: Workload,
+        history: &'a [TransactionEvent],
         initial: Option<&Value>,
     ) -> Result<Cow<'a, [TransactionEvent]>, RecordedError> {
         let Some(initial) = initial else { return Ok(Cow::Borrowed(history)) };
         if workload == Workload::ListAppend {
-            return Err(self.complaint(0, "lists begin empty; leave `--initial` out".to_owned()));
+            return Err(self.error_at(0, "lists begin empty; leave `--initial` out".to_owned()));
         }
         let mut history = history.to_vec();
         for (position, event) in history.iter_mut().enumerate() {
-            for operation in &mut event.operations {
-                if operation.value != *initial {
-                } else if operation.function == Function::Read {
-                    operation.value = Value::Nil;
-                } else {
-                    return Err(self.initial_is_written(position, initial));
+            for operation in event.operations.iter_mut().filter(|it| it.value == *initial) {
+                if operation.function != Function::Read {
+                    return Err(self.initial_written_error(position, initial));
                 }
+                operation.value = Value::Nil;
             }
         }
         Ok(Cow::Owned(history))
     }
 
-    fn initial_is_written(&self, position: usize, initial: &Value) -> RecordedError {
+    fn initial_written_error(&self, position: usize, initial: &Value) -> RecordedError {
         let message = format!(
             "{initial} is written here, but it is also the initial value; write other values, or check the history with \
              `--consistency linearizable`"
         );
-        self.complaint(self.origins[position].line, message)
+        self.error_at(self.origins[position].line, message)
     }
 
-    fn complaint(&self, line: u64, message: String) -> RecordedError {
+    pub(super) fn error_at(&self, line: u64, message: String) -> RecordedError {
         RecordedError { file: self.file.clone(), line, message }
     }
 
@@ -96,39 +96,33 @@ impl Recording {
         match &self.events {
             Events::Operations(history) => {
                 let specification = self.model.object()?.specification;
-                let ends = history.iter().filter(|event| event.phase == Phase::Ok);
-                let mut found = ends.filter_map(|event| {
+                let completions = history.iter().filter(|event| event.phase == Phase::Ok);
+                let mut observed = completions.filter_map(|event| {
                     let value = &event.operation.value;
                     match specification.effect(&event.operation) {
                         Some(Effect::Observes) => Some(value.clone()),
-                        _ if event.operation.function == functions::CAS => first(value),
+                        _ if event.operation.function == functions::CAS => first_element(value),
                         _ => None,
                     }
                 });
-                found.next().filter(|value| *value != Value::Nil)
+                observed.next().filter(|value| *value != Value::Nil)
             }
-            Events::Transactions(..) => {
-                let all = |function: Function| {
-                    let events = self.transactions().iter().flat_map(|event| &event.operations);
+            Events::Transactions(_, history) => {
+                let values_of = |function: Function| {
+                    let events = history.iter().flat_map(|event| &event.operations);
                     events.filter(move |it| it.function == function).map(|it| &it.value)
                 };
-                let is_written = |value: &&Value| all(Function::Write).any(|other| other == *value);
-                all(Function::Read)
+                let is_written =
+                    |value: &&Value| values_of(Function::Write).any(|other| other == *value);
+                values_of(Function::Read)
                     .find(|value| **value != Value::Nil && !is_written(value))
                     .cloned()
             }
         }
     }
-
-    fn transactions(&self) -> &[TransactionEvent] {
-        match &self.events {
-            Events::Transactions(_, history) => history,
-            Events::Operations(_) => &[],
-        }
-    }
 }
 
-fn first(value: &Value) -> Option<Value> {
+fn first_element(value: &Value) -> Option<Value> {
     let Value::List(values) = value else { return None };
     values.first().cloned()
 }
