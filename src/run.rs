@@ -17,7 +17,6 @@ pub mod warnings;
 use std::fmt;
 
 use crate::checkers::registry;
-use crate::kernel::ids::ClientId;
 use crate::run::checker_selection::RunCheckers;
 pub use crate::run::nemesis::{expand, resolve_swarm};
 use crate::run::options::RunOptions;
@@ -136,11 +135,9 @@ pub(crate) fn run_valid(
     if scenario.budget == Budget::Assumptions {
         simulation.budget = Some(assumptions.clone());
     }
-    let mut context = run_context(scenario, options, &without, &checkers);
-    context.assumptions = assumptions;
-    context.schedule.clone_from(&simulation.faults);
-    context.drawn = swarm;
-    let simulation = Simulation::of(simulation, system.host(config), checkers.checkers);
+    let RunCheckers { checkers, required, staleness } = checkers;
+    let context = RunContext { scenario, seed, without, required, staleness, swarm, assumptions };
+    let simulation = Simulation::of(simulation, system.host(config), checkers);
     let outcome = simulation.run_watched(&mut |now| options.progress.reached(now));
     Ok(overview::report(context, outcome))
 }
@@ -168,50 +165,5 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
         events_max: options.events_max,
         stop_at: options.stop_at.clone(),
         ..SimulationOptions::default()
-    }
-}
-
-/// The name of each group of clients: its region or `clients`, with the range of ids if several groups share that name.
-fn group_names(scenario: &Scenario) -> Vec<String> {
-    let groups = &scenario.workload.clients;
-    let regions = &scenario.cluster.regions;
-    let name = |near: Option<usize>| near.map_or("clients", |region| regions[region].name.as_str());
-    let mut next_id = 0;
-    let names = groups.iter().map(|group| {
-        let (first_id, last_id) =
-            (ClientId(next_id), ClientId(next_id + group.count.saturating_sub(1)));
-        next_id += group.count;
-        let is_unique =
-            groups.iter().filter(|other| name(other.near) == name(group.near)).count() == 1;
-        match name(group.near) {
-            name if is_unique => name.to_owned(),
-            name if first_id == last_id => format!("{name} {first_id}"),
-            name => format!("{name} {first_id}-{last_id}"),
-        }
-    });
-    names.collect()
-}
-
-fn run_context(
-    scenario: &Scenario,
-    options: &RunOptions,
-    without: &[String],
-    checkers: &RunCheckers,
-) -> RunContext {
-    RunContext {
-        scenario: scenario.name.clone(),
-        about: scenario.about.clone(),
-        system: scenario.system.name().to_owned(),
-        seed: options.seed.unwrap_or(scenario.seed),
-        without: without.to_vec(),
-        cluster: scenario.cluster.clone(),
-        groups: group_names(scenario),
-        clients: scenario.workload.groups().collect(),
-        expect: scenario.expect.clone(),
-        marks: scenario.system.description.reachable().collect(),
-        coverage: scenario.coverage.clone(),
-        required: checkers.required.clone(),
-        staleness: checkers.staleness,
-        ..RunContext::default()
     }
 }

@@ -26,7 +26,7 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     let mut merged = Vec::new();
     for index in 0..documents {
         let parts: Vec<ShardReport> = files.iter().map(|parts| parts[index].clone()).collect();
-        let whole = merge::merge(&parts).map_err(|error| Failure::Other(error.to_string()))?;
+        let whole = merge::merge(&parts).map_err(Failure::Other)?;
         sweep::print_text(&whole, &arguments.output, program)?;
         merged.push(whole);
     }

@@ -4,7 +4,6 @@
 //! result.
 
 use crate::kernel::sorted::SortedMap;
-use std::fmt;
 
 use crate::explore::causes;
 use crate::explore::seeds::Shard;
@@ -19,32 +18,14 @@ pub struct ShardReport {
     pub report: SweepReport,
 }
 
-/// Why reports cannot be merged.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MergeError {
-    /// The problem, the files, and what to do.
-    pub message: String,
-}
-
-impl fmt::Display for MergeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for MergeError {}
-
-fn reject<T>(message: String) -> Result<T, MergeError> {
-    Err(MergeError { message })
-}
-
 /// Merges the reports of all shards. `wall_ns` is that of the slowest one.
 ///
 /// # Errors
-/// If there are no reports, if a shard is missing or given twice, or if the reports are of different sweeps.
-pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, MergeError> {
+/// If there are no reports, if a shard is missing or given twice, or if the reports are of different sweeps. The message names
+/// the files, and says what to do.
+pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
     let Some((first, others)) = reports.split_first() else {
-        return reject("there is nothing to merge".into());
+        return Err("there is nothing to merge".into());
     };
     for other in others {
         check_same_sweep(first, other)?;
@@ -59,22 +40,22 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, MergeError> {
     Ok(merged)
 }
 
-fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), MergeError> {
+fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), String> {
     let (a, b) = (&one.report, &other.report);
-    let differs = |property: &str, left: String, right: String| {
+    let differs = |property: &str, left: &str, right: &str| {
         let (one, other) = (&one.file, &other.file);
-        reject(format!(
+        Err(format!(
             "{one} and {other} are of different sweeps: {property} {left} and {right}; merge the shards of one sweep"
         ))
     };
     if a.elara != b.elara {
-        return differs("elara", a.elara.clone(), b.elara.clone());
+        return differs("elara", &a.elara, &b.elara);
     }
     if a.scenario != b.scenario {
-        return differs("the scenarios", a.scenario.clone(), b.scenario.clone());
+        return differs("the scenarios", &a.scenario, &b.scenario);
     }
     if a.scenario_digest != b.scenario_digest {
-        let (left, right) = (a.scenario_digest.clone(), b.scenario_digest.clone());
+        let (left, right) = (&a.scenario_digest, &b.scenario_digest);
         return differs("two versions of the scenario, with the digests", left, right);
     }
     if a.without != b.without {
@@ -82,15 +63,15 @@ fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), MergeE
             [] => "nothing".to_owned(),
             some => some.join(", "),
         };
-        return differs("without", off(&a.without), off(&b.without));
+        return differs("without", &off(&a.without), &off(&b.without));
     }
     if a.seeds != b.seeds {
-        return differs("the seeds", a.seeds.to_string(), b.seeds.to_string());
+        return differs("the seeds", &a.seeds.to_string(), &b.seeds.to_string());
     }
     Ok(())
 }
 
-fn check_all_shards(reports: &[ShardReport]) -> Result<(), MergeError> {
+fn check_all_shards(reports: &[ShardReport]) -> Result<(), String> {
     let count = shard(&reports[0]).of;
     let mut shards: SortedMap<u64, &ShardReport> = SortedMap::new();
     for part in reports {
@@ -99,17 +80,17 @@ fn check_all_shards(reports: &[ShardReport]) -> Result<(), MergeError> {
         if shard.of != count {
             let first = &reports[0].file;
             let other = shard.of;
-            return reject(format!(
+            return Err(format!(
                 "{first} is one of {count} shards, {file} is one of {other}; merge the shards of one sweep"
             ));
         }
         if let Some(other) = shards.insert(shard.index, part) {
-            return reject(format!("{} and {file} are both shard {shard}; name one", other.file));
+            return Err(format!("{} and {file} are both shard {shard}; name one", other.file));
         }
     }
     match (1..=count).find(|index| !shards.contains_key(index)) {
         None => Ok(()),
-        Some(missing) => reject(format!(
+        Some(missing) => Err(format!(
             "shard {missing}/{count} is missing; name the results of all {count} shards"
         )),
     }
@@ -167,7 +148,7 @@ mod tests {
     }
 
     fn message(reports: &[ShardReport]) -> String {
-        merge(reports).expect_err("they do not fit").message
+        merge(reports).expect_err("they do not fit")
     }
 
     #[test]

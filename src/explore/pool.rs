@@ -65,22 +65,6 @@ impl Pool {
             consume_in_order(receiver, consume)
         })
     }
-
-    /// The first item of `0..count` for which `find` returns a value, with that value.
-    ///
-    /// # Panics
-    /// As [`in_order`](Self::in_order).
-    pub fn first<T: Send>(
-        &self,
-        count: u64,
-        find: impl Fn(u64) -> Option<T> + Sync,
-    ) -> Option<(u64, T)> {
-        let work = |item| match find(item) {
-            Some(found) => ControlFlow::Break((item, found)),
-            None => ControlFlow::Continue(()),
-        };
-        self.in_order(count, work, |_, ()| ControlFlow::Continue(())).break_value()
-    }
 }
 
 /// The result for one item; the error is a panic of `work`.
@@ -194,16 +178,6 @@ mod tests {
                 if item == 9 { ControlFlow::Break(item) } else { ControlFlow::Continue(()) }
             });
             assert_eq!((end, taken), (ControlFlow::Break(9), 10));
-        }
-    }
-
-    #[test]
-    fn first_returns_the_first_match_in_item_order() {
-        let find = |item| (item % 7 == 6 && uneven(item) > 100).then_some(item * 10);
-        for jobs in [1, 2, 3, 7] {
-            assert_eq!(pool(jobs).first(90, find), Some((13, 130)));
-            assert_eq!(pool(jobs).first(13, find), None);
-            assert_eq!(pool(jobs).first(0, find), None);
         }
     }
 

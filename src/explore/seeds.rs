@@ -15,7 +15,7 @@ pub const SEEDS_DEFAULT: u64 = 100;
 pub const SEEDS_MAX: u64 = 1_000_000_000_000;
 
 /// The accepted forms of seeds, for messages.
-pub const SEEDS_EXPECTED: &str =
+const SEEDS_EXPECTED: &str =
     "a number of seeds (`1000`: the seeds 1 to 1000), or a range (`5..10`, or `5..=10` with 10)";
 
 /// An inclusive range of seeds.

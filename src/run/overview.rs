@@ -1,6 +1,6 @@
 //! Builds the report of a run from the outcome of its simulation.
 
-use crate::kernel::ids::NodeId;
+use crate::kernel::ids::{ClientId, NodeId};
 use crate::kernel::sorted::SortedMap;
 use std::mem::take;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use crate::run::assumptions::{broken_by, excuses};
 use crate::run::report::{
     Latency, MessageCounts, Overview, RunRecording, RunReport, RunVerdict, ViolationReport,
 };
+use crate::scenario::Scenario;
 use crate::scenario::expectations::Expectation;
 use crate::simulation::outcome::{FaultSpan, Outcome};
 use crate::world::assumptions::{Assumptions, BrokenAssumption};
@@ -20,36 +21,23 @@ use crate::world::fault::{Fault, Partition, PartitionMode, ScheduledFault, Split
 /// Violations of this checker also show what each node waits for.
 const PROGRESS: &str = "progress";
 
-/// The parts of a report that come from the scenario, not from the simulation.
-#[derive(Clone, Debug, Default)]
-pub(super) struct RunContext {
-    pub scenario: String,
-    pub about: String,
-    pub system: String,
+/// The inputs of a run that its report needs.
+pub(super) struct RunContext<'a> {
+    /// The expanded scenario. Faults in the outcome refer to positions in its `faults`.
+    pub scenario: &'a Scenario,
     pub seed: u64,
     pub without: Vec<String>,
-    pub cluster: Cluster,
-    pub groups: Vec<String>,
-    /// The group of each client.
-    pub clients: Vec<usize>,
-    pub expect: Expectation,
-    /// The coverage marks that the system can reach.
-    pub marks: Vec<&'static str>,
-    /// The coverage marks that the run must reach, or else its verdict is unknown.
-    pub coverage: Vec<String>,
     /// The run is ok only if each of these checkers had something to check.
     pub required: Vec<String>,
-    /// The schedule. Faults in the outcome refer to positions in it.
-    pub schedule: Vec<ScheduledFault>,
-    /// The generators that a swarm drew, one per line.
-    pub drawn: Vec<String>,
     /// The maximal staleness of a bounded read.
     pub staleness: Duration,
+    /// The generators that a swarm drew, one per line.
+    pub swarm: Vec<String>,
     pub assumptions: Assumptions,
 }
 
-#[must_use]
-pub(super) fn report(context: RunContext, mut outcome: Outcome) -> RunReport {
+pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport {
+    let scenario = context.scenario;
     let overview = overview(&context, &mut outcome);
     let broken = broken_by(&context.assumptions, &overview.faults, &outcome.silent_losses);
     let violations = violations(&outcome, &overview, broken.as_ref());
@@ -67,7 +55,7 @@ pub(super) fn report(context: RunContext, mut outcome: Outcome) -> RunReport {
     } else {
         RunVerdict::Unknown
     };
-    let as_expected = match &context.expect {
+    let as_expected = match &scenario.expect {
         Expectation::Ok => verdict == RunVerdict::Ok,
         Expectation::Violation(checker) => conclusive.contains(&checker.as_str()),
     };
@@ -75,12 +63,12 @@ pub(super) fn report(context: RunContext, mut outcome: Outcome) -> RunReport {
     let nothing_to_check = outcome.vacuous.iter();
     let nothing_to_check = nothing_to_check
         .map(|(checker, reason)| ((*checker).to_owned(), overview.with_names(reason)));
-    let reached = |mark: &&&str| outcome.coverage.contains_key(**mark);
-    let never_reached = context.marks.iter().filter(|mark| !reached(mark));
+    let marks = scenario.system.description.reachable();
+    let never_reached = marks.filter(|mark| !outcome.coverage.contains_key(mark));
     RunReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),
-        scenario: context.scenario,
-        system: context.system,
+        scenario: scenario.name.clone(),
+        system: scenario.system.name().to_owned(),
         seed: context.seed,
         without: context.without,
         verdict,
@@ -110,7 +98,7 @@ pub(super) fn report(context: RunContext, mut outcome: Outcome) -> RunReport {
             max: nanos(outcome.latencies.max()),
         },
         coverage: coverage.collect(),
-        never_reached: never_reached.map(|mark| (*mark).to_owned()).collect(),
+        never_reached: never_reached.map(str::to_owned).collect(),
         replay: String::new(),
         overview,
         recording: RunRecording {
@@ -185,7 +173,11 @@ fn waiting_evidence<'a>(
 }
 
 /// The reasons why the run is not known to be ok: marks that it did not reach, and checkers that could not decide.
-fn unknown_reasons(context: &RunContext, outcome: &Outcome, overview: &Overview) -> Vec<String> {
+fn unknown_reasons(
+    context: &RunContext<'_>,
+    outcome: &Outcome,
+    overview: &Overview,
+) -> Vec<String> {
     let mut unknown_reasons: Vec<String> = overview
         .required_but_not_reached
         .iter()
@@ -204,7 +196,7 @@ fn unknown_reasons(context: &RunContext, outcome: &Outcome, overview: &Overview)
     for missed in &outcome.missed {
         let (kind, index) = (missed.kind, missed.index);
         let has_begun = overview.faults.iter().any(|span| span.index == index);
-        let scheduled = context.schedule.get(index as usize);
+        let scheduled = context.scenario.faults.get(index as usize);
         let reason = match scheduled {
             Some(scheduled) if scheduled.trigger.is_some() && !has_begun => {
                 "its trigger never occurred at a time when the fault had a target"
@@ -237,35 +229,53 @@ fn unknown_reasons(context: &RunContext, outcome: &Outcome, overview: &Overview)
 }
 
 /// Moves large data out of the outcome instead of copying it.
-fn overview(context: &RunContext, outcome: &mut Outcome) -> Overview {
-    let reached = |mark: &&String| outcome.coverage.contains_key(mark.as_str());
-    let sides = |fault: &FaultSpan| Some((fault.index, sides(context, fault)?));
+fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
+    let scenario = context.scenario;
+    let unreached =
+        scenario.coverage.iter().filter(|mark| !outcome.coverage.contains_key(mark.as_str()));
+    let sides = |fault: &FaultSpan| Some((fault.index, sides(scenario, fault)?));
     Overview {
-        about: context.about.clone(),
-        expect: context.expect.clone(),
-        cluster: context.cluster.clone(),
+        about: scenario.about.clone(),
+        expect: scenario.expect.clone(),
+        cluster: scenario.cluster.clone(),
         voters: context.assumptions.voters.iter().copied().collect(),
         phases: take(&mut outcome.phases),
         failed: take(&mut outcome.failed),
         sides: outcome.faults.iter().filter_map(sides).collect(),
-        drawn: context.drawn.clone(),
+        drawn: context.swarm.clone(),
         core: outcome.core.take(),
-        groups: context.groups.clone(),
-        clients: context.clients.clone(),
+        groups: group_names(scenario),
+        clients: scenario.workload.groups().collect(),
         step: outcome.step,
         staleness: context.staleness,
-        required_but_not_reached: context
-            .coverage
-            .iter()
-            .filter(|mark| !reached(mark))
-            .cloned()
-            .collect(),
+        required_but_not_reached: unreached.cloned().collect(),
         faults: take(&mut outcome.faults),
         held_back: take(&mut outcome.held_back),
         downtimes: take(&mut outcome.downtimes),
         leaders: take(&mut outcome.leaders),
         timeline: take(&mut outcome.timeline),
     }
+}
+
+/// The name of each group of clients: its region or `clients`, with the range of ids if several groups share that name.
+fn group_names(scenario: &Scenario) -> Vec<String> {
+    let groups = &scenario.workload.clients;
+    let regions = &scenario.cluster.regions;
+    let name = |near: Option<usize>| near.map_or("clients", |region| regions[region].name.as_str());
+    let mut next_id = 0;
+    let names = groups.iter().map(|group| {
+        let (first_id, last_id) =
+            (ClientId(next_id), ClientId(next_id + group.count.saturating_sub(1)));
+        next_id += group.count;
+        let is_unique =
+            groups.iter().filter(|other| name(other.near) == name(group.near)).count() == 1;
+        match name(group.near) {
+            name if is_unique => name.to_owned(),
+            name if first_id == last_id => format!("{name} {first_id}"),
+            name => format!("{name} {first_id}-{last_id}"),
+        }
+    });
+    names.collect()
 }
 
 impl Overview {
@@ -297,13 +307,13 @@ impl Overview {
 }
 
 /// The sides of a partition: as the scenario names them, or else as they were drawn.
-fn sides(context: &RunContext, span: &FaultSpan) -> Option<String> {
-    let scheduled = context.schedule.get(span.index as usize)?;
-    describe_sides(context, &scheduled.fault).or_else(|| describe_sides(context, &span.fault))
+fn sides(scenario: &Scenario, span: &FaultSpan) -> Option<String> {
+    let (scheduled, cluster) = (scenario.faults.get(span.index as usize)?, &scenario.cluster);
+    describe_sides(cluster, &scheduled.fault).or_else(|| describe_sides(cluster, &span.fault))
 }
 
-fn describe_sides(context: &RunContext, fault: &Fault) -> Option<String> {
-    let name = |target: &Target| name_of(context, target);
+fn describe_sides(cluster: &Cluster, fault: &Fault) -> Option<String> {
+    let name = |target: &Target| name_of(cluster, target);
     match fault {
         Fault::Partition(Partition { shape: Split::Sides(sides), .. }) => {
             Some(sides.iter().map(name).collect::<Vec<_>>().join(" | "))
@@ -315,13 +325,13 @@ fn describe_sides(context: &RunContext, fault: &Fault) -> Option<String> {
     }
 }
 
-fn name_of(context: &RunContext, target: &Target) -> String {
+fn name_of(cluster: &Cluster, target: &Target) -> String {
     let names = |targets: &[Target]| -> Vec<String> {
-        targets.iter().map(|target| name_of(context, target)).collect()
+        targets.iter().map(|target| name_of(cluster, target)).collect()
     };
     match target {
-        Target::Node(node) => context.cluster.name(*node).to_owned(),
-        Target::Region(region) => context.cluster.regions[*region].name.clone(),
+        Target::Node(node) => cluster.name(*node).to_owned(),
+        Target::Region(region) => cluster.regions[*region].name.clone(),
         Target::List(targets) => names(targets).join(" "),
         Target::OneOf(targets) => names(targets).join(" or "),
         role => format!("{role:?}").to_lowercase(),

@@ -29,26 +29,24 @@ pub(super) struct ClientOperation<'a> {
 pub(super) fn steps(run: &RunReport, violation: &ViolationReport) -> (Vec<StoryStep>, Vec<Value>) {
     let all = operations(run, Instant::from_nanos(violation.at_ns));
     let relevant = relevant(run, &all, violation);
-    let mut keys: Vec<Value> =
-        relevant.iter().flat_map(|candidate| keys(&candidate.invoked.operation)).collect();
+    let mut keys: Vec<Value> = relevant.iter().flat_map(|it| keys(&it.invoked.operation)).collect();
     keys.sort_unstable();
     keys.dedup();
-    let is_relevant = |operation: &ClientOperation<'_>| {
-        relevant.iter().any(|candidate| std::ptr::eq(*candidate, operation))
-    };
+    let is_relevant =
+        |operation: &ClientOperation<'_>| relevant.iter().any(|it| std::ptr::eq(*it, operation));
     // Other reads matter if they show a loss, or if no single write contradicts the read.
     let needs_reads = violation.severity() == Severity::DataLoss
         || violation.checker == "linearizability" && stale_read(run, violation).is_none();
-    let is_shown = |candidate: &&ClientOperation<'_>| {
-        let operation = &candidate.invoked.operation;
-        let reads = is_read(candidate.invoked) || operation.function == functions::BALANCES;
+    let is_shown = |it: &&ClientOperation<'_>| {
+        let operation = &it.invoked.operation;
+        let reads = is_read(it.invoked) || operation.function == functions::BALANCES;
         let has_relevant_key =
             relevant.iter().any(|other| other.invoked.operation.key == operation.key);
-        let is_useful = !reads || needs_reads && candidate.ended.is_some();
-        is_relevant(candidate)
+        let is_useful = !reads || needs_reads && it.ended.is_some();
+        is_relevant(it)
             || all.len() <= ALL_SHOWN_MAX && is_useful && (has_relevant_key || relevant.is_empty())
     };
-    let events = history_events(run);
+    let events = HistoryEvents::new(run);
     let steps = all.iter().filter(is_shown).map(|operation| {
         if is_relevant(operation) {
             explained_step(run, &all, operation, violation, &events)
@@ -69,7 +67,7 @@ fn explained_step(
 ) -> StoryStep {
     let mut step = step(run, operation, events);
     let ended = operation.ended.filter(|ended| ended.phase == Phase::Ok);
-    let ended = ended.and_then(|ended| events.get(&(ended.process, ended.at, ended.phase)));
+    let ended = ended.and_then(|ended| events.get(ended));
     let Some(answer) = ended.and_then(|ended| ServedAnswer::find(run, ended)) else { return step };
     let request = operation.invoked.request;
     match violation.severity() {
@@ -125,10 +123,8 @@ pub(super) fn stale_read(run: &RunReport, violation: &ViolationReport) -> Option
     let read = named_operations(&all, violation).find(|it| returned(it).is_some())?;
     let newest = last_required_write(&all, read, Duration::ZERO)?;
     let is_stale = returned(read) != Some(&newest.invoked.operation.value);
-    let events = history_events(run);
-    let event = |history: &HistoryEvent| {
-        Some(events.get(&(history.process, history.at, history.phase))?.number)
-    };
+    let events = HistoryEvents::new(run);
+    let event = |history| Some(events.get(history)?.number);
     let both = event(newest.invoked).zip(event(read.invoked));
     both.filter(|_| violation.checker == "linearizability" && is_stale)
 }
@@ -251,20 +247,25 @@ pub(super) fn last_required_write<'a, 'b>(
 
 /// Events of invocations and completions. The phase is part of the key, because a client may send a request at the moment of an
 /// answer.
-type HistoryEvents<'a> = SortedMap<(u64, Instant, Phase), &'a Event>;
+struct HistoryEvents<'a>(SortedMap<(u64, Instant, Phase), &'a Event>);
 
-fn history_events(run: &RunReport) -> HistoryEvents<'_> {
-    let events = run.recording.trace.iter().filter_map(|event| match &event.fact {
-        Fact::History(history) => Some(((history.process, history.at, history.phase), event)),
-        _ => None,
-    });
-    events.collect()
+impl<'a> HistoryEvents<'a> {
+    fn new(run: &'a RunReport) -> Self {
+        let events = run.recording.trace.iter().filter_map(|event| match &event.fact {
+            Fact::History(history) => Some(((history.process, history.at, history.phase), event)),
+            _ => None,
+        });
+        Self(events.collect())
+    }
+
+    fn get(&self, history: &HistoryEvent) -> Option<&'a Event> {
+        self.0.get(&(history.process, history.at, history.phase)).copied()
+    }
 }
 
 fn step(run: &RunReport, operation: &ClientOperation<'_>, events: &HistoryEvents<'_>) -> StoryStep {
     let ClientOperation { invoked, ended } = operation;
-    let event =
-        |history: &HistoryEvent| events.get(&(history.process, history.at, history.phase)).copied();
+    let event = |history| events.get(history);
     let answered_by = ended
         .and_then(event)
         .and_then(|event| causing_message(run, event))

@@ -107,17 +107,12 @@ pub(super) fn missed_update(run: &RunReport, violation: &ViolationReport) -> Vec
             _ => {}
         }
     }
-    let missed = beliefs.iter().filter_map(|((node, source), (belief, _))| {
+    let missed = beliefs.iter().filter_map(|(&(node, source), (belief, _))| {
         let (truth, announcement) =
-            *beliefs.get(&(*source, *source)).filter(|(truth, _)| truth != belief)?;
-        Some((
-            announcement,
-            lost_update(run, announcement, *source, *node)?,
-            truth,
-            (*source, *node),
-        ))
+            *beliefs.get(&(source, source)).filter(|(truth, _)| truth != belief)?;
+        Some((announcement, lost_update(run, announcement, source, node)?, truth, source, node))
     });
-    let Some((announcement, lost, truth, (sender, node))) =
+    let Some((announcement, lost, truth, sender, node)) =
         missed.max_by_key(|(announcement, ..)| announcement.number)
     else {
         return Vec::new();

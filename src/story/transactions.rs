@@ -25,16 +25,14 @@ pub(super) fn partial_commits(run: &RunReport, end: Instant, names: &Names<'_>) 
         let Fact::Claimed(Claim::Agreement(claim)) = event.fact else { continue };
         match claim {
             Agreement::Began { transaction, participants } => {
-                let (participants, voted_yes) = (participants as usize, SortedSet::new());
-                let committed = SortedSet::new();
-                let new = Transaction {
+                let state = Transaction {
                     begun: event,
-                    participants,
-                    voted_yes,
+                    participants: participants as usize,
+                    voted_yes: SortedSet::new(),
                     first_commit: None,
-                    committed,
+                    committed: SortedSet::new(),
                 };
-                all.insert(transaction, new);
+                all.insert(transaction, state);
             }
             Agreement::Voted { transaction, participant, vote: CommitVote::Yes } => {
                 if let Some(state) =

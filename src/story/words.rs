@@ -18,6 +18,7 @@ pub(super) fn describe_fault(
     cluster: &Cluster,
     duration: Duration,
 ) -> String {
+    let name = |target| describe_target(target, cluster);
     let restart = match fault {
         Fault::Crash { restart, .. } => *restart,
         Fault::PowerFailure(failure) => failure.restart,
@@ -38,14 +39,13 @@ pub(super) fn describe_fault(
             format!("{}{lasts}", partition_effect(partition, &names, cluster))
         }
         Fault::Link(LinkFault { from, to, both_ways, change }) => {
-            let (from, to) = (describe_target(from, cluster), describe_target(to, cluster));
+            let (from, to) = (name(from), name(to));
             let back = if *both_ways { " and back" } else { "" };
             format!("the links from {from} to {to}{back} {}{lasts}", link_effect(change))
         }
         Fault::DropMessage(drop) => {
             let kind = drop.kind.as_deref().unwrap_or("message");
-            let (from, to) =
-                (describe_target(&drop.from, cluster), describe_target(&drop.to, cluster));
+            let (from, to) = (name(&drop.from), name(&drop.to));
             match drop.nth {
                 0 | 1 => format!("the next {kind} from {from} to {to} is lost"),
                 nth => format!("{kind} number {nth} from now on, from {from} to {to}, is lost"),
@@ -174,6 +174,9 @@ fn clock_effect(effect: &ClockFault) -> String {
 }
 
 fn describe_target(target: &Target, cluster: &Cluster) -> String {
+    let each = |parts: &[Target]| -> Vec<String> {
+        parts.iter().map(|part| describe_target(part, cluster)).collect()
+    };
     match target {
         Target::Node(node) => cluster.name(*node).to_owned(),
         Target::Region(region) => {
@@ -181,14 +184,8 @@ fn describe_target(target: &Target, cluster: &Cluster) -> String {
             let nodes = region.nodes.iter().map(|&node| cluster.name(node).to_owned()).collect();
             format!("{} ({})", region.name, join_list(nodes))
         }
-        Target::List(parts) => {
-            join_list(parts.iter().map(|one| describe_target(one, cluster)).collect())
-        }
-        Target::OneOf(parts) => {
-            let parts: Vec<String> =
-                parts.iter().map(|one| describe_target(one, cluster)).collect();
-            parts.join(" or ")
-        }
+        Target::List(parts) => join_list(each(parts)),
+        Target::OneOf(parts) => each(parts).join(" or "),
         role => format!("{role:?}").to_lowercase(),
     }
 }
