@@ -3,7 +3,7 @@
 //! A component is a part of a node: the node calls its handlers and gets their results.
 
 pub mod codec;
-pub mod encoded;
+pub mod encodable;
 pub mod journal;
 pub mod storage;
 pub mod lsm;
@@ -11,7 +11,7 @@ pub mod engine;
 #[cfg(test)]
 pub(crate) mod engine_bench;
 pub mod leadership_proof;
-pub mod participant;
+mod participant;
 pub mod raft;
 pub mod paxos;
 pub mod replicated;

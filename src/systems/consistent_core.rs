@@ -28,14 +28,14 @@ use std::time::Duration;
 
 use crate::components::codec::MESSAGE_HEADER_BYTES;
 use crate::components::core_state::{MemberReport, Owners, StampedReport};
-use crate::components::encoded::Encoded;
+use crate::components::encodable::Encodable;
 use crate::components::engine::EngineOptions;
 use crate::components::fenced_store::{
     FencedStore, StoreAction, StoreOutcome, StoreRequest, TokenRule,
 };
 use crate::components::group::{GroupInput, GroupTimer};
 use crate::components::raft::messages::RaftMessage;
-use crate::components::storage::{READ_AGAIN, ReadAttempts, stop_on_failure};
+use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
 use crate::consistent_core::core_member::CoreMember;
 use crate::consistent_core::data_node::{DataNode, Knowledge};
 use crate::kernel::ids::{GroupId, NodeId};
@@ -270,7 +270,7 @@ impl ConsistentCoreNode {
         let opened = FencedStore::open(self.settings.parts.accepts_token, ctx.machine());
         self.store = self.attempts.result(opened)?;
         if self.store.is_none() {
-            ctx.set_timer(Timer::ReadAgain, READ_AGAIN);
+            ctx.set_timer(Timer::ReadAgain, READ_RETRY_INTERVAL);
         }
         Ok(())
     }

@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use crate::claim::Claim;
 use crate::components::key_value::Update;
-use crate::components::key_value::objects::{bytes_of, value_of};
+use crate::components::key_value::objects::{decode_value, encode_value};
 use crate::components::lsm::{KeyChange, LsmOptions, LsmRules, LsmStore, OpenError};
 use crate::components::storage::{
-    READ_AGAIN, ReadAttempts, StorageStart, WRITE_BACK_EVERY, WritePolicy, stop_on_failure,
+    READ_RETRY_INTERVAL, ReadAttempts, StorageStart, WRITE_BACK_EVERY, WritePolicy, stop_on_failure,
 };
 use crate::history::{Value, functions};
 use crate::kernel::digest::Digest;
@@ -99,7 +99,7 @@ impl LsmStoreNode {
     }
 
     fn start(&mut self, ctx: &mut Ctx<'_>) {
-        let start = StorageStart::of(ctx.machine(), self.attempts.retries());
+        let start = StorageStart::new(ctx.machine(), self.attempts.retries());
         let (options, rules) = (self.settings.options.clone(), self.parts.engine);
         let opened = match LsmStore::open(&mut ctx.disk(), options, rules, start) {
             Ok(opened) => opened,
@@ -129,7 +129,7 @@ impl LsmStoreNode {
     /// Read errors may be transient, so the node retries for a while.
     fn read_again(&mut self, ctx: &mut Ctx<'_>) {
         match self.attempts.result::<()>(Err(DiskError::Read)) {
-            Ok(_) => ctx.set_timer(Timer::ReadAgain, READ_AGAIN),
+            Ok(_) => ctx.set_timer(Timer::ReadAgain, READ_RETRY_INTERVAL),
             Err(_) => ctx.stop(STAYS_UNREADABLE),
         }
     }
@@ -246,13 +246,13 @@ impl Server {
     /// Reads an object; nil if it is missing.
     fn get(&mut self, key: &Value, ctx: &mut Ctx<'_>) -> Result<Value, DiskError> {
         let latest = self.store.last();
-        let found = self.store.tree().get(&mut ctx.disk(), &bytes_of(key), latest)?;
+        let found = self.store.tree().get(&mut ctx.disk(), &encode_value(key), latest)?;
         let value = found.runs_read as u64;
         if value > self.runs_read {
             self.runs_read = value;
             ctx.claim(Claim::Gauge { resource: "runs-read", value, cap: RUNS_READ_MAX });
         }
-        Ok(found.value.map_or(Value::Nil, |bytes| value_of(&bytes)))
+        Ok(found.value.map_or(Value::Nil, |bytes| decode_value(&bytes)))
     }
 
     fn update(
@@ -264,11 +264,11 @@ impl Server {
         let Update { key, change } = update;
         let current = if change.is_blind() { Ok(Value::Nil) } else { self.get(key, ctx) };
         let Ok(current) = current else { return Ok(UNREADABLE) };
-        let (value, response) = match change.of(&current) {
+        let (value, response) = match change.apply(&current) {
             Ok(changed) => changed,
             Err(why) => return Ok(Reply::Fail(why)),
         };
-        let changes = [(bytes_of(key), (value != Value::Nil).then(|| bytes_of(&value)))];
+        let changes = [(encode_value(key), (value != Value::Nil).then(|| encode_value(&value)))];
         let index = self.store.write(&mut ctx.disk(), &changes)?;
         let digest = Digest::of(&changes[..]);
         claim_append(index, digest, ctx);
@@ -314,7 +314,7 @@ impl Server {
             Ok(Some(has_more)) => has_more,
             Ok(None) => {
                 self.is_stepping = true;
-                ctx.set_timer(Timer::Step, READ_AGAIN);
+                ctx.set_timer(Timer::Step, READ_RETRY_INTERVAL);
                 return Ok(());
             }
             Err(DiskError::Read) => {

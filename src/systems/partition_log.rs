@@ -41,7 +41,7 @@ use crate::components::codec::{MESSAGE_HEADER_BYTES, Reader, Writer};
 use crate::components::engine::{Command, EngineOptions, Payload};
 use crate::components::group::{GroupInput, GroupTimer};
 use crate::components::raft::messages::RaftMessage;
-use crate::components::storage::{READ_AGAIN, ReadAttempts, stop_on_failure};
+use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
 use crate::history::Value;
 use crate::kernel::ids::{GroupId, LogIndex, NodeId, RequestId};
 use crate::kernel::sorted::SortedSet;
@@ -236,7 +236,7 @@ impl PartitionLog {
             }
             Ok(None) => {
                 ctx.mark("recovery.disk-unreadable");
-                ctx.set_timer(Timer::ReadAgain, READ_AGAIN);
+                ctx.set_timer(Timer::ReadAgain, READ_RETRY_INTERVAL);
             }
             Err(error) => stop_on_failure(Err(error), ctx.machine()),
         }

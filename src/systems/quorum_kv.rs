@@ -26,7 +26,7 @@ use std::time::Duration;
 use crate::claim::Claim;
 use crate::claim::versioning::{Stamp, Versioning};
 use crate::components::codec::MESSAGE_HEADER_BYTES;
-use crate::components::storage::{READ_AGAIN, ReadAttempts, stop_on_failure};
+use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
 use crate::history::{Operation, Value, functions};
 use crate::kernel::ids::{LogIndex, NodeId, RequestId};
 use crate::kernel::sorted::{SortedMap, SortedSet};
@@ -181,7 +181,7 @@ impl QuorumKv {
                 self.last = ctx.random().word() >> 1;
                 ctx.set_timer(Timer::Compare, self.settings.compare_every);
             }
-            Ok(None) => ctx.set_timer(Timer::ReadAgain, READ_AGAIN),
+            Ok(None) => ctx.set_timer(Timer::ReadAgain, READ_RETRY_INTERVAL),
             Err(error) => stop_on_failure(Err(error), ctx.machine()),
         }
     }

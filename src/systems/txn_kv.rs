@@ -26,7 +26,7 @@ use crate::claim::agreement::Agreement;
 use crate::claim::ownership::Ownership as OwnershipClaim;
 use crate::components::codec::MESSAGE_HEADER_BYTES;
 use crate::components::durable_clock::{DurableClock, IssueTimestamp};
-use crate::components::encoded::Encoded;
+use crate::components::encodable::Encodable;
 use crate::components::group::{Group, GroupInput, GroupTimer};
 use crate::components::raft::messages::RaftMessage;
 use crate::components::raft::{Raft, RaftSettings};

@@ -232,7 +232,7 @@ impl Node for Keeper {
     type Timer = ();
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        let start = StorageStart::of(ctx.machine(), ReadRetries::Left);
+        let start = StorageStart::new(ctx.machine(), ReadRetries::Left);
         let options = LsmOptions { memtable_bytes: 4 << 20, ..LsmOptions::default() };
         let opened = LsmStore::open(&mut ctx.disk(), options, LsmRules::default(), start);
         self.store = opened.ok().map(|opened| opened.store);

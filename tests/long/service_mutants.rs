@@ -8,7 +8,7 @@ use elara::components::engine::{Command, Engine, EngineContext, EngineTimer, Out
 use elara::components::key_value::{KeyValue, Update};
 use elara::components::raft::{Raft, RaftSettings};
 use elara::components::replicated::sessions::Sessions;
-use elara::components::replicated::state_machine::{Applied, StateMachine};
+use elara::components::replicated::state_machine::{ApplyResult, StateMachine};
 use elara::components::replicated::{Replicated, ServiceSettings};
 use elara::components::storage::ReadRetries;
 use elara::history::{Value, functions};
@@ -95,7 +95,7 @@ impl StateMachine for Store {
         Some(Numbered(request.id, update))
     }
 
-    fn answered(&self, request: RequestId) -> Option<Reply> {
+    fn saved_reply(&self, request: RequestId) -> Option<Reply> {
         self.executed(request)
     }
 
@@ -104,7 +104,7 @@ impl StateMachine for Store {
         index: LogIndex,
         Numbered(request, update): &Numbered,
         machine: &mut Machine<'_>,
-    ) -> Result<Applied, DiskError> {
+    ) -> Result<ApplyResult, DiskError> {
         let done = Reply::Ok { value: Value::Nil, version: index.0 };
         let Some(update) = update else { return Ok(done.into()) };
         let remembers = match self.mistake {
@@ -124,14 +124,14 @@ impl StateMachine for Store {
         if remembers || self.mistake == Mistake::CheckAtProposeNotAtApply {
             self.last.insert(request.session, (request.sequence, applied.reply.clone()));
         }
-        Ok(Applied { executed: Some(*request), ..applied })
+        Ok(ApplyResult { executed: Some(*request), ..applied })
     }
 
     fn query(&self, key: &Value, machine: &mut Machine<'_>) -> Result<Value, DiskError> {
         self.objects.query(key, machine)
     }
 
-    fn lead(&mut self, _: LocalTime) {
+    fn on_elected(&mut self, _: LocalTime) {
         self.leads = true;
     }
 
@@ -255,8 +255,8 @@ impl Engine for Careless {
         self.raft.is_syncing()
     }
 
-    fn read(&mut self, read: u64, ctx: &mut Ctx<'_>) -> DiskResult {
-        self.raft.read(read, ctx)
+    fn read_index(&mut self, read: u64, ctx: &mut Ctx<'_>) -> DiskResult {
+        self.raft.read_index(read, ctx)
     }
 
     fn reconfigure(&mut self, members: Voters, ctx: &mut Ctx<'_>) -> DiskResult {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crate::claim::delivery::Delivery;
 use crate::components::codec::{Reader, Writer};
+use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::engine::Command;
 use crate::components::group::GroupState;
 use crate::components::replicated::log_clock::LogClock;
@@ -27,7 +28,7 @@ pub const MARKS: &[&str] = &["core.partition-assigned", "core.partition-freed"];
 /// The id of the owner table in [`Delivery`] claims.
 pub const OWNERS: u64 = 0;
 
-/// The report of a member that it is alive.
+/// A member's heartbeat, which renews its lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MemberReport {
     /// The member.
@@ -47,25 +48,18 @@ pub struct StampedReport {
 
 impl Command for StampedReport {
     fn encode(&self, writer: &mut Writer) {
-        writer.number(self.at.0);
-        write_member(writer, self.report.member);
-        writer.number(self.report.requested_at.as_nanos());
-        write_option(writer, self.report.released, |writer, (partition, token)| {
-            writer.number(partition);
-            writer.number(token);
-        });
+        let MemberReport { member, requested_at, released } = self.report;
+        self.at.write(writer);
+        member.write(writer);
+        requested_at.write(writer);
+        write_as_list(released, writer);
     }
 
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
-        let at = LogTime(reader.number()?);
-        let member = read_member(reader)?;
-        let requested_at = LocalTime::from_nanos(reader.number()?);
-        let released = |reader: &mut Reader<'_>| Some((reader.number()?, reader.number()?));
-        let released: Vec<(u64, u64)> = read_all(reader, released)?;
-        Some(Self {
-            at,
-            report: MemberReport { member, requested_at, released: released.first().copied() },
-        })
+        let at = LogTime::read(reader)?;
+        let (member, requested_at) = (Member::read(reader)?, LocalTime::read(reader)?);
+        let released = Vec::read(reader)?.pop();
+        Some(Self { at, report: MemberReport { member, requested_at, released } })
     }
 }
 
@@ -99,7 +93,7 @@ impl CoreState {
 
 impl GroupState for CoreState {
     type Command = StampedReport;
-    type Answer = ();
+    type Response = ();
 
     fn apply(
         &mut self,
@@ -107,12 +101,12 @@ impl GroupState for CoreState {
         machine: &mut Machine<'_>,
     ) -> ((), Option<RequestId>) {
         self.clock.advance(at);
-        let before = self.facts.changes.revision;
+        let previous_revision = self.facts.changes.revision;
         let MemberReport { member, requested_at, released } = report;
         self.facts.report(member, requested_at, released, self.clock.time);
-        let revisions = before + 1..=self.facts.changes.revision;
-        let new = self.facts.changes.changes.iter().rev().take(revisions.clone().count());
-        for change in new {
+        let revisions = previous_revision + 1..=self.facts.changes.revision;
+        let new_changes = self.facts.changes.changes.iter().rev().take(revisions.clone().count());
+        for change in new_changes {
             let assigned = change.owner.is_some();
             machine.mark(if assigned { "core.partition-assigned" } else { "core.partition-freed" });
         }
@@ -122,86 +116,46 @@ impl GroupState for CoreState {
         ((), None)
     }
 
-    fn lead(&mut self, now: LocalTime) {
-        self.clock.lead(now);
+    fn on_elected(&mut self, now: LocalTime) {
+        self.clock.on_elected(now);
     }
 
     fn encode(&self, writer: &mut Writer) {
         let ConsistentCore { owners, changes, .. } = &self.facts;
-        writer.number(self.clock.time.0);
-        writer.number(owners.last_token);
-        writer.number(owners.leases.len() as u64);
-        for (member, lease) in &owners.leases {
-            write_member(writer, *member);
-            writer.number(lease.requested_at.as_nanos());
-            writer.number(lease.ends.0);
-        }
-        writer.number(owners.grants.len() as u64);
-        for (partition, grant) in &owners.grants {
-            writer.number(*partition);
-            write_grant(writer, *grant);
-        }
-        writer.number(changes.revision);
+        self.clock.time.write(writer);
+        owners.last_token.write(writer);
+        owners.leases.write(writer);
+        owners.grants.write(writer);
+        changes.revision.write(writer);
         writer.number(changes.changes.len() as u64);
         for change in &changes.changes {
-            writer.number(change.partition);
-            write_option(writer, change.owner, write_grant);
+            change.partition.write(writer);
+            write_as_list(change.owner, writer);
         }
     }
 
     fn restore(&mut self, reader: &mut Reader<'_>) -> Option<()> {
         let ConsistentCore { owners, changes, .. } = &mut self.facts;
-        self.clock.time = LogTime(reader.number()?);
+        self.clock.time = LogTime::read(reader)?;
         owners.last_token = reader.number()?;
-        let lease = |reader: &mut Reader<'_>| {
-            let (member, requested_at) =
-                (read_member(reader)?, LocalTime::from_nanos(reader.number()?));
-            Some((member, Lease { requested_at, ends: LogTime(reader.number()?) }))
-        };
-        owners.leases = read_all(reader, lease)?;
-        owners.grants = read_all(reader, |reader| Some((reader.number()?, read_grant(reader)?)))?;
+        owners.leases = SortedMap::read(reader)?;
+        owners.grants = SortedMap::read(reader)?;
         changes.revision = reader.number()?;
-        changes.changes = read_all(reader, |reader| {
-            let partition = reader.number()?;
-            let owner: Vec<Grant<Member>> = read_all(reader, read_grant)?;
-            Some(OwnerChange { partition, owner: owner.first().copied() })
-        })?;
+        changes.changes.clear();
+        for _ in 0..reader.count()? {
+            let (partition, owner) = (reader.number()?, Vec::read(reader)?.pop());
+            changes.changes.push_back(OwnerChange { partition, owner });
+        }
         Some(())
     }
 }
 
-fn write_member(writer: &mut Writer, member: Member) {
-    writer.node(member.node);
-    writer.number(member.life);
-}
+impl_encodable!(struct Lease { requested_at, ends });
+impl_encodable!(struct Grant<Member> { holder, token });
 
-fn read_member(reader: &mut Reader<'_>) -> Option<Member> {
-    Some(Member { node: reader.node()?, life: reader.number()? })
-}
-
-fn write_grant(writer: &mut Writer, grant: Grant<Member>) {
-    write_member(writer, grant.holder);
-    writer.number(grant.token);
-}
-
-fn read_grant(reader: &mut Reader<'_>) -> Option<Grant<Member>> {
-    Some(Grant { holder: read_member(reader)?, token: reader.number()? })
-}
-
-/// Writes an optional value, as a list with at most one item.
-fn write_option<T>(writer: &mut Writer, value: Option<T>, write: impl Fn(&mut Writer, T)) {
-    writer.number(u64::from(value.is_some()));
-    if let Some(value) = value {
-        write(writer, value);
-    }
-}
-
-fn read_all<T, C: FromIterator<T>>(
-    reader: &mut Reader<'_>,
-    read: impl Fn(&mut Reader<'_>) -> Option<T>,
-) -> Option<C> {
-    let count = reader.count()?;
-    (0..count).map(|_| read(reader)).collect()
+/// Writes an optional value as a list with at most one item.
+fn write_as_list<T: Encodable>(value: Option<T>, writer: &mut Writer) {
+    Vec::from_iter(value).write(writer);
 }
 
 /// The owner of each partition, with its fencing token. Partitions without an owner are missing.

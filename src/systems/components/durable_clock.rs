@@ -1,6 +1,6 @@
 //! A hybrid clock that stores an upper bound of its timestamps on disk.
 //!
-//! It uses the latest time that the wall clock's error allows, so no timestamp is before true time; see
+//! The clock uses the latest time that the wall clock's error allows, so no timestamp is before true time; see
 //! [`clock_bound_wait`](crate::patterns::clock_bound_wait).
 
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::node::disk::{DiskError, OpenMode};
 use crate::patterns::hybrid_clock::{HybridClock, HybridTime};
 
 const FILE: &str = "clock";
-const DRAFT: &str = "clock.new";
+const TEMPORARY_FILE: &str = "clock.new";
 /// How far a clock may run ahead of the latest time that any clock of the cluster shows, because of a reservation.
 const AHEAD_MAX: Duration = Duration::from_millis(250);
 
@@ -47,9 +47,9 @@ impl DurableClock {
             Err(DiskError::Read) if retries == ReadRetries::Exhausted => None,
             Err(error) => return Err(error),
         };
-        let forgot = reserved.is_none() && !machine.is_first_start();
-        let unknown = if forgot { later_than_all(1, machine) } else { HybridTime(0) };
-        Ok(Self { clock: HybridClock::restarted(reserved.unwrap_or(unknown)), issue_timestamp })
+        let is_lost = reserved.is_none() && !machine.is_first_start();
+        let fallback = if is_lost { cluster_upper_bound(1, machine) } else { HybridTime(0) };
+        Ok(Self { clock: HybridClock::restarted(reserved.unwrap_or(fallback)), issue_timestamp })
     }
 
     /// A new timestamp.
@@ -59,13 +59,13 @@ impl DurableClock {
     pub fn now(&mut self, machine: &mut Machine<'_>) -> Result<HybridTime, DiskError> {
         // The clock is read before the write, which takes time. This is safe: an operation that ends during the write is
         // concurrent with this one, so it may have a later timestamp.
-        let (wall, before) = (machine.wall_clock(), self.clock.last());
+        let (wall, previous) = (machine.wall_clock(), self.clock.last());
         if let Some(until) = self.clock.reservation(wall.latest) {
             save(until, &mut machine.disk())?;
             self.clock.reserve(until);
         }
         let now = (self.issue_timestamp)(&mut self.clock, wall.latest);
-        let (stamp, after) = (stamp(now), stamp(before));
+        let (stamp, after) = (to_stamp(now), to_stamp(previous));
         machine.claim(Claim::Stamped { stamp, after, clock: wall.shown });
         Ok(now)
     }
@@ -74,7 +74,7 @@ impl DurableClock {
     /// ignore the message.
     #[must_use]
     pub fn observe(&mut self, seen: HybridTime, machine: &Machine<'_>) -> bool {
-        let limit = later_than_all(2, machine); // a clock that lost its last timestamp may be this far ahead
+        let limit = cluster_upper_bound(2, machine); // a clock that lost its last timestamp may be this far ahead
         if seen <= limit {
             self.clock.observe(seen);
         }
@@ -82,15 +82,15 @@ impl DurableClock {
     }
 }
 
-/// A time that no clock of the cluster has reached, if no clock has a larger error than this one. `times` scales its distance
-/// from the present.
-fn later_than_all(times: u32, machine: &Machine<'_>) -> HybridTime {
+/// A time that no clock of the cluster has reached, if no clock has a larger error than this one. One margin is this
+/// clock's error plus [`AHEAD_MAX`].
+fn cluster_upper_bound(margins: u32, machine: &Machine<'_>) -> HybridTime {
     let WallReading { earliest, latest, .. } = machine.wall_clock();
     let error = Duration::from_nanos(latest.as_nanos().abs_diff(earliest.as_nanos()));
-    HybridTime::at(latest).plus(times * (error + AHEAD_MAX))
+    HybridTime::at(latest).plus(margins * (error + AHEAD_MAX))
 }
 
-fn stamp(time: HybridTime) -> Stamp {
+fn to_stamp(time: HybridTime) -> Stamp {
     Stamp { wall: time.time(), counter: time.counter() }
 }
 
@@ -99,11 +99,11 @@ fn save(until: HybridTime, disk: &mut Disk<'_>) -> Result<(), DiskError> {
     let mut writer = Writer::default();
     writer.number(until.0);
     writer.number(Digest::of(&until));
-    let file = disk.open(DRAFT, OpenMode::Any)?;
+    let file = disk.open(TEMPORARY_FILE, OpenMode::Any)?;
     let written = disk.write(file, 0, &writer.finish()).and_then(|()| disk.sync(file));
     disk.close(file);
     written?;
-    disk.rename(DRAFT, FILE)?;
+    disk.rename(TEMPORARY_FILE, FILE)?;
     disk.sync_directory("")
 }
 

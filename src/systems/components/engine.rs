@@ -8,7 +8,7 @@
 //!  host                              engine
 //!   | propose(commands) ------------> |  replicates them to the other nodes
 //!   | <------------ Output::Committed |  a majority has stored the command: apply it
-//!   | read(7) ----------------------> |  proves that the leader still leads
+//!   | read_index(7) ----------------> |  proves that the leader still leads
 //!   | <--- Output::ReadIndex(7, 1234) |  serve the read once 1234 is applied
 //!   | save_snapshot(state) ---------> |  discards the log before it
 //! ```
@@ -41,7 +41,7 @@ pub trait Command: Clone + fmt::Debug + Eq + Hash + 'static {
 /// The content of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryContent<C> {
-    /// Nothing. A new leader appends it to commit all earlier entries, or to fill a gap.
+    /// An empty entry. A new leader appends one to commit all earlier entries, or to fill a gap.
     NoOp,
     /// A command of the state machine.
     Command(C),
@@ -52,16 +52,16 @@ pub enum EntryContent<C> {
         /// The node.
         node: NodeId,
         /// Its incarnation: a random number, drawn when it started.
-        life: u64,
+        incarnation: u64,
     },
 }
 
 /// The content of an entry, with its encoding and digest. It is encoded once, and shared by the logs of all nodes and the
 /// messages between them.
 #[derive(Clone)]
-pub struct Payload<C>(Rc<Encoded<C>>);
+pub struct Payload<C>(Rc<PayloadData<C>>);
 
-struct Encoded<C> {
+struct PayloadData<C> {
     content: EntryContent<C>,
     bytes: Rc<[u8]>,
     digest: u64,
@@ -82,13 +82,13 @@ impl<C: Command> Payload<C> {
                 writer.tag(2);
                 writer.members(members);
             }
-            EntryContent::Readmit { node, life } => {
+            EntryContent::Readmit { node, incarnation } => {
                 writer.tag(3);
                 writer.node(*node);
-                writer.number(*life);
+                writer.number(*incarnation);
             }
         }
-        Self::of(content, writer.finish().into())
+        Self::with_bytes(content, writer.finish().into())
     }
 
     /// Decodes a payload; `None` if the bytes are invalid.
@@ -99,15 +99,15 @@ impl<C: Command> Payload<C> {
             0 => EntryContent::NoOp,
             1 => EntryContent::Command(C::decode(&mut reader)?),
             2 => EntryContent::Members(reader.members()?),
-            3 => EntryContent::Readmit { node: reader.node()?, life: reader.number()? },
+            3 => EntryContent::Readmit { node: reader.node()?, incarnation: reader.number()? },
             _ => return None,
         };
-        reader.is_at_end().then(|| Self::of(content, bytes))
+        reader.is_at_end().then(|| Self::with_bytes(content, bytes))
     }
 
-    fn of(content: EntryContent<C>, bytes: Rc<[u8]>) -> Self {
+    fn with_bytes(content: EntryContent<C>, bytes: Rc<[u8]>) -> Self {
         let digest = Digest::of(&bytes[..]);
-        Self(Rc::new(Encoded { content, bytes, digest }))
+        Self(Rc::new(PayloadData { content, bytes, digest }))
     }
 
     /// The content of the entry.
@@ -165,8 +165,8 @@ pub enum Output<C> {
     /// The state was replaced by a leader's snapshot, or restored from this node's own snapshot at the start. It covers the log
     /// through this index.
     Restored(LogIndex, Rc<[u8]>),
-    /// The read with this number may be served once this index is applied. `None`: this node knows no leader, or the node that it
-    /// asked does not lead.
+    /// The read with this id may be served once this index is applied. `None`: this node knows no leader, or the node that it
+    /// forwarded the read to is not the leader.
     ReadIndex(u64, Option<LogIndex>),
     /// Once all entries committed so far are applied, the state contains every write that was acknowledged before this time.
     Fresh(LocalTime),
@@ -189,7 +189,7 @@ pub struct EngineOptions {
     pub segment_bytes: u64,
     /// The number of committed entries between two snapshots.
     pub snapshot_every: u64,
-    /// The number of entries before a snapshot that are not discarded, for followers that lag behind a little.
+    /// The number of entries that the log keeps before a snapshot, so that a slightly lagging follower needs no snapshot.
     pub log_kept: u64,
     /// The node that is elected first in a new cluster: at the first start, the others wait one election timeout longer.
     pub first_leader: Option<NodeId>,
@@ -229,7 +229,7 @@ pub type EngineContext<'a, E> = PartContext<'a, <E as Engine>::Message, EngineTi
 
 /// A replicated log.
 ///
-/// After each call, including `propose` and `read`, the host takes all [outputs](Self::next_output).
+/// After each call, including `propose` and `read_index`, the host takes all [outputs](Self::next_output).
 pub trait Engine: Sized + 'static {
     /// The commands in the log.
     type Command: Command;
@@ -300,12 +300,12 @@ pub trait Engine: Sized + 'static {
         ctx: &mut EngineContext<'_, Self>,
     ) -> Result<Option<Position>, DiskError>;
 
-    /// Requests the index at which a linearizable read may be served. [`Output::ReadIndex`] returns it with the same number. The
+    /// Requests the index at which a linearizable read may be served. [`Output::ReadIndex`] returns it with the same id. The
     /// response may be lost, so the host needs a timeout.
     ///
     /// # Errors
     /// Disk errors: the host stops the node.
-    fn read(&mut self, read: u64, ctx: &mut EngineContext<'_, Self>) -> DiskResult;
+    fn read_index(&mut self, read_id: u64, ctx: &mut EngineContext<'_, Self>) -> DiskResult;
 
     /// Changes the members of the cluster, if this node leads. [`Output::Reconfigured`] reports the result.
     ///
@@ -347,7 +347,7 @@ mod tests {
             EntryContent::NoOp,
             EntryContent::Command(77_u64),
             EntryContent::Members(JointQuorum::joint(members.clone(), members)),
-            EntryContent::Readmit { node: NodeId(4), life: u64::MAX },
+            EntryContent::Readmit { node: NodeId(4), incarnation: u64::MAX },
         ];
         for content in contents {
             let payload = Payload::new(content);

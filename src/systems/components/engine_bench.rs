@@ -1,4 +1,4 @@
-//! A test bench for the handlers of a single engine: given this state and this message, it returns the exact effects. There is no
+//! A test bench for the handlers of a single engine: it delivers one input and returns the exact effects. There is no
 //! cluster and no network, and time passes only when the test advances it.
 
 use std::time::Duration;

@@ -2,16 +2,16 @@
 //! [fencing token](crate::patterns::fencing_token) of each request: only the newest owner of a partition can change it.
 //!
 //! A new owner opens the partition first. From then on, the store refuses the previous owner, whose last write may still be in
-//! flight. So the objects that the new owner has read change only by its own writes. An owner may repeat a request with the same
+//! flight. So the objects that the new owner has read change only by its own writes. An owner may retry a request with the same
 //! number; each new request has a higher one.
 
 use std::rc::Rc;
 
 use crate::claim::Claim;
 use crate::components::codec::{Reader, Writer};
+use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::journal::Journal;
 use crate::history::Value;
-use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::node::context::Machine;
 use crate::node::disk::DiskError;
@@ -22,8 +22,7 @@ use crate::patterns::fencing_token::Fence;
 /// The coverage marks of the store.
 pub const MARKS: &[&str] = &["store.fenced-off", "store.repeat-recognised"];
 
-/// The file name of the journal.
-const JOURNAL: &str = "store";
+const JOURNAL_FILE: &str = "store";
 
 /// The objects of a partition, by key.
 pub type Objects = SortedMap<Value, Value>;
@@ -46,7 +45,7 @@ pub struct StoreRequest {
     pub partition: u64,
     /// The fencing token under which it owns the partition.
     pub token: u64,
-    /// The number of the request. A repeated request has the same number.
+    /// The sequence number of the request. A retry has the same number.
     pub number: u64,
     /// The request itself.
     pub action: StoreAction,
@@ -59,25 +58,29 @@ pub enum StoreOutcome {
     Opened(Rc<Objects>),
     /// The object is written, durably.
     Written,
-    /// The partition has a newer owner. If the request was repeated, an earlier copy may have been executed.
+    /// The partition has a newer owner. If the request is a retry, an earlier copy may have been executed.
     Refused,
 }
 
 /// Whether the store executes a request with this token. The correct rule is [`Fence::admits`].
 pub type TokenRule = fn(&mut Fence, token: u64, action: &StoreAction) -> bool;
 
-/// A partition in the store.
 #[derive(Debug, Default)]
 struct Partition {
     fence: Fence,
-    /// The last executed request: its sender and its number.
-    last: Option<(Member, u64)>,
+    /// The sender and the number of the last executed request.
+    last_request: Option<(Member, u64)>,
     objects: Objects,
 }
 
 impl Partition {
+    fn is_duplicate(&self, request: &StoreRequest) -> bool {
+        self.last_request
+            .is_some_and(|(owner, number)| owner == request.owner && request.number <= number)
+    }
+
     fn execute(&mut self, request: &StoreRequest) {
-        self.last = Some((request.owner, request.number));
+        self.last_request = Some((request.owner, request.number));
         match &request.action {
             StoreAction::Open => {}
             StoreAction::Put(key, Value::Nil) => drop(self.objects.remove(key)),
@@ -100,11 +103,11 @@ impl FencedStore {
     /// # Errors
     /// Disk errors: the node should stop.
     pub fn open(accepts_token: TokenRule, machine: &mut Machine<'_>) -> Result<Self, DiskError> {
-        let (journal, records) = Journal::open(&mut machine.disk(), JOURNAL)?;
+        let (journal, records) = Journal::open(&mut machine.disk(), JOURNAL_FILE)?;
         let mut store = Self { journal, partitions: SortedMap::new(), accepts_token };
         for record in records {
             let request =
-                decode(&mut Reader::new(&record)).expect("only this store writes the journal");
+                StoreRequest::from_bytes(&record).expect("only this store writes the journal");
             let partition = store.partitions.entry(request.partition).or_default();
             partition.fence.admits(request.token);
             partition.execute(&request);
@@ -121,30 +124,32 @@ impl FencedStore {
         request: &StoreRequest,
         machine: &mut Machine<'_>,
     ) -> Result<StoreOutcome, DiskError> {
-        let StoreRequest { owner, partition: resource, token, number, action } = request;
+        let StoreRequest { owner, partition: resource, token, action, .. } = request;
         let partition = self.partitions.entry(*resource).or_default();
-        let newest = partition.fence;
+        let highest_token = partition.fence.0;
         if !(self.accepts_token)(&mut partition.fence, *token, action) {
             machine.mark("store.fenced-off");
-            let newest = partition.fence.0;
             machine.note(|| {
-                let what = described(request);
-                Note::from(format!("refuses {what}, because it has seen token {newest}"))
+                let request = describe(request);
+                Note::from(format!(
+                    "refuses {request}, because it has seen token {}",
+                    partition.fence.0
+                ))
             });
             return Ok(StoreOutcome::Refused);
         }
-        if partition.last.is_some_and(|(last, before)| last == *owner && *number <= before) {
+        if partition.is_duplicate(request) {
             machine.mark("store.repeat-recognised");
         } else {
-            self.journal.append(&mut machine.disk(), &encode(request))?;
+            self.journal.append(&mut machine.disk(), &request.to_bytes())?;
             self.journal.sync(&mut machine.disk())?;
             partition.execute(request);
             let (resource, token, holder) = (*resource, *token, u64::from(owner.node.0));
             machine.claim(Claim::TokenAccepted { resource, token, holder });
-            if token < newest.0 {
+            if token < highest_token {
                 machine.note(|| {
-                    let text = format!("accepts {}", described(request));
-                    Note::from(text).contradicted_by(format!("it has seen token {}", newest.0))
+                    let text = format!("accepts {}", describe(request));
+                    Note::from(text).contradicted_by(format!("it has seen token {highest_token}"))
                 });
             }
         }
@@ -155,41 +160,35 @@ impl FencedStore {
     }
 }
 
-fn described(StoreRequest { owner, token, action, .. }: &StoreRequest) -> String {
-    let what = match action {
+fn describe(StoreRequest { owner, token, action, .. }: &StoreRequest) -> String {
+    let action = match action {
         StoreAction::Open => "a request".to_owned(),
         StoreAction::Put(key, value) => format!("the write of {value} to key {key}"),
     };
-    format!("{what} by {} with token {token}", owner.node)
+    format!("{action} by {} with token {token}", owner.node)
 }
 
-fn encode(request: &StoreRequest) -> Vec<u8> {
-    let mut writer = Writer::default();
-    writer.node(request.owner.node);
-    for number in [request.owner.life, request.partition, request.token, request.number] {
-        writer.number(number);
-    }
-    match &request.action {
-        StoreAction::Open => writer.tag(0),
-        StoreAction::Put(key, value) => {
-            writer.tag(1);
-            writer.value(key);
-            writer.value(value);
+impl_encodable!(struct StoreRequest { owner, partition, token, number, action });
+
+impl Encodable for StoreAction {
+    fn write(&self, writer: &mut Writer) {
+        match self {
+            Self::Open => writer.tag(0),
+            Self::Put(key, value) => {
+                writer.tag(1);
+                writer.value(key);
+                writer.value(value);
+            }
         }
     }
-    writer.finish()
-}
 
-fn decode(reader: &mut Reader<'_>) -> Option<StoreRequest> {
-    let node: NodeId = reader.node()?;
-    let owner = Member { node, life: reader.number()? };
-    let (partition, token, number) = (reader.number()?, reader.number()?, reader.number()?);
-    let action = match reader.tag()? {
-        0 => StoreAction::Open,
-        1 => StoreAction::Put(reader.value()?, reader.value()?),
-        _ => return None,
-    };
-    Some(StoreRequest { owner, partition, token, number, action })
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        match reader.tag()? {
+            0 => Some(Self::Open),
+            1 => Some(Self::Put(reader.value()?, reader.value()?)),
+            _ => None,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -197,6 +196,7 @@ mod tests {
     use super::*;
     use crate::components::engine_bench::on_machine;
     use crate::components::storage::memory_disk::MemoryDisk;
+    use crate::kernel::ids::NodeId;
 
     fn put(node: u32, (token, number): (u64, u64), value: i64) -> StoreRequest {
         let owner = Member { node: NodeId(node), life: 9 };
@@ -205,7 +205,7 @@ mod tests {
     }
 
     /// The outcomes of these requests, after a restart.
-    fn handled(disk: &mut MemoryDisk, requests: &[StoreRequest]) -> Vec<StoreOutcome> {
+    fn restart_and_handle(disk: &mut MemoryDisk, requests: &[StoreRequest]) -> Vec<StoreOutcome> {
         on_machine(disk, |machine| {
             let mut store = FencedStore::open(|fence, token, _| fence.admits(token), machine)
                 .expect("the disk works");
@@ -217,14 +217,14 @@ mod tests {
     #[test]
     fn a_new_owner_fences_off_the_previous_one_even_after_a_restart() {
         let disk = &mut MemoryDisk::default();
-        assert_eq!(handled(disk, &[put(1, (1, 1), 10)]), [StoreOutcome::Written]);
+        assert_eq!(restart_and_handle(disk, &[put(1, (1, 1), 10)]), [StoreOutcome::Written]);
         let open = StoreRequest { action: StoreAction::Open, ..put(2, (2, 1), 0) };
         let objects: Objects = [(Value::Int(1), Value::Int(10))].into();
         assert_eq!(
-            handled(disk, std::slice::from_ref(&open)),
+            restart_and_handle(disk, std::slice::from_ref(&open)),
             [StoreOutcome::Opened(Rc::new(objects.clone()))]
         );
-        let late = handled(disk, &[put(1, (1, 2), 11), open]);
+        let late = restart_and_handle(disk, &[put(1, (1, 2), 11), open]);
         assert_eq!(late, [StoreOutcome::Refused, StoreOutcome::Opened(Rc::new(objects))]);
     }
 
@@ -232,10 +232,10 @@ mod tests {
     fn a_repeated_write_does_not_undo_a_later_one() {
         let disk = &mut MemoryDisk::default();
         let (first, second) = (put(1, (1, 1), 10), put(1, (1, 2), 11));
-        handled(disk, &[first.clone(), second]);
+        restart_and_handle(disk, &[first.clone(), second]);
         let open = StoreRequest { action: StoreAction::Open, ..put(1, (1, 3), 0) };
         let objects: Objects = [(Value::Int(1), Value::Int(11))].into();
-        let outcomes = handled(disk, &[first, open]);
+        let outcomes = restart_and_handle(disk, &[first, open]);
         assert_eq!(outcomes, [StoreOutcome::Written, StoreOutcome::Opened(Rc::new(objects))]);
     }
 }

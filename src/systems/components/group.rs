@@ -9,7 +9,7 @@ use crate::components::codec::{Reader, Writer};
 use crate::components::engine::{
     Command, Engine, EngineContext, EngineTimer, EntryContent, Output,
 };
-use crate::components::storage::{READ_AGAIN, ReadAttempts};
+use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts};
 use crate::kernel::ids::{Generation, GroupId, LogIndex, NodeId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::LocalTime;
@@ -22,18 +22,18 @@ pub trait GroupState: Clone + 'static {
     /// The commands that change it.
     type Command: Command;
     /// The result of a command.
-    type Answer;
+    type Response;
 
     /// Executes a command. Returns its result, and the id of the client's request that took effect through it, if there is one.
-    /// `machine` is the computer of this node, for claims, notes and marks.
+    /// `machine` is only for claims, notes and marks.
     fn apply(
         &mut self,
         command: &Self::Command,
         machine: &mut Machine<'_>,
-    ) -> (Self::Answer, Option<RequestId>);
+    ) -> (Self::Response, Option<RequestId>);
 
     /// Called when this node becomes the leader. It may change only local state, which [`encode`](Self::encode) leaves out.
-    fn lead(&mut self, now: LocalTime) {
+    fn on_elected(&mut self, now: LocalTime) {
         let _ = now;
     }
 
@@ -53,7 +53,7 @@ pub enum GroupTimer {
     Engine(EngineTimer),
 }
 
-/// An input of a group. `W` names the waiter for the result of a command.
+/// An input of a group. `W` identifies the caller that waits for the result of a command.
 #[derive(Debug)]
 pub enum GroupInput<E: Engine, W> {
     /// A timer fired. A node starts its groups with [`GroupTimer::Start`].
@@ -62,7 +62,7 @@ pub enum GroupInput<E: Engine, W> {
     Message(NodeId, E::Message),
     /// A background sync ended.
     Disk(DiskTicket, DiskResult),
-    /// A command to execute, if this node leads the group. If no result arrives, submit the command again after a timeout. It may
+    /// A command to execute, if this node leads the group. If no result arrives, retry after a timeout. The command may
     /// then be executed twice.
     Execute(E::Command, W),
 }
@@ -83,10 +83,10 @@ pub struct Group<E: Engine, S: GroupState, W> {
 struct Replica<E: Engine, S: GroupState, W> {
     engine: E,
     state: S,
-    leads: bool,
+    is_leader: bool,
     /// The waiters for the commands that this node has proposed as the leader.
     waiting: SortedMap<(LogIndex, Generation), W>,
-    results: Vec<(W, S::Answer)>,
+    results: Vec<(W, S::Response)>,
 }
 
 impl<E, S, W> Group<E, S, W>
@@ -116,23 +116,24 @@ where
     {
         let is_start = matches!(input, GroupInput::Timer(GroupTimer::Start));
         let (id, mut outbox) = (self.id, std::mem::take(&mut self.outbox));
-        let wrap = (|it| M::from((id, it)), |it| T::from((id, GroupTimer::Engine(it))));
-        let handled = ctx.part(id, &mut outbox, wrap, |ctx| {
+        let wrap_message = |message| M::from((id, message));
+        let wrap_timer = |timer| T::from((id, GroupTimer::Engine(timer)));
+        let result = ctx.part(id, &mut outbox, (wrap_message, wrap_timer), |ctx| {
             if is_start {
                 self.start(ctx)?;
             }
             let Some(replica) = &mut self.replica else { return Ok(()) };
             replica.handle(input, ctx)?;
-            replica.take_outputs(ctx)
+            replica.process_outputs(ctx)
         });
         self.outbox = outbox;
-        if is_start && self.replica.is_none() && handled.is_ok() {
-            ctx.set_timer(T::from((id, GroupTimer::Start)), READ_AGAIN);
+        if is_start && self.replica.is_none() && result.is_ok() {
+            ctx.set_timer(T::from((id, GroupTimer::Start)), READ_RETRY_INTERVAL);
         }
-        handled
+        result
     }
 
-    /// Reads the disk. A read error may be transient, so the group has no replica then and tries again.
+    /// Reads the disk. After a read error, `replica` stays `None` and the caller sets a timer to retry.
     fn start(&mut self, ctx: &mut EngineContext<'_, E>) -> DiskResult {
         if self.attempts.is_first() {
             ctx.claim(Claim::Recovering);
@@ -140,13 +141,14 @@ where
         let started = E::start(&self.settings, self.attempts.retries(), ctx);
         let Some(engine) = self.attempts.result(started)? else { return Ok(()) };
         let (state, waiting) = (self.initial.clone(), SortedMap::new());
-        self.replica = Some(Replica { engine, state, leads: false, waiting, results: Vec::new() });
+        self.replica =
+            Some(Replica { engine, state, is_leader: false, waiting, results: Vec::new() });
         Ok(())
     }
 
     /// The results since the last call.
-    pub fn take_results(&mut self) -> Vec<(W, S::Answer)> {
-        self.replica.as_mut().map_or_else(Vec::new, |it| std::mem::take(&mut it.results))
+    pub fn take_results(&mut self) -> Vec<(W, S::Response)> {
+        self.replica.as_mut().map_or_else(Vec::new, |replica| std::mem::take(&mut replica.results))
     }
 
     /// The node that leads the group, as far as this one knows.
@@ -187,8 +189,8 @@ where
             GroupInput::Message(from, message) => self.engine.on_message(from, message, ctx),
             GroupInput::Disk(ticket, result) => self.engine.on_disk(ticket, result, ctx),
             GroupInput::Execute(command, waiter) => {
-                if let Some(at) = self.engine.propose(vec![command], ctx)? {
-                    self.waiting.insert((at.index, at.generation), waiter);
+                if let Some(position) = self.engine.propose(vec![command], ctx)? {
+                    self.waiting.insert((position.index, position.generation), waiter);
                 }
                 Ok(())
             }
@@ -196,10 +198,10 @@ where
     }
 
     /// Handles the outputs of the engine, and saves a snapshot when one is due.
-    fn take_outputs(&mut self, ctx: &mut EngineContext<'_, E>) -> DiskResult {
+    fn process_outputs(&mut self, ctx: &mut EngineContext<'_, E>) -> DiskResult {
         loop {
             while let Some(output) = self.engine.next_output() {
-                self.take(output, ctx);
+                self.process_output(output, ctx);
             }
             if !self.engine.wants_snapshot() {
                 return Ok(());
@@ -210,7 +212,7 @@ where
         }
     }
 
-    fn take(&mut self, output: Output<S::Command>, ctx: &mut EngineContext<'_, E>) {
+    fn process_output(&mut self, output: Output<S::Command>, ctx: &mut EngineContext<'_, E>) {
         match output {
             Output::Committed(position, payload) => {
                 let applied = match payload.content() {
@@ -223,15 +225,15 @@ where
                 let (index, digest) = (position.index, payload.digest());
                 ctx.claim(Claim::Apply { index, digest, request });
                 let waiter = self.waiting.remove(&(index, position.generation));
-                self.results.extend(waiter.zip(applied.map(|(answer, _)| answer)));
+                self.results.extend(waiter.zip(applied.map(|(response, _)| response)));
             }
             Output::Leader(leader) => {
-                if std::mem::replace(&mut self.leads, leader == Some(ctx.id())) {
-                    // The outcome of these commands is unknown. Their waiters ask the next leader.
+                if std::mem::replace(&mut self.is_leader, leader == Some(ctx.id())) {
+                    // The outcome of these commands is unknown. Their waiters retry with the next leader.
                     self.waiting.clear();
                 }
-                if self.leads {
-                    self.state.lead(ctx.now());
+                if self.is_leader {
+                    self.state.on_elected(ctx.now());
                 }
             }
             Output::Restored(_, state) => {

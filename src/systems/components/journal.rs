@@ -1,8 +1,8 @@
 //! A journal: a simple append-only file that survives a power failure, for your own nodes. The consensus engines need more, so
 //! they use [`Storage`](crate::components::storage::Storage).
 //!
-//! Its records have the format of the [write-ahead log](crate::patterns::write_ahead_log). Each record says which earlier ones
-//! were synced. So after a power failure, the journal drops an append that was never synced, and reports durable records that the
+//! Its records have the format of the [write-ahead log](crate::patterns::write_ahead_log). Each record states how far the file
+//! was synced. So after a power failure, the journal drops an append that was never synced, and reports durable records that the
 //! disk has lost. It cannot detect damage to the last synced records, nor a missing file. To detect a missing file, check
 //! [`is_first_start`](crate::node::context::Machine::is_first_start).
 
@@ -28,7 +28,7 @@ impl Journal {
     ///
     /// # Errors
     /// `Lost` if a durable record is damaged; the file is not changed. Otherwise, disk errors. The node should stop, because it
-    /// does not know its promises.
+    /// cannot recover its state.
     pub fn open(disk: &mut Disk<'_>, name: &str) -> Result<(Self, Vec<Vec<u8>>), DiskError> {
         let bytes = match disk.read_all(name) {
             Err(DiskError::NotFound) => Vec::new(),
@@ -39,13 +39,13 @@ impl Journal {
         if replay.end() == LogEnd::Damaged {
             return Err(DiskError::Lost);
         }
-        let draft = &format!("{name}.new");
-        let file = disk.open(draft, OpenMode::Any)?;
+        let temporary = &format!("{name}.new");
+        let file = disk.open(temporary, OpenMode::Any)?;
         disk.set_len(file, 0)?;
         disk.write(file, 0, &bytes[..replay.position()])?;
         disk.sync(file)?;
-        disk.rename(draft, name)?;
-        disk.sync_directory(name.rsplit_once('/').map_or("", |(folder, _)| folder))?;
+        disk.rename(temporary, name)?;
+        disk.sync_directory(name.rsplit_once('/').map_or("", |(directory, _)| directory))?;
         let tail = replay.tail();
         Ok((Self { file, tail, synced: tail.index }, records))
     }
@@ -102,7 +102,7 @@ mod tests {
     }
 
     /// Damages the record at index `damaged`, and returns the records that the journal then finds.
-    fn found(mut disk: MemoryDisk, damaged: u64) -> Result<Vec<Vec<u8>>, DiskError> {
+    fn recover_after_damage(mut disk: MemoryDisk, damaged: u64) -> Result<Vec<Vec<u8>>, DiskError> {
         on_machine(&mut disk, |machine| {
             let disk = &mut machine.disk();
             let file = disk.open(NAME, OpenMode::Existing)?;
@@ -114,13 +114,17 @@ mod tests {
 
     #[test]
     fn an_append_that_was_never_synced_is_dropped() {
-        assert_eq!(found(disk(1), 1), Ok(vec![vec![1]]));
-        assert_eq!(found(disk(3), 2), Ok(vec![vec![1], vec![2]]), "this damage looks the same");
+        assert_eq!(recover_after_damage(disk(1), 1), Ok(vec![vec![1]]));
+        assert_eq!(
+            recover_after_damage(disk(3), 2),
+            Ok(vec![vec![1], vec![2]]),
+            "this damage looks the same"
+        );
     }
 
     #[test]
     fn a_durable_record_that_is_damaged_is_reported() {
-        assert_eq!(found(disk(2), 0), Err(DiskError::Lost));
-        assert_eq!(found(disk(2), 1), Err(DiskError::Lost));
+        assert_eq!(recover_after_damage(disk(2), 0), Err(DiskError::Lost));
+        assert_eq!(recover_after_damage(disk(2), 1), Err(DiskError::Lost));
     }
 }

@@ -6,11 +6,11 @@ use crate::kernel::sorted::SortedMap;
 use std::fmt;
 
 use crate::components::codec::{Reader, Writer};
-use crate::components::encoded::Encoded;
+use crate::components::encodable::Encodable;
 use crate::components::engine::Command;
 use crate::components::key_value::objects::{ObjectTable, ObjectTree};
 use crate::components::lsm::LsmOptions;
-use crate::components::replicated::state_machine::{Applied, StateMachine};
+use crate::components::replicated::state_machine::{ApplyResult, StateMachine};
 use crate::history::{Operation, Value, functions};
 use crate::kernel::ids::LogIndex;
 use crate::kernel::time::LocalTime;
@@ -99,7 +99,7 @@ impl Command for Update {
     }
 }
 
-impl Encoded for Change {
+impl Encodable for Change {
     fn write(&self, writer: &mut Writer) {
         match self {
             Self::Write(value) => {
@@ -140,7 +140,7 @@ impl Change {
     ///
     /// # Errors
     /// One of [`FAILURES`].
-    pub fn of(&self, current: &Value) -> Result<(Value, Value), &'static str> {
+    pub fn apply(&self, current: &Value) -> Result<(Value, Value), &'static str> {
         match self {
             Self::Write(value) => Ok((value.clone(), Value::Nil)),
             Self::Delete => Ok((Value::Nil, Value::Nil)),
@@ -185,7 +185,7 @@ impl KeyValue {
     }
 
     /// Changes an object. Returns the response to the client, or the error.
-    fn change(
+    fn execute(
         &mut self,
         index: LogIndex,
         update: &Update,
@@ -193,19 +193,19 @@ impl KeyValue {
     ) -> Result<Result<Value, &'static str>, DiskError> {
         let Update { key, change } = update;
         let changed = match &self.objects {
-            ObjectTable::Memory(objects) => change.of(objects.get(key).unwrap_or(&Value::Nil)),
-            ObjectTable::Disk(_) if change.is_blind() => change.of(&Value::Nil),
-            ObjectTable::Disk(tree) => change.of(&tree.get(key, machine)?),
+            ObjectTable::Memory(objects) => change.apply(objects.get(key).unwrap_or(&Value::Nil)),
+            ObjectTable::Disk(_) if change.is_blind() => change.apply(&Value::Nil),
+            ObjectTable::Disk(tree) => change.apply(&tree.get(key, machine)?),
         };
         let (value, response) = match changed {
             Ok(changed) => changed,
-            Err(why) => return Ok(Err(why)),
+            Err(reason) => return Ok(Err(reason)),
         };
         match &mut self.objects {
             // Nil means missing, so writing nil removes the object.
             ObjectTable::Memory(objects) if value == Value::Nil => drop(objects.remove(key)),
             ObjectTable::Memory(objects) => drop(objects.insert(key.clone(), value)),
-            ObjectTable::Disk(tree) => tree.put(index, (key, &value), machine)?,
+            ObjectTable::Disk(tree) => tree.put(index, key, &value, machine)?,
         }
         Ok(Ok(response))
     }
@@ -232,10 +232,10 @@ impl StateMachine for KeyValue {
         index: LogIndex,
         update: &Update,
         machine: &mut Machine<'_>,
-    ) -> Result<Applied, DiskError> {
-        let reply = match self.change(index, update, machine)? {
+    ) -> Result<ApplyResult, DiskError> {
+        let reply = match self.execute(index, update, machine)? {
             Ok(value) => Reply::Ok { value, version: index.0 },
-            Err(why) => Reply::Fail(why),
+            Err(reason) => Reply::Fail(reason),
         };
         Ok(reply.into())
     }
@@ -249,8 +249,8 @@ impl StateMachine for KeyValue {
 
     fn encode(&self, writer: &mut Writer, machine: &mut Machine<'_>) -> Result<(), DiskError> {
         match &self.objects {
-            ObjectTable::Memory(objects) => write_objects(writer, objects),
-            ObjectTable::Disk(tree) => write_objects(writer, &tree.all(machine)?),
+            ObjectTable::Memory(objects) => objects.write(writer),
+            ObjectTable::Disk(tree) => tree.scan(machine)?.write(writer),
         }
         Ok(())
     }
@@ -260,22 +260,12 @@ impl StateMachine for KeyValue {
         reader: &mut Reader<'_>,
         machine: &mut Machine<'_>,
     ) -> Option<Result<(), DiskError>> {
-        let count = reader.count()?;
-        let read = (0..count).map(|_| Some((reader.value()?, reader.value()?)));
-        let restored: SortedMap<Value, Value> = read.collect::<Option<_>>()?;
+        let restored = SortedMap::read(reader)?;
         match &mut self.objects {
             ObjectTable::Memory(objects) => *objects = restored,
             ObjectTable::Disk(tree) => return Some(tree.restore(&restored, machine)),
         }
         Some(Ok(()))
-    }
-}
-
-fn write_objects(writer: &mut Writer, objects: &SortedMap<Value, Value>) {
-    writer.number(objects.len() as u64);
-    for (key, value) in objects {
-        writer.value(key);
-        writer.value(value);
     }
 }
 
@@ -314,14 +304,14 @@ mod tests {
     #[test]
     fn a_failed_compare_and_set_changes_nothing() {
         let cas = Change::Cas { expected: Value::Int(1), new: Value::Int(2) };
-        assert_eq!(cas.of(&Value::Nil), Err(CAS_MISMATCH));
-        assert_eq!(cas.of(&Value::Int(1)), Ok((Value::Int(2), Value::Nil)));
+        assert_eq!(cas.apply(&Value::Nil), Err(CAS_MISMATCH));
+        assert_eq!(cas.apply(&Value::Int(1)), Ok((Value::Int(2), Value::Nil)));
     }
 
     #[test]
     fn changes_check_the_type_of_the_object() {
-        assert_eq!(Change::Increment(1).of(&Value::from("x")), Err(WRONG_TYPE));
-        assert_eq!(Change::Append(Value::Nil).of(&Value::from("x")), Err(WRONG_TYPE));
-        assert_eq!(Change::Increment(1).of(&Value::Nil), Ok((Value::Int(1), Value::Int(1))));
+        assert_eq!(Change::Increment(1).apply(&Value::from("x")), Err(WRONG_TYPE));
+        assert_eq!(Change::Append(Value::Nil).apply(&Value::from("x")), Err(WRONG_TYPE));
+        assert_eq!(Change::Increment(1).apply(&Value::Nil), Ok((Value::Int(1), Value::Int(1))));
     }
 }

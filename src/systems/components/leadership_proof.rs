@@ -1,4 +1,4 @@
-//! Proves that a leader still leads: a majority must answer a round of heartbeats.
+//! Proves that a leader still leads: a majority must acknowledge a round of heartbeats.
 //!
 //! A read waits for a round that starts after the read arrived ([`follower_reads`](crate::patterns::follower_reads)). The same
 //! rounds prove how fresh the state of each follower is, and that the leader still reaches a majority.
@@ -14,36 +14,37 @@ use crate::patterns::follower_reads::{ReadIndex, Round};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NodeTime {
     /// The incarnation: a random number, drawn when the node started.
-    pub life: u64,
+    pub incarnation: u64,
     /// The time.
     pub at: LocalTime,
 }
 
 /// A read that waits for a proof of leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PendingRead {
-    /// From the leader's own host, with its number.
-    Own(u64),
-    /// From a follower, with the follower's number.
+pub(crate) enum PendingRead {
+    /// From this node's host, with the id of the read.
+    Local(u64),
+    /// From a follower, with the follower's id for the read.
     Follower(NodeId, u64),
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct FollowerProof {
-    round: Round,
-    /// A time on the follower's clock, and the first round that started after the leader received it.
-    echo: Option<(Round, NodeTime)>,
+    acked_round: Round,
+    /// The first round that started after a response arrived, and the time in that response. When the round is proven, the time
+    /// becomes `fresh_since`.
+    unproven_time: Option<(Round, NodeTime)>,
     /// A time on the follower's clock. The leader still led at some moment after it.
     fresh_since: Option<NodeTime>,
 }
 
 /// The heartbeat rounds of one leader.
 #[derive(Debug)]
-pub struct LeadershipProof {
+pub(crate) struct LeadershipProof {
     /// The last started round.
     round: Round,
     /// The start times of the rounds that are not proven yet.
-    starts: VecDeque<(Round, LocalTime)>,
+    round_starts: VecDeque<(Round, LocalTime)>,
     /// The start time of the last proven round.
     proven_at: LocalTime,
     reads: ReadIndex<PendingRead>,
@@ -52,82 +53,74 @@ pub struct LeadershipProof {
 
 impl LeadershipProof {
     /// For a new leader: the election proves its leadership until now.
-    #[must_use]
     pub fn new(now: LocalTime) -> Self {
         Self {
             round: Round(0),
-            starts: VecDeque::new(),
+            round_starts: VecDeque::new(),
             proven_at: now,
             reads: ReadIndex::default(),
             followers: SortedMap::new(),
         }
     }
 
-    /// The last started round.
-    #[must_use]
     pub const fn round(&self) -> Round {
         self.round
     }
 
-    /// The start time of the last round that a majority has answered.
-    #[must_use]
+    /// The start time of the last round that a majority has acknowledged.
     pub const fn proven_at(&self) -> LocalTime {
         self.proven_at
     }
 
-    /// Starts a round.
     pub fn start_round(&mut self, now: LocalTime) {
         self.round = self.round.next();
-        self.starts.push_back((self.round, now));
+        self.round_starts.push_back((self.round, now));
     }
 
     /// Adds a read that may be served at `index`. Returns whether to start a round for it. If other reads wait already, it waits
     /// for the next round.
-    pub fn ask(&mut self, index: LogIndex, read: PendingRead) -> bool {
+    pub fn add_read(&mut self, index: LogIndex, read: PendingRead) -> bool {
         let is_first = self.reads.is_empty();
         self.reads.ask(self.round, index, read);
         is_first
     }
 
-    /// A follower answered a round. `sent` is the time on its clock.
-    pub fn answered(&mut self, follower: NodeId, round: Round, sent: NodeTime) {
+    /// `sent` is the time of the response on the follower's clock.
+    pub fn on_response(&mut self, follower: NodeId, round: Round, sent: NodeTime) {
         let proof = self.followers.entry(follower).or_default();
-        proof.round = proof.round.max(round);
-        proof.echo.get_or_insert((self.round.next(), sent));
+        proof.acked_round = proof.acked_round.max(round);
+        proof.unproven_time.get_or_insert((self.round.next(), sent));
     }
 
-    /// The last round that a follower answered.
-    #[must_use]
-    pub fn answered_by(&self, follower: NodeId) -> Round {
-        self.followers.get(&follower).map_or(Round(0), |proof| proof.round)
+    pub fn acked_round(&self, follower: NodeId) -> Round {
+        self.followers.get(&follower).map_or(Round(0), |proof| proof.acked_round)
     }
 
     /// A time on the follower's clock, if one is known. The leader still led at some moment after it.
-    #[must_use]
     pub fn fresh_since(&self, follower: NodeId) -> Option<NodeTime> {
         self.followers.get(&follower).and_then(|proof| proof.fresh_since)
     }
 
-    /// A majority answered the rounds through `round`, so the leader still leads. Updates [`proven_at`](Self::proven_at).
-    pub fn reached_majority(&mut self, round: Round) {
-        let answered = self.starts.iter().rev().find(|(started, _)| *started <= round);
-        self.proven_at = answered.map_or(self.proven_at, |&(_, start)| start);
+    /// A majority acknowledged the rounds through `round`, so the leader still leads. Updates [`proven_at`](Self::proven_at).
+    pub fn on_majority_ack(&mut self, round: Round) {
+        let latest = self.round_starts.iter().rev().find(|(started, _)| *started <= round);
+        self.proven_at = latest.map_or(self.proven_at, |&(_, start)| start);
     }
 
-    /// A majority answered the rounds through `proven`, and the leader has committed everything that its predecessors
-    /// acknowledged. So its state was up to date when round `proven` started: returns this time, unless it was known before. Also
+    /// A majority acknowledged the rounds through `proven`, and the leader has committed everything that earlier leaders
+    /// committed. So its state was up to date when round `proven` started. Returns that time, unless an earlier call did. Also
     /// updates [`fresh_since`](Self::fresh_since) for the followers.
-    pub fn proven(&mut self, proven: Round) -> Option<LocalTime> {
+    pub fn advance_freshness(&mut self, proven: Round) -> Option<LocalTime> {
         let mut newly_proven = None;
-        while let Some(&(round, start)) = self.starts.front()
+        while let Some(&(round, start)) = self.round_starts.front()
             && round <= proven
         {
-            self.starts.pop_front();
+            self.round_starts.pop_front();
             self.proven_at = start;
             newly_proven = Some(start);
         }
         for proof in self.followers.values_mut() {
-            if let Some((_, time)) = proof.echo.take_if(|(round, _)| *round <= proven) {
+            if let Some((_, time)) = proof.unproven_time.take_if(|(round, _)| *round <= proven) {
                 proof.fresh_since = Some(time);
             }
         }
@@ -135,12 +128,11 @@ impl LeadershipProof {
     }
 
     /// The next read whose round is proven, with its index. Call it until it returns `None`.
-    pub fn confirmed(&mut self, proven: Round) -> Option<(LogIndex, PendingRead)> {
+    pub fn pop_ready_read(&mut self, proven: Round) -> Option<(LogIndex, PendingRead)> {
         self.reads.confirmed(proven)
     }
 
     /// Whether reads wait for a round that has not started, and no round is in progress.
-    #[must_use]
     pub fn wants_round(&self, proven: Round) -> bool {
         proven == self.round && self.reads.wants_round_after(self.round)
     }
@@ -161,23 +153,23 @@ mod tests {
     fn freshness_needs_a_round_that_starts_later() {
         let mut proof = LeadershipProof::new(LocalTime::ZERO);
         proof.start_round(LocalTime::from_nanos(10));
-        let sent = NodeTime { life: 1, at: LocalTime::from_nanos(5) };
-        proof.answered(FOLLOWER, Round(1), sent); // while round 1 was the last that had started
-        assert_eq!(proof.proven(Round(1)), Some(LocalTime::from_nanos(10)));
+        let sent = NodeTime { incarnation: 1, at: LocalTime::from_nanos(5) };
+        proof.on_response(FOLLOWER, Round(1), sent); // while round 1 was the last that had started
+        assert_eq!(proof.advance_freshness(Round(1)), Some(LocalTime::from_nanos(10)));
         assert_eq!(proof.fresh_since(FOLLOWER), None);
         proof.start_round(LocalTime::from_nanos(20));
-        assert_eq!(proof.proven(Round(2)), Some(LocalTime::from_nanos(20)));
+        assert_eq!(proof.advance_freshness(Round(2)), Some(LocalTime::from_nanos(20)));
         assert_eq!(proof.fresh_since(FOLLOWER), Some(sent));
     }
 
     #[test]
     fn only_the_first_pending_read_starts_a_round() {
         let mut proof = LeadershipProof::new(LocalTime::ZERO);
-        assert!(proof.ask(LogIndex(3), PendingRead::Own(1)));
+        assert!(proof.add_read(LogIndex(3), PendingRead::Local(1)));
         proof.start_round(LocalTime::ZERO);
-        assert!(!proof.ask(LogIndex(4), PendingRead::Own(2)));
-        assert_eq!(proof.confirmed(Round(1)), Some((LogIndex(3), PendingRead::Own(1))));
-        assert_eq!(proof.confirmed(Round(1)), None);
+        assert!(!proof.add_read(LogIndex(4), PendingRead::Local(2)));
+        assert_eq!(proof.pop_ready_read(Round(1)), Some((LogIndex(3), PendingRead::Local(1))));
+        assert_eq!(proof.pop_ready_read(Round(1)), None);
         assert!(proof.wants_round(Round(1)), "the second read came after round 1 had started");
     }
 }

@@ -111,8 +111,8 @@ fn require_sound(opened: OpenedStorage) -> Result<OpenedStorage, OpenError> {
     match opened.condition {
         StorageCondition::Sound => Ok(opened),
         StorageCondition::Rejoining => Err(OpenError::Lost("the store was reset after a loss")),
-        StorageCondition::Amnesia(why) | StorageCondition::Damaged(why) => {
-            Err(OpenError::Lost(why))
+        StorageCondition::Amnesia(reason) | StorageCondition::Damaged(reason) => {
+            Err(OpenError::Lost(reason))
         }
     }
 }
@@ -171,13 +171,13 @@ impl LsmStore {
             replayed.push((record.index, changes));
         }
         // Power may have failed between a flush and the truncation of the log; or the log may end before the flushed changes.
-        log.install_snapshot(disk, &covered(flushed))?;
+        log.install_snapshot(disk, &flush_marker(flushed))?;
         Ok(OpenedStore { store: Self { log, tree }, replayed })
     }
 
     /// Applies several changes atomically, and returns their sequence number. They are not durable yet: acknowledge them when
-    /// [`durable`](Self::durable) has reached that number. If the memtable is far above its maximum size, this does some
-    /// [`step`](Self::step)s first.
+    /// [`durable`](Self::durable) has reached that number. If flushes have fallen behind, the write stalls: it runs
+    /// [`step`](Self::step) until they have caught up.
     ///
     /// # Errors
     /// Disk errors: stop the node.
@@ -186,7 +186,7 @@ impl LsmStore {
         disk: &mut Disk<'_>,
         changes: &[KeyChange],
     ) -> Result<LogIndex, DiskError> {
-        while self.tree.is_late() {
+        while self.tree.must_stall_writes() {
             match self.step(disk) {
                 Ok(_) | Err(DiskError::Read) => {} // a merge failed; flushes continue
                 Err(error) => return Err(error),
@@ -265,7 +265,7 @@ impl LsmStore {
     /// As [`LsmTree::step`].
     pub fn step(&mut self, disk: &mut Disk<'_>) -> Result<bool, DiskError> {
         if let Some(CompactionStep::Flushed(through)) = self.tree.step(disk)? {
-            self.log.save_snapshot(disk, &covered(through))?;
+            self.log.save_snapshot(disk, &flush_marker(through))?;
             self.log.discard_through(disk, through)?;
         }
         Ok(self.tree.wants_step())
@@ -273,7 +273,7 @@ impl LsmStore {
 }
 
 /// The snapshot that replaces the flushed part of the log. Its body is empty, because the runs contain the state.
-fn covered(flushed: LogIndex) -> Snapshot {
+fn flush_marker(flushed: LogIndex) -> Snapshot {
     Snapshot { index: flushed, generation: Generation(1), body: Rc::from([]) }
 }
 

@@ -16,7 +16,7 @@
 pub mod detector;
 pub mod messages;
 pub mod options;
-mod pace;
+mod ping_rate;
 mod view;
 
 use std::rc::Rc;
@@ -29,7 +29,7 @@ use crate::components::membership::messages::{
     Announcement, MemberRecord, MembershipMessage, Timer,
 };
 use crate::components::membership::options::{
-    OnSilence, Refutation, Settings, Spreading, TimeoutRule,
+    OnPingTimeout, Refutation, Settings, Spreading, TimeoutRule,
 };
 use crate::history::{Value, functions};
 use crate::kernel::digest::Digest;
@@ -60,11 +60,11 @@ const VIEW: u64 = 1;
 /// The context of a member's handlers.
 pub type Ctx<'a> = PartContext<'a, MembershipMessage, Timer>;
 
-/// The state of a node (also of this one) that is derived from its record, or from the view.
+/// Cached state of a node, derived from its record and the view. This node has an entry too.
 #[derive(Clone, Copy, Debug, Default)]
 struct Peer {
     /// The generation of its record; 0 if there is none.
-    life: u64,
+    generation: u64,
     /// The number of its view; 0 if it waits to be admitted.
     view: u64,
     /// Whether it has this node's view, or an older one that it will replace by this node's view.
@@ -78,8 +78,8 @@ struct Peer {
 impl Peer {
     /// Whether it is alive, and belongs to this node's cluster or waits to be admitted.
     const fn is_reachable(&self) -> bool {
-        let is_member = self.member_generation == self.life && self.shares_view;
-        self.life != 0 && !self.has_failed && (self.view == 0 || is_member)
+        let is_member = self.member_generation == self.generation && self.shares_view;
+        self.generation != 0 && !self.has_failed && (self.view == 0 || is_member)
     }
 }
 
@@ -116,7 +116,7 @@ impl Membership {
         };
         ctx.claim(Claims::WatchesAll);
         ctx.claim(Claim::Holds { object: VIEW, digest: 0 });
-        member.change(|_| {}, ctx);
+        member.update_announcement(|_| {}, ctx);
         member.claim_values(ctx);
         let first = ctx.random().duration(Duration::ZERO, settings.period);
         ctx.set_timer(Timer::Round, first);
@@ -133,7 +133,7 @@ impl Membership {
                 }
             }
             MembershipMessage::Records { records, wanted } => {
-                self.learn(records, ctx);
+                self.merge_records(records, ctx);
                 if !wanted.is_empty() {
                     let records = self.records.of(&wanted);
                     ctx.send(from, MembershipMessage::Records { records, wanted: Vec::new() });
@@ -149,7 +149,7 @@ impl Membership {
                 ctx.send(target, MembershipMessage::Ping { requester: from, suspected: None });
             }
             MembershipMessage::Ack { requester, target } if requester == ctx.id() => {
-                self.detector.acked(target);
+                self.detector.on_ack(target);
             }
             MembershipMessage::Ack { requester, target } => {
                 ctx.send(requester, MembershipMessage::Ack { requester, target });
@@ -160,7 +160,7 @@ impl Membership {
     /// Handles a timer.
     pub fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
         match timer {
-            Timer::Round => self.round(ctx),
+            Timer::Round => self.on_round_timer(ctx),
             Timer::PingTimeout => self.send_ping_requests(ctx),
         }
     }
@@ -170,12 +170,15 @@ impl Membership {
         let operation = request.operation;
         let reply = match &*operation.function {
             functions::WRITE => {
-                self.change(|own| own.values.insert(operation.key, operation.value), ctx);
+                self.update_announcement(
+                    |state| state.values.insert(operation.key, operation.value),
+                    ctx,
+                );
                 self.claim_values(ctx);
                 Reply::ok(Value::Nil)
             }
             function if function.starts_with(functions::READ) => {
-                Reply::ok(self.announced(&operation.key, ctx))
+                Reply::ok(self.announced_values(&operation.key, ctx))
             }
             _ => Reply::Fail("members take announcements and list them, and do nothing else"),
         };
@@ -185,16 +188,16 @@ impl Membership {
     /// Describes the event that this member waits for.
     #[must_use]
     pub fn waits_for(&self) -> String {
-        match &self.own().view {
+        match &self.announcement().view {
             None => "a leader that admits it".into(),
             Some(view) => format!("requests (it follows {})", view.leader().node),
         }
     }
 
     /// The values that live nodes announce under a key. Under [`MEMBERS`] it returns the members, oldest first.
-    fn announced(&self, key: &Value, ctx: &Ctx<'_>) -> Value {
+    fn announced_values(&self, key: &Value, ctx: &Ctx<'_>) -> Value {
         if *key == Value::from(MEMBERS) {
-            let view = self.own().view.iter();
+            let view = self.announcement().view.iter();
             let members = view.flat_map(|view| &view.members);
             return Value::list(members.map(|member| Value::Int(i64::from(member.node.0))));
         }
@@ -203,7 +206,7 @@ impl Membership {
         Value::list(records.filter_map(|record| record.state.values.get(key)).cloned())
     }
 
-    fn round(&mut self, ctx: &mut Ctx<'_>) {
+    fn on_round_timer(&mut self, ctx: &mut Ctx<'_>) {
         if self.detector.needs_heartbeats() {
             self.records.change(Rc::clone(&self.records.own().state));
         }
@@ -217,8 +220,9 @@ impl Membership {
         let now = ctx.now();
         for node in ctx.peers() {
             let has_failed = self.detector.has_failed(node, now);
-            let before = &mut self.peers[node.index()].has_failed;
-            if std::mem::replace(before, has_failed) != has_failed {
+            let had_failed =
+                std::mem::replace(&mut self.peers[node.index()].has_failed, has_failed);
+            if had_failed != has_failed {
                 if has_failed && self.settings.rules.timeout == TimeoutRule::Fixed {
                     ctx.note(|| {
                         Note::from(format!("counts {node} as failed after a fixed time"))
@@ -239,8 +243,8 @@ impl Membership {
     /// Suspects the nodes that sent no ack, and pings the next ones.
     fn ping_next(&mut self, ctx: &mut Ctx<'_>) {
         let Some(swim) = self.detector.swim() else { return };
-        let silent = swim.unanswered().iter().filter(|&&node| !swim.suspects(node));
-        let suspected: Vec<_> = silent.map(|&node| (node, swim.incarnation(node))).collect();
+        let unanswered = swim.unanswered().iter().filter(|&&node| !swim.suspects(node));
+        let suspected: Vec<_> = unanswered.map(|&node| (node, swim.incarnation(node))).collect();
         for &(node, incarnation) in &suspected {
             swim.suspect(node, incarnation, ctx.now());
         }
@@ -254,16 +258,16 @@ impl Membership {
         if !suspected.is_empty() {
             let rules = self.settings.rules;
             for &(node, _) in &suspected {
-                ctx.note(|| rules.suspicion(node));
+                ctx.note(|| rules.suspicion_note(node));
             }
-            self.change(|own| own.suspects.extend(suspected), ctx);
+            self.update_announcement(|state| state.suspects.extend(suspected), ctx);
         }
     }
 
-    /// Asks other nodes to ping the silent ones, because only the links from this node may be broken.
+    /// Requests indirect pings of the nodes that sent no ack: the fault may be in the link, not in the node.
     fn send_ping_requests(&mut self, ctx: &mut Ctx<'_>) {
         let DetectorOptions::Swim(count) = self.settings.detector else { return };
-        if self.settings.rules.on_silence == OnSilence::Suspect {
+        if self.settings.rules.on_ping_timeout == OnPingTimeout::Suspect {
             return;
         }
         let Some(swim) = self.detector.swim() else { return };
@@ -278,34 +282,38 @@ impl Membership {
         }
     }
 
-    fn own(&self) -> &Rc<Announcement> {
+    fn announcement(&self) -> &Rc<Announcement> {
         &self.records.own().state
     }
 
     fn me(&self) -> Member {
-        let own = self.records.own();
-        Member { node: own.node, life: own.version.generation }
+        let record = self.records.own();
+        Member { node: record.node, life: record.version.generation }
     }
 
-    fn change<T>(&mut self, change: impl FnOnce(&mut Announcement) -> T, ctx: &mut Ctx<'_>) {
-        let before = Rc::clone(self.own());
-        let mut announcement = Announcement::clone(&before);
+    fn update_announcement<T>(
+        &mut self,
+        change: impl FnOnce(&mut Announcement) -> T,
+        ctx: &mut Ctx<'_>,
+    ) {
+        let previous = Rc::clone(self.announcement());
+        let mut announcement = Announcement::clone(&previous);
         change(&mut announcement);
         self.records.change(Rc::new(announcement));
         self.update_peer(ctx.id(), ctx);
         if self.settings.rules.spreading == Spreading::Once {
             let mut records = self.records.of(&[ctx.id()]);
             let sent = Rc::make_mut(&mut records[0].state);
-            sent.values.retain(|key, value| before.values.get(key) != Some(value));
+            sent.values.retain(|key, value| previous.values.get(key) != Some(value));
             ctx.broadcast(&MembershipMessage::Records { records, wanted: Vec::new() });
         }
     }
 
-    /// With [`Spreading::Once`], a record contains only the changed values. Adds the other known values.
-    fn complete(&self, mut updated: Vec<MemberRecord>) -> Vec<MemberRecord> {
+    /// With [`Spreading::Once`], a record contains only the changed values. Adds the unchanged ones from the stored record.
+    fn fill_in_values(&self, mut updated: Vec<MemberRecord>) -> Vec<MemberRecord> {
         for record in &mut updated {
-            if let Some(known) = self.records.get(record.node) {
-                let mut values = known.state.values.clone();
+            if let Some(stored) = self.records.get(record.node) {
+                let mut values = stored.state.values.clone();
                 values.extend(record.state.values.clone());
                 Rc::make_mut(&mut record.state).values = values;
             }
@@ -313,27 +321,28 @@ impl Membership {
         updated
     }
 
-    fn learn(&mut self, mut records: Vec<MemberRecord>, ctx: &mut Ctx<'_>) {
+    fn merge_records(&mut self, mut records: Vec<MemberRecord>, ctx: &mut Ctx<'_>) {
         if self.settings.rules.spreading == Spreading::Once {
-            records = self.complete(records);
+            records = self.fill_in_values(records);
         }
-        let life = self.me().life;
+        let generation = self.me().life;
         let updated = self.records.merge(records);
-        if self.me().life != life {
-            self.leave(ctx); // an earlier start had a higher generation, so the others ignored the new records
+        if self.me().life != generation {
+            // This node had a higher generation before its restart, so the others have ignored its new records.
+            self.leave(ctx);
         }
         for node in updated {
             let announcement = Rc::clone(&self.update_peer(node, ctx).state);
-            self.detector.received(node, announcement.incarnation, ctx.now());
-            let suspected = self.own().suspects.get(&node);
+            self.detector.on_record(node, announcement.incarnation, ctx.now());
+            let suspected = self.announcement().suspects.get(&node);
             if suspected.is_some_and(|suspected| *suspected < announcement.incarnation) {
-                self.change(|own| own.suspects.remove(&node), ctx);
+                self.update_announcement(|state| state.suspects.remove(&node), ctx);
             }
             for (&suspected, &incarnation) in &announcement.suspects {
                 self.on_suspicion(suspected, incarnation, ctx);
             }
             if let Some(view) = &announcement.view {
-                self.consider(view, ctx);
+                self.on_view(view, ctx);
             }
         }
         self.claim_values(ctx);
@@ -344,20 +353,18 @@ impl Membership {
             if let Some(swim) = self.detector.swim() {
                 swim.suspect(suspected, incarnation, ctx.now());
             }
-        } else if let Some(higher) = refute(self.own().incarnation, incarnation) {
+        } else if let Some(higher) = refute(self.announcement().incarnation, incarnation) {
             ctx.mark("membership.suspicion-refuted");
-            let numbered = self.settings.rules.refutation == Refutation::HigherIncarnation;
-            if !numbered {
+            let increments = self.settings.rules.refutation == Refutation::HigherIncarnation;
+            if !increments {
                 ctx.note(|| {
                     Note::from("announces that it is alive").contradicted_by(
                         "it uses the suspected incarnation, so the others ignore this",
                     )
                 });
             }
-            self.change(
-                |own| own.incarnation = if numbered { higher } else { own.incarnation },
-                ctx,
-            );
+            let incarnation = if increments { higher } else { self.announcement().incarnation };
+            self.update_announcement(|state| state.incarnation = incarnation, ctx);
         }
     }
 
@@ -373,8 +380,8 @@ impl Membership {
         }
         self.values_sum =
             self.values_sum.wrapping_sub(peer.values_digest).wrapping_add(values_digest);
-        let life = record.version.generation;
-        *peer = Peer { life, view, shares_view, values_digest, ..*peer };
+        let generation = record.version.generation;
+        *peer = Peer { generation, view, shares_view, values_digest, ..*peer };
         record
     }
 

@@ -51,8 +51,8 @@ use crate::components::engine::{
     Command, Engine, EngineContext, EngineOptions, EngineTimer, Output,
 };
 use crate::components::leadership_proof::PendingRead;
-use crate::components::participant::{Participant, arm_write_back};
-use crate::components::paxos::acceptors::{Acceptors, HostState};
+use crate::components::participant::{Participant, set_write_back_timer};
+use crate::components::paxos::acceptors::{Acceptors, HostSnapshot};
 use crate::components::paxos::election::PendingPromise;
 use crate::components::paxos::leader::LeaderState;
 use crate::components::paxos::messages::{AcceptedProposals, PaxosMessage};
@@ -78,7 +78,7 @@ pub const MARKS: &[&str] = &[
     "paxos.value-adopted",
 ];
 
-/// Options and rules.
+/// The settings of a Paxos engine.
 #[derive(Clone, Default)]
 pub struct PaxosSettings {
     /// The options.
@@ -95,19 +95,18 @@ pub struct Paxos<C> {
     me: Participant<C>,
     /// The promises and accepted proposals of this node. They are durable before any message depends on them.
     acceptors: Acceptors<C>,
-    snapshot: Option<HostState>,
+    snapshot: Option<HostSnapshot>,
     /// All slots through this one are known to be chosen, and were given to the host.
     chosen: HighWaterMark,
-    /// The highest known ballot number.
-    highest: BallotNumber,
+    highest_ballot: BallotNumber,
 
     /// The responses to this node's last pre-vote.
     pre_votes: SortedMap<NodeId, bool>,
     /// The received promises, with the accepted proposals.
     promises: SortedMap<NodeId, Rc<AcceptedProposals<C>>>,
     leader: Option<LeaderState<C>>,
-    /// The promises that are being written while this node handles other requests. Empty, except with `Updates::TaskPerRequest`.
-    pending: Vec<PendingPromise<C>>,
+    /// Empty, except with `Concurrency::TaskPerRequest`.
+    pending_promises: Vec<PendingPromise<C>>,
 }
 
 impl<C: Command> Paxos<C> {
@@ -119,15 +118,15 @@ impl<C: Command> Paxos<C> {
         {
             ctx.cancel_timer(EngineTimer::Heartbeat);
             for read in leader.proof.take_reads() {
-                self.me.answer_read(read, None, ctx);
+                self.me.respond_to_read(read, None, ctx);
             }
         }
     }
 
     /// Reports the role to the checkers and the leader to the host, if they have changed. The generation must be durable.
     fn announce(&mut self, ctx: &mut Ctx<'_, C>) {
-        let leads = self.me.role() == Role::Leader;
-        assert_eq!(leads, self.leader.is_some(), "only a leader has leader state");
+        let is_leader = self.me.role() == Role::Leader;
+        assert_eq!(is_leader, self.leader.is_some(), "only a leader has leader state");
         self.me.announce(self.current_generation(), ctx);
     }
 
@@ -176,7 +175,7 @@ impl<C: Command> Engine for Paxos<C> {
                 Ok(())
             }
             PaxosMessage::ReadIndex { read } => {
-                self.ask_read_index(PendingRead::Follower(from, read), ctx)
+                self.handle_read(PendingRead::Follower(from, read), ctx)
             }
             PaxosMessage::ReadIndexResponse { read, index } => {
                 self.me.outputs.push_back(Output::ReadIndex(read, index));
@@ -190,7 +189,7 @@ impl<C: Command> Engine for Paxos<C> {
             EngineTimer::Election => self.on_election_timeout(ctx),
             EngineTimer::Heartbeat => self.on_heartbeat_timer(ctx),
             EngineTimer::WriteBack => {
-                arm_write_back(&[self.rules.promise_writes], ctx);
+                set_write_back_timer(&[self.rules.promise_writes], ctx);
                 self.acceptors.flush(ctx.machine())
             }
         }
@@ -203,10 +202,10 @@ impl<C: Command> Engine for Paxos<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
         let durable = self.acceptors.sync_ended(ticket, result)?;
-        if let Some(Position { index, .. }) =
-            durable.filter(|it| it.generation == self.current_generation())
+        if let Some(durable) = durable
+            && durable.generation == self.current_generation()
         {
-            self.accepted_by(self.me.id, index, ctx);
+            self.on_accepted(self.me.id, durable.index, ctx);
         }
         self.finish_promise(ticket, ctx)?;
         self.start_sync(ctx)
@@ -236,8 +235,8 @@ impl<C: Command> Engine for Paxos<C> {
         self.propose_commands(commands, ctx)
     }
 
-    fn read(&mut self, read: u64, ctx: &mut Ctx<'_, C>) -> DiskResult {
-        self.ask_read_index(PendingRead::Own(read), ctx)
+    fn read_index(&mut self, read_id: u64, ctx: &mut Ctx<'_, C>) -> DiskResult {
+        self.handle_read(PendingRead::Local(read_id), ctx)
     }
 
     fn reconfigure(&mut self, _: Voters, _: &mut Ctx<'_, C>) -> DiskResult {

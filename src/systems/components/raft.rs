@@ -20,7 +20,7 @@
 //! | leaders: heartbeats | `leader`: `on_heartbeat_timer`, `replication`: `send_heartbeats` |
 //! | leaders: append the client's command | `leader`: `append` |
 //! | leaders: respond to the client after applying | the host: [`replicated`](crate::components::replicated) |
-//! | leaders: send entries from `nextIndex` on | `replication`: `next_for`, `send_entries` |
+//! | leaders: send entries from `nextIndex` on | `replication`: `next_message`, `send_entries` |
 //! | leaders: next and match index after a response | `replication`: `on_append_response`; `progress` |
 //! | leaders: advance `commitIndex` | `replication`: `advance_commit` |
 //! | `InstallSnapshot` (figure 13) | `snapshots`: `on_snapshot_request` |
@@ -64,10 +64,10 @@ use crate::components::engine::{
     Command, Engine, EngineContext, EngineOptions, EngineTimer, Output,
 };
 use crate::components::leadership_proof::PendingRead;
-use crate::components::participant::{Participant, arm_write_back};
+use crate::components::participant::{Participant, set_write_back_timer};
 use crate::components::raft::leader::LeaderState;
-use crate::components::raft::log::DurableLog;
-use crate::components::raft::members::Members;
+use crate::components::raft::log::LogStore;
+use crate::components::raft::members::Configurations;
 use crate::components::raft::messages::{RaftMessage, Voting};
 use crate::components::raft::options::{Reachable, Rules};
 use crate::components::raft::snapshots::ClusterState;
@@ -120,11 +120,11 @@ pub struct Raft<C> {
     /// The highest known generation (`currentTerm`).
     generation: GenerationClock,
     voted_for: Option<NodeId>,
-    log: DurableLog<C>,
+    log: LogStore<C>,
     snapshot: Option<Snapshot>,
 
     /// The members, from the latest configuration in the log, committed or not (§6).
-    members: Members,
+    members: Configurations,
     commit: HighWaterMark,
     /// The last committed entry that was given to the host.
     delivered: LogIndex,
@@ -137,10 +137,11 @@ pub struct Raft<C> {
 }
 
 impl<C: Command> Raft<C> {
-    /// Whether this node may start an election: it is a voter, and a member. A node that the latest configuration removes may
-    /// still start one until that configuration is committed: the others may not have it yet, and then no other node can win
-    /// (dissertation §4.2.2). It does not count its own vote. After a restart it does not know what is committed, so it may start
-    /// elections again; nodes with a leader refuse.
+    /// Whether this node may start an election: it must be a voter and a member.
+    ///
+    /// A removed node may still campaign, without counting its own vote, until its removal is committed. It may be the only node
+    /// that can win (dissertation §4.2.2). After a restart it does not know the commit index, so it may campaign again; nodes
+    /// that have a leader refuse.
     fn may_campaign(&self) -> bool {
         let (members, configured_at) = (self.members.current(), self.members.current_index());
         let may_win = members.contains(self.me.id) || configured_at > self.commit.get();
@@ -149,7 +150,7 @@ impl<C: Command> Raft<C> {
 
     fn voting(&self) -> Voting {
         match self.me.role() {
-            Role::Learner => Voting::NonVoter { life: self.me.life },
+            Role::Learner => Voting::NonVoter { incarnation: self.me.incarnation },
             _ => Voting::Voter,
         }
     }
@@ -171,17 +172,17 @@ impl<C: Command> Raft<C> {
         {
             ctx.mark("raft.stepped-down");
             ctx.cancel_timer(EngineTimer::Heartbeat);
-            self.me.arm_election(ctx);
+            self.me.reset_election_timer(ctx);
             for read in leader.proof.take_reads() {
-                self.me.answer_read(read, None, ctx);
+                self.me.respond_to_read(read, None, ctx);
             }
         }
     }
 
     /// Reports the role to the checkers and the leader to the host, if they have changed. The generation must be durable.
     fn announce(&mut self, ctx: &mut Ctx<'_, C>) {
-        let leads = self.me.role() == Role::Leader;
-        assert_eq!(leads, self.leader.is_some(), "only a leader has leader state");
+        let is_leader = self.me.role() == Role::Leader;
+        assert_eq!(is_leader, self.leader.is_some(), "only a leader has leader state");
         self.me.announce(self.generation.current(), ctx);
     }
 
@@ -233,7 +234,7 @@ impl<C: Command> Engine for Raft<C> {
             RaftMessage::Snapshot(request) => self.on_snapshot_request(from, request, ctx),
             RaftMessage::AppendResponse(response) => self.on_append_response(from, response, ctx),
             RaftMessage::ReadIndex { read } => {
-                self.ask_read_index(PendingRead::Follower(from, read), ctx)
+                self.handle_read(PendingRead::Follower(from, read), ctx)
             }
             RaftMessage::ReadIndexResponse { read, index } => {
                 self.me.outputs.push_back(Output::ReadIndex(read, index));
@@ -247,7 +248,7 @@ impl<C: Command> Engine for Raft<C> {
             EngineTimer::Election => self.on_election_timeout(ctx),
             EngineTimer::Heartbeat => self.on_heartbeat_timer(ctx),
             EngineTimer::WriteBack => {
-                arm_write_back(&[self.rules.log_writes, self.rules.vote_writes], ctx);
+                set_write_back_timer(&[self.rules.log_writes, self.rules.vote_writes], ctx);
                 self.log.flush(ctx.machine())
             }
         }
@@ -291,8 +292,8 @@ impl<C: Command> Engine for Raft<C> {
         self.append_commands(commands, ctx)
     }
 
-    fn read(&mut self, read: u64, ctx: &mut Ctx<'_, C>) -> DiskResult {
-        self.ask_read_index(PendingRead::Own(read), ctx)
+    fn read_index(&mut self, read_id: u64, ctx: &mut Ctx<'_, C>) -> DiskResult {
+        self.handle_read(PendingRead::Local(read_id), ctx)
     }
 
     fn reconfigure(&mut self, members: Voters, ctx: &mut Ctx<'_, C>) -> DiskResult {

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! An update is batched, proposed, committed, applied and answered. A read is served from the applied state, with the requested
-//! guarantee. Every request gets a response: a node that does not lead says so at once, an update that takes too long gets
+//! guarantee. Every request gets a response: a node that does not lead refuses it at once, an update that takes too long gets
 //! *unknown*, and pending requests are answered when leadership is lost.
 //!
 //! This file drives the engine and the state machine; `updates` and `reads` handle the clients' requests.
@@ -26,10 +26,10 @@ use crate::components::codec::{Reader, Writer};
 use crate::components::engine::{
     Engine, EngineContext, EngineTimer, EntryContent, Output, Payload,
 };
-use crate::components::replicated::reads::Reads;
+use crate::components::replicated::reads::PendingReads;
 use crate::components::replicated::state_machine::StateMachine;
-use crate::components::replicated::updates::Updates;
-use crate::components::storage::{READ_AGAIN, ReadAttempts, stop_on_failure};
+use crate::components::replicated::updates::PendingUpdates;
+use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
 use crate::history::Operation;
 use crate::kernel::ids::{LogIndex, NodeId};
 use crate::node::context::{Context, PartContext};
@@ -134,8 +134,8 @@ pub enum ServiceTimer {
     Linger,
     /// Checks the pending requests for timeouts.
     Deadline,
-    /// Reads the disk again, after a read error at the start.
-    ReadAgain,
+    /// Retries recovery after a read error.
+    RetryRead,
 }
 
 /// A node of a replicated service.
@@ -154,9 +154,9 @@ struct Replica<E: Engine, S: StateMachine> {
     state: S,
     applied: LogIndex,
     leader: Option<NodeId>,
-    updates: Updates<S>,
-    reads: Reads,
-    deadline_armed: bool,
+    updates: PendingUpdates<S>,
+    reads: PendingReads,
+    is_deadline_timer_set: bool,
 }
 
 type Ctx<'a, E, S> = Context<'a, Replicated<E, S>>;
@@ -195,12 +195,12 @@ where
                     Some(Replica::new(&self.settings, engine, outbox, ctx.random().word()));
                 self.with_replica(ctx, |replica, ctx| {
                     replica.state.start(ctx.machine())?;
-                    replica.take_outputs(ctx)
+                    replica.process_outputs(ctx)
                 });
             }
             Ok(None) => {
                 ctx.mark("recovery.disk-unreadable");
-                ctx.set_timer(ServiceTimer::ReadAgain, READ_AGAIN);
+                ctx.set_timer(ServiceTimer::RetryRead, READ_RETRY_INTERVAL);
             }
             Err(error) => stop_on_failure(Err(error), ctx.machine()),
         }
@@ -234,25 +234,25 @@ where
 
     fn on_message(&mut self, from: NodeId, message: E::Message, ctx: &mut Ctx<'_, E, S>) {
         self.with_replica(ctx, |replica, ctx| {
-            replica.engine(ctx, |engine, ctx| engine.on_message(from, message, ctx))
+            replica.call_engine(ctx, |engine, ctx| engine.on_message(from, message, ctx))
         });
     }
 
     fn on_timer(&mut self, timer: Self::Timer, ctx: &mut Ctx<'_, E, S>) {
-        if timer == ServiceTimer::ReadAgain {
+        if timer == ServiceTimer::RetryRead {
             self.start(ctx);
             return;
         }
         self.with_replica(ctx, |replica, ctx| match timer {
             ServiceTimer::Engine(timer) => {
-                replica.engine(ctx, |engine, ctx| engine.on_timer(timer, ctx))
+                replica.call_engine(ctx, |engine, ctx| engine.on_timer(timer, ctx))
             }
             ServiceTimer::Linger => replica.flush_batch(ctx),
             ServiceTimer::Deadline => {
                 replica.on_deadline(ctx);
                 Ok(())
             }
-            ServiceTimer::ReadAgain => unreachable!("handled above"),
+            ServiceTimer::RetryRead => unreachable!("handled above"),
         });
     }
 
@@ -266,13 +266,15 @@ where
 
     fn on_disk(&mut self, ticket: DiskTicket, result: DiskResult, ctx: &mut Ctx<'_, E, S>) {
         self.with_replica(ctx, |replica, ctx| {
-            replica.engine(ctx, |engine, ctx| engine.on_disk(ticket, result, ctx))?;
+            replica.call_engine(ctx, |engine, ctx| engine.on_disk(ticket, result, ctx))?;
             replica.flush_batch(ctx)
         });
     }
 
     fn waits_for(&self) -> String {
-        self.replica.as_ref().map_or_else(|| "its disk".to_owned(), |it| it.engine.waits_for())
+        self.replica
+            .as_ref()
+            .map_or_else(|| "its disk".to_owned(), |replica| replica.engine.waits_for())
     }
 }
 
@@ -285,7 +287,7 @@ where
         settings: &ServiceSettings<E::Settings, S>,
         engine: E,
         outbox: Outbox<E::Message, EngineTimer>,
-        life: u64,
+        first_read_id: u64,
     ) -> Self {
         let options = settings.options;
         Self {
@@ -296,24 +298,24 @@ where
             state: settings.state.clone(),
             applied: LogIndex(0),
             leader: None,
-            updates: Updates::new(options.batch_max.max(1), options.batch_linger),
-            reads: Reads::new(life),
-            deadline_armed: false,
+            updates: PendingUpdates::new(options.batch_max.max(1), options.batch_linger),
+            reads: PendingReads::new(first_read_id),
+            is_deadline_timer_set: false,
         }
     }
 
     /// Calls a handler of the engine, and processes its outputs.
-    fn engine(
+    fn call_engine(
         &mut self,
         ctx: &mut Ctx<'_, E, S>,
         handle: impl FnOnce(&mut E, &mut EngineContext<'_, E>) -> DiskResult,
     ) -> DiskResult {
         with_engine::<E, _>(ctx, &mut self.outbox, |ctx| handle(&mut self.engine, ctx))?;
-        self.take_outputs(ctx)
+        self.process_outputs(ctx)
     }
 
     /// Processes the engine's outputs, and saves a snapshot if one is due.
-    fn take_outputs(&mut self, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
+    fn process_outputs(&mut self, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         loop {
             while let Some(output) = self.engine.next_output() {
                 self.process_output(output, ctx)?;
@@ -338,7 +340,7 @@ where
     ) -> DiskResult {
         match output {
             Output::Committed(position, payload) => self.apply(position, &payload, ctx)?,
-            Output::Leader(leader) => self.leader_changed(leader, ctx),
+            Output::Leader(leader) => self.on_leader_change(leader, ctx),
             Output::Restored(index, state) => {
                 let restored = self.state.restore(&mut Reader::new(&state), ctx.machine());
                 restored.expect("a snapshot has a checksum and was written by this code")?;
@@ -346,7 +348,7 @@ where
             }
             Output::ReadIndex(read, index) => self.on_read_index(read, index, ctx),
             Output::Fresh(since) => self.reads.freshness.proven(since),
-            Output::Reconfigured(result) => self.reconfigured(result, ctx),
+            Output::Reconfigured(result) => self.on_reconfigured(result, ctx),
         }
         Ok(())
     }
@@ -376,35 +378,35 @@ where
         Ok(())
     }
 
-    /// Handles a change of the leader: answers the clients that wait for the old one.
-    fn leader_changed(&mut self, leader: Option<NodeId>, ctx: &mut Ctx<'_, E, S>) {
-        let before = std::mem::replace(&mut self.leader, leader);
-        if before == Some(ctx.id()) {
+    /// Answers the clients that wait for the old leader.
+    fn on_leader_change(&mut self, leader: Option<NodeId>, ctx: &mut Ctx<'_, E, S>) {
+        let previous = std::mem::replace(&mut self.leader, leader);
+        if previous == Some(ctx.id()) {
             self.fail_updates(ctx);
         }
         if leader == Some(ctx.id()) {
-            self.state.lead(ctx.now());
+            self.state.on_elected(ctx.now());
         }
         self.refuse_pending_reads(ctx);
     }
 
-    fn arm_deadline(&mut self, ctx: &mut Ctx<'_, E, S>) {
-        if !self.deadline_armed {
-            self.deadline_armed = true;
+    fn set_deadline_timer(&mut self, ctx: &mut Ctx<'_, E, S>) {
+        if !self.is_deadline_timer_set {
+            self.is_deadline_timer_set = true;
             let interval = (self.options.request_deadline / 8).max(Duration::from_millis(1));
             ctx.set_timer(ServiceTimer::Deadline, interval);
         }
     }
 
     fn on_deadline(&mut self, ctx: &mut Ctx<'_, E, S>) {
-        self.deadline_armed = false;
+        self.is_deadline_timer_set = false;
         let now = ctx.now();
         while let Some(client) = self.updates.waiting.expire(now) {
             ctx.reply(client, Reply::Unknown("no majority in time"));
         }
         self.expire_reads(ctx);
         if !self.updates.waiting.is_empty() || !self.reads.is_empty() {
-            self.arm_deadline(ctx);
+            self.set_deadline_timer(ctx);
         }
     }
 }

@@ -28,7 +28,8 @@ impl ReplicatedMap {
     #[must_use]
     pub fn command(&mut self, request: Request) -> Vec<u8> {
         self.waiting.insert(request.id, request.token);
-        serde_json::to_vec(&(request.id, request.operation)).expect("plain data")
+        serde_json::to_vec(&(request.id, request.operation))
+            .expect("ids and operations always serialize")
     }
 
     /// Executes the next command of the log: `read`, `write`, `cas`, `delete`, `increment` or `append`. Returns the request id
@@ -54,12 +55,12 @@ impl ReplicatedMap {
         let Some(update) = Update::parse(operation) else {
             return Reply::Fail("unknown-operation");
         };
-        match update.change.of(object) {
-            Ok((new, answer)) => {
+        match update.change.apply(object) {
+            Ok((new, response)) => {
                 *object = new;
-                Reply::ok(answer)
+                Reply::ok(response)
             }
-            Err(why) => Reply::Fail(why),
+            Err(reason) => Reply::Fail(reason),
         }
     }
 }

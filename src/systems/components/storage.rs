@@ -30,13 +30,13 @@
 //!
 //! After a failed sync, it is unknown which pages reached the disk, and the operating system may have marked them clean. So a
 //! second sync that succeeds proves nothing (Rebello et al., *Can Applications Recover from fsync Failures?*, USENIX ATC 2020).
-//! The store therefore saves the error and returns it for all later operations: stop the node. There are two exceptions. After
+//! An error therefore poisons the store: all later operations return it, so stop the node. There are two exceptions. After
 //! `Full` or `Write` from [`append`](Storage::append), the log is as it was before the records that did not fit. If a snapshot
 //! cannot be written, the previous one stays.
 
+mod compaction;
 mod log;
 mod recovery;
-mod renewal;
 mod retries;
 mod snapshots;
 mod superblock;
@@ -45,7 +45,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::components::storage::log::SegmentFiles;
-pub use crate::components::storage::retries::{READ_AGAIN, ReadAttempts, ReadRetries};
+pub use crate::components::storage::retries::{READ_RETRY_INTERVAL, ReadAttempts, ReadRetries};
 use crate::components::storage::superblock::SuperblockFile;
 use crate::kernel::ids::{Generation, LogIndex, NodeId};
 use crate::node::context::{Disk, Machine};
@@ -123,8 +123,7 @@ pub enum WritePolicy {
     Back,
 }
 
-/// The reason why a node stops after a disk error.
-const fn why_stopped(error: DiskError) -> &'static str {
+const fn stop_reason(error: DiskError) -> &'static str {
     match error {
         DiskError::Full => "the disk is full",
         DiskError::Lost => "the disk lost durable data",
@@ -135,7 +134,7 @@ const fn why_stopped(error: DiskError) -> &'static str {
 /// Stops the node if its disk failed: a failed disk is not trusted again.
 pub fn stop_on_failure(result: Result<(), DiskError>, machine: &mut Machine<'_>) {
     if let Err(error) = result {
-        machine.stop(why_stopped(error));
+        machine.stop(stop_reason(error));
     }
 }
 
@@ -176,7 +175,7 @@ impl Default for StorageOptions {
     }
 }
 
-/// Information about a start of the node.
+/// The inputs of recovery, besides the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StorageStart {
     /// Whether this is the first start of the node, on an unused disk.
@@ -189,7 +188,7 @@ pub struct StorageStart {
 
 impl StorageStart {
     /// The current start of the node.
-    pub fn of(machine: &mut Machine<'_>, retries: ReadRetries) -> Self {
+    pub fn new(machine: &mut Machine<'_>, retries: ReadRetries) -> Self {
         let (high, low) = (machine.random().word(), machine.random().word());
         let entropy = u128::from(high) << 64 | u128::from(low);
         Self { is_first: machine.is_first_start(), entropy, retries }
@@ -201,9 +200,9 @@ impl StorageStart {
 pub enum StorageCondition {
     /// All of it.
     Sound,
-    /// Everything since the last reset, but the replica is not readmitted yet. It continues to catch up.
+    /// Everything since the last reset. The replica is not readmitted yet, and continues to catch up.
     Rejoining,
-    /// The promises are lost. The replica must not vote or acknowledge before it is readmitted. Call [`reset`](Storage::reset)
+    /// The hard state is lost. The replica must not vote or acknowledge before it is readmitted. Call [`reset`](Storage::reset)
     /// before using the store.
     Amnesia(&'static str),
     /// Durable records are lost. Call [`reset`](Storage::reset) before using the store.
@@ -238,7 +237,7 @@ pub struct Storage {
     log: Option<SegmentFiles>,
     snapshot: Boundary,
     low_water_mark: LowWaterMark,
-    failed: Option<DiskError>,
+    poisoned_by: Option<DiskError>,
 }
 
 impl Storage {
@@ -270,10 +269,10 @@ impl Storage {
     /// # Panics
     /// If a record does not follow the previous one.
     pub fn append(&mut self, disk: &mut Disk<'_>, records: &[LogRecord]) -> Result<(), DiskError> {
-        self.check_not_failed()?;
+        self.check_poisoned()?;
         let result = self.log_mut().append(disk, records);
         if result == Err(DiskError::Full) {
-            self.note_size(disk);
+            self.note_disk_full(disk);
         }
         if let Err(DiskError::Full | DiskError::Write) = result {
             return result;
@@ -282,7 +281,7 @@ impl Storage {
             DiscardRule::LowWaterMark => Ok(()),
             DiscardRule::Rotation => self.rotate(disk),
         });
-        self.save_error(result)
+        self.poison_on_error(result)
     }
 
     /// Syncs all appended records.
@@ -292,7 +291,7 @@ impl Storage {
     pub fn sync(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         match self.options.log {
             WritePolicy::Through => self.flush_log(disk),
-            WritePolicy::Back => self.check_not_failed(),
+            WritePolicy::Back => self.check_poisoned(),
         }
     }
 
@@ -302,7 +301,7 @@ impl Storage {
     /// # Errors
     /// The error of an earlier failed operation.
     pub fn start_sync(&mut self, disk: &mut Disk<'_>) -> Result<Option<DiskTicket>, DiskError> {
-        self.check_not_failed()?;
+        self.check_poisoned()?;
         Ok(match self.options.log {
             WritePolicy::Through => self.log_mut().start_sync(disk),
             WritePolicy::Back => None,
@@ -318,7 +317,7 @@ impl Storage {
         ticket: DiskTicket,
         result: Result<(), DiskError>,
     ) -> Result<LogIndex, DiskError> {
-        self.save_error(result)?;
+        self.poison_on_error(result)?;
         self.log_mut().sync_ended(ticket);
         Ok(self.acknowledgeable_index())
     }
@@ -330,7 +329,7 @@ impl Storage {
     pub fn flush(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         self.flush_log(disk)?;
         let result = self.superblock_mut().sync(disk);
-        self.save_error(result)
+        self.poison_on_error(result)
     }
 
     /// Truncates the log: durably removes the records from `from` on.
@@ -341,13 +340,13 @@ impl Storage {
     /// # Panics
     /// If `from` is already discarded: discarded records are committed.
     pub fn truncate_from(&mut self, disk: &mut Disk<'_>, from: LogIndex) -> Result<(), DiskError> {
-        self.check_not_failed()?;
+        self.check_poisoned()?;
         assert!(from >= self.first_index(), "discarded records are not truncated");
         if from > self.last_index() {
             return Ok(());
         }
         let result = self.truncate(disk, from);
-        self.save_error(result)
+        self.poison_on_error(result)
     }
 
     fn truncate(&mut self, disk: &mut Disk<'_>, from: LogIndex) -> Result<(), DiskError> {
@@ -372,7 +371,7 @@ impl Storage {
         disk: &mut Disk<'_>,
         hard_state: HardState,
     ) -> Result<(), DiskError> {
-        self.check_not_failed()?;
+        self.check_poisoned()?;
         let (policy, durable) = (self.options.hard_state, self.log_mut().durable());
         let superblock = self.superblock_mut();
         let saved = superblock.current.hard_state;
@@ -383,7 +382,7 @@ impl Storage {
             WritePolicy::Through => superblock.write_through(disk),
             WritePolicy::Back => superblock.write(disk),
         };
-        self.save_error(result)
+        self.poison_on_error(result)
     }
 
     /// The last index of the log; if it is empty, that of the boundary.
@@ -420,9 +419,9 @@ impl Storage {
     }
 
     fn flush_log(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
-        self.check_not_failed()?;
+        self.check_poisoned()?;
         let result = self.log_mut().sync(disk);
-        self.save_error(result)
+        self.poison_on_error(result)
     }
 
     fn log(&self) -> &SegmentFiles {
@@ -437,13 +436,13 @@ impl Storage {
         self.superblock.as_mut().expect("a damaged store is reset before use")
     }
 
-    fn check_not_failed(&self) -> Result<(), DiskError> {
-        self.failed.map_or(Ok(()), Err)
+    fn check_poisoned(&self) -> Result<(), DiskError> {
+        self.poisoned_by.map_or(Ok(()), Err)
     }
 
-    fn save_error<T>(&mut self, result: Result<T, DiskError>) -> Result<T, DiskError> {
+    fn poison_on_error<T>(&mut self, result: Result<T, DiskError>) -> Result<T, DiskError> {
         if let Err(error) = result {
-            self.failed.get_or_insert(error);
+            self.poisoned_by.get_or_insert(error);
         }
         result
     }

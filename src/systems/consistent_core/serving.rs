@@ -91,7 +91,7 @@ impl DataNode {
         if open.updates.running().is_some() {
             return open.updates.push(request);
         }
-        match Update::parse(operation).map(|update| update.change.of(&present)) {
+        match Update::parse(operation).map(|update| update.change.apply(&present)) {
             None => ctx.reply(request.token, Reply::Fail("malformed operation")),
             Some(Err(why)) => ctx.reply(request.token, Reply::Fail(why)),
             Some(Ok((value, answer))) => {

@@ -3,7 +3,7 @@
 //! Each one replaces a part by the design of a reasonable engineer who does not know the pattern.
 
 use crate::components::membership::options::{
-    LeaderRule, OnSilence, OnSuspicion, Refutation, Spreading, TimeoutRule,
+    LeaderRule, OnPingTimeout, OnSuspicion, Refutation, Spreading, TimeoutRule,
 };
 use crate::gossip_membership::Parts;
 use crate::system::{Ablation, Replacement, listed};
@@ -48,7 +48,7 @@ pub const TABLE: [Replacement<Parts>; 7] = [
             violates: &["failure-detector-accuracy"],
         },
         |parts| {
-            parts.membership.on_silence = OnSilence::Suspect;
+            parts.membership.on_ping_timeout = OnPingTimeout::Suspect;
             parts.membership.on_suspicion = OnSuspicion::CountAsFailed;
         },
     ),
@@ -59,7 +59,7 @@ pub const TABLE: [Replacement<Parts>; 7] = [
                 link makes two healthy nodes suspect each other for ever.",
             violates: &["failure-detector-accuracy"],
         },
-        |parts| parts.membership.on_silence = OnSilence::Suspect,
+        |parts| parts.membership.on_ping_timeout = OnPingTimeout::Suspect,
     ),
     (
         Ablation {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::claim::{Claim, Role};
 use crate::components::engine::{EntryContent, Payload};
 use crate::components::group::{Group, GroupInput, GroupTimer};
-use crate::components::raft::log::DurableLog;
+use crate::components::raft::log::LogStore;
 use crate::components::raft::{Raft, RaftSettings};
 use crate::components::storage::{
     HardState, ReadRetries, Storage, StorageCondition, StorageOptions, StorageStart,
@@ -38,7 +38,7 @@ const fn epoch_before(generation: Generation) -> u64 {
 pub struct Broker {
     pub(super) settings: Settings,
     pub(super) metadata: Metadata,
-    pub(super) log: DurableLog<ProducedEvent>,
+    pub(super) log: LogStore<ProducedEvent>,
     pub(super) mark: HighWaterMark,
     /// The newest generation that this node has entered. On disk, it is a part of the epoch of the newest connection.
     pub(super) generation: Generation,
@@ -66,7 +66,7 @@ impl Broker {
         retries: ReadRetries,
         ctx: &mut Ctx<'_>,
     ) -> Result<Option<Self>, DiskError> {
-        let start = StorageStart::of(ctx.machine(), retries);
+        let start = StorageStart::new(ctx.machine(), retries);
         let options = StorageOptions {
             directory: "events".to_owned(),
             segment_bytes: settings.options.segment_bytes,
@@ -95,7 +95,7 @@ impl Broker {
         Ok(Some(Self {
             settings: settings.clone(),
             metadata: Group::new(metadata::GROUP, engine, founding),
-            log: DurableLog::new(log, opened.storage),
+            log: LogStore::new(log, opened.storage),
             mark: HighWaterMark::default(),
             generation: Generation(epoch >> 32),
             leader: None,

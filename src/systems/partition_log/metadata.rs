@@ -53,7 +53,7 @@ impl Command for Assignment {
 
 impl GroupState for Assignment {
     type Command = Self;
-    type Answer = ();
+    type Response = ();
 
     fn apply(&mut self, next: &Self, _: &mut Machine<'_>) -> ((), Option<RequestId>) {
         if next.generation == self.generation.next() {

@@ -1,6 +1,6 @@
 //! The ablations of paxos-kv. See [`raft_kv::ablations`](crate::raft_kv::ablations).
 
-use crate::components::paxos::options::{OnAcceptedValue, PhaseOne, Updates};
+use crate::components::paxos::options::{Concurrency, OnAcceptedValue, PhaseOne};
 use crate::components::storage::WritePolicy;
 use crate::paxos_kv::Parts;
 use crate::system::{Ablation, Replacement, listed};
@@ -28,7 +28,7 @@ pub const TABLE: [Replacement<Parts>; 4] = [
                 old promise. So the acceptor gives two promises that contradict each other.",
             violates: &["consensus", "state-machine-safety"],
         },
-        |parts| parts.paxos.updates = Updates::TaskPerRequest,
+        |parts| parts.paxos.concurrency = Concurrency::TaskPerRequest,
     ),
     (
         Ablation {

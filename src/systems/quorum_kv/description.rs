@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::components::storage::READ_AGAIN;
+use crate::components::storage::READ_RETRY_INTERVAL;
 use crate::kernel::ids::NodeId;
 use crate::quorum_kv::ablations::{self, ABLATIONS};
 use crate::quorum_kv::{QuorumKv, Settings, object};
@@ -62,7 +62,7 @@ pub static DESCRIPTION: Description = Description {
     ],
     // A node may have to read its disk once more, and compares its objects with those of each other node.
     times: |config, pace| TimeBounds {
-        recovery: READ_AGAIN
+        recovery: READ_RETRY_INTERVAL
             + config.duration("compare-every") * pace.nodes as u32
             + 8 * pace.exchange(),
         staleness: Duration::ZERO,

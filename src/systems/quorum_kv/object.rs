@@ -2,7 +2,7 @@
 
 use crate::claim::versioning::VersionId;
 use crate::components::codec::{Reader, Writer};
-use crate::components::encoded::Encoded;
+use crate::components::encodable::Encodable;
 use crate::history::Value;
 use crate::kernel::digest::Digest;
 use crate::kernel::ids::NodeId;

@@ -60,7 +60,7 @@ impl<C: Command> Engine for EveryNodeOrders<C> {
     type Settings = ();
 
     fn start((): &(), retries: ReadRetries, ctx: &mut Ctx<'_, C>) -> Result<Self, DiskError> {
-        let start = StorageStart::of(ctx.machine(), retries);
+        let start = StorageStart::new(ctx.machine(), retries);
         let opened = Storage::open(&mut ctx.disk(), StorageOptions::default(), start)?;
         let executed = opened.records.into_iter().map(|record| {
             let position = Position { generation: record.generation, index: record.index };
@@ -91,7 +91,7 @@ impl<C: Command> Engine for EveryNodeOrders<C> {
         Ok(first)
     }
 
-    fn read(&mut self, read: u64, _: &mut Ctx<'_, C>) -> DiskResult {
+    fn read_index(&mut self, read: u64, _: &mut Ctx<'_, C>) -> DiskResult {
         self.outputs.push_back(Output::ReadIndex(read, Some(self.log.last_index())));
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! The commands in the logs of txn-kv, and the steps of a client's request.
 
 use crate::components::codec::{Reader, Writer};
-use crate::components::encoded::{Encoded, encoded};
+use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::engine::Command;
 use crate::components::key_value::{Change, Update};
 use crate::history::{Operation, Value, functions};
@@ -17,7 +17,7 @@ pub struct TransactionId {
     /// A random number, which no other transaction has.
     pub number: u64,
 }
-encoded!(struct TransactionId { began, number });
+impl_encodable!(struct TransactionId { began, number });
 
 /// One read or one change, as a part of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -31,7 +31,7 @@ pub struct TransactionStep {
     /// The epoch of the key's range, as the coordinator knows it. The group refuses the step if the range has another one.
     pub epoch: Generation,
 }
-encoded!(struct TransactionStep { index, key, change, epoch });
+impl_encodable!(struct TransactionStep { index, key, change, epoch });
 
 /// A key after its position in the key space: the number of its partition, or its place in the order of keys.
 pub type PointedKey = (u64, Value);
@@ -111,7 +111,7 @@ pub enum TxnCommand {
         at: u64,
     },
 }
-encoded!(enum TxnCommand {
+impl_encodable!(enum TxnCommand {
     0 Read { at, steps }
     1 Prepare { transaction, steps, participants }
     2 Decide { transaction, commit, request }

@@ -11,16 +11,16 @@
 //!
 //! Between the first two commands, no group serves the keys, so no write can reach the wrong group.
 
-use crate::components::encoded::encoded;
+use crate::components::encodable::impl_encodable;
 use crate::history::Value;
 use crate::kernel::ids::{Generation, GroupId};
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::patterns::fixed_partitions::FixedPartitions;
 use crate::patterns::key_range_partitions::{KeyInterval, KeyRanges};
 
-encoded!(struct KeyInterval { first, last, epoch });
-encoded!(struct KeyRanges { ranges });
-encoded!(struct FixedPartitions<GroupId> { owners, epoch });
+impl_encodable!(struct KeyInterval { first, last, epoch });
+impl_encodable!(struct KeyRanges { ranges });
+impl_encodable!(struct FixedPartitions<GroupId> { owners, epoch });
 
 /// How keys are partitioned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub struct ReleasedRange {
     /// The target.
     pub to: GroupId,
 }
-encoded!(struct ReleasedRange { range, to });
+impl_encodable!(struct ReleasedRange { range, to });
 
 /// The keys of one group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -65,7 +65,7 @@ pub struct Ownership {
     /// The group that should own each fixed partition. Only the table of the first group is used.
     pub table: Option<FixedPartitions<GroupId>>,
 }
-encoded!(struct Ownership { owned, leaving, came, table });
+impl_encodable!(struct Ownership { owned, leaving, came, table });
 
 impl Ownership {
     /// The keys of a group in a new cluster.

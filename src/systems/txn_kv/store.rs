@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::claim::agreement::{Agreement, CommitVote, Decision};
 use crate::claim::ownership::Ownership as OwnershipClaim;
 use crate::components::codec::{Reader, Writer};
-use crate::components::encoded::{Encoded, encoded};
+use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::group::GroupState;
 use crate::history::Value;
 use crate::kernel::ids::{Generation, GroupId, NodeId, RequestId};
@@ -69,10 +69,10 @@ struct Promise {
     results: Results,
     participants: Vec<GroupId>,
 }
-encoded!(struct Promise { at, locked, writes, results, participants });
+impl_encodable!(struct Promise { at, locked, writes, results, participants });
 
-encoded!(struct VersionedStore<PointedKey, HybridTime, Value> { versions });
-encoded!(struct Participant<TransactionId, Promise, HybridTime> { prepared, decided, ended, oldest });
+impl_encodable!(struct VersionedStore<PointedKey, HybridTime, Value> { versions });
+impl_encodable!(struct Participant<TransactionId, Promise, HybridTime> { prepared, decided, ended, oldest });
 
 /// The state of one group.
 #[derive(Clone)]
@@ -211,8 +211,9 @@ impl Store {
             let result = match change {
                 None => present,
                 Some(change) => {
-                    let (new, result) =
-                        change.of(&present).map_err(|why| CommandResult::No(Reply::Fail(why)))?;
+                    let (new, result) = change
+                        .apply(&present)
+                        .map_err(|why| CommandResult::No(Reply::Fail(why)))?;
                     promise.writes.insert(key.clone(), new);
                     result
                 }
@@ -360,7 +361,7 @@ fn claim_decided(id: TransactionId, commit: Option<HybridTime>, machine: &mut Ma
 
 impl GroupState for Store {
     type Command = TxnCommand;
-    type Answer = CommandResult;
+    type Response = CommandResult;
 
     fn apply(
         &mut self,
@@ -397,10 +398,10 @@ impl GroupState for Store {
 
     fn restore(&mut self, reader: &mut Reader<'_>) -> Option<()> {
         self.clock = HybridClock::in_a_log();
-        self.clock.observe(Encoded::read(reader)?);
-        self.values = Encoded::read(reader)?;
-        self.transactions = Encoded::read(reader)?;
-        self.ownership = Encoded::read(reader)?;
+        self.clock.observe(Encodable::read(reader)?);
+        self.values = Encodable::read(reader)?;
+        self.transactions = Encodable::read(reader)?;
+        self.ownership = Encodable::read(reader)?;
         Some(())
     }
 }

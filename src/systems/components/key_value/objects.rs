@@ -5,7 +5,7 @@
 
 use crate::kernel::sorted::SortedMap;
 
-use crate::components::codec::{Reader, Writer};
+use crate::components::encodable::Encodable;
 use crate::components::lsm::tree::LsmTree;
 use crate::components::lsm::{LsmOptions, LsmRules, OpenError};
 use crate::components::storage::{ReadRetries, StorageStart};
@@ -50,7 +50,8 @@ impl ObjectTree {
 
     /// Deletes the files on disk, and starts with an empty tree.
     pub(super) fn clear(&mut self, machine: &mut Machine<'_>) -> Result<(), DiskError> {
-        let start = StorageStart { is_first: true, ..StorageStart::of(machine, ReadRetries::Left) };
+        let start =
+            StorageStart { is_first: true, ..StorageStart::new(machine, ReadRetries::Left) };
         let mut disk = machine.disk();
         if let Some(tree) = self.tree.take() {
             tree.close(&mut disk);
@@ -59,7 +60,7 @@ impl ObjectTree {
         match LsmTree::open(&mut disk, self.options.clone(), LsmRules::default(), start) {
             Ok(tree) => self.tree = Some(tree),
             Err(OpenError::Disk(error)) => return Err(error),
-            Err(OpenError::Lost(why)) => panic!("an empty tree has nothing to lose: {why}"),
+            Err(OpenError::Lost(reason)) => panic!("an empty tree has nothing to lose: {reason}"),
         }
         Ok(())
     }
@@ -69,38 +70,41 @@ impl ObjectTree {
     }
 
     pub(super) fn get(&self, key: &Value, machine: &mut Machine<'_>) -> Result<Value, DiskError> {
-        let found = self.tree().get(&mut machine.disk(), &bytes_of(key), LATEST)?;
-        Ok(found.value.map_or(Value::Nil, |bytes| value_of(&bytes)))
+        let found = self.tree().get(&mut machine.disk(), &encode_value(key), LATEST)?;
+        Ok(found.value.map_or(Value::Nil, |bytes| decode_value(&bytes)))
     }
 
-    /// Sets an object, or deletes it if the value is nil. Also does a step of the pending flushes and merges, or several if the
-    /// memtable is far above its maximum size.
+    /// Sets an object, or deletes it if the value is nil. Then does one compaction step, or more while writes must stall.
     pub(super) fn put(
         &mut self,
         sequence: LogIndex,
-        (key, value): (&Value, &Value),
+        key: &Value,
+        value: &Value,
         machine: &mut Machine<'_>,
     ) -> Result<(), DiskError> {
-        let value = (*value != Value::Nil).then(|| bytes_of(value));
+        let value = (*value != Value::Nil).then(|| encode_value(value));
         let tree = self.tree.as_mut().expect("the node has started");
-        tree.insert(KeyVersion { key: &bytes_of(key), sequence, value: value.as_deref() });
+        tree.insert(KeyVersion { key: &encode_value(key), sequence, value: value.as_deref() });
         loop {
             match tree.step(&mut machine.disk()) {
                 Ok(_) | Err(DiskError::Read) => {} // a merge is retried after a read error
                 Err(error) => return Err(error),
             }
-            if !tree.is_late() {
+            if !tree.must_stall_writes() {
                 return Ok(());
             }
         }
     }
 
-    pub(super) fn all(
+    pub(super) fn scan(
         &self,
         machine: &mut Machine<'_>,
     ) -> Result<SortedMap<Value, Value>, DiskError> {
         let pairs = self.tree().scan(&mut machine.disk(), (b"", None), LATEST)?;
-        Ok(pairs.into_iter().map(|(key, value)| (value_of(&key), value_of(&value))).collect())
+        Ok(pairs
+            .into_iter()
+            .map(|(key, value)| (decode_value(&key), decode_value(&value)))
+            .collect())
     }
 
     pub(super) fn restore(
@@ -110,20 +114,18 @@ impl ObjectTree {
     ) -> Result<(), DiskError> {
         self.clear(machine)?;
         // Sequence number 0 makes the restored objects older than every later change.
-        objects.iter().try_for_each(|object| self.put(LogIndex(0), object, machine))
+        objects.iter().try_for_each(|(key, value)| self.put(LogIndex(0), key, value, machine))
     }
 }
 
 /// Encodes a key or a value.
 #[must_use]
-pub fn bytes_of(value: &Value) -> Vec<u8> {
-    let mut writer = Writer::default();
-    writer.value(value);
-    writer.finish()
+pub fn encode_value(value: &Value) -> Vec<u8> {
+    value.to_bytes()
 }
 
 /// Decodes a key or a value.
 #[must_use]
-pub fn value_of(bytes: &[u8]) -> Value {
-    Reader::new(bytes).value().expect("blocks have checksums, and this code wrote them")
+pub fn decode_value(bytes: &[u8]) -> Value {
+    Value::from_bytes(bytes).expect("blocks have checksums, and this code wrote them")
 }

@@ -8,7 +8,7 @@ use crate::kernel::sorted::SortedMap;
 use std::cmp::Reverse;
 
 use crate::components::lsm::tree::LEVEL_0_RUNS_MAX;
-use crate::components::lsm::{KeyChange, LsmOptions, LsmRules, LsmStore, OpenError, covered};
+use crate::components::lsm::{KeyChange, LsmOptions, LsmRules, LsmStore, OpenError, flush_marker};
 use crate::components::storage::memory_disk::{MemoryDisk, TestMachine, UnsyncedFate};
 use crate::components::storage::{ReadRetries, StorageStart};
 use crate::kernel::ids::LogIndex;
@@ -80,7 +80,7 @@ struct TestedParts {
     rules: LsmRules,
     recovery_rules: LsmRules,
     before_step: fn(&mut LsmStore, &mut Disk<'_>) -> Result<(), DiskError>,
-    forgotten_syncs: Option<fn(&str) -> bool>,
+    skipped_syncs: Option<fn(&str) -> bool>,
     /// Violations to ignore, because they appear before the expected one.
     ignored: fn(&Violation) -> bool,
 }
@@ -91,7 +91,7 @@ impl TestedParts {
             rules,
             recovery_rules: rules,
             before_step: |_, _| Ok(()),
-            forgotten_syncs: None,
+            skipped_syncs: None,
             ignored: |_| false,
         }
     }
@@ -111,7 +111,7 @@ struct StoreAndModel {
 impl StoreAndModel {
     fn new(parts: TestedParts) -> Self {
         let mut machine = TestMachine::new();
-        machine.disk.forgotten_syncs = parts.forgotten_syncs;
+        machine.disk.skipped_syncs = parts.skipped_syncs;
         let opened = machine.with(|disk| LsmStore::open(disk, options(), parts.rules, start(true)));
         let store = opened.expect("the disk works").store;
         machine.disk.recorded = Some(Vec::new());
@@ -164,7 +164,7 @@ impl StoreAndModel {
         machine.disk = disk.clone();
         machine.disk.fail(fate);
         let first = self.recover(&mut machine);
-        machine.disk.fail(UnsyncedFate::IsLost);
+        machine.disk.fail(UnsyncedFate::Lost);
         let result = first.and_then(|_| self.recover(&mut machine)).map(drop);
         result.or_else(
             |violation| if (self.parts.ignored)(&violation) { Ok(()) } else { Err(violation) },
@@ -233,9 +233,9 @@ fn crash_everywhere(parts: TestedParts, length: u64) -> Result<usize, Violation>
         let recorded = pair.machine.disk.recorded.replace(Vec::new()).expect("it is recorded");
         operations += recorded.len();
         for disk in &recorded {
-            pair.check_crash(disk, UnsyncedFate::IsLost)?;
+            pair.check_crash(disk, UnsyncedFate::Lost)?;
             pair.check_crash(disk, UnsyncedFate::Survives)?;
-            pair.check_crash(disk, UnsyncedFate::IsDrawn(&mut stream))?;
+            pair.check_crash(disk, UnsyncedFate::Random(&mut stream))?;
         }
         if matches!(call, StoreCall::Sync) {
             pair.acknowledged = pair.maps.len() - 1;
@@ -264,7 +264,7 @@ fn a_power_failure_at_any_operation_of_the_recovery_is_harmless() {
     for call in workload(60) {
         pair.call(&call).expect("the disk works");
         for mut disk in pair.machine.disk.recorded.replace(Vec::new()).expect("it is recorded") {
-            disk.fail(UnsyncedFate::IsDrawn(&mut stream));
+            disk.fail(UnsyncedFate::Random(&mut stream));
             let mut machine = TestMachine::new();
             machine.disk = disk;
             machine.disk.recorded = Some(Vec::new());
@@ -274,7 +274,7 @@ fn a_power_failure_at_any_operation_of_the_recovery_is_harmless() {
                 interrupted += 1;
                 let mut again = TestMachine::new();
                 again.disk = disk;
-                again.disk.fail(UnsyncedFate::IsDrawn(&mut stream));
+                again.disk.fail(UnsyncedFate::Random(&mut stream));
                 assert_eq!(pair.recover(&mut again), Ok(last), "a recovery changes nothing");
             }
         }
@@ -319,7 +319,7 @@ fn every_bug_breaks_its_invariant() {
     let bugs = [
         (
             "a change is acknowledged before its log is synced",
-            TestedParts { forgotten_syncs: Some(|path| path.starts_with("lsm-log/")), ..sound },
+            TestedParts { skipped_syncs: Some(|path| path.starts_with("lsm-log/")), ..sound },
             "durability",
         ),
         (
@@ -329,12 +329,12 @@ fn every_bug_breaks_its_invariant() {
         ),
         (
             "the manifest names a run that is not synced",
-            TestedParts { forgotten_syncs: Some(|path| path.starts_with("lsm/")), ..sound },
+            TestedParts { skipped_syncs: Some(|path| path.starts_with("lsm/")), ..sound },
             "durability",
         ),
         (
             "the manifest names a run whose name is not synced",
-            TestedParts { forgotten_syncs: Some(|path| path == "lsm"), ..sound },
+            TestedParts { skipped_syncs: Some(|path| path == "lsm"), ..sound },
             "durability",
         ),
         (
@@ -387,7 +387,7 @@ fn every_bug_breaks_its_invariant() {
 fn forget_the_log_first(store: &mut LsmStore, disk: &mut Disk<'_>) -> Result<(), DiskError> {
     if store.tree.is_full() {
         let last = store.log.last_index();
-        store.log.save_snapshot(disk, &covered(last))?;
+        store.log.save_snapshot(disk, &flush_marker(last))?;
         store.log.discard_through(disk, last)?;
     }
     Ok(())

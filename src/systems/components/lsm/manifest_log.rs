@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::components::codec::{Reader, Writer};
+use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::lsm::{OpenError, require_sound};
 use crate::components::storage::{LogRecord, Snapshot, Storage, StorageOptions, StorageStart};
 use crate::kernel::ids::{Generation, LogIndex};
@@ -10,7 +10,6 @@ use crate::node::context::Disk;
 use crate::node::disk::DiskError;
 use crate::patterns::manifest::{FileNumber, LiveFiles, VersionEdit};
 
-/// The number of edits after which a snapshot replaces them.
 const EDITS_MAX: u64 = 100;
 
 #[derive(Debug)]
@@ -34,12 +33,11 @@ impl ManifestLog {
         let mut covered = LogIndex(0);
         if let Some(snapshot) = &opened.snapshot {
             covered = snapshot.index;
-            files =
-                decode_files(&snapshot.body).expect("it has a checksum, and this code wrote it");
+            files = LiveFiles::from_bytes(&snapshot.body).expect("the checksum was verified");
         }
         for record in opened.records.iter().filter(|record| record.index > covered) {
-            let edit = decode_edit(&record.payload);
-            files.apply(&edit.expect("it has a checksum, and this code wrote it"));
+            let edit = VersionEdit::from_bytes(&record.payload);
+            files.apply(&edit.expect("the checksum was verified"));
         }
         Ok(Self { storage: opened.storage, covered, files })
     }
@@ -48,19 +46,18 @@ impl ManifestLog {
         self.storage.close(disk);
     }
 
-    /// Writes an edit to disk, and then applies it.
-    pub(super) fn record(
+    pub(super) fn log_and_apply(
         &mut self,
         disk: &mut Disk<'_>,
         edit: &VersionEdit,
     ) -> Result<(), DiskError> {
         let (generation, index) = (Generation(1), self.storage.last_index().next());
-        let payload = Rc::from(encode_edit(edit));
+        let payload = Rc::from(edit.to_bytes());
         self.storage.append(disk, &[LogRecord { kind: 0, generation, index, payload }])?;
         self.storage.sync(disk)?;
         self.files.apply(edit);
         if index.0 - self.covered.0 >= EDITS_MAX {
-            let body = Rc::from(encode_files(&self.files));
+            let body = Rc::from(self.files.to_bytes());
             self.storage.save_snapshot(disk, &Snapshot { index, generation, body })?;
             self.storage.discard_through(disk, index)?;
             self.covered = index;
@@ -69,40 +66,6 @@ impl ManifestLog {
     }
 }
 
-fn write_numbers<'a>(writer: &mut Writer, numbers: impl ExactSizeIterator<Item = &'a FileNumber>) {
-    writer.number(numbers.len() as u64);
-    numbers.for_each(|number| writer.number(number.0));
-}
-
-fn read_numbers<C: FromIterator<FileNumber>>(reader: &mut Reader<'_>) -> Option<C> {
-    (0..reader.count()?).map(|_| reader.number().map(FileNumber)).collect()
-}
-
-fn encode_edit(edit: &VersionEdit) -> Vec<u8> {
-    let mut writer = Writer::default();
-    write_numbers(&mut writer, edit.added.iter());
-    write_numbers(&mut writer, edit.removed.iter());
-    writer.number(edit.flushed.0);
-    writer.finish()
-}
-
-fn decode_edit(bytes: &[u8]) -> Option<VersionEdit> {
-    let mut reader = Reader::new(bytes);
-    let (added, removed) = (read_numbers(&mut reader)?, read_numbers(&mut reader)?);
-    Some(VersionEdit { added, removed, flushed: LogIndex(reader.number()?) })
-}
-
-fn encode_files(files: &LiveFiles) -> Vec<u8> {
-    let mut writer = Writer::default();
-    write_numbers(&mut writer, files.numbers.iter());
-    writer.number(files.flushed.0);
-    writer.number(files.last_number.0);
-    writer.finish()
-}
-
-fn decode_files(bytes: &[u8]) -> Option<LiveFiles> {
-    let mut reader = Reader::new(bytes);
-    let numbers = read_numbers(&mut reader)?;
-    let (flushed, last_number) = (LogIndex(reader.number()?), FileNumber(reader.number()?));
-    Some(LiveFiles { numbers, flushed, last_number })
-}
+impl_encodable!(struct FileNumber { 0 });
+impl_encodable!(struct VersionEdit { added, removed, flushed });
+impl_encodable!(struct LiveFiles { numbers, flushed, last_number });

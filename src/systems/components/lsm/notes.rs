@@ -1,6 +1,7 @@
 //! Notes for the trace about runs and keys. They show from which run a wrong answer came.
 
 use crate::kernel::sorted::SortedSet;
+use std::cmp::Reverse;
 use std::rc::Rc;
 
 use crate::components::codec::Reader;
@@ -11,8 +12,8 @@ use crate::patterns::bloom_filter::KeyHash;
 use crate::patterns::manifest::FileNumber;
 use crate::patterns::sequence_numbers::KeyVersion;
 
-fn listed(numbers: &[u64]) -> String {
-    match numbers {
+fn format_runs(file_numbers: &[u64]) -> String {
+    match file_numbers {
         [] => "nothing".into(),
         [one] => format!("run {one}"),
         all => {
@@ -22,43 +23,42 @@ fn listed(numbers: &[u64]) -> String {
     }
 }
 
-fn numbers<'a>(runs: impl IntoIterator<Item = &'a Rc<Run>>) -> Vec<u64> {
+fn file_numbers<'a>(runs: impl IntoIterator<Item = &'a Rc<Run>>) -> Vec<u64> {
     runs.into_iter().map(|run| run.number.0).collect()
 }
 
-fn key(bytes: &[u8]) -> Value {
+fn decode_key(bytes: &[u8]) -> Value {
     let value = Reader::new(bytes).value();
     value.unwrap_or_else(|| String::from_utf8_lossy(bytes).as_ref().into())
 }
 
-/// A note about a key. If there are `files` that contradict the decision, it also says why.
-fn decided(text: String, key: Value, contradicted_by: (Vec<u64>, String)) -> Note {
-    let (files, contradicted_by) = contradicted_by;
+/// A note about a key. `contradicted_by` is shown only if there are `files` that contradict the decision.
+fn key_note(text: String, key: Value, files: Vec<u64>, contradicted_by: String) -> Note {
     let contradicted_by = if files.is_empty() { String::new() } else { contradicted_by };
     Note { text, contradicted_by, key: Some(key), files, ..Note::default() }
 }
 
 pub(super) fn flushed(run: &[Rc<Run>]) -> Note {
-    let run = numbers(run);
-    let text = format!("writes its memtable to {}", listed(&run));
+    let run = file_numbers(run);
+    let text = format!("writes its memtable to {}", format_runs(&run));
     Note::from(text).kind(NoteKind::Files).files(run)
 }
 
 pub(super) fn merged(inputs: &[Rc<Run>], outputs: &[Rc<Run>]) -> Note {
-    let (from, to) = (numbers(inputs), numbers(outputs));
-    let text = format!("merges {} into {}", listed(&from), listed(&to));
+    let (from, to) = (file_numbers(inputs), file_numbers(outputs));
+    let text = format!("merges {} into {}", format_runs(&from), format_runs(&to));
     Note::from(text).kind(NoteKind::Files).files([from, to].concat())
 }
 
 /// The live runs after a start. The manifest should contain all of them.
-pub(super) fn start(opened: &[Rc<Run>], manifest: &SortedSet<FileNumber>) -> Note {
-    let note = Note::from(format!("starts with {}", listed(&numbers(opened))));
-    let unknown = numbers(opened.iter().filter(|run| !manifest.contains(&run.number)));
+pub(super) fn opened(runs: &[Rc<Run>], manifest: &SortedSet<FileNumber>) -> Note {
+    let note = Note::from(format!("starts with {}", format_runs(&file_numbers(runs))));
+    let unknown = file_numbers(runs.iter().filter(|run| !manifest.contains(&run.number)));
     if unknown.is_empty() {
         return note;
     }
     let contradicted_by =
-        format!("its manifest has removed {} (the files still exist)", listed(&unknown));
+        format!("its manifest has removed {} (the files still exist)", format_runs(&unknown));
     note.contradicted_by(contradicted_by).files(unknown)
 }
 
@@ -67,11 +67,11 @@ pub(super) fn dropped<'a>(
     version: &KeyVersion<'_>,
     older: impl Iterator<Item = &'a Rc<Run>>,
 ) -> Note {
-    let (what, key) =
-        (if version.value.is_none() { "deletion" } else { "newest value" }, key(version.key));
-    let older = numbers(older.filter(|run| may_have(run, version.key)));
-    let contradicted_by = format!("{} may have an older value of it", listed(&older));
-    decided(format!("drops the {what} of key {key}"), key, (older, contradicted_by))
+    let kind = if version.value.is_none() { "deletion" } else { "newest value" };
+    let key = decode_key(version.key);
+    let older = file_numbers(older.filter(|run| may_have(run, version.key)));
+    let contradicted_by = format!("{} may have an older value of it", format_runs(&older));
+    key_note(format!("drops the {kind} of key {key}"), key, older, contradicted_by)
 }
 
 fn may_have(run: &Run, key: &[u8]) -> bool {
@@ -79,22 +79,26 @@ fn may_have(run: &Run, key: &[u8]) -> bool {
 }
 
 /// The runs that were read for a key. A correct search finds the newest value, and skips the runs that a filter rules out.
-pub(super) fn lookup(wanted: &[u8], all: &[Rc<Run>], read: &[&Rc<Run>], is_there: bool) -> Note {
-    let name = key(wanted);
-    let Some(last) = read.last().filter(|_| is_there) else {
-        let needlessly_read = numbers(read.iter().copied().filter(|run| !may_have(run, wanted)));
+pub(super) fn lookup(wanted: &[u8], all: &[Rc<Run>], read: &[&Rc<Run>], is_found: bool) -> Note {
+    let name = decode_key(wanted);
+    let Some(last) = read.last().filter(|_| is_found) else {
+        let needlessly_read =
+            file_numbers(read.iter().copied().filter(|run| !may_have(run, wanted)));
         let contradicted_by =
             format!("{} of the bloom filters had excluded it", needlessly_read.len());
-        let read = listed(&numbers(read.iter().copied()));
+        let read = format_runs(&file_numbers(read.iter().copied()));
         let text = format!("looks for key {name} in {read}, and finds no value");
-        return decided(text, name, (needlessly_read, contradicted_by));
+        return key_note(text, name, needlessly_read, contradicted_by);
     };
     let is_newer = |run: &&Rc<Run>| {
-        let order = (run.level(), last.newest()) < (last.level(), run.newest());
-        order && may_have(run, wanted) && read.iter().all(|read| read.number != run.number)
+        let is_earlier_in_search =
+            (run.level(), Reverse(run.newest())) < (last.level(), Reverse(last.newest()));
+        is_earlier_in_search
+            && may_have(run, wanted)
+            && read.iter().all(|read| read.number != run.number)
     };
-    let newer = numbers(all.iter().filter(is_newer));
-    let contradicted_by = format!("{} may have a newer one", listed(&newer));
+    let newer = file_numbers(all.iter().filter(is_newer));
+    let contradicted_by = format!("{} may have a newer one", format_runs(&newer));
     let text = format!("finds the value of key {name} in run {}", last.number.0);
-    decided(text, name, (newer, contradicted_by))
+    key_note(text, name, newer, contradicted_by)
 }

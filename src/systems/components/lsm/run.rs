@@ -78,11 +78,11 @@ impl RunIndex {
 }
 
 #[derive(Debug)]
-pub(super) enum Found {
+pub(super) enum RunLookup {
     Value(Vec<u8>),
     Tombstone,
     /// The run has no version of the key that the snapshot sees, but an older run may.
-    Nothing,
+    NotFound,
 }
 
 #[derive(Debug)]
@@ -152,48 +152,48 @@ impl Run {
         disk: &mut Disk<'_>,
         key: &[u8],
         snapshot: LogIndex,
-    ) -> Result<Found, DiskError> {
-        let wanted = (key, Reverse(snapshot));
-        let block = self.block_of(wanted);
+    ) -> Result<RunLookup, DiskError> {
+        let target = (key, Reverse(snapshot));
+        let block = self.find_block(target);
         if block == self.index.blocks.len() {
-            return Ok(Found::Nothing);
+            return Ok(RunLookup::NotFound);
         }
         let versions = self.read(disk, block, block + 1)?;
         let mut position = 0;
         while let Some((version, next)) = decode(&versions, position) {
-            if version.position() >= wanted {
+            if version.position() >= target {
                 return Ok(match version.value {
-                    _ if version.key != key => Found::Nothing,
-                    Some(value) => Found::Value(value.to_vec()),
-                    None => Found::Tombstone,
+                    _ if version.key != key => RunLookup::NotFound,
+                    Some(value) => RunLookup::Value(value.to_vec()),
+                    None => RunLookup::Tombstone,
                 });
             }
             position = next;
         }
-        Ok(Found::Nothing)
+        Ok(RunLookup::NotFound)
     }
 
     /// The first block that may have the wanted version or a later one.
-    fn block_of(&self, wanted: (&[u8], Reverse<LogIndex>)) -> usize {
+    fn find_block(&self, target: (&[u8], Reverse<LogIndex>)) -> usize {
         let blocks = &self.index.blocks;
-        blocks.partition_point(|block| (&*block.last_key, Reverse(block.last_sequence)) < wanted)
+        blocks.partition_point(|block| (&*block.last_key, Reverse(block.last_sequence)) < target)
     }
 
-    fn begin_of(&self, block: usize) -> u64 {
+    fn block_offset(&self, block: usize) -> u64 {
         block.checked_sub(1).map_or(0, |previous| self.index.blocks[previous].end)
     }
 
     /// Reads several blocks, and removes their checksums.
     fn read(&self, disk: &mut Disk<'_>, from: usize, to: usize) -> Result<Vec<u8>, DiskError> {
-        let begin = self.begin_of(from);
-        let mut bytes = vec![0; (self.begin_of(to) - begin) as usize];
+        let begin = self.block_offset(from);
+        let mut bytes = vec![0; (self.block_offset(to) - begin) as usize];
         if disk.read(self.file, begin, &mut bytes)? < bytes.len() {
             return Err(DiskError::Read);
         }
         let mut end_of_versions = 0;
         for block in from..to {
-            let start = (self.begin_of(block) - begin) as usize;
-            let end = (self.begin_of(block + 1) - begin) as usize - CHECKSUM_BYTES;
+            let start = (self.block_offset(block) - begin) as usize;
+            let end = (self.block_offset(block + 1) - begin) as usize - CHECKSUM_BYTES;
             let checksum = crc32c::crc32c(&bytes[start..end]).to_le_bytes();
             if bytes[end..end + CHECKSUM_BYTES] != checksum {
                 return Err(DiskError::Read);
@@ -211,14 +211,14 @@ fn read_index(disk: &mut Disk<'_>, file: FileId) -> Result<Option<RunIndex>, Dis
     let mut footer = [0; FOOTER_BYTES];
     let Some(index_end) = len.checked_sub(FOOTER_BYTES as u64) else { return Ok(None) };
     disk.read(file, index_end, &mut footer)?;
-    let number =
-        |offset: usize| u32::from_le_bytes(footer[offset..offset + 4].try_into().expect("4"));
-    let begin = index_end.checked_sub(u64::from(number(0)));
+    let u32_at =
+        |offset: usize| u32::from_le_bytes(footer[offset..offset + 4].try_into().expect("4 bytes"));
+    let begin = index_end.checked_sub(u64::from(u32_at(0)));
     let Some(begin) = begin.filter(|_| footer[8..] == *MAGIC) else { return Ok(None) };
-    let mut index = vec![0; number(0) as usize];
+    let mut index = vec![0; u32_at(0) as usize];
     disk.read(file, begin, &mut index)?;
-    let is_whole = crc32c::crc32c(&index) == number(4);
-    Ok(if is_whole { RunIndex::decode(&index) } else { None })
+    let is_intact = crc32c::crc32c(&index) == u32_at(4);
+    Ok(if is_intact { RunIndex::decode(&index) } else { None })
 }
 
 fn encode(block: &mut Vec<u8>, version: KeyVersion<'_>) {
@@ -234,8 +234,9 @@ fn encode(block: &mut Vec<u8>, version: KeyVersion<'_>) {
 fn decode(versions: &[u8], offset: usize) -> Option<(KeyVersion<'_>, usize)> {
     let (header, rest) = versions[offset..].split_at_checked(16)?;
     let (lengths, sequence) = header.split_at(8);
-    let length =
-        |offset: usize| u32::from_le_bytes(lengths[offset..offset + 4].try_into().expect("4"));
+    let length = |offset: usize| {
+        u32::from_le_bytes(lengths[offset..offset + 4].try_into().expect("4 bytes"))
+    };
     let sequence = LogIndex(u64::from_le_bytes(sequence.try_into().expect("8 bytes")));
     let (key, rest) = rest.split_at(length(0) as usize);
     let value = (length(4) != TOMBSTONE).then(|| &rest[..length(4) as usize]);
@@ -250,7 +251,8 @@ pub(super) struct RunBuilder {
     block_begin: usize,
     blocks: Vec<Block>,
     first_key: Box<[u8]>,
-    last: (Vec<u8>, LogIndex),
+    last_key: Vec<u8>,
+    last_sequence: LogIndex,
     newest: LogIndex,
     keys: Vec<KeyHash>,
 }
@@ -261,12 +263,12 @@ impl RunBuilder {
         if self.keys.is_empty() {
             self.first_key = key.into();
         }
-        if self.keys.is_empty() || self.last.0 != key {
+        if self.keys.is_empty() || self.last_key != key {
             self.keys.push(KeyHash::of(key));
-            self.last.0.clear();
-            self.last.0.extend_from_slice(key);
+            self.last_key.clear();
+            self.last_key.extend_from_slice(key);
         }
-        self.last.1 = sequence;
+        self.last_sequence = sequence;
         self.newest = self.newest.max(sequence);
         encode(&mut self.bytes, version);
         if self.bytes.len() - self.block_begin >= BLOCK_BYTES {
@@ -278,8 +280,8 @@ impl RunBuilder {
         let checksum = crc32c::crc32c(&self.bytes[self.block_begin..]);
         self.bytes.extend_from_slice(&checksum.to_le_bytes());
         self.block_begin = self.bytes.len();
-        let (end, last_key) = (self.bytes.len() as u64, Box::from(&*self.last.0));
-        self.blocks.push(Block { end, last_key, last_sequence: self.last.1 });
+        let (end, last_key) = (self.bytes.len() as u64, Box::from(&*self.last_key));
+        self.blocks.push(Block { end, last_key, last_sequence: self.last_sequence });
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -294,7 +296,8 @@ impl RunBuilder {
     pub(super) fn write(
         mut self,
         disk: &mut Disk<'_>,
-        (path, number): (&str, FileNumber),
+        path: &str,
+        number: FileNumber,
         level: u8,
     ) -> Result<Run, DiskError> {
         if self.block_begin < self.bytes.len() {
@@ -327,7 +330,7 @@ pub(super) struct Cursor {
 
 impl Cursor {
     /// A cursor at the first of these sorted versions.
-    pub(super) fn of<'a>(versions: impl Iterator<Item = KeyVersion<'a>>) -> Self {
+    pub(super) fn from_versions<'a>(versions: impl Iterator<Item = KeyVersion<'a>>) -> Self {
         let mut bytes = Vec::new();
         versions.for_each(|version| encode(&mut bytes, version));
         let next = decode(&bytes, 0).map_or(0, |(_, next)| next);
@@ -336,7 +339,7 @@ impl Cursor {
 
     /// A cursor at the first version whose key is not before `key`.
     pub(super) fn seek(disk: &mut Disk<'_>, run: Rc<Run>, key: &[u8]) -> Result<Self, DiskError> {
-        let block = run.block_of((key, Reverse(LogIndex(u64::MAX))));
+        let block = run.find_block((key, Reverse(LogIndex(u64::MAX))));
         let mut cursor = Self { run: Some((run, block)), versions: Vec::new(), offset: 0, next: 0 };
         cursor.advance(disk)?;
         while cursor.current().is_some_and(|version| version.key < key) {
@@ -355,7 +358,7 @@ impl Cursor {
             && let Some((run, block)) = &mut self.run
             && *block < run.index.blocks.len()
         {
-            let begin = run.begin_of(*block);
+            let begin = run.block_offset(*block);
             let blocks = &run.index.blocks;
             let to = blocks.partition_point(|block| block.end <= begin + CHUNK_BYTES);
             let to = to.max(*block + 1);
@@ -394,9 +397,9 @@ impl Merge {
             self.cursors.remove(0);
             return Ok(());
         }
-        let here = position(first);
-        let before = others.iter().take_while(|other| position(other) < here).count();
-        self.cursors[..=before].rotate_left(1);
+        let first_position = position(first);
+        let smaller = others.iter().take_while(|other| position(other) < first_position).count();
+        self.cursors[..=smaller].rotate_left(1);
         Ok(())
     }
 }

@@ -16,7 +16,7 @@ use std::cmp::Reverse;
 use std::rc::Rc;
 
 use crate::components::lsm::manifest_log::ManifestLog;
-use crate::components::lsm::run::{Cursor, Found, Merge, Run, RunBuilder};
+use crate::components::lsm::run::{Cursor, Merge, Run, RunBuilder, RunLookup};
 use crate::components::lsm::{LsmOptions, LsmRules, OpenError, notes};
 use crate::components::storage::StorageStart;
 use crate::kernel::ids::LogIndex;
@@ -71,10 +71,10 @@ pub struct LsmTree {
     memtable: Memtable,
     /// The live runs, in search order.
     runs: Vec<Rc<Run>>,
-    last_number: FileNumber,
+    last_file_number: FileNumber,
     compaction: Option<Compaction>,
-    /// Whether the last step was a flush, so that a merge is next.
-    has_flushed: bool,
+    /// Flushes and merges take turns.
+    last_step_flushed: bool,
     /// Whether the last merge was aborted by a read error.
     is_blocked: bool,
     /// The open snapshots, in ascending order.
@@ -93,21 +93,21 @@ impl LsmTree {
         start: StorageStart,
     ) -> Result<Self, OpenError> {
         let options = LsmOptions { memtable_bytes: options.memtable_bytes.max(1), ..options };
-        let manifest = ManifestLog::open(disk, manifest_of(&options), start)?;
+        let manifest = ManifestLog::open(disk, manifest_directory(&options), start)?;
         match disk.create_directory(&options.directory) {
             Ok(()) | Err(DiskError::Exists) => disk.sync_directory("")?,
             Err(error) => return Err(error.into()),
         }
-        let last_number = manifest.files.last_number;
+        let last_file_number = manifest.files.last_number;
         let mut tree = Self {
             options,
             rules,
             manifest,
             memtable: Memtable::default(),
             runs: Vec::new(),
-            last_number,
+            last_file_number,
             compaction: None,
-            has_flushed: false,
+            last_step_flushed: false,
             is_blocked: false,
             snapshots: Vec::new(),
         };
@@ -120,11 +120,11 @@ impl LsmTree {
         let mut runs = Vec::new();
         let mut missing = self.manifest.files.numbers.clone();
         for name in disk.list(&self.options.directory)? {
-            let Some(number) = name.strip_suffix(".run").and_then(|it| it.parse().ok()) else {
+            let Some(number) = name.strip_suffix(".run").and_then(|stem| stem.parse().ok()) else {
                 continue;
             };
             let number = FileNumber(number);
-            self.last_number = self.last_number.max(number);
+            self.last_file_number = self.last_file_number.max(number);
             let path = self.path(number);
             let run = if (self.rules.is_live)(&self.manifest.files, number) {
                 Run::open(disk, &path, number)?
@@ -142,7 +142,7 @@ impl LsmTree {
             }
         }
         if !runs.is_empty() {
-            disk.note(|| notes::start(&runs, &self.manifest.files.numbers));
+            disk.note(|| notes::opened(&runs, &self.manifest.files.numbers));
         }
         self.replace_runs(&[], runs);
         if missing.is_empty() { Ok(()) } else { Err(OpenError::Lost("a sorted run is damaged")) }
@@ -159,7 +159,7 @@ impl LsmTree {
     /// # Errors
     /// Disk errors.
     pub fn delete(disk: &mut Disk<'_>, options: &LsmOptions) -> Result<(), DiskError> {
-        for directory in [manifest_of(options), options.directory.clone()] {
+        for directory in [manifest_directory(options), options.directory.clone()] {
             let names = match disk.list(&directory) {
                 Err(DiskError::NotFound) => continue,
                 names => names?,
@@ -207,9 +207,9 @@ impl LsmTree {
             if (self.rules.may_contain)(run.filter(), hash) {
                 read.push(run);
                 match run.get(disk, key, snapshot)? {
-                    Found::Nothing => continue,
-                    Found::Tombstone => {}
-                    Found::Value(found) => value = Some(found),
+                    RunLookup::NotFound => continue,
+                    RunLookup::Tombstone => {}
+                    RunLookup::Value(found) => value = Some(found),
                 }
                 break;
             }
@@ -230,10 +230,12 @@ impl LsmTree {
         (from, to): (&[u8], Option<&[u8]>),
         snapshot: LogIndex,
     ) -> Result<Vec<Pair>, DiskError> {
-        let is_inside = |key: &[u8]| to.is_none_or(|to| key < to);
-        let recent = self.memtable.versions_from(from).take_while(|it| is_inside(it.key));
-        let mut cursors = vec![Cursor::of(recent)];
-        for run in self.runs.iter().filter(|it| from <= it.last_key() && is_inside(it.first_key()))
+        let is_before_end = |key: &[u8]| to.is_none_or(|to| key < to);
+        let recent =
+            self.memtable.versions_from(from).take_while(|version| is_before_end(version.key));
+        let mut cursors = vec![Cursor::from_versions(recent)];
+        for run in
+            self.runs.iter().filter(|run| from <= run.last_key() && is_before_end(run.first_key()))
         {
             cursors.push(Cursor::seek(disk, run.clone(), from)?);
         }
@@ -241,7 +243,7 @@ impl LsmTree {
         let mut pairs = Vec::new();
         let mut last_key: Option<Vec<u8>> = None;
         while let Some(KeyVersion { key, sequence, value }) = merge.current()
-            && is_inside(key)
+            && is_before_end(key)
         {
             if sequence <= snapshot && last_key.as_deref() != Some(key) {
                 last_key = Some(key.to_vec());
@@ -269,7 +271,7 @@ impl LsmTree {
     /// Whether there is work for [`step`](Self::step).
     #[must_use]
     pub fn wants_step(&self) -> bool {
-        self.is_full() || self.compaction.is_some() || self.inputs().is_some()
+        self.is_full() || self.compaction.is_some() || self.pick_compaction().is_some()
     }
 
     /// Whether the memtable is full.
@@ -278,9 +280,9 @@ impl LsmTree {
         self.memtable.bytes() >= self.options.memtable_bytes
     }
 
-    /// Whether the memtable is far above its maximum size.
+    /// Whether writes must wait for a flush, because the memtable has reached four times its full size.
     #[must_use]
-    pub const fn is_late(&self) -> bool {
+    pub const fn must_stall_writes(&self) -> bool {
         self.memtable.bytes() >= 4 * self.options.memtable_bytes
     }
 
@@ -305,19 +307,19 @@ impl LsmTree {
     }
 
     fn flush_or_merge(&mut self, disk: &mut Disk<'_>) -> Result<Option<CompactionStep>, DiskError> {
-        let wants_merge = self.compaction.is_some() || self.inputs().is_some();
+        let wants_merge = self.compaction.is_some() || self.pick_compaction().is_some();
         // A merge takes one step for each run that it writes. If each of these steps allowed a flush, level 0 would grow without
         // limit.
         let has_room = self.is_blocked || self.level_0_runs() < LEVEL_0_RUNS_MAX;
-        self.has_flushed = self.is_full() && !(wants_merge && (self.has_flushed || !has_room));
-        if self.has_flushed {
+        let merge_goes_first = wants_merge && (self.last_step_flushed || !has_room);
+        self.last_step_flushed = self.is_full() && !merge_goes_first;
+        if self.last_step_flushed {
             return self.flush(disk).map(Some);
         }
-        let Some(compaction) =
-            self.compaction.take().map_or_else(|| self.begin(disk), |it| Ok(Some(it)))?
-        else {
-            return Ok(None);
-        };
+        if self.compaction.is_none() {
+            self.compaction = self.start_compaction(disk)?;
+        }
+        let Some(compaction) = self.compaction.take() else { return Ok(None) };
         self.compact(disk, compaction)?;
         Ok(Some(CompactionStep::Merged))
     }
@@ -328,7 +330,7 @@ impl LsmTree {
     /// Disk errors: stop the node.
     pub fn flush(&mut self, disk: &mut Disk<'_>) -> Result<CompactionStep, DiskError> {
         let flushed = self.memtable.newest();
-        let mut merge = Merge::new(vec![Cursor::of(self.memtable.versions_from(b""))]);
+        let mut merge = Merge::new(vec![Cursor::from_versions(self.memtable.versions_from(b""))]);
         let run = self.write_run(disk, &mut merge, 0)?;
         let added: Vec<_> = run.into_iter().collect();
         disk.note(|| notes::flushed(&added));
@@ -382,9 +384,10 @@ impl LsmTree {
         if builder.is_empty() {
             return Ok(None);
         }
-        self.last_number.0 += 1;
-        let file = (&*self.path(self.last_number), self.last_number);
-        builder.write(disk, file, level).map(|run| Some(Rc::new(run)))
+        self.last_file_number.0 += 1;
+        let run =
+            builder.write(disk, &self.path(self.last_file_number), self.last_file_number, level)?;
+        Ok(Some(Rc::new(run)))
     }
 
     /// Whether an older run outside the merge may have the key.
@@ -407,7 +410,7 @@ impl LsmTree {
             removed: removed.iter().map(|run| run.number).collect(),
             flushed,
         };
-        self.manifest.record(disk, &edit)?;
+        self.manifest.log_and_apply(disk, &edit)?;
         self.replace_runs(removed, added);
         for run in removed {
             run.close(disk);
@@ -424,8 +427,8 @@ impl LsmTree {
         self.runs.sort_by_key(|run| search_order(run.level(), run.newest(), run.number));
     }
 
-    fn begin(&mut self, disk: &mut Disk<'_>) -> Result<Option<Compaction>, DiskError> {
-        let Some((inputs, level)) = self.inputs() else { return Ok(None) };
+    fn start_compaction(&mut self, disk: &mut Disk<'_>) -> Result<Option<Compaction>, DiskError> {
+        let Some((inputs, level)) = self.pick_compaction() else { return Ok(None) };
         let cursors: Result<_, _> =
             inputs.iter().map(|run| Cursor::seek(disk, run.clone(), b"")).collect();
         let merge = Merge::new(cursors?);
@@ -434,29 +437,29 @@ impl LsmTree {
 
     /// Chooses the runs to merge, and the level of the result. The level that is fullest relative to its maximum size comes
     /// first. The inputs are its oldest run (in level 0, all runs), and all overlapping runs of the next level.
-    fn inputs(&self) -> Option<(Vec<Rc<Run>>, u8)> {
-        let of_level = |level: u8| self.runs.iter().filter(move |run| run.level() == level);
+    fn pick_compaction(&self) -> Option<(Vec<Rc<Run>>, u8)> {
+        let runs_in = |level: u8| self.runs.iter().filter(move |run| run.level() == level);
         // The fill ratio in thousandths, and the level.
         let mut fullest = (1_000 * self.level_0_runs() as u64 / LEVEL_0_RUNS as u64, 0);
         let mut bytes_max = self.options.memtable_bytes as u64;
         for level in 1..LEVEL_MAX {
             bytes_max = bytes_max.saturating_mul(self.options.growth).max(1);
-            let bytes: u64 = of_level(level).map(|run| run.bytes()).sum();
+            let bytes: u64 = runs_in(level).map(|run| run.bytes()).sum();
             fullest = fullest.max((1_000 * bytes / bytes_max, level));
         }
         let (fullness, level) = fullest;
         if fullness < 1_000 {
             return None;
         }
-        let mut upper: Vec<_> = match level {
-            0 => of_level(0).cloned().collect(),
-            _ => of_level(level).min_by_key(|run| run.number).cloned().into_iter().collect(),
+        let mut inputs: Vec<_> = match level {
+            0 => runs_in(0).cloned().collect(),
+            _ => runs_in(level).min_by_key(|run| run.number).cloned().into_iter().collect(),
         };
-        let first = upper.iter().map(|run| run.first_key()).min()?.to_vec();
-        let last = upper.iter().map(|run| run.last_key()).max()?.to_vec();
+        let first = inputs.iter().map(|run| run.first_key()).min()?.to_vec();
+        let last = inputs.iter().map(|run| run.last_key()).max()?.to_vec();
         let overlaps = |run: &&Rc<Run>| *run.first_key() <= *last && *first <= *run.last_key();
-        upper.extend(of_level(level + 1).filter(overlaps).cloned());
-        Some((upper, level + 1))
+        inputs.extend(runs_in(level + 1).filter(overlaps).cloned());
+        Some((inputs, level + 1))
     }
 
     /// Writes the next output of a merge, and installs the outputs after the last one.
@@ -489,7 +492,7 @@ impl LsmTree {
     }
 }
 
-fn manifest_of(options: &LsmOptions) -> String {
+fn manifest_directory(options: &LsmOptions) -> String {
     format!("{}-manifest", options.directory)
 }
 

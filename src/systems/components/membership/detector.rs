@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::components::membership::Ctx;
 use crate::components::membership::options::{OnSuspicion, Settings};
-use crate::components::membership::pace::PingPace;
+use crate::components::membership::ping_rate::PingRate;
 use crate::kernel::ids::NodeId;
 use crate::kernel::random::Stream;
 use crate::kernel::time::LocalTime;
@@ -18,28 +18,25 @@ use crate::patterns::swim::Swim;
 /// The failure detector, with its parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DetectorOptions {
-    /// A node counts as failed after this time without news.
+    /// A node counts as failed if its record does not change for this time.
     FixedTimeout(Duration),
     /// A node counts as failed when its phi exceeds this threshold.
     PhiAccrual(u64),
-    /// SWIM, with the number of nodes that are asked to ping a silent one.
+    /// SWIM, with the number of nodes that send an indirect ping (the paper's k).
     Swim(usize),
 }
 
-/// A running failure detector.
 #[derive(Clone, Debug)]
-pub enum Detector {
+pub(super) enum Detector {
     /// The same timeout for all nodes.
     FixedTimeout(HeartbeatMonitor),
     /// One detector for each node.
     PhiAccrual(Vec<PhiAccrual>),
     /// SWIM, and the number of concurrent pings.
-    Swim(Swim, PingPace),
+    Swim(Swim, PingRate),
 }
 
 impl Detector {
-    /// Starts the detector.
-    #[must_use]
     pub fn start(settings: &Settings, ctx: &Ctx<'_>) -> Self {
         let (nodes, now) = (ctx.cluster_size(), ctx.now());
         match settings.detector {
@@ -57,19 +54,18 @@ impl Detector {
                     OnSuspicion::AwaitRefutation => settings.refutation_time(nodes),
                     OnSuspicion::CountAsFailed => Duration::ZERO,
                 };
-                Self::Swim(Swim::new(ctx.id(), nodes, timeout), PingPace::default())
+                Self::Swim(Swim::new(ctx.id(), nodes, timeout), PingRate::default())
             }
         }
     }
 
     /// Whether members must change their record in each round.
-    #[must_use]
     pub const fn needs_heartbeats(&self) -> bool {
         !matches!(self, Self::Swim(..))
     }
 
     /// A newer record of `node` arrived, with this incarnation.
-    pub fn received(&mut self, node: NodeId, incarnation: u64, now: LocalTime) {
+    pub fn on_record(&mut self, node: NodeId, incarnation: u64, now: LocalTime) {
         match self {
             Self::FixedTimeout(monitor) => monitor.restart(node, now),
             Self::PhiAccrual(nodes) => nodes[node.index()].received(now),
@@ -77,8 +73,6 @@ impl Detector {
         }
     }
 
-    /// Whether a node has failed.
-    #[must_use]
     pub fn has_failed(&self, node: NodeId, now: LocalTime) -> bool {
         match self {
             Self::FixedTimeout(monitor) => monitor.suspects(node, now),
@@ -89,19 +83,18 @@ impl Detector {
 
     /// Starts a period, and returns the nodes to ping.
     pub fn ping_next(&mut self, others: usize, random: &mut Stream) -> Vec<NodeId> {
-        let Self::Swim(swim, pace) = self else { return Vec::new() };
-        let count = pace.next(swim.unanswered().len(), others);
+        let Self::Swim(swim, ping_rate) = self else { return Vec::new() };
+        let count = ping_rate.start_period(swim.unanswered().len(), others);
         let pinged = swim.ping_next(count, random).to_vec();
-        pace.pings(pinged.len());
+        ping_rate.set_pinged(pinged.len());
         pinged
     }
 
-    /// An ack arrived.
-    pub fn acked(&mut self, node: NodeId) {
-        if let Self::Swim(swim, pace) = self
+    pub fn on_ack(&mut self, node: NodeId) {
+        if let Self::Swim(swim, ping_rate) = self
             && !swim.acked(node)
         {
-            pace.acked_late();
+            ping_rate.on_late_ack();
         }
     }
 

@@ -65,7 +65,7 @@ pub enum MembershipMessage {
     },
     /// A request to ping another node.
     PingRequest {
-        /// The silent node.
+        /// The node that sent no ack.
         target: NodeId,
     },
     /// The target is alive.
@@ -102,6 +102,6 @@ impl Message for MembershipMessage {
 pub enum Timer {
     /// The next round.
     Round,
-    /// No ack has arrived in time: asks other nodes to ping.
+    /// No ack has arrived in time: requests indirect pings.
     PingTimeout,
 }

@@ -24,7 +24,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// The time in which news reaches all members, with high probability.
+    /// The time in which a change reaches all members, with high probability.
     #[must_use]
     pub fn spreading_time(&self, nodes: usize) -> Duration {
         rounds(nodes) * self.period * 11 / 10
@@ -64,7 +64,7 @@ pub enum LeaderRule {
     LowestAddress,
 }
 
-/// The timeout for members without news.
+/// The timeout for the heartbeats of other members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TimeoutRule {
     /// It adapts to the usual intervals of each node.
@@ -76,10 +76,10 @@ pub enum TimeoutRule {
 
 /// The reaction to a pinged node that does not answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum OnSilence {
-    /// Others are asked to ping it.
+pub enum OnPingTimeout {
+    /// Other nodes ping it indirectly.
     #[default]
-    AskOthers,
+    PingIndirectly,
     /// It is suspected at once.
     Suspect,
 }
@@ -90,7 +90,7 @@ pub enum OnSuspicion {
     /// The suspected node has time to refute it.
     #[default]
     AwaitRefutation,
-    /// The node has failed at once.
+    /// The node counts as failed at once.
     CountAsFailed,
 }
 
@@ -111,10 +111,10 @@ pub struct Rules {
     pub spreading: Spreading,
     /// The rule that chooses the leader.
     pub leadership: LeaderRule,
-    /// The timeout for members without news.
+    /// The timeout for the heartbeats of other members.
     pub timeout: TimeoutRule,
     /// The reaction to a pinged node that does not answer.
-    pub on_silence: OnSilence,
+    pub on_ping_timeout: OnPingTimeout,
     /// The effect of a suspicion.
     pub on_suspicion: OnSuspicion,
     /// How a suspected node refutes the suspicion.
@@ -123,21 +123,21 @@ pub struct Rules {
 
 impl Rules {
     /// A note for the trace: why `node` is suspected, and the effect.
-    pub(super) fn suspicion(self, node: NodeId) -> Note {
-        let (text, contradicted_by) = match (self.on_silence, self.on_suspicion) {
-            (OnSilence::AskOthers, OnSuspicion::AwaitRefutation) => {
+    pub(super) fn suspicion_note(self, node: NodeId) -> Note {
+        let (text, contradicted_by) = match (self.on_ping_timeout, self.on_suspicion) {
+            (OnPingTimeout::PingIndirectly, OnSuspicion::AwaitRefutation) => {
                 let text = format!("suspects {node}, which answered no direct or indirect ping");
                 (text, String::new())
             }
-            (OnSilence::Suspect, OnSuspicion::AwaitRefutation) => {
+            (OnPingTimeout::Suspect, OnSuspicion::AwaitRefutation) => {
                 let text = format!("suspects {node} after one ping without an answer");
                 (text, "no other node was asked to ping it".into())
             }
-            (OnSilence::AskOthers, OnSuspicion::CountAsFailed) => {
+            (OnPingTimeout::PingIndirectly, OnSuspicion::CountAsFailed) => {
                 let contradicted_by = "it was suspected just now and had no time to refute this";
                 (format!("counts {node} as failed"), contradicted_by.into())
             }
-            (OnSilence::Suspect, OnSuspicion::CountAsFailed) => (
+            (OnPingTimeout::Suspect, OnSuspicion::CountAsFailed) => (
                 format!("counts {node} as failed after one ping without an answer"),
                 "no other node was asked to ping it, and it had no time to refute this".into(),
             ),

@@ -14,14 +14,14 @@ use crate::node::note::Note;
 use crate::patterns::emergent_leader::{Member, SplitDecision, View};
 
 /// The leader claims to own all keys, so the checker `ownership-cover` detects two leaders.
-const EVERYTHING: KeyRange = KeyRange { first: 0, last: u64::MAX };
+const ALL_KEYS: KeyRange = KeyRange { first: 0, last: u64::MAX };
 
 impl Membership {
     /// Adopts a newer view, or leaves the cluster if that view does not contain this node.
-    pub(super) fn consider(&mut self, view: &Rc<View>, ctx: &mut Ctx<'_>) {
+    pub(super) fn on_view(&mut self, view: &Rc<View>, ctx: &mut Ctx<'_>) {
         let me = self.me();
-        let accepts = match &self.own().view {
-            Some(own) => own.is_followed_by(view),
+        let accepts = match &self.announcement().view {
+            Some(local) => local.is_followed_by(view),
             None => view.has(me),
         };
         if !accepts || self.settings.rules.leadership == LeaderRule::LowestAddress {
@@ -36,11 +36,11 @@ impl Membership {
             self.peers[member.node.index()].member_generation = member.life;
         }
         let leader = view.leader();
-        let before = self.leader.replace(leader).filter(|&before| before != leader);
-        if let Some(before) = before {
+        let old_leader = self.leader.replace(leader).filter(|&old_leader| old_leader != leader);
+        if let Some(old_leader) = old_leader {
             ctx.mark("membership.leader-replaced");
-            if !view.has(before) {
-                ctx.claim(Claims::Left { member: before.node });
+            if !view.has(old_leader) {
+                ctx.claim(Claims::Left { member: old_leader.node });
             }
         }
         let (me, epoch) = (self.me(), Generation(view.number));
@@ -48,11 +48,11 @@ impl Membership {
         ctx.claim(Claims::Viewed { view: members, leader: leader.node });
         ctx.claim(Claim::Holds { object: VIEW, digest: members });
         if leader == me {
-            ctx.claim(Ownership::Owns { range: EVERYTHING, epoch });
-        } else if before == Some(me) {
-            ctx.claim(Ownership::Disowns { range: EVERYTHING });
+            ctx.claim(Ownership::Owns { range: ALL_KEYS, epoch });
+        } else if old_leader == Some(me) {
+            ctx.claim(Ownership::Disowns { range: ALL_KEYS });
         }
-        self.change(|own| own.view = Some(view), ctx);
+        self.update_announcement(|state| state.view = Some(view), ctx);
         for node in ctx.peers() {
             self.peers[node.index()].shares_view = self.shares_view(node);
         }
@@ -61,26 +61,25 @@ impl Membership {
     /// Leaves the cluster, and waits to be admitted again.
     pub(super) fn leave(&mut self, ctx: &mut Ctx<'_>) {
         ctx.mark("membership.went-down");
-        if self.own().view.as_ref().is_some_and(|view| view.leader().node == ctx.id()) {
-            ctx.claim(Ownership::Disowns { range: EVERYTHING });
+        if self.announcement().view.as_ref().is_some_and(|view| view.leader().node == ctx.id()) {
+            ctx.claim(Ownership::Disowns { range: ALL_KEYS });
         }
         let generation = new_generation(ctx).max(self.me().life + 1);
         self.records.begin_generation(generation);
         self.peers.iter_mut().for_each(|peer| peer.member_generation = 0);
         ctx.claim(Claim::Holds { object: VIEW, digest: 0 });
-        self.change(|own| own.view = None, ctx);
+        self.update_announcement(|state| state.view = None, ctx);
     }
 
     /// Whether `node` has the same view as this node, or an older one that it will replace by this node's view. If not, it may
     /// belong to another cluster that formed at the same time, although this node's view lists it.
     pub(super) fn shares_view(&self, node: NodeId) -> bool {
         let view = |node| self.records.get(node).and_then(|record| record.state.view.as_ref());
-        let (Some(theirs), Some(own)) = (view(node), view(self.me().node)) else { return false };
-        theirs.number == own.number || theirs.is_followed_by(own)
+        let (Some(remote), Some(local)) = (view(node), view(self.me().node)) else { return false };
+        remote.number == local.number || remote.is_followed_by(local)
     }
 
-    /// The nodes that are not reachable, in ascending order.
-    fn missing(&self, ctx: &Ctx<'_>) -> Vec<NodeId> {
+    fn unreachable_nodes(&self, ctx: &Ctx<'_>) -> Vec<NodeId> {
         let peers = self.peers.iter().zip(ctx.nodes());
         peers.filter(|(peer, _)| !peer.is_reachable()).map(|(_, node)| node).collect()
     }
@@ -88,36 +87,37 @@ impl Membership {
     /// Leaves the cluster if this node is in the minority. Otherwise, publishes a new view if the members have changed and this
     /// node is the oldest reachable one.
     pub(super) fn update_view(&mut self, ctx: &mut Ctx<'_>) {
-        let decision = self.split.decide(self.missing(ctx), ctx.now());
-        let view = self.own().view.clone();
+        let decision = self.split.decide(self.unreachable_nodes(ctx), ctx.now());
+        let view = self.announcement().view.clone();
         if self.settings.rules.leadership == LeaderRule::LowestAddress {
             return self.follow_lowest_address(decision, ctx);
         }
         if decision == SplitDecision::GoDown && view.is_some() {
             return self.leave(ctx);
         }
-        let newcomer = |node: &NodeId| {
+        let is_newcomer = |node: &NodeId| {
             let peer = &self.peers[node.index()];
-            peer.view == 0 && peer.member_generation != peer.life && peer.is_reachable()
+            peer.view == 0 && peer.member_generation != peer.generation && peer.is_reachable()
         };
         let members = match view {
             None if decision != SplitDecision::Stay => return,
             // All nodes wait to be admitted: the first one forms the cluster.
-            None => self.members(ctx.nodes().filter(newcomer)),
+            None => self.to_members(ctx.nodes().filter(is_newcomer)),
             Some(view) => {
-                let leaves = |member: Member| {
+                let is_leaving = |member: Member| {
                     let peer = &self.peers[member.node.index()];
                     if peer.is_reachable() {
-                        peer.life != member.life
+                        peer.generation != member.life
                     } else {
                         decision == SplitDecision::Stay
                     }
                 };
-                let oldest = view.members.iter().find(|&&member| !leaves(member));
+                let oldest = view.members.iter().find(|&&member| !is_leaving(member));
                 if oldest != Some(&self.me()) {
                     return;
                 }
-                let members = view.changed(leaves, &self.members(ctx.nodes().filter(newcomer)));
+                let members =
+                    view.changed(is_leaving, &self.to_members(ctx.nodes().filter(is_newcomer)));
                 if members == view.members {
                     return;
                 }
@@ -134,28 +134,30 @@ impl Membership {
 
     /// The naive rule: all reachable nodes are members, and the one with the lowest address leads.
     fn follow_lowest_address(&mut self, decision: SplitDecision, ctx: &mut Ctx<'_>) {
-        let live = |node: &NodeId| {
+        let is_live = |node: &NodeId| {
             let peer = &self.peers[node.index()];
-            peer.life != 0 && !peer.has_failed
+            peer.generation != 0 && !peer.has_failed
         };
-        let members = self.members(ctx.nodes().filter(live));
-        let is_new = self.own().view.as_ref().is_none_or(|view| view.members != members);
+        let members = self.to_members(ctx.nodes().filter(is_live));
+        let is_new = self.announcement().view.as_ref().is_none_or(|view| view.members != members);
         if is_new && decision != SplitDecision::Wait {
-            if let Some(before) = self.leader.filter(|it| members[0] != *it && members.contains(it))
+            if let Some(old_leader) = self.leader
+                && old_leader != members[0]
+                && members.contains(&old_leader)
             {
-                let (lowest, before) = (members[0].node, before.node);
+                let (lowest, old_leader) = (members[0].node, old_leader.node);
                 ctx.note(|| {
                     let text =
                         format!("treats {lowest} as the leader, because it has the lowest address");
-                    Note::from(text).contradicted_by(format!("{before} is alive and leads"))
+                    Note::from(text).contradicted_by(format!("{old_leader} is alive and leads"))
                 });
             }
             self.publish(members, ctx);
         }
     }
 
-    fn members(&self, nodes: impl Iterator<Item = NodeId>) -> Vec<Member> {
-        nodes.map(|node| Member { node, life: self.peers[node.index()].life }).collect()
+    fn to_members(&self, nodes: impl Iterator<Item = NodeId>) -> Vec<Member> {
+        nodes.map(|node| Member { node, life: self.peers[node.index()].generation }).collect()
     }
 
     /// Publishes a view. Each publisher has its own view numbers: of three nodes, n1 uses 3, 6, 9 ..., and n2 uses 4, 7, 10 ...

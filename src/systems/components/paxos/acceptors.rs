@@ -23,15 +23,13 @@ use crate::patterns::replicated_log::Position;
 const ACCEPTED: u8 = 1;
 /// The kind of an empty record. Each snapshot ends with one, so that it covers a higher log index than the previous snapshot.
 const EMPTY: u8 = 2;
-/// The kind of a record with a promise. Only `Updates::TaskPerRequest` writes promises to the log.
+/// The kind of a record with a promise. Only `Concurrency::TaskPerRequest` writes promises to the log.
 const PROMISED: u8 = 3;
 
-/// The state of the host after a slot.
+/// The encoded state of the host after `slot`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct HostState {
-    /// The slot.
+pub(super) struct HostSnapshot {
     pub slot: LogIndex,
-    /// The state, encoded by the host.
     pub bytes: Rc<[u8]>,
 }
 
@@ -41,11 +39,11 @@ pub(super) struct HostState {
 #[derive(Debug)]
 pub(super) struct Acceptors<C> {
     /// The acceptor of every slot without a proposal.
-    unused: Acceptor<Payload<C>>,
-    used: SortedMap<LogIndex, Acceptor<Payload<C>>>,
+    empty_slot: Acceptor<Payload<C>>,
+    by_slot: SortedMap<LogIndex, Acceptor<Payload<C>>>,
     /// The proposals through this slot are deleted: they are chosen, and covered by a snapshot.
     discarded: LogIndex,
-    numbering: Numbering,
+    encoding: BallotEncoding,
     storage: Storage,
     /// The background sync in progress, and the last proposal that it makes durable.
     syncing: Option<(DiskTicket, Position)>,
@@ -53,18 +51,16 @@ pub(super) struct Acceptors<C> {
 
 /// Converts between ballot numbers and generations, in the same way on all nodes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Numbering {
-    /// The number of nodes.
+pub(super) struct BallotEncoding {
     pub nodes: u64,
 }
 
-impl Numbering {
+impl BallotEncoding {
     /// The generation of a ballot number. The mapping is unique and keeps the order.
     pub const fn generation(self, ballot: BallotNumber) -> Generation {
         Generation(ballot.round * self.nodes + ballot.node.0 as u64)
     }
 
-    /// The ballot number of a generation.
     pub const fn ballot(self, generation: Generation) -> BallotNumber {
         let node = NodeId((generation.0 % self.nodes) as u32);
         BallotNumber { round: generation.0 / self.nodes, node }
@@ -73,56 +69,61 @@ impl Numbering {
 
 impl<C: Command> Acceptors<C> {
     /// Restores the acceptors and the newest host state from a sound disk; `None` if the content is invalid.
-    pub(super) fn recovered(
+    pub(super) fn recover(
         opened: OpenedStorage,
         nodes: usize,
-    ) -> Option<(Self, Option<HostState>)> {
+    ) -> Option<(Self, Option<HostSnapshot>)> {
         let OpenedStorage { storage, hard_state, snapshot, records, .. } = opened;
-        let numbering = Numbering { nodes: nodes as u64 };
-        let (covered, kept) = match &snapshot {
+        let encoding = BallotEncoding { nodes: nodes as u64 };
+        let (covered, decoded) = match &snapshot {
             Some(snapshot) => {
-                (snapshot.index, Some(decode_snapshot::<C>(&snapshot.body, numbering)?))
+                (snapshot.index, Some(decode_snapshot::<C>(&snapshot.body, encoding)?))
             }
             None => (LogIndex(0), None),
         };
-        let (state, accepted) = kept.unzip();
+        let (state, accepted) = decoded.unzip();
         let mut acceptors = Self {
-            unused: Acceptor::default(),
-            used: SortedMap::new(),
+            empty_slot: Acceptor::default(),
+            by_slot: SortedMap::new(),
             discarded: state.as_ref().map_or(LogIndex(0), |state| state.slot),
-            numbering,
+            encoding,
             storage,
             syncing: None,
         };
         for (slot, proposal) in accepted.unwrap_or_default() {
             acceptors.accept_in_memory(slot, proposal);
         }
-        for record in records.iter().filter(|it| it.index > covered && it.kind == ACCEPTED) {
+        for record in
+            records.iter().filter(|record| record.index > covered && record.kind == ACCEPTED)
+        {
             let mut reader = Reader::new(&record.payload);
             let slot = LogIndex(reader.number()?);
             let value = Payload::decode(Rc::from(reader.bytes()?))?;
             if slot > acceptors.discarded {
-                let ballot = numbering.ballot(record.generation);
+                let ballot = encoding.ballot(record.generation);
                 acceptors.accept_in_memory(slot, Proposal { ballot, value });
             }
         }
         let mut promised = hard_state.generation;
         for record in &records {
-            let number = || Reader::new(&record.payload).number().map(Generation);
-            let written = if record.kind == PROMISED { number()? } else { record.generation };
-            promised = promised.max(written);
+            promised = promised.max(match record.kind {
+                PROMISED => Generation(Reader::new(&record.payload).number()?),
+                _ => record.generation,
+            });
         }
-        promised = promised.max(snapshot.map_or(promised, |snapshot| snapshot.generation));
-        acceptors.promise_in_memory(numbering.ballot(promised));
+        if let Some(snapshot) = snapshot {
+            promised = promised.max(snapshot.generation);
+        }
+        acceptors.promise_in_memory(encoding.ballot(promised));
         Some((acceptors, state))
     }
 
     pub(super) const fn promised(&self) -> BallotNumber {
-        self.unused.promised()
+        self.empty_slot.promised()
     }
 
     pub(super) const fn generation(&self, ballot: BallotNumber) -> Generation {
-        self.numbering.generation(ballot)
+        self.encoding.generation(ballot)
     }
 
     /// Whether this node still has all accepted proposals from `first` on. Only then may it promise anything for these slots.
@@ -147,19 +148,19 @@ impl<C: Command> Acceptors<C> {
 
     /// Promises a ballot for all slots, in memory. The caller must write it to disk before it responds.
     pub(super) fn promise_in_memory(&mut self, ballot: BallotNumber) {
-        for acceptor in self.used.values_mut().chain([&mut self.unused]) {
+        for acceptor in self.by_slot.values_mut().chain([&mut self.empty_slot]) {
             // A higher promise stays in force.
             let _ = acceptor.prepare(ballot);
         }
     }
 
     pub(super) fn accepted(&self, slot: LogIndex) -> Option<&Proposal<Payload<C>>> {
-        self.used.get(&slot).and_then(Acceptor::accepted)
+        self.by_slot.get(&slot).and_then(Acceptor::accepted)
     }
 
     pub(super) fn accepted_from(&self, first: LogIndex) -> AcceptedProposals<C> {
-        let used = self.used.range(first..);
-        let accepted = used.map(|(&slot, acceptor)| Some((slot, acceptor.accepted()?.clone())));
+        let by_slot = self.by_slot.range(first..);
+        let accepted = by_slot.map(|(&slot, acceptor)| Some((slot, acceptor.accepted()?.clone())));
         accepted.flatten().collect()
     }
 
@@ -169,18 +170,21 @@ impl<C: Command> Acceptors<C> {
         slots.map_while(|slot| self.accepted(slot).map(|proposal| proposal.value.clone()))
     }
 
-    /// The last slot up to which all slots after `known` were accepted in this ballot.
-    pub(super) fn accepted_through(&self, known: LogIndex, ballot: BallotNumber) -> LogIndex {
-        let accepted = |&slot: &LogIndex| self.accepted(slot).is_some_and(|it| it.ballot == ballot);
-        let slots = std::iter::successors(Some(known.next()), |slot| Some(slot.next()));
-        slots.take_while(accepted).last().unwrap_or(known)
+    /// The last slot up to which all slots after `chosen` were accepted in this ballot.
+    pub(super) fn accepted_through(&self, chosen: LogIndex, ballot: BallotNumber) -> LogIndex {
+        let accepted = |&slot: &LogIndex| {
+            self.accepted(slot).is_some_and(|proposal| proposal.ballot == ballot)
+        };
+        let slots = std::iter::successors(Some(chosen.next()), |slot| Some(slot.next()));
+        slots.take_while(accepted).last().unwrap_or(chosen)
     }
 
     /// Accepts values for consecutive slots. The caller has checked the ballot. They are not durable yet.
     pub(super) fn accept(
         &mut self,
         ballot: BallotNumber,
-        (first, values): (LogIndex, &[Payload<C>]),
+        first: LogIndex,
+        values: &[Payload<C>],
         machine: &mut Machine<'_>,
     ) -> DiskResult {
         let mut records = Vec::with_capacity(values.len());
@@ -190,7 +194,7 @@ impl<C: Command> Acceptors<C> {
             let mut writer = Writer::default();
             writer.number(slot.0);
             writer.bytes(value.bytes());
-            records.push(self.record(ACCEPTED, records.len(), writer.finish().into()));
+            records.push(self.new_record(ACCEPTED, records.len(), writer.finish().into()));
             let (instance, generation, value) = (slot.0, self.generation(ballot), value.digest());
             machine.claim(Agreement::Accepted { instance, generation, value });
         }
@@ -198,11 +202,11 @@ impl<C: Command> Acceptors<C> {
     }
 
     fn accept_in_memory(&mut self, slot: LogIndex, proposal: Proposal<Payload<C>>) {
-        let acceptor = self.used.entry(slot).or_insert_with(|| self.unused.clone());
+        let acceptor = self.by_slot.entry(slot).or_insert_with(|| self.empty_slot.clone());
         acceptor.accept(proposal).expect("the caller has checked the ballot");
     }
 
-    fn record(&self, kind: u8, offset: usize, payload: Rc<[u8]>) -> LogRecord {
+    fn new_record(&self, kind: u8, offset: usize, payload: Rc<[u8]>) -> LogRecord {
         let index = LogIndex(self.storage.last_index().0 + 1 + offset as u64);
         LogRecord { kind, generation: self.generation(self.promised()), index, payload }
     }
@@ -236,11 +240,11 @@ impl<C: Command> Acceptors<C> {
         result: DiskResult,
     ) -> Result<Option<Position>, DiskError> {
         self.storage.sync_ended(ticket, result)?;
-        Ok(self.syncing.take_if(|(known, _)| *known == ticket).map(|(_, last)| last))
+        Ok(self.syncing.take_if(|(pending, _)| *pending == ticket).map(|(_, last)| last))
     }
 
     /// Starts to write a promise, and does not wait for the disk. After the write, the caller makes the promise with
-    /// [`promise_in_memory`](Self::promise_in_memory). Only for `Updates::TaskPerRequest`.
+    /// [`promise_in_memory`](Self::promise_in_memory). Only for `Concurrency::TaskPerRequest`.
     pub(super) fn start_promise(
         &mut self,
         ballot: BallotNumber,
@@ -248,15 +252,15 @@ impl<C: Command> Acceptors<C> {
     ) -> Result<Option<DiskTicket>, DiskError> {
         let mut writer = Writer::default();
         writer.number(self.generation(ballot).0);
-        let record = self.record(PROMISED, 0, writer.finish().into());
+        let record = self.new_record(PROMISED, 0, writer.finish().into());
         self.storage.append(&mut machine.disk(), &[record])?;
         self.storage.start_sync(&mut machine.disk())
     }
 
     /// Saves the host's state in a snapshot that replaces the log, and deletes the proposals through `discard`.
-    pub(super) fn save(
+    pub(super) fn save_snapshot(
         &mut self,
-        state: &HostState,
+        state: &HostSnapshot,
         discard: LogIndex,
         machine: &mut Machine<'_>,
     ) -> DiskResult {
@@ -270,7 +274,7 @@ impl<C: Command> Acceptors<C> {
             writer.number(self.generation(*ballot).0);
             writer.bytes(value.bytes());
         }
-        let last = self.record(EMPTY, 0, Rc::from([]));
+        let last = self.new_record(EMPTY, 0, Rc::from([]));
         let (index, generation) = (last.index, last.generation);
         let disk = &mut machine.disk();
         self.storage.append(disk, &[last])?;
@@ -279,7 +283,7 @@ impl<C: Command> Acceptors<C> {
         self.storage.save_snapshot(disk, &snapshot)?;
         self.storage.discard_through(disk, index)?;
         self.discarded = self.discarded.max(discard);
-        self.used = self.used.split_off(&self.discarded.next());
+        self.by_slot = self.by_slot.split_off(&self.discarded.next());
         Ok(())
     }
 
@@ -292,14 +296,14 @@ impl<C: Command> Acceptors<C> {
 /// Decodes the body of a snapshot; `None` if it is invalid.
 fn decode_snapshot<C: Command>(
     body: &[u8],
-    numbering: Numbering,
-) -> Option<(HostState, AcceptedProposals<C>)> {
+    encoding: BallotEncoding,
+) -> Option<(HostSnapshot, AcceptedProposals<C>)> {
     let mut reader = Reader::new(body);
-    let state = HostState { slot: LogIndex(reader.number()?), bytes: Rc::from(reader.bytes()?) };
+    let state = HostSnapshot { slot: LogIndex(reader.number()?), bytes: Rc::from(reader.bytes()?) };
     let mut accepted = SortedMap::new();
     for _ in 0..reader.count()? {
         let slot = LogIndex(reader.number()?);
-        let ballot = numbering.ballot(Generation(reader.number()?));
+        let ballot = encoding.ballot(Generation(reader.number()?));
         let value = Payload::decode(Rc::from(reader.bytes()?))?;
         accepted.insert(slot, Proposal { ballot, value });
     }

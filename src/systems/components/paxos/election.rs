@@ -18,7 +18,7 @@ use std::rc::Rc;
 use crate::claim::{Claim, Role, RoleEvent};
 use crate::components::engine::Command;
 use crate::components::paxos::messages::{AcceptedProposals, PaxosMessage};
-use crate::components::paxos::options::{PhaseOne, Updates};
+use crate::components::paxos::options::{Concurrency, PhaseOne};
 use crate::components::paxos::{Ctx, Paxos};
 use crate::kernel::ids::{LogIndex, NodeId};
 use crate::node::disk::{DiskResult, DiskTicket};
@@ -26,7 +26,7 @@ use crate::node::note::Note;
 use crate::patterns::majority_quorum::majority;
 use crate::patterns::paxos::BallotNumber;
 
-/// A promise that is being written while the acceptor handles other requests, with [`Updates::TaskPerRequest`].
+/// A promise that is being written while the acceptor handles other requests, with [`Concurrency::TaskPerRequest`].
 #[derive(Debug)]
 pub(super) struct PendingPromise<C> {
     ticket: DiskTicket,
@@ -38,22 +38,21 @@ pub(super) struct PendingPromise<C> {
 }
 
 impl<C: Command> Paxos<C> {
-    /// Handles an election timeout: starts a pre-vote.
     pub(super) fn on_election_timeout(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         self.change_role(RoleEvent::TimedOut, ctx);
         self.announce(ctx);
-        let is_answered = self.pre_votes.len() >= majority(ctx.cluster_size());
+        let majority_responded = self.pre_votes.len() >= majority(ctx.cluster_size());
         if !self.pre_votes.is_empty() {
-            self.me.back_off(is_answered);
+            self.me.back_off(majority_responded);
         }
         self.pre_votes = SortedMap::from([(self.me.id, true)]);
         let first = self.chosen.get().next();
         ctx.broadcast(&PaxosMessage::PreVote { first });
-        self.me.arm_election(ctx);
+        self.me.reset_election_timer(ctx);
         self.count_pre_votes(ctx)
     }
 
-    /// Handles a pre-vote of a node that does not know what was chosen from `first` on.
+    /// `first` is the first slot that the sender does not know to be chosen.
     pub(super) fn on_pre_vote(&self, from: NodeId, first: LogIndex, ctx: &mut Ctx<'_, C>) {
         let granted = !self.me.has_leader(ctx.now()) && self.acceptors.has_all_from(first);
         if !granted {
@@ -70,7 +69,7 @@ impl<C: Command> Paxos<C> {
         promised: BallotNumber,
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
-        self.highest = self.highest.max(promised);
+        self.highest_ballot = self.highest_ballot.max(promised);
         if self.pre_votes.is_empty() {
             return Ok(()); // a leader has appeared
         }
@@ -87,8 +86,8 @@ impl<C: Command> Paxos<C> {
     /// Phase 1a, for all slots that are not known to be chosen. The candidate writes its own promise to disk first, so it never
     /// reuses the ballot number (§2.5).
     fn start_phase_one(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
-        let ballot = self.highest.max(self.acceptors.promised()).next_for(self.me.id);
-        self.highest = ballot;
+        let ballot = self.highest_ballot.max(self.acceptors.promised()).next_for(self.me.id);
+        self.highest_ballot = ballot;
         self.change_role(RoleEvent::ElectionStarted, ctx);
         self.acceptors.promise(ballot, ctx.machine())?;
         self.announce(ctx);
@@ -100,7 +99,7 @@ impl<C: Command> Paxos<C> {
             return self.become_leader(ctx);
         }
         ctx.broadcast(&PaxosMessage::Prepare { ballot, first });
-        self.me.arm_election(ctx);
+        self.me.reset_election_timer(ctx);
         let accepted = Rc::new(self.acceptors.accepted_from(first));
         self.on_promise(self.me.id, ballot, accepted, ctx)
     }
@@ -121,10 +120,16 @@ impl<C: Command> Paxos<C> {
             return Ok(()); // the candidate is too far behind: its slots were discarded here
         }
         let accepted = Rc::new(self.acceptors.accepted_from(first));
-        if self.rules.updates == Updates::TaskPerRequest
+        if self.rules.concurrency == Concurrency::TaskPerRequest
             && let Some(ticket) = self.acceptors.start_promise(ballot, ctx.machine())?
         {
-            self.pending.push(PendingPromise { ticket, to: from, ballot, first, accepted });
+            self.pending_promises.push(PendingPromise {
+                ticket,
+                to: from,
+                ballot,
+                first,
+                accepted,
+            });
             return Ok(());
         }
         self.send_promise(from, ballot, accepted, ctx)
@@ -154,10 +159,12 @@ impl<C: Command> Paxos<C> {
         ticket: DiskTicket,
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
-        let Some(index) = self.pending.iter().position(|task| task.ticket == ticket) else {
+        let Some(index) = self.pending_promises.iter().position(|task| task.ticket == ticket)
+        else {
             return Ok(());
         };
-        let PendingPromise { to, ballot, first, accepted, .. } = self.pending.remove(index);
+        let PendingPromise { to, ballot, first, accepted, .. } =
+            self.pending_promises.remove(index);
         if self.acceptors.accepted_from(first) != *accepted {
             ctx.note(|| {
                 Note::from(format!("tells {to} what it had accepted when {to} asked"))
@@ -166,7 +173,7 @@ impl<C: Command> Paxos<C> {
         }
         if ballot > self.acceptors.promised() {
             self.change_role(RoleEvent::NewerGeneration, ctx);
-            self.me.arm_election(ctx);
+            self.me.reset_election_timer(ctx);
         }
         self.acceptors.promise_in_memory(ballot);
         self.send_promise(to, ballot, accepted, ctx)
@@ -179,11 +186,11 @@ impl<C: Command> Paxos<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
         if ballot > self.acceptors.promised() {
-            self.highest = self.highest.max(ballot);
+            self.highest_ballot = self.highest_ballot.max(ballot);
             self.change_role(RoleEvent::NewerGeneration, ctx);
             self.pre_votes.clear();
             self.acceptors.promise(ballot, ctx.machine())?;
-            self.me.arm_election(ctx);
+            self.me.reset_election_timer(ctx);
         }
         Ok(())
     }
@@ -194,11 +201,11 @@ impl<C: Command> Paxos<C> {
         ctx.send(from, PaxosMessage::Outbid { promised: self.acceptors.promised() });
     }
 
-    /// An acceptor has promised a higher ballot: steps down, and uses an even higher ballot the next time.
+    /// An acceptor has promised a higher ballot: steps down. The next election uses a ballot above it.
     pub(super) fn on_outbid(&mut self, promised: BallotNumber, ctx: &mut Ctx<'_, C>) {
-        self.highest = self.highest.max(promised);
-        let proposes = matches!(self.me.role(), Role::Candidate | Role::Leader);
-        if proposes && promised > self.acceptors.promised() {
+        self.highest_ballot = self.highest_ballot.max(promised);
+        let is_proposer = matches!(self.me.role(), Role::Candidate | Role::Leader);
+        if is_proposer && promised > self.acceptors.promised() {
             self.step_down(RoleEvent::NewerGeneration, ctx);
         }
     }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::claim::agreement::Agreement;
 use crate::claim::{Claim, RoleEvent};
 use crate::components::engine::{Command, Output};
-use crate::components::paxos::acceptors::HostState;
+use crate::components::paxos::acceptors::HostSnapshot;
 use crate::components::paxos::messages::{
     AcceptRequest, AcceptResponse, PaxosMessage, SnapshotRequest,
 };
@@ -14,7 +14,6 @@ use crate::components::paxos::{Ctx, Paxos};
 use crate::kernel::digest::Digest;
 use crate::kernel::ids::{LogIndex, NodeId};
 use crate::node::disk::{DiskError, DiskResult};
-use crate::patterns::follower_reads::Round;
 use crate::patterns::paxos::BallotNumber;
 use crate::patterns::replicated_log::Position;
 
@@ -33,16 +32,19 @@ impl<C: Command> Paxos<C> {
         let skipped = chosen.next().0.saturating_sub(request.first.0) as usize;
         if let Some(new) = request.values.get(skipped..).filter(|new| !new.is_empty()) {
             let first = LogIndex(request.first.0 + skipped as u64);
-            self.acceptors.accept(ballot, (first, new), ctx.machine())?;
+            self.acceptors.accept(ballot, first, new, ctx.machine())?;
             self.acceptors.make_durable(ctx.machine())?;
         }
         let through = self.acceptors.accepted_through(chosen, ballot);
-        self.respond(from, (request.ballot, request.round), through, ctx);
+        let sent = self.me.time(ctx.now());
+        let response =
+            AcceptResponse { ballot: request.ballot, round: request.round, through, sent };
+        ctx.send(from, PaxosMessage::Accepted(response));
         // For a chosen slot, a leader can only propose the chosen value. So a value that this node accepted from the leader, in a
         // slot through `request.chosen`, is the chosen one.
         self.learn_through(request.chosen.min(through), ctx);
         if let Some(since) = request.fresh_since
-            && since.life == self.me.life
+            && since.incarnation == self.me.incarnation
             && self.chosen.get() >= request.chosen
         {
             self.me.outputs.push_back(Output::Fresh(since.at));
@@ -59,8 +61,8 @@ impl<C: Command> Paxos<C> {
         ctx: &mut Ctx<'_, C>,
     ) -> Result<Option<BallotNumber>, DiskError> {
         let promised = self.acceptors.promised();
-        let takes_latest = self.rules.phase_one == PhaseOne::Skipped && self.leader.is_none();
-        if ballot < promised && !takes_latest {
+        let ignores_promises = self.rules.phase_one == PhaseOne::Skipped && self.leader.is_none();
+        if ballot < promised && !ignores_promises {
             self.reject(leader, ctx);
             return Ok(None);
         }
@@ -70,18 +72,6 @@ impl<C: Command> Paxos<C> {
         self.pre_votes.clear();
         self.me.on_leader_contact(ctx);
         Ok(Some(ballot.max(promised)))
-    }
-
-    fn respond(
-        &self,
-        leader: NodeId,
-        (ballot, round): (BallotNumber, Round),
-        through: LogIndex,
-        ctx: &mut Ctx<'_, C>,
-    ) {
-        let sent = self.me.time(ctx.now());
-        let response = AcceptResponse { ballot, round, through, sent };
-        ctx.send(leader, PaxosMessage::Accepted(response));
     }
 
     /// The accepted values through `chosen` are chosen: gives them to the host, in order.
@@ -103,17 +93,22 @@ impl<C: Command> Paxos<C> {
     pub(super) fn take_snapshot(&mut self, bytes: Rc<[u8]>, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let slot = self.chosen.get();
         let discard = LogIndex(slot.0.saturating_sub(self.me.options.log_kept));
-        self.save(HostState { slot, bytes }, discard, ctx)
+        self.store_snapshot(HostSnapshot { slot, bytes }, discard, ctx)
     }
 
-    fn save(&mut self, state: HostState, discard: LogIndex, ctx: &mut Ctx<'_, C>) -> DiskResult {
-        self.acceptors.save(&state, discard, ctx.machine())?;
+    fn store_snapshot(
+        &mut self,
+        state: HostSnapshot,
+        discard: LogIndex,
+        ctx: &mut Ctx<'_, C>,
+    ) -> DiskResult {
+        self.acceptors.save_snapshot(&state, discard, ctx.machine())?;
         ctx.claim(self.snapshot_claim(&state));
         self.snapshot = Some(state);
         Ok(())
     }
 
-    pub(super) fn snapshot_claim(&self, state: &HostState) -> Claim {
+    pub(super) fn snapshot_claim(&self, state: &HostSnapshot) -> Claim {
         let (index, generation) = (state.slot, self.current_generation());
         Claim::Snapshot { index, generation, state: Digest::of(&state.bytes[..]) }
     }
@@ -130,14 +125,15 @@ impl<C: Command> Paxos<C> {
             return Ok(());
         }
         if slot > self.chosen.get() {
-            self.save(HostState { slot, bytes: Rc::clone(&state) }, slot, ctx)?;
+            self.store_snapshot(HostSnapshot { slot, bytes: Rc::clone(&state) }, slot, ctx)?;
             ctx.mark("paxos.snapshot-installed");
             ctx.claim(Agreement::CaughtUp { through: slot.0 });
             self.chosen.advance(slot);
             self.me.outputs.push_back(Output::Restored(slot, state));
         }
         let through = self.acceptors.accepted_through(self.chosen.get(), ballot);
-        self.respond(from, (ballot, round), through, ctx);
+        let sent = self.me.time(ctx.now());
+        ctx.send(from, PaxosMessage::Accepted(AcceptResponse { ballot, round, through, sent }));
         Ok(())
     }
 }

@@ -7,7 +7,7 @@ use crate::claim::RoleEvent;
 use crate::claim::agreement::Agreement;
 use crate::components::engine::{Command, EngineTimer, EntryContent, Payload};
 use crate::components::leadership_proof::{LeadershipProof, PendingRead};
-use crate::components::paxos::acceptors::HostState;
+use crate::components::paxos::acceptors::HostSnapshot;
 use crate::components::paxos::messages::{
     AcceptRequest, AcceptResponse, PaxosMessage, SnapshotRequest,
 };
@@ -30,50 +30,56 @@ pub(super) struct LeaderState<C> {
     /// The last slot with a proposal.
     last: LogIndex,
     /// The last slot in which an earlier leader's value may be chosen.
-    pub inherited: LogIndex,
+    pub last_inherited: LogIndex,
     pub proof: LeadershipProof,
-    followers: SortedMap<NodeId, Follower>,
+    followers: SortedMap<NodeId, Progress>,
 }
 
 #[derive(Debug)]
-struct Follower {
+struct Progress {
     /// The next slot to send.
     next: LogIndex,
     /// Limits the messages in flight. Without a limit, a slow follower would still receive messages long after this leader has
     /// failed.
     pipeline: RequestPipeline,
-    /// Once the follower answers this round or a later one, it should have accepted everything through this slot.
+    /// Once the follower acknowledges this round or a later one, it should have accepted everything through this slot.
     expected: Option<(Round, LogIndex)>,
     /// The last slot that was sent before the current heartbeat interval.
-    sent_before: LogIndex,
+    previously_sent: LogIndex,
 }
 
-impl Follower {
+impl Progress {
     /// A follower that is assumed to know the chosen slots.
     fn new(chosen: LogIndex, window: usize) -> Self {
         Self {
             next: chosen.next(),
             pipeline: RequestPipeline::new(window),
             expected: Some((Round(1), chosen)),
-            sent_before: chosen,
+            previously_sent: chosen,
         }
     }
 
-    /// The follower has accepted everything through `through`. If it should have more, messages were lost: sends them again.
-    fn answered(&mut self, round: Round, through: LogIndex) {
+    fn on_sent(&mut self, last: LogIndex) {
+        self.next = last.next();
+        self.pipeline.sent(last);
+    }
+
+    /// The follower has accepted everything through `through`. If that is less than expected, retransmits the rest.
+    fn on_response(&mut self, round: Round, through: LogIndex) {
         self.next = self.next.max(through.next());
         self.pipeline.accepted(through);
         let expected = self.expected.take_if(|(expected, _)| round >= *expected);
         if expected.is_some_and(|(_, slot)| through < slot) {
             self.next = through.next();
-            self.sent_before = through;
+            self.previously_sent = through;
             self.pipeline.go_back();
         }
     }
 
-    fn expect(&mut self, round: Round) {
-        self.expected.get_or_insert((round, self.sent_before));
-        self.sent_before = self.next.previous();
+    /// Called at each heartbeat interval. Sets `expected`, unless an earlier expectation is still open.
+    fn expect_ack(&mut self, round: Round) {
+        self.expected.get_or_insert((round, self.previously_sent));
+        self.previously_sent = self.next.previous();
     }
 }
 
@@ -85,7 +91,7 @@ impl<C: Command> Paxos<C> {
         self.change_role(RoleEvent::ElectionWon, ctx);
         let chosen = self.chosen.get();
         let reported = promises.values().filter_map(|accepted| accepted.keys().next_back());
-        let inherited = reported.copied().max().unwrap_or(chosen).max(chosen);
+        let last_inherited = reported.copied().max().unwrap_or(chosen).max(chosen);
         let proposer = |slot: Option<LogIndex>| {
             let mut proposer = Proposer::new(ctx.cluster_size());
             for (&node, accepted) in &promises {
@@ -93,25 +99,25 @@ impl<C: Command> Paxos<C> {
             }
             proposer
         };
-        let slots = (chosen.0 + 1..=inherited.0).map(LogIndex);
+        let slots = (chosen.0 + 1..=last_inherited.0).map(LogIndex);
         let proposers: Vec<_> = slots.map(|slot| proposer(Some(slot))).collect();
         self.leader = Some(LeaderState {
             free_proposer: proposer(None),
             proposers: SortedMap::new(),
             last: chosen,
-            inherited,
+            last_inherited,
             proof: LeadershipProof::new(ctx.now()),
             followers: ctx
                 .peers()
-                .map(|peer| (peer, Follower::new(chosen, self.me.options.window)))
+                .map(|peer| (peer, Progress::new(chosen, self.me.options.window)))
                 .collect(),
         });
         self.announce(ctx);
         ctx.mark("paxos.elected");
         ctx.cancel_timer(EngineTimer::Election);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
-        let noop = || Payload::new(EntryContent::NoOp);
-        self.propose(proposers.into_iter().map(|proposer| (proposer, noop())).collect(), ctx)?;
+        let no_op = || Payload::new(EntryContent::NoOp);
+        self.propose(proposers.into_iter().map(|proposer| (proposer, no_op())).collect(), ctx)?;
         self.send_heartbeats(ctx)
     }
 
@@ -131,8 +137,8 @@ impl<C: Command> Paxos<C> {
         Ok(Some(position))
     }
 
-    /// Phase 2a, for the next slots. Each has a proposer with the promises, and the value to propose if no promise reported an
-    /// accepted one.
+    /// Phase 2a, for the next slots. Each slot has a proposer, and a fallback value for the case that no promise reported an
+    /// accepted value.
     fn propose(
         &mut self,
         proposals: Vec<(Proposer<Payload<C>>, Payload<C>)>,
@@ -142,26 +148,25 @@ impl<C: Command> Paxos<C> {
         let leader = self.leader.as_mut().expect("only a leader proposes");
         let first = leader.last.next();
         let mut values = Vec::with_capacity(proposals.len());
-        for (proposer, own) in proposals {
-            let mut is_free = true;
-            let adopted = match self.rules.on_accepted_value {
-                OnAcceptedValue::Adopt => {
-                    is_free = false;
-                    proposer.value(|| {
-                        is_free = true;
-                        own.clone()
-                    })
-                }
-                OnAcceptedValue::ProposeOwn => Some(own.clone()),
+        for (proposer, fallback) in proposals {
+            let mut is_free = false;
+            let mut use_fallback = || {
+                is_free = true;
+                fallback.clone()
             };
-            let value = adopted.expect("a majority promised");
+            let value = match self.rules.on_accepted_value {
+                OnAcceptedValue::Adopt => {
+                    proposer.value(use_fallback).expect("a majority promised")
+                }
+                OnAcceptedValue::ProposeOwn => use_fallback(),
+            };
             leader.last = leader.last.next();
             leader.proposers.insert(leader.last, proposer);
-            if value == own {
+            if value == fallback {
                 let (instance, value) = (leader.last.0, value.digest());
                 ctx.claim(Agreement::Proposed { instance, value });
             }
-            if leader.last <= leader.inherited {
+            if leader.last <= leader.last_inherited {
                 ctx.mark(if is_free { "paxos.gap-filled" } else { "paxos.value-adopted" });
             }
             values.push(value);
@@ -169,7 +174,7 @@ impl<C: Command> Paxos<C> {
         if values.is_empty() {
             return Ok(());
         }
-        self.acceptors.accept(ballot, (first, &values), ctx.machine())?;
+        self.acceptors.accept(ballot, first, &values, ctx.machine())?;
         self.start_sync(ctx)?;
         for peer in ctx.peers() {
             self.send_missing(peer, ctx);
@@ -182,7 +187,7 @@ impl<C: Command> Paxos<C> {
         let Some(leader) = &self.leader else { return Ok(()) };
         let last = Position { generation: self.current_generation(), index: leader.last };
         if self.acceptors.start_sync(last, ctx.machine())? {
-            self.accepted_by(self.me.id, last.index, ctx);
+            self.on_accepted(self.me.id, last.index, ctx);
         }
         Ok(())
     }
@@ -212,7 +217,7 @@ impl<C: Command> Paxos<C> {
         }
         let round = leader.proof.round().next();
         for follower in leader.followers.values_mut() {
-            follower.expect(round);
+            follower.expect_ack(round);
         }
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
         self.send_heartbeats(ctx)
@@ -239,15 +244,19 @@ impl<C: Command> Paxos<C> {
             return Ok(()); // a response to an earlier leader
         }
         let Some(leader) = &mut self.leader else { return Ok(()) };
-        leader.proof.answered(from, round, sent);
-        leader.followers.get_mut(&from).expect("it knows all followers").answered(round, through);
-        self.accepted_by(from, through, ctx);
+        leader.proof.on_response(from, round, sent);
+        leader
+            .followers
+            .get_mut(&from)
+            .expect("every peer is a follower")
+            .on_response(round, through);
+        self.on_accepted(from, through, ctx);
         self.send_missing(from, ctx);
         self.advance_reads(ctx)
     }
 
     /// A node has accepted everything through `through`. Values that a majority has accepted are chosen.
-    pub(super) fn accepted_by(&mut self, node: NodeId, through: LogIndex, ctx: &mut Ctx<'_, C>) {
+    pub(super) fn on_accepted(&mut self, node: NodeId, through: LogIndex, ctx: &mut Ctx<'_, C>) {
         let Some(leader) = &mut self.leader else { return };
         for (_, proposer) in leader.proposers.iter_mut().take_while(|(index, _)| **index <= through)
         {
@@ -264,60 +273,57 @@ impl<C: Command> Paxos<C> {
     /// Sends a follower the next values, as far as its window allows, or a snapshot if they are discarded.
     fn send_missing(&mut self, to: NodeId, ctx: &mut Ctx<'_, C>) {
         while let Some(leader) = &mut self.leader {
-            let follower = leader.followers.get_mut(&to).expect("it knows all followers");
+            let follower = leader.followers.get_mut(&to).expect("every peer is a follower");
             let first = follower.next;
             if first > leader.last || !follower.pipeline.has_room() {
                 return;
             }
-            let (values, state) = if self.acceptors.has_all_from(first) {
-                (self.acceptors.values_from(first).take(self.me.options.batch_max).collect(), None)
+            if self.acceptors.has_all_from(first) {
+                let values: Vec<_> =
+                    self.acceptors.values_from(first).take(self.me.options.batch_max).collect();
+                follower.on_sent(LogIndex(first.0 + values.len() as u64 - 1));
+                self.send_values(to, first, values.into(), ctx);
             } else {
-                (
-                    Vec::new(),
-                    Some(self.snapshot.clone().expect("a snapshot covers discarded slots")),
-                )
-            };
-            let sent = LogIndex(first.0 + values.len() as u64 - 1);
-            let last = state.as_ref().map_or(sent, |state| state.slot);
-            follower.next = last.next();
-            follower.pipeline.sent(last);
-            match state {
-                None => self.send_values(to, first, values.into(), ctx),
-                Some(HostState { slot, bytes: state }) => {
-                    let (ballot, round) = (self.acceptors.promised(), leader.proof.round());
-                    let request = SnapshotRequest { ballot, round, slot, state };
-                    ctx.send(to, PaxosMessage::Snapshot(request));
-                }
+                let HostSnapshot { slot, bytes: state } =
+                    self.snapshot.clone().expect("a snapshot covers discarded slots");
+                follower.on_sent(slot);
+                let (ballot, round) = (self.acceptors.promised(), leader.proof.round());
+                ctx.send(
+                    to,
+                    PaxosMessage::Snapshot(SnapshotRequest { ballot, round, slot, state }),
+                );
             }
         }
     }
 
     /// Handles a read, which needs no slot. The leader uses the last chosen slot, or the last inherited one if that is higher,
-    /// because its predecessor may have acknowledged it. A round of heartbeats that starts now proves that no majority has
+    /// because an earlier leader may have acknowledged it. A round of heartbeats that starts now proves that no majority has
     /// promised a higher ballot.
-    pub(super) fn ask_read_index(&mut self, read: PendingRead, ctx: &mut Ctx<'_, C>) -> DiskResult {
+    pub(super) fn handle_read(&mut self, read: PendingRead, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let Some(leader) = &mut self.leader else {
             self.me.forward_read(read, ctx);
             return Ok(());
         };
-        let index = self.chosen.get().max(leader.inherited);
-        if leader.proof.ask(index, read) { self.send_heartbeats(ctx) } else { Ok(()) }
+        let index = self.chosen.get().max(leader.last_inherited);
+        if leader.proof.add_read(index, read) { self.send_heartbeats(ctx) } else { Ok(()) }
     }
 
-    /// Answers the reads whose round a majority has answered, and starts the next round if other reads need it.
+    /// Answers the reads whose round a majority has acknowledged, and starts the next round if other reads need it.
     fn advance_reads(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
-        let Some(LeaderState { proof, inherited, .. }) = &mut self.leader else { return Ok(()) };
+        let Some(LeaderState { proof, last_inherited, .. }) = &mut self.leader else {
+            return Ok(());
+        };
         let me = self.me.id;
-        let answered = |node| if node == me { proof.round() } else { proof.answered_by(node) };
-        let Some(proven) = Voters::of(ctx.nodes()).decided(answered) else { return Ok(()) };
-        let is_current = self.chosen.get() >= *inherited;
+        let acked = |node| if node == me { proof.round() } else { proof.acked_round(node) };
+        let Some(proven) = Voters::of(ctx.nodes()).decided(acked) else { return Ok(()) };
+        let is_current = self.chosen.get() >= *last_inherited;
         let wants_round = self.me.serve_reads(proof, proven, is_current, ctx);
         if wants_round { self.send_heartbeats(ctx) } else { Ok(()) }
     }
 
     pub(super) fn step_down(&mut self, event: RoleEvent, ctx: &mut Ctx<'_, C>) {
         self.change_role(event, ctx);
-        self.me.arm_election(ctx);
+        self.me.reset_election_timer(ctx);
         self.announce(ctx);
     }
 }

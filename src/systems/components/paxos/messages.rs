@@ -56,12 +56,12 @@ pub enum PaxosMessage<C> {
     },
     /// A request for the slot at which a read may be served.
     ReadIndex {
-        /// The follower's number for its read.
+        /// The follower's id for the read.
         read: u64,
     },
-    /// The response to a read.
+    /// The response to `ReadIndex`.
     ReadIndexResponse {
-        /// The follower's number for its read.
+        /// The follower's id for the read.
         read: u64,
         /// The slot, proven to be current after the request arrived; `None` from a node that does not lead.
         index: Option<LogIndex>,
@@ -113,11 +113,11 @@ pub struct AcceptResponse {
 }
 
 impl<C> ReadIndexMessage for PaxosMessage<C> {
-    fn ask(read: u64) -> Self {
+    fn request(read: u64) -> Self {
         Self::ReadIndex { read }
     }
 
-    fn answer(read: u64, index: Option<LogIndex>) -> Self {
+    fn response(read: u64, index: Option<LogIndex>) -> Self {
         Self::ReadIndexResponse { read, index }
     }
 }

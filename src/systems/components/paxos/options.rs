@@ -17,15 +17,15 @@ pub enum PhaseOne {
 pub enum OnAcceptedValue {
     /// The accepted value, which may be chosen.
     Adopt,
-    /// Its own value.
+    /// A new value, which may overwrite a chosen one.
     ProposeOwn,
 }
 
 /// How an acceptor handles requests that arrive during a disk write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Updates {
+pub enum Concurrency {
     /// It finishes each request before the next.
-    OneByOne,
+    Sequential,
     /// It handles each prepare request in its own task, which reads the state first and responds after its write.
     TaskPerRequest,
 }
@@ -40,7 +40,7 @@ pub struct Rules {
     /// When promises become durable.
     pub promise_writes: WritePolicy,
     /// How an acceptor handles requests that arrive during a disk write.
-    pub updates: Updates,
+    pub concurrency: Concurrency,
 }
 
 impl Default for Rules {
@@ -49,7 +49,7 @@ impl Default for Rules {
             phase_one: PhaseOne::Promises,
             on_accepted_value: OnAcceptedValue::Adopt,
             promise_writes: WritePolicy::Through,
-            updates: Updates::OneByOne,
+            concurrency: Concurrency::Sequential,
         }
     }
 }

@@ -77,7 +77,7 @@ fn accept(ballot: BallotNumber, first: u64, commands: &[u64], chosen: u64) -> Me
 
 fn accepted(ballot: BallotNumber, round: u64, through: u64) -> Message {
     let (round, through) = (Round(round), LogIndex(through));
-    let sent = NodeTime { life: 1, at: LocalTime::ZERO };
+    let sent = NodeTime { incarnation: 1, at: LocalTime::ZERO };
     PaxosMessage::Accepted(AcceptResponse { ballot, round, through, sent })
 }
 
@@ -340,7 +340,7 @@ fn a_node_with_a_leader_refuses_a_pre_vote() {
 #[test]
 fn a_read_waits_for_a_round_that_starts_after_it() {
     let mut bench = leader();
-    let read_effects = bench.call(|engine, ctx| engine.read(7, ctx));
+    let read_effects = bench.call(|engine, ctx| engine.read_index(7, ctx));
     assert_eq!(sent(&read_effects).len(), 2, "a round starts at once: the second");
     let is_served = |effects: &[Effect]| {
         effects.contains(&Observed::Host(Output::ReadIndex(7, Some(LogIndex(0)))))

@@ -40,7 +40,7 @@ impl<C: Command> Raft<C> {
             ElectionStart::PreVote => self.start_pre_vote(ctx)?,
             ElectionStart::Vote => self.start_election(ctx)?,
         }
-        self.me.arm_election(ctx);
+        self.me.reset_election_timer(ctx);
         Ok(())
     }
 
@@ -50,18 +50,17 @@ impl<C: Command> Raft<C> {
         let responded = |node| {
             if votes.contains_key(&node) { VoteReply::Granted } else { VoteReply::Missing }
         };
-        let is_answered = self.quorum(ctx).tally(responded) == VoteResult::Won;
+        let majority_responded = self.quorum(ctx).tally(responded) == VoteResult::Won;
         if !self.votes.is_empty() {
-            self.me.back_off(is_answered);
+            self.me.back_off(majority_responded);
         }
     }
 
-    fn majority_grants(&self, ctx: &Ctx<'_, C>) -> bool {
+    fn has_won_vote(&self, ctx: &Ctx<'_, C>) -> bool {
         let vote = |node| self.votes.get(&node).copied().unwrap_or(VoteReply::Missing);
         self.quorum(ctx).tally(vote) == VoteResult::Won
     }
 
-    /// Asks whether a majority would vote for this node.
     fn start_pre_vote(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         self.request_votes(self.generation.current().next(), RaftMessage::PreVote, ctx);
         self.count_pre_votes(ctx)
@@ -107,7 +106,7 @@ impl<C: Command> Raft<C> {
         ctx: &mut Ctx<'_, C>,
     ) {
         if self.me.role() == Role::Learner {
-            return; // it has lost its votes
+            return; // a learner has forgotten its earlier votes, so it must not vote
         }
         let grants = request.generation > self.generation.current()
             && !self.me.has_leader(ctx.now())
@@ -140,9 +139,9 @@ impl<C: Command> Raft<C> {
     }
 
     fn count_pre_votes(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
-        if self.majority_grants(ctx) {
+        if self.has_won_vote(ctx) {
             self.start_election(ctx)?;
-            self.me.arm_election(ctx);
+            self.me.reset_election_timer(ctx);
         }
         Ok(())
     }
@@ -177,7 +176,7 @@ impl<C: Command> Raft<C> {
         let vote = if grants { Vote::Granted } else { Vote::Refused };
         if grants {
             ctx.claim(Claim::Vote { generation, candidate: from });
-            self.me.arm_election(ctx);
+            self.me.reset_election_timer(ctx);
         }
         ctx.send(from, RaftMessage::VoteResponse(VoteResponse { generation, vote }));
         Ok(())
@@ -201,7 +200,7 @@ impl<C: Command> Raft<C> {
     }
 
     fn count_votes(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
-        if self.majority_grants(ctx) {
+        if self.has_won_vote(ctx) {
             self.become_leader(ctx)?;
         }
         Ok(())

@@ -47,7 +47,7 @@ impl<C: Command> Raft<C> {
             self.deliver_committed(ctx)?;
         }
         if let Some(since) = request.fresh_since
-            && since.life == self.me.life
+            && since.incarnation == self.me.incarnation
             && self.delivered >= request.commit
         {
             self.me.outputs.push_back(Output::Fresh(since.at));

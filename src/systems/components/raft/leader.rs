@@ -5,7 +5,7 @@ use crate::kernel::sorted::SortedMap;
 use crate::claim::{Role, RoleEvent};
 use crate::components::engine::{Command, EngineTimer, EntryContent, Payload};
 use crate::components::leadership_proof::LeadershipProof;
-use crate::components::raft::members::MemberChange;
+use crate::components::raft::members::PendingChange;
 use crate::components::raft::messages::Voting;
 use crate::components::raft::options::{OnElection, OnQuorumLoss};
 use crate::components::raft::progress::Progress;
@@ -21,12 +21,12 @@ pub(super) struct LeaderState {
     pub progress: SortedMap<NodeId, Progress>,
     /// The heartbeat rounds, and the reads that wait for them.
     pub proof: LeadershipProof,
-    /// The index of this leader's first entry; 0 if it appended no no-op.
-    pub first_index: LogIndex,
+    /// The index of the no-op that this leader appended when it was elected; 0 if an ablation omits it.
+    pub no_op_index: LogIndex,
     /// The change of members in progress.
-    pub change: Option<MemberChange>,
+    pub change: Option<PendingChange>,
     /// The incarnations of the nodes that were proposed for readmission.
-    pub readmitting: SortedMap<NodeId, u64>,
+    pub proposed_readmissions: SortedMap<NodeId, u64>,
 }
 
 impl<C: Command> Raft<C> {
@@ -40,13 +40,13 @@ impl<C: Command> Raft<C> {
         let progress =
             others.map(|node| (node, Progress::new(next, self.me.options.window))).collect();
         let appends_no_op = self.rules.on_election == OnElection::AppendNoOp;
-        let first_index = if appends_no_op { next } else { LogIndex(0) };
+        let no_op_index = if appends_no_op { next } else { LogIndex(0) };
         self.leader = Some(LeaderState {
             progress,
             proof: LeadershipProof::new(ctx.now()),
-            first_index,
+            no_op_index,
             change: None,
-            readmitting: SortedMap::new(),
+            proposed_readmissions: SortedMap::new(),
         });
         self.announce(ctx);
         ctx.mark("raft.elected");
@@ -99,31 +99,32 @@ impl<C: Command> Raft<C> {
         if self.leader.is_none() {
             return Ok(());
         }
-        if self.rules.on_quorum_loss == OnQuorumLoss::StepDown && !self.reaches_majority(ctx) {
+        if self.rules.on_quorum_loss == OnQuorumLoss::StepDown && !self.is_quorum_active(ctx) {
             ctx.mark("raft.check-quorum-stepped-down");
             self.step_down(RoleEvent::QuorumLost, ctx);
             return Ok(());
         }
-        self.abandon_late_change(ctx);
+        self.expire_change(ctx);
         self.retry_unanswered(ctx);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
         self.send_heartbeats(ctx)
     }
 
     /// Check quorum (dissertation §6.2): whether a majority responded within the maximum election timeout.
-    fn reaches_majority(&self, ctx: &Ctx<'_, C>) -> bool {
+    fn is_quorum_active(&self, ctx: &Ctx<'_, C>) -> bool {
         let reachable = self.reachable(ctx);
         let Some(leader) = &self.leader else { return false };
-        let is_voter =
-            |node| leader.progress.get(&node).is_none_or(|it| it.voting == Voting::Voter);
-        let hears = |node| {
+        let is_voter = |node| {
+            leader.progress.get(&node).is_none_or(|progress| progress.voting == Voting::Voter)
+        };
+        let is_active = |node| {
             if reachable.contains(node) && is_voter(node) {
                 VoteReply::Granted
             } else {
                 VoteReply::Missing
             }
         };
-        self.quorum(ctx).tally(hears) == VoteResult::Won
+        self.quorum(ctx).tally(is_active) == VoteResult::Won
     }
 
     pub(super) fn step_down(&mut self, event: RoleEvent, ctx: &mut Ctx<'_, C>) {

@@ -21,7 +21,7 @@ const ENTRY: u8 = 1;
 ///
 /// Invariant: `durable <= last_index()`. Under `WritePolicy::Back`, entries through `durable` may exist only in the cache.
 #[derive(Debug)]
-pub(crate) struct DurableLog<C> {
+pub(crate) struct LogStore<C> {
     log: ReplicatedLog<Payload<C>>,
     storage: Storage,
     durable: LogIndex,
@@ -29,7 +29,7 @@ pub(crate) struct DurableLog<C> {
     syncing: Option<(DiskTicket, Option<LogIndex>)>,
 }
 
-impl<C> Deref for DurableLog<C> {
+impl<C> Deref for LogStore<C> {
     type Target = ReplicatedLog<Payload<C>>;
 
     fn deref(&self) -> &Self::Target {
@@ -37,19 +37,17 @@ impl<C> Deref for DurableLog<C> {
     }
 }
 
-impl<C: Command> DurableLog<C> {
+impl<C: Command> LogStore<C> {
     /// A log that was read from its disk: all of it is durable.
     pub(crate) fn new(log: ReplicatedLog<Payload<C>>, storage: Storage) -> Self {
         let durable = log.last_index();
         Self { log, storage, durable, syncing: None }
     }
 
-    /// The last durable index of the log.
     pub(crate) const fn durable(&self) -> LogIndex {
         self.durable
     }
 
-    /// Whether a background sync is in progress.
     pub(crate) const fn is_syncing(&self) -> bool {
         self.syncing.is_some()
     }
@@ -75,7 +73,7 @@ impl<C: Command> DurableLog<C> {
         for LogEntry { generation, command } in entries {
             self.log.append(generation, command);
         }
-        self.store_from(from, machine)
+        self.write_from(from, machine)
     }
 
     /// Durably removes the entries from `from` on.
@@ -86,10 +84,10 @@ impl<C: Command> DurableLog<C> {
     ) -> DiskResult {
         self.log.truncate_from(from);
         machine.claim(Claim::Truncate { from });
-        self.truncate_stored(from, machine)
+        self.truncate_storage(from, machine)
     }
 
-    fn truncate_stored(&mut self, from: LogIndex, machine: &mut Machine<'_>) -> DiskResult {
+    fn truncate_storage(&mut self, from: LogIndex, machine: &mut Machine<'_>) -> DiskResult {
         self.durable = self.durable.min(from.previous());
         if let Some((_, covered)) = &mut self.syncing {
             *covered = None;
@@ -108,13 +106,13 @@ impl<C: Command> DurableLog<C> {
         if let Some(from) = accepted.truncated_from {
             machine.claim(Claim::Truncate { from });
             machine.mark("raft.conflict-truncated");
-            self.truncate_stored(from, machine)?;
+            self.truncate_storage(from, machine)?;
         }
-        self.store_from(accepted.new_from, machine)?;
+        self.write_from(accepted.new_from, machine)?;
         Ok(accepted)
     }
 
-    fn store_from(&mut self, from: LogIndex, machine: &mut Machine<'_>) -> DiskResult {
+    fn write_from(&mut self, from: LogIndex, machine: &mut Machine<'_>) -> DiskResult {
         let mut records = Vec::new();
         for (index, entry) in self.log.from(from, usize::MAX) {
             let (generation, payload) = (entry.generation, Rc::clone(entry.command.bytes()));
@@ -127,7 +125,7 @@ impl<C: Command> DurableLog<C> {
         self.storage.append(&mut machine.disk(), &records)
     }
 
-    /// Makes the log durable through `through`, and waits for it.
+    /// Syncs the log, unless it is durable through `through`.
     pub(crate) fn make_durable(
         &mut self,
         through: LogIndex,
@@ -137,19 +135,19 @@ impl<C: Command> DurableLog<C> {
             return Ok(());
         }
         self.storage.sync(&mut machine.disk())?;
-        self.durable_through(self.log.last_index(), machine);
+        self.advance_durable(self.log.last_index(), machine);
         Ok(())
     }
 
     /// Starts a background sync of the whole log, unless one is in progress.
-    pub(crate) fn start_sync(&mut self, machine: &mut Machine<'_>) -> Result<(), DiskError> {
+    pub(crate) fn start_sync(&mut self, machine: &mut Machine<'_>) -> DiskResult {
         let last = self.log.last_index();
         if self.syncing.is_some() || self.durable >= last {
             return Ok(());
         }
         match self.storage.start_sync(&mut machine.disk())? {
             Some(ticket) => self.syncing = Some((ticket, Some(last))),
-            None => self.durable_through(last, machine),
+            None => self.advance_durable(last, machine),
         }
         Ok(())
     }
@@ -162,21 +160,21 @@ impl<C: Command> DurableLog<C> {
         machine: &mut Machine<'_>,
     ) -> DiskResult {
         self.storage.sync_ended(ticket, result)?;
-        let ended = self.syncing.take_if(|(known, _)| *known == ticket);
+        let ended = self.syncing.take_if(|(pending, _)| *pending == ticket);
         if let Some((_, Some(covered))) = ended {
-            self.durable_through(covered, machine);
+            self.advance_durable(covered, machine);
         }
         Ok(())
     }
 
-    fn durable_through(&mut self, index: LogIndex, machine: &mut Machine<'_>) {
+    fn advance_durable(&mut self, index: LogIndex, machine: &mut Machine<'_>) {
         if index > self.durable {
             self.durable = index;
             machine.claim(Claim::Durable { index });
         }
     }
 
-    /// Saves generation, vote and voting right, durably.
+    /// Saves the hard state, if it has changed.
     pub(crate) fn save_hard_state(
         &mut self,
         hard_state: HardState,
@@ -188,16 +186,16 @@ impl<C: Command> DurableLog<C> {
         self.storage.save_hard_state(&mut machine.disk(), hard_state)
     }
 
-    /// Saves a snapshot of the node's own state, and discards the log before it, except for `kept` entries.
+    /// Saves a snapshot of the node's own state, and discards the log before it, except for `retained` entries.
     pub(crate) fn save_snapshot(
         &mut self,
         snapshot: &Snapshot,
-        kept: u64,
+        retained: u64,
         machine: &mut Machine<'_>,
     ) -> DiskResult {
         self.make_durable(snapshot.index, machine)?;
         self.storage.save_snapshot(&mut machine.disk(), snapshot)?;
-        let through = LogIndex(snapshot.index.0.saturating_sub(kept));
+        let through = LogIndex(snapshot.index.0.saturating_sub(retained));
         if through > self.log.base().index {
             self.log.discard_through(through);
             self.storage.discard_through(&mut machine.disk(), through)?;
@@ -213,8 +211,8 @@ impl<C: Command> DurableLog<C> {
         committed: LogIndex,
         machine: &mut Machine<'_>,
     ) -> DiskResult {
-        let matches = self.log.generation_at(snapshot.index) == Some(snapshot.generation);
-        if matches {
+        let log_matches = self.log.generation_at(snapshot.index) == Some(snapshot.generation);
+        if log_matches {
             self.make_durable(snapshot.index, machine)?;
         } else {
             if self.log.last_index() > committed {
@@ -223,7 +221,7 @@ impl<C: Command> DurableLog<C> {
             self.syncing = self.syncing.map(|(ticket, _)| (ticket, None));
         }
         self.storage.install_snapshot(&mut machine.disk(), snapshot)?;
-        if !matches {
+        if !log_matches {
             let base = Position { generation: snapshot.generation, index: snapshot.index };
             self.log = ReplicatedLog::after(base);
             self.durable = snapshot.index;
@@ -239,7 +237,7 @@ impl<C: Command> DurableLog<C> {
     }
 
     /// Writes cached data to disk, under `WritePolicy::Back`.
-    pub(crate) fn flush(&mut self, machine: &mut Machine<'_>) -> Result<(), DiskError> {
+    pub(crate) fn flush(&mut self, machine: &mut Machine<'_>) -> DiskResult {
         self.storage.flush(&mut machine.disk())
     }
 }

@@ -26,28 +26,25 @@ const CATCH_UP_TIMEOUTS: u32 = 50;
 
 /// The configurations in the log. The latest one is in use.
 #[derive(Clone, Debug)]
-pub(super) struct Members {
+pub(super) struct Configurations {
     /// By log index, in ascending order. The first one is committed, and is never truncated.
     configurations: Vec<(LogIndex, JointQuorum)>,
 }
 
-impl Members {
+impl Configurations {
     /// A committed configuration.
     pub fn new(index: LogIndex, configuration: JointQuorum) -> Self {
         Self { configurations: vec![(index, configuration)] }
     }
 
-    /// The configuration in use.
     pub fn current(&self) -> &JointQuorum {
         &self.configurations.last().expect("there always is a configuration").1
     }
 
-    /// The log index of the configuration in use.
     pub fn current_index(&self) -> LogIndex {
         self.configurations.last().expect("there always is a configuration").0
     }
 
-    /// Adds the configuration of a log entry.
     pub fn add(&mut self, index: LogIndex, configuration: JointQuorum) {
         self.truncate_from(index);
         self.configurations.push((index, configuration));
@@ -68,7 +65,7 @@ impl Members {
 }
 
 #[derive(Debug)]
-pub(super) struct MemberChange {
+pub(super) struct PendingChange {
     members: Voters,
     /// When to give up if the new members do not catch up.
     deadline: LocalTime,
@@ -88,20 +85,22 @@ enum ChangeStage {
 struct CatchUp {
     /// The last entry to copy in this round.
     through: LogIndex,
-    began: LocalTime,
+    started_at: LocalTime,
 }
 
 impl<C: Command> Raft<C> {
-    /// Adds a note with the members that had a vote in the election of this leader.
+    /// Adds a note to the trace with the configuration that elected this leader.
     pub(super) fn note_voters(&self, ctx: &mut Ctx<'_, C>) {
-        let listed = |voters: &Voters| {
+        let format_voters = |voters: &Voters| {
             let names: Vec<String> = voters.members().iter().map(NodeId::to_string).collect();
             names.join(", ")
         };
         let JointQuorum { incoming, outgoing } = self.members.current();
         ctx.note(|| {
-            let old = outgoing.as_ref().map(|old| format!(", and {} as old members", listed(old)));
-            let text = format!("counts {} as members{}", listed(incoming), old.unwrap_or_default());
+            let old =
+                outgoing.as_ref().map(|old| format!(", and {} as old members", format_voters(old)));
+            let text =
+                format!("counts {} as members{}", format_voters(incoming), old.unwrap_or_default());
             Note::from(text).kind(NoteKind::Members)
         });
     }
@@ -110,15 +109,15 @@ impl<C: Command> Raft<C> {
         let (current, configured_at) = (self.members.current(), self.members.current_index());
         let (committed, next) = (self.commit.get(), self.log.last_index().next());
         let Some(leader) = &mut self.leader else { return Ok(()) };
-        let refused = if committed < leader.first_index {
+        let refusal = if committed < leader.no_op_index {
             Some("the new leader has not committed an entry of its own yet")
         } else if leader.change.is_some() || configured_at > committed {
             Some("another change is under way")
         } else {
             None
         };
-        if let Some(why) = refused {
-            self.me.outputs.push_back(Output::Reconfigured(Err(why)));
+        if let Some(reason) = refusal {
+            self.me.outputs.push_back(Output::Reconfigured(Err(reason)));
             return Ok(());
         }
         if *current == JointQuorum::simple(members.clone()) {
@@ -126,13 +125,13 @@ impl<C: Command> Raft<C> {
             return Ok(());
         }
         for &node in members.members().iter().filter(|&&node| node != self.me.id) {
-            let new = || Progress::new(next, self.me.options.window);
-            leader.progress.entry(node).or_insert_with(new);
+            let new_progress = || Progress::new(next, self.me.options.window);
+            leader.progress.entry(node).or_insert_with(new_progress);
         }
         let deadline = ctx.now() + self.me.options.election_timeout.1 * CATCH_UP_TIMEOUTS;
-        let round = CatchUp { through: committed, began: ctx.now() };
+        let round = CatchUp { through: committed, started_at: ctx.now() };
         leader.change =
-            Some(MemberChange { members, deadline, stage: ChangeStage::CatchingUp(round) });
+            Some(PendingChange { members, deadline, stage: ChangeStage::CatchingUp(round) });
         self.send_heartbeats(ctx)?;
         self.advance_change(ctx)
     }
@@ -148,15 +147,16 @@ impl<C: Command> Raft<C> {
         let ChangeStage::CatchingUp(round) = &mut change.stage else { return Ok(()) };
         let current = self.members.current();
         let is_behind = |node: &NodeId| {
-            let copied = leader.progress.get(node).map(Progress::counted);
-            copied.is_some_and(|copied| copied < round.through)
+            let matched = leader.progress.get(node).map(Progress::voting_match_index);
+            matched.is_some_and(|matched| matched < round.through)
         };
-        let mut new = change.members.members().iter().filter(|&&node| !current.contains(node));
-        if new.any(is_behind) {
+        let mut new_members =
+            change.members.members().iter().filter(|&&node| !current.contains(node));
+        if new_members.any(is_behind) {
             return Ok(());
         }
-        if ctx.now().since(round.began) > self.me.options.election_timeout.0 {
-            *round = CatchUp { through: committed, began: ctx.now() };
+        if ctx.now().since(round.started_at) > self.me.options.election_timeout.0 {
+            *round = CatchUp { through: committed, started_at: ctx.now() };
             return Ok(());
         }
         change.stage = ChangeStage::Appended;
@@ -173,7 +173,7 @@ impl<C: Command> Raft<C> {
         self.append([EntryContent::Members(next)], ctx)
     }
 
-    pub(super) fn members_committed(
+    pub(super) fn on_members_committed(
         &mut self,
         index: LogIndex,
         members: &JointQuorum,
@@ -221,15 +221,15 @@ impl<C: Command> Raft<C> {
     }
 
     /// Abandons a change if the new members do not catch up in time.
-    pub(super) fn abandon_late_change(&mut self, ctx: &Ctx<'_, C>) {
+    pub(super) fn expire_change(&mut self, ctx: &Ctx<'_, C>) {
         let now = ctx.now();
         let Some(leader) = &mut self.leader else { return };
-        let is_late = |change: &mut MemberChange| {
+        let is_expired = |change: &mut PendingChange| {
             change.stage != ChangeStage::Appended && change.deadline <= now
         };
-        if leader.change.take_if(is_late).is_some() {
-            let why = "the new members do not catch up";
-            self.me.outputs.push_back(Output::Reconfigured(Err(why)));
+        if leader.change.take_if(is_expired).is_some() {
+            let reason = "the new members do not catch up";
+            self.me.outputs.push_back(Output::Reconfigured(Err(reason)));
             let current = self.members.current();
             leader.progress.retain(|&node, _| current.contains(node));
         }

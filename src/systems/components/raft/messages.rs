@@ -30,12 +30,12 @@ pub enum RaftMessage<C> {
     AppendResponse(AppendResponse),
     /// A request for the index at which a read may be served (dissertation §6.4).
     ReadIndex {
-        /// The follower's number for its read.
+        /// The follower's id for the read.
         read: u64,
     },
-    /// The response to a read.
+    /// The response to `ReadIndex`.
     ReadIndexResponse {
-        /// The follower's number for its read.
+        /// The follower's id for the read.
         read: u64,
         /// The index, proven to be current after the request arrived; `None` from a node that does not lead.
         index: Option<LogIndex>,
@@ -63,9 +63,9 @@ pub struct VoteResponse {
 /// Whether a vote is granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Vote {
-    /// Yes.
+    /// The voter supports the candidate.
     Granted,
-    /// No.
+    /// The voter rejects the candidate.
     Refused,
 }
 
@@ -151,16 +151,16 @@ pub enum Voting {
     /// The node has lost its votes and acknowledgements, and must be readmitted.
     NonVoter {
         /// Its incarnation: a random number, drawn when it started.
-        life: u64,
+        incarnation: u64,
     },
 }
 
 impl<C> ReadIndexMessage for RaftMessage<C> {
-    fn ask(read: u64) -> Self {
+    fn request(read: u64) -> Self {
         Self::ReadIndex { read }
     }
 
-    fn answer(read: u64, index: Option<LogIndex>) -> Self {
+    fn response(read: u64, index: Option<LogIndex>) -> Self {
         Self::ReadIndexResponse { read, index }
     }
 }

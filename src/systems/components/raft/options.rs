@@ -1,9 +1,9 @@
 //! The rules of Raft that an ablation (a run with a pattern switched off) may replace, as plain functions and values. So the
-//! protocol's code never asks which pattern is off. [`Rules::default`] is Raft with all patterns.
+//! protocol's code never checks which pattern is off. [`Rules::default`] is Raft with all patterns.
 
 use std::borrow::Cow;
 
-use crate::components::participant::{DrawTimeout, between};
+use crate::components::participant::{DrawTimeout, random_timeout};
 use crate::components::storage::{DiscardRule, WritePolicy};
 use crate::kernel::ids::{Generation, LogIndex, NodeId};
 use crate::kernel::time::LocalTime;
@@ -45,7 +45,7 @@ pub enum OnQuorumLoss {
 pub enum OnElection {
     /// A no-op. When it is committed, all earlier entries are too.
     AppendNoOp,
-    /// None: it waits for the first command.
+    /// No entry: the leader waits for the first command.
     AppendNothing,
 }
 
@@ -70,9 +70,9 @@ impl Reachable<'_> {
 /// The rules of the protocol.
 #[derive(Clone, Copy)]
 pub struct Rules {
-    /// Compares the receiver's generation, which comes first, with that in a leader's message, given the receiver's role (§5.1).
+    /// Checks a leader's message (§5.1), given the receiver's role, the receiver's generation and the message's generation.
     pub leader_generation: fn(Role, Generation, Generation) -> GenerationCheck,
-    /// Compares the leader's generation, which comes first, with that in a follower's response (§5.1).
+    /// Checks a follower's response (§5.1), given the leader's generation and the response's generation.
     pub response_generation: fn(Generation, Generation) -> GenerationCheck,
     /// The members whose majority decides (§5.2, §6).
     pub quorum: for<'a> fn(&'a JointQuorum, &Reachable<'_>) -> Cow<'a, JointQuorum>,
@@ -89,8 +89,8 @@ pub struct Rules {
     /// The position after which a follower appends new entries (§5.3), given the result of the consistency check, the previous
     /// entry in the message, and the last entry of the log.
     pub append_position: fn(Result<(), Mismatch>, Position, Position) -> Result<Position, Mismatch>,
-    /// The commit index that a follower adopts (§5.3), given the leader's commit index and the verified index. It never exceeds
-    /// the verified index, whatever this function returns.
+    /// The commit index that a follower adopts (§5.3), given the leader's commit index and the verified index. The caller limits
+    /// the result to the verified index.
     pub follower_commit: fn(LogIndex, LogIndex) -> LogIndex,
     /// The first entry of a new leader (§8).
     pub on_election: OnElection,
@@ -117,13 +117,13 @@ impl Default for Rules {
             election_start: ElectionStart::PreVote,
             on_leader_timeout: |_| OnLeaderTimeout::StartElection,
             on_quorum_loss: OnQuorumLoss::StepDown,
-            up_to_date: |candidate, own| candidate >= own,
+            up_to_date: |candidate, voter| candidate >= voter,
             commits: |entry, current| entry == current,
-            append_position: |check, named, _| check.map(|()| named),
+            append_position: |check, previous, _| check.map(|()| previous),
             follower_commit: |commit, _| commit,
             on_election: OnElection::AppendNoOp,
             read_index: |commit, _| commit,
-            election_timeout: between,
+            election_timeout: random_timeout,
             reconfigure: |old, new| JointQuorum::joint(new, old.incoming.clone()),
             log_writes: WritePolicy::Through,
             log_discards: DiscardRule::LowWaterMark,

@@ -16,10 +16,10 @@ pub(super) struct Progress {
     pub next: LogIndex,
     /// The messages in flight.
     pub pipeline: RequestPipeline,
-    /// Whether the follower may vote. Each response says so.
+    /// Whether the follower may vote. Updated by each response.
     pub voting: Voting,
     /// The index of a snapshot in flight, and when it was sent.
-    pub installing: Option<(LogIndex, LocalTime)>,
+    pub pending_snapshot: Option<(LogIndex, LocalTime)>,
 }
 
 impl Progress {
@@ -30,46 +30,45 @@ impl Progress {
             next,
             pipeline: RequestPipeline::new(window),
             voting: Voting::Voter,
-            installing: None,
+            pending_snapshot: None,
         }
     }
 
-    /// The match index that counts for commits.
-    pub fn counted(&self) -> LogIndex {
+    /// The match index for the commit rule: 0 for a follower that may not vote.
+    pub fn voting_match_index(&self) -> LogIndex {
         if self.voting == Voting::Voter { self.matched } else { LogIndex(0) }
     }
 
-    /// Handles a response.
     pub fn on_response(&mut self, response: AppendResponse) {
         if self.voting != response.voting && response.voting != Voting::Voter {
-            self.reset(response.voting);
+            self.reset();
         }
         self.voting = response.voting;
         match response.result {
-            AppendResult::Matched(through) => self.matched(through),
+            AppendResult::Matched(through) => self.on_match(through),
             AppendResult::Mismatched { previous, may_agree } => {
-                self.mismatched(previous, may_agree);
+                self.on_mismatch(previous, may_agree);
             }
             AppendResult::Stale => {}
         }
         assert!(self.matched < self.next, "matching entries are not sent again");
     }
 
-    fn matched(&mut self, through: LogIndex) {
+    fn on_match(&mut self, through: LogIndex) {
         self.matched = self.matched.max(through);
         self.next = self.next.max(through.next());
         self.pipeline.accepted(through);
-        if self.installing.is_some_and(|(index, _)| index <= through) {
-            self.installing = None;
+        if self.pending_snapshot.is_some_and(|(index, _)| index <= through) {
+            self.pending_snapshot = None;
         }
     }
 
-    /// Moves `next` back, unless a later response has overtaken this one.
-    fn mismatched(&mut self, previous: LogIndex, may_agree: LogIndex) {
-        let overtaken = previous <= self.matched
+    /// Moves `next` back, unless the response is stale.
+    fn on_mismatch(&mut self, previous: LogIndex, may_agree: LogIndex) {
+        let is_stale = previous <= self.matched
             || previous >= self.next
             || (!self.pipeline.is_streaming() && previous.next() != self.next);
-        if overtaken || self.installing.is_some() {
+        if is_stale || self.pending_snapshot.is_some() {
             return;
         }
         self.pipeline.go_back();
@@ -77,11 +76,10 @@ impl Progress {
     }
 
     /// The follower lost its disk: its earlier acknowledgements are void.
-    fn reset(&mut self, voting: Voting) {
+    fn reset(&mut self) {
         self.matched = LogIndex(0);
-        self.installing = None;
+        self.pending_snapshot = None;
         self.pipeline.go_back();
-        self.voting = voting;
     }
 }
 
@@ -92,24 +90,24 @@ mod tests {
     use crate::kernel::ids::Generation;
     use crate::patterns::follower_reads::Round;
 
-    fn answer(result: AppendResult, voting: Voting) -> AppendResponse {
-        let sent = NodeTime { life: 1, at: LocalTime::from_nanos(5) };
+    fn response(result: AppendResult, voting: Voting) -> AppendResponse {
+        let sent = NodeTime { incarnation: 1, at: LocalTime::from_nanos(5) };
         AppendResponse { generation: Generation(1), round: Round(1), result, voting, sent }
     }
 
     fn at_20() -> Progress {
         let mut progress = Progress::new(LogIndex(21), 4);
-        progress.on_response(answer(AppendResult::Matched(LogIndex(20)), Voting::Voter));
+        progress.on_response(response(AppendResult::Matched(LogIndex(20)), Voting::Voter));
         progress
     }
 
     #[test]
     fn a_delayed_response_changes_nothing() {
         let mut progress = at_20();
-        progress.on_response(answer(AppendResult::Matched(LogIndex(3)), Voting::Voter));
+        progress.on_response(response(AppendResult::Matched(LogIndex(3)), Voting::Voter));
         assert_eq!((progress.matched, progress.next), (LogIndex(20), LogIndex(21)));
         let late = AppendResult::Mismatched { previous: LogIndex(15), may_agree: LogIndex(2) };
-        progress.on_response(answer(late, Voting::Voter));
+        progress.on_response(response(late, Voting::Voter));
         assert_eq!(progress.next, LogIndex(21));
     }
 
@@ -118,7 +116,7 @@ mod tests {
         let mut progress = at_20();
         progress.next = LogIndex(31);
         let refused = AppendResult::Mismatched { previous: LogIndex(25), may_agree: LogIndex(10) };
-        progress.on_response(answer(refused, Voting::Voter));
+        progress.on_response(response(refused, Voting::Voter));
         assert_eq!(progress.next, LogIndex(21));
         assert!(!progress.pipeline.is_streaming());
     }
@@ -127,10 +125,12 @@ mod tests {
     fn a_follower_that_lost_its_disk_starts_over_without_a_vote() {
         let mut progress = at_20();
         let lost = AppendResult::Mismatched { previous: LogIndex(20), may_agree: LogIndex(0) };
-        progress.on_response(answer(lost, Voting::NonVoter { life: 9 }));
+        progress.on_response(response(lost, Voting::NonVoter { incarnation: 9 }));
         assert_eq!((progress.matched, progress.next), (LogIndex(0), LogIndex(1)));
-        progress
-            .on_response(answer(AppendResult::Matched(LogIndex(7)), Voting::NonVoter { life: 9 }));
-        assert_eq!((progress.matched, progress.counted()), (LogIndex(7), LogIndex(0)));
+        progress.on_response(response(
+            AppendResult::Matched(LogIndex(7)),
+            Voting::NonVoter { incarnation: 9 },
+        ));
+        assert_eq!((progress.matched, progress.voting_match_index()), (LogIndex(7), LogIndex(0)));
     }
 }

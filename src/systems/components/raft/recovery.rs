@@ -14,10 +14,10 @@
 //! none of the responders knows. It may be counted later, together with votes that are given after the responses (Michael et al.,
 //! *Recovering Shared Objects Without Stable Storage*, DISC 2017). So here the others record the loss in the log:
 //!
-//! 1. The node draws a random number for its new *incarnation* (`life`). It grants no votes and no pre-votes, and each of its
+//! 1. The node draws a random number for its new *incarnation*. It grants no votes and no pre-votes, and each of its
 //!    responses to a leader says that it is a learner. The leader does not count it for commits, nor as proof of leadership.
-//! 2. A leader that learns of a new incarnation appends `Readmit(node, life)`. This entry is committed by a majority of the
-//!    members *without counting the node*: with n = 2f + 1 members, by f + 1 of the 2f others. (If other nodes have lost their
+//! 2. A leader that learns of a new incarnation appends `Readmit(node, incarnation)`. This entry is committed by a majority
+//!    *without counting the node*: with n = 2f + 1 members, by f + 1 of the 2f others. (If other nodes have lost their
 //!    state too, there may be no such majority. Then no node is readmitted, which is safe.)
 //! 3. When the node has the log through that entry on disk, and knows that the entry is committed, it becomes a voter again. With
 //!    one disk write it saves the generation of the current leader, a vote for that leader, and its voting right. If it crashes
@@ -42,9 +42,9 @@ use std::rc::Rc;
 
 use crate::claim::{Claim, Role, RoleEvent};
 use crate::components::engine::{Command, EntryContent, Payload};
-use crate::components::participant::{Participant, arm_write_back};
-use crate::components::raft::log::DurableLog;
-use crate::components::raft::members::Members;
+use crate::components::participant::{Participant, set_write_back_timer};
+use crate::components::raft::log::LogStore;
+use crate::components::raft::members::Configurations;
 use crate::components::raft::messages::Voting;
 use crate::components::raft::snapshots::ClusterState;
 use crate::components::raft::{Ctx, Raft, RaftSettings};
@@ -61,7 +61,7 @@ use crate::patterns::high_water_mark::HighWaterMark;
 use crate::patterns::majority_quorum::{JointQuorum, Voters};
 use crate::patterns::replicated_log::{Position, ReplicatedLog};
 
-struct DecodedDisk<C> {
+struct RecoveredState<C> {
     log: ReplicatedLog<Payload<C>>,
     cluster: ClusterState,
     snapshot: Option<(Snapshot, Rc<[u8]>)>,
@@ -70,28 +70,28 @@ struct DecodedDisk<C> {
 /// Starts Raft from its disk.
 ///
 /// # Errors
-/// Disk errors. After a read error nothing has changed, so the host may retry while `retries` is left.
+/// Disk errors. After a read error nothing has changed, so the host may retry if `retries` is `Left`.
 pub(super) fn start<C: Command>(
     settings: &RaftSettings,
     retries: ReadRetries,
     ctx: &mut Ctx<'_, C>,
 ) -> Result<Raft<C>, DiskError> {
     let RaftSettings { options, members, rules } = settings.clone();
-    let life = ctx.random().word();
-    let start = StorageStart::of(ctx.machine(), retries);
+    let incarnation = ctx.random().word();
+    let start = StorageStart::new(ctx.machine(), retries);
     let mut opened = Storage::open(&mut ctx.disk(), storage_options(settings), start)?;
-    let (condition, vote) = (opened.condition, opened.hard_state);
+    let (condition, hard_state) = (opened.condition, opened.hard_state);
     let initial = ClusterState::initial(initial_members(members, ctx));
     let decoded = match condition {
         StorageCondition::Sound | StorageCondition::Rejoining => decode(&initial, &mut opened),
         StorageCondition::Amnesia(_) | StorageCondition::Damaged(_) => None,
     };
-    let lost_promises = decoded.is_none() || vote.voting_rights == VotingRights::Rejoining;
+    let lost_promises = decoded.is_none() || hard_state.voting_rights == VotingRights::Rejoining;
     let (log, cluster, snapshot) = match decoded {
         Some(decoded) => {
-            (DurableLog::new(decoded.log, opened.storage), decoded.cluster, decoded.snapshot)
+            (LogStore::new(decoded.log, opened.storage), decoded.cluster, decoded.snapshot)
         }
-        None => (DurableLog::reset(opened.storage, ctx.machine())?, initial, None),
+        None => (LogStore::reset(opened.storage, ctx.machine())?, initial, None),
     };
     let (snapshot, state) = snapshot.unzip();
     let applied = snapshot.as_ref().map_or(LogIndex(0), |snapshot| snapshot.index);
@@ -101,13 +101,15 @@ pub(super) fn start<C: Command>(
     let mut raft = Raft {
         monitor: HeartbeatMonitor::new(ctx.cluster_size(), options.election_timeout.1),
         me: Participant::new(
-            (ctx.id(), life),
-            (options, rules.election_timeout),
+            ctx.id(),
+            incarnation,
+            options,
+            rules.election_timeout,
             state.map(|state| (applied, state)),
         ),
-        generation: GenerationClock::at(vote.generation),
-        voted_for: vote.voted_for,
-        members: members_in(&cluster, &log),
+        generation: GenerationClock::at(hard_state.generation),
+        voted_for: hard_state.voted_for,
+        members: recover_configurations(&cluster, &log),
         commit: HighWaterMark::at(applied),
         delivered: applied,
         cluster,
@@ -121,17 +123,17 @@ pub(super) fn start<C: Command>(
         raft.change_role(RoleEvent::PromisesLost, ctx);
     }
     raft.claim_recovered(ctx);
-    let newest = raft.log.last().generation;
-    if raft.generation.observe(newest) == GenerationCheck::Newer {
+    let last_generation = raft.log.last().generation;
+    if raft.generation.observe(last_generation) == GenerationCheck::Newer {
         raft.voted_for = None; // only `WritePolicy::Back` can lose a generation that the log has
     }
-    if raft.voted_for == Some(raft.me.id) && newest == raft.generation.current() {
+    if raft.voted_for == Some(raft.me.id) && last_generation == raft.generation.current() {
         ctx.mark("raft.leader-recovered-as-follower");
     }
     raft.save_hard_state(ctx)?;
     raft.announce(ctx);
-    raft.me.arm_first_election(ctx);
-    arm_write_back(&[raft.rules.log_writes, raft.rules.vote_writes], ctx);
+    raft.me.start_election_timer(ctx);
+    set_write_back_timer(&[raft.rules.log_writes, raft.rules.vote_writes], ctx);
     Ok(raft)
 }
 
@@ -153,7 +155,7 @@ fn initial_members<C: Command>(members: Option<Vec<NodeId>>, ctx: &Ctx<'_, C>) -
 fn decode<C: Command>(
     initial: &ClusterState,
     opened: &mut OpenedStorage,
-) -> Option<DecodedDisk<C>> {
+) -> Option<RecoveredState<C>> {
     let (cluster, snapshot) = match opened.snapshot.take() {
         Some(snapshot) => {
             let (cluster, state) = ClusterState::decode(&snapshot.body)?;
@@ -170,15 +172,15 @@ fn decode<C: Command>(
         log.append(record.generation, Payload::decode(Rc::clone(&record.payload))?);
     }
     let covered = snapshot.as_ref().map_or(LogIndex(0), |(snapshot, _)| snapshot.index);
-    (log.base().index <= covered && covered <= log.last_index()).then_some(())?;
-    Some(DecodedDisk { log, cluster, snapshot })
+    let is_contiguous = log.base().index <= covered && covered <= log.last_index();
+    is_contiguous.then_some(RecoveredState { log, cluster, snapshot })
 }
 
 /// The configurations in the snapshot and in the entries after it.
-fn members_in<C: Command>(cluster: &ClusterState, log: &DurableLog<C>) -> Members {
-    let (settled, committed) = cluster.members.clone();
-    let mut members = Members::new(settled, committed);
-    let from = settled.next().max(log.base().index.next());
+fn recover_configurations<C: Command>(cluster: &ClusterState, log: &LogStore<C>) -> Configurations {
+    let (configured_at, committed) = cluster.members.clone();
+    let mut members = Configurations::new(configured_at, committed);
+    let from = configured_at.next().max(log.base().index.next());
     for (index, entry) in log.from(from, usize::MAX) {
         if let EntryContent::Members(configuration) = entry.command.content() {
             members.add(index, configuration.clone());
@@ -209,21 +211,23 @@ impl<C: Command> Raft<C> {
     pub(super) fn propose_readmission(
         &mut self,
         node: NodeId,
-        life: u64,
+        incarnation: u64,
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
-        let proposed = self.leader.as_mut().map(|leader| leader.readmitting.insert(node, life));
-        if proposed == Some(Some(life)) || self.cluster.readmitted.get(&node) == Some(&life) {
+        let Some(leader) = &mut self.leader else { return Ok(()) };
+        let is_proposed =
+            leader.proposed_readmissions.insert(node, incarnation) == Some(incarnation);
+        if is_proposed || self.cluster.readmitted.get(&node) == Some(&incarnation) {
             return Ok(());
         }
-        self.append([EntryContent::Readmit { node, life }], ctx)
+        self.append([EntryContent::Readmit { node, incarnation }], ctx)
     }
 
     /// Becomes a voter again, if this incarnation was readmitted.
-    pub(super) fn notice_readmission(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
-        let Voting::NonVoter { life } = self.voting() else { return Ok(()) };
+    pub(super) fn rejoin_if_readmitted(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
+        let Voting::NonVoter { incarnation } = self.voting() else { return Ok(()) };
         let Some(leader) = self.me.leader() else { return Ok(()) };
-        if self.cluster.readmitted.get(&self.me.id) != Some(&life) {
+        if self.cluster.readmitted.get(&self.me.id) != Some(&incarnation) {
             return Ok(());
         }
         self.log.make_durable(self.delivered, ctx.machine())?;
@@ -233,7 +237,7 @@ impl<C: Command> Raft<C> {
         self.save_hard_state(ctx)?;
         ctx.mark("raft.amnesia-rejoined");
         self.announce(ctx);
-        self.me.arm_election(ctx);
+        self.me.reset_election_timer(ctx);
         Ok(())
     }
 }

@@ -22,7 +22,7 @@ use crate::patterns::replicated_log::{LogEntry, Position};
 type SharedEntries<C> = Option<(LogIndex, Rc<[LogEntry<Payload<C>>]>)>;
 
 enum NextMessage {
-    /// None: the follower has all entries, or its window is full, or a snapshot is in flight.
+    /// The follower has all entries, or its window is full, or a snapshot is in flight.
     Nothing,
     /// A snapshot, because the next entry was discarded.
     Snapshot,
@@ -51,9 +51,9 @@ impl<C: Command> Raft<C> {
     ) -> usize {
         let mut sent = 0;
         loop {
-            match self.next_for(to) {
+            match self.next_message(to) {
                 NextMessage::Nothing => {
-                    self.note_waiting(to, ctx);
+                    self.note_window_full(to, ctx);
                     return sent;
                 }
                 NextMessage::Snapshot => self.send_snapshot(to, ctx),
@@ -66,8 +66,8 @@ impl<C: Command> Raft<C> {
         }
     }
 
-    /// Adds a note if new entries wait for a response to older ones.
-    fn note_waiting(&self, to: NodeId, ctx: &mut Ctx<'_, C>) {
+    /// Adds a note to the trace if the window holds back new entries.
+    fn note_window_full(&self, to: NodeId, ctx: &mut Ctx<'_, C>) {
         let progress = self.leader.as_ref().and_then(|leader| leader.progress.get(&to));
         if let Some(progress) = progress
             && progress.next <= self.log.last_index()
@@ -81,10 +81,10 @@ impl<C: Command> Raft<C> {
         }
     }
 
-    fn next_for(&self, to: NodeId) -> NextMessage {
+    fn next_message(&self, to: NodeId) -> NextMessage {
         let progress = self.leader.as_ref().and_then(|leader| leader.progress.get(&to));
         let Some(progress) = progress else { return NextMessage::Nothing };
-        if progress.installing.is_some() {
+        if progress.pending_snapshot.is_some() {
             NextMessage::Nothing
         } else if self.log.position(progress.next.previous()).is_none() {
             NextMessage::Snapshot
@@ -159,7 +159,9 @@ impl<C: Command> Raft<C> {
             if !progress.pipeline.is_streaming() {
                 progress.pipeline.go_back();
             }
-            progress.installing.take_if(|(_, since)| ctx.now().since(*since) > snapshot_timeout);
+            progress
+                .pending_snapshot
+                .take_if(|(_, since)| ctx.now().since(*since) > snapshot_timeout);
         }
     }
 
@@ -177,15 +179,16 @@ impl<C: Command> Raft<C> {
         }
         let Some(leader) = &mut self.leader else { return Ok(()) };
         let Some(progress) = leader.progress.get_mut(&from) else { return Ok(()) };
-        if let (Voting::NonVoter { life }, Voting::Voter) = (progress.voting, response.voting)
-            && self.cluster.readmitted.get(&from) != Some(&life)
+        if let (Voting::NonVoter { incarnation }, Voting::Voter) =
+            (progress.voting, response.voting)
+            && self.cluster.readmitted.get(&from) != Some(&incarnation)
         {
             return Ok(()); // delayed: sent before the follower lost its disk
         }
         progress.on_response(response);
-        leader.proof.answered(from, response.round, response.sent);
-        if let Voting::NonVoter { life } = response.voting {
-            self.propose_readmission(from, life, ctx)?;
+        leader.proof.on_response(from, response.round, response.sent);
+        if let Voting::NonVoter { incarnation } = response.voting {
+            self.propose_readmission(from, incarnation, ctx)?;
         }
         self.send_entries(from, &mut None, ctx);
         self.advance_commit(ctx)?;
@@ -200,20 +203,20 @@ impl<C: Command> Raft<C> {
         if self.commit.get() == self.log.last_index() {
             return Ok(()); // fast path: most responses are to heartbeats
         }
-        let own = self.log.durable();
+        let durable = self.log.durable();
         let matched = |node| {
             if node == self.me.id {
-                return own;
+                return durable;
             }
-            leader.progress.get(&node).map_or(LogIndex(0), Progress::counted)
+            leader.progress.get(&node).map_or(LogIndex(0), Progress::voting_match_index)
         };
-        let Some(decided) = self.quorum(ctx).decided(matched) else { return Ok(()) };
-        let decided = decided.min(self.log.last_index());
-        let Some(generation) = self.log.generation_at(decided) else { return Ok(()) };
+        let Some(quorum_index) = self.quorum(ctx).decided(matched) else { return Ok(()) };
+        let quorum_index = quorum_index.min(self.log.last_index());
+        let Some(generation) = self.log.generation_at(quorum_index) else { return Ok(()) };
         if !(self.rules.commits)(generation, self.generation.current()) {
             return Ok(());
         }
-        if let Some(index) = self.commit.advance(decided) {
+        if let Some(index) = self.commit.advance(quorum_index) {
             ctx.claim(Claim::Commit { index });
             self.deliver_committed(ctx)?;
         }
@@ -230,14 +233,14 @@ impl<C: Command> Raft<C> {
             self.delivered = index;
             self.me.outputs.push_back(Output::Committed(position, payload.clone()));
             match payload.content() {
-                EntryContent::Members(members) => self.members_committed(index, members, ctx),
-                EntryContent::Readmit { node, life } => {
-                    self.cluster.readmitted.insert(*node, *life);
+                EntryContent::Members(members) => self.on_members_committed(index, members, ctx),
+                EntryContent::Readmit { node, incarnation } => {
+                    self.cluster.readmitted.insert(*node, *incarnation);
                 }
                 EntryContent::NoOp | EntryContent::Command(_) => {}
             }
         }
-        self.notice_readmission(ctx)?;
+        self.rejoin_if_readmitted(ctx)?;
         self.finish_change(ctx)
     }
 }

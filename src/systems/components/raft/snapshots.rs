@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use crate::claim::Claim;
 use crate::components::codec::{Reader, Writer};
+use crate::components::encodable::Encodable;
 use crate::components::engine::{Command, Output};
 use crate::components::raft::messages::{AppendResult, RaftMessage, SnapshotRequest};
 use crate::components::raft::{Ctx, Raft};
@@ -20,7 +21,7 @@ use crate::patterns::replicated_log::Position;
 /// The cluster state from the committed entries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ClusterState {
-    /// The members, and the index of the entry that set them.
+    /// The index of the last committed configuration entry, and its members.
     pub members: (LogIndex, JointQuorum),
     /// The last readmitted incarnation of each node.
     pub readmitted: SortedMap<NodeId, u64>,
@@ -33,13 +34,10 @@ impl ClusterState {
 
     pub(super) fn encode(&self, state: &[u8]) -> Rc<[u8]> {
         let mut writer = Writer::default();
-        writer.number(self.members.0.0);
-        writer.members(&self.members.1);
-        writer.number(self.readmitted.len() as u64);
-        for (&node, &life) in &self.readmitted {
-            writer.node(node);
-            writer.number(life);
-        }
+        let (configured_at, members) = &self.members;
+        configured_at.write(&mut writer);
+        writer.members(members);
+        self.readmitted.write(&mut writer);
         writer.bytes(state);
         writer.finish().into()
     }
@@ -48,10 +46,7 @@ impl ClusterState {
     pub(super) fn decode(body: &[u8]) -> Option<(Self, Rc<[u8]>)> {
         let mut reader = Reader::new(body);
         let members = (LogIndex(reader.number()?), reader.members()?);
-        let mut cluster = Self { members, readmitted: SortedMap::new() };
-        for _ in 0..reader.count()? {
-            cluster.readmitted.insert(reader.node()?, reader.number()?);
-        }
+        let cluster = Self { members, readmitted: SortedMap::read(&mut reader)? };
         let state = Rc::from(reader.bytes()?);
         reader.is_at_end().then_some((cluster, state))
     }
@@ -84,7 +79,7 @@ impl<C: Command> Raft<C> {
         let Some(progress) = leader.progress.get_mut(&to) else { return };
         let position = Position { generation: snapshot.generation, index: snapshot.index };
         progress.pipeline.go_back();
-        progress.installing = Some((position.index, ctx.now()));
+        progress.pending_snapshot = Some((position.index, ctx.now()));
         let (round, body) = (leader.proof.round(), Rc::clone(&snapshot.body));
         self.monitor.expect(to, ctx.now());
         let request = SnapshotRequest { generation, round, position, body };

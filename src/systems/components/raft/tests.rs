@@ -81,7 +81,7 @@ fn matched(generation: u64, round: u64, through: u64) -> RaftMessage<u64> {
         round: Round(round),
         result: AppendResult::Matched(LogIndex(through)),
         voting: Voting::Voter,
-        sent: NodeTime { life: 1, at: LocalTime::ZERO },
+        sent: NodeTime { incarnation: 1, at: LocalTime::ZERO },
     })
 }
 
@@ -289,7 +289,7 @@ fn a_delayed_response_does_not_readmit_a_node() {
         let RaftMessage::AppendResponse(sent) = matched(1, 1, through) else { unreachable!() };
         RaftMessage::AppendResponse(AppendResponse { voting, ..sent })
     };
-    bench.receive(1, response(Voting::NonVoter { life: 9 }, 1));
+    bench.receive(1, response(Voting::NonVoter { incarnation: 9 }, 1));
     assert_eq!(committed(&bench.receive(1, response(Voting::Voter, 0))), []);
     assert_eq!(committed(&bench.receive(2, response(Voting::Voter, 1))), [LogIndex(1)]);
 }
@@ -349,7 +349,7 @@ fn s6_2_of_the_dissertation_a_leader_without_a_majority_steps_down() {
 fn s6_4_of_the_dissertation_a_read_waits_for_a_round_that_starts_after_it() {
     let mut bench = leader();
     bench.receive(1, matched(1, 1, 1));
-    let read_effects = bench.call(|engine, ctx| engine.read(7, ctx));
+    let read_effects = bench.call(|engine, ctx| engine.read_index(7, ctx));
     assert_eq!(sent(&read_effects).len(), 2, "a round starts at once");
     let round = bench.engine.leader.as_ref().expect("it leads").proof.round();
     let is_served = |effects: &[Effect]| {

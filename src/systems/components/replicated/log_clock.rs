@@ -1,6 +1,6 @@
 //! The clock of a replicated log: leaders write the time into their commands, so that all replicas use the same time.
 //!
-//! It stops while no node leads. So log time never runs faster than real time, apart from the drift of the leaders' clocks.
+//! The clock stops while no node leads. So log time never runs faster than real time, apart from clock drift.
 
 use crate::kernel::time::{LocalTime, nanos};
 use crate::patterns::idempotent_receiver::LogTime;
@@ -11,19 +11,19 @@ pub struct LogClock {
     /// The time of the last command that was applied.
     pub time: LogTime,
     /// The log time and the local time at which this node became the leader. Not part of the replicated state.
-    leads_since: (LogTime, LocalTime),
+    elected_at: (LogTime, LocalTime),
 }
 
 impl LogClock {
     /// Starts the clock: this node has become the leader.
-    pub const fn lead(&mut self, now: LocalTime) {
-        self.leads_since = (self.time, now);
+    pub const fn on_elected(&mut self, now: LocalTime) {
+        self.elected_at = (self.time, now);
     }
 
     /// The time that a leader writes into a command.
     #[must_use]
     pub fn stamp(&self, now: LocalTime) -> LogTime {
-        let (log_time, local_time) = self.leads_since;
+        let (log_time, local_time) = self.elected_at;
         LogTime(log_time.0 + nanos(now.since(local_time)))
     }
 

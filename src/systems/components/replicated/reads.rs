@@ -17,7 +17,7 @@ use crate::patterns::follower_reads::{Freshness, WaitForIndex};
 use crate::patterns::request_waiting_list::RequestWaitingList;
 
 /// A session read may wait for the request timeout divided by this number. After that, the client should try another node.
-const SESSION_PATIENCE: u32 = 4;
+const SESSION_TIMEOUT_DIVISOR: u32 = 4;
 
 #[derive(Clone, Debug)]
 pub(super) struct ClientRead {
@@ -27,28 +27,28 @@ pub(super) struct ClientRead {
 }
 
 #[derive(Debug)]
-pub(super) struct Reads {
-    /// Reads that wait for a read index from the engine, by number.
-    unindexed: RequestWaitingList<u64, ClientRead>,
-    /// The number of the next read. It starts at random, so that a response to an earlier incarnation matches no read.
-    next: u64,
+pub(super) struct PendingReads {
+    /// Reads that wait for a read index from the engine, by id.
+    awaiting_index: RequestWaitingList<u64, ClientRead>,
+    /// Starts at a random number, so that a response to an earlier incarnation matches no read.
+    next_id: u64,
     /// Reads that wait until an index is applied.
-    waiting: WaitForIndex<ClientRead>,
+    awaiting_apply: WaitForIndex<ClientRead>,
     pub freshness: Freshness,
 }
 
-impl Reads {
-    pub(super) fn new(life: u64) -> Self {
+impl PendingReads {
+    pub(super) fn new(first_id: u64) -> Self {
         Self {
-            unindexed: RequestWaitingList::default(),
-            next: life,
-            waiting: WaitForIndex::default(),
+            awaiting_index: RequestWaitingList::default(),
+            next_id: first_id,
+            awaiting_apply: WaitForIndex::default(),
             freshness: Freshness::default(),
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.unindexed.is_empty() && self.waiting.items().next().is_none()
+        self.awaiting_index.is_empty() && self.awaiting_apply.items().next().is_none()
     }
 }
 
@@ -58,7 +58,7 @@ where
     S: StateMachine,
 {
     pub(super) fn read(&mut self, request: Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
-        let read = self.read_of(request, ctx);
+        let read = self.client_read(request, ctx);
         let is_leader = self.leader == Some(ctx.id());
         let path = if is_leader { self.rules.leader_read } else { self.rules.follower_read };
         if path == ReadPath::LocalState {
@@ -69,34 +69,34 @@ where
             ctx.reply(read.client, Reply::NotLeader(None));
             return Ok(());
         }
-        let number = self.reads.next;
-        self.reads.next = number.wrapping_add(1);
-        self.reads.unindexed.add(number, read.deadline, read);
-        self.arm_deadline(ctx);
-        self.engine(ctx, |engine, ctx| engine.read(number, ctx))
+        let read_id = self.reads.next_id;
+        self.reads.next_id = read_id.wrapping_add(1);
+        self.reads.awaiting_index.add(read_id, read.deadline, read);
+        self.set_deadline_timer(ctx);
+        self.call_engine(ctx, |engine, ctx| engine.read_index(read_id, ctx))
     }
 
-    fn read_of(&self, request: Request, ctx: &Ctx<'_, E, S>) -> ClientRead {
+    fn client_read(&self, request: Request, ctx: &Ctx<'_, E, S>) -> ClientRead {
         let deadline = ctx.now() + self.options.request_deadline;
         ClientRead { client: request.token, key: request.operation.key, deadline }
     }
 
-    /// Handles the engine's response to [`read`](Engine::read).
+    /// Handles the engine's response to [`Engine::read_index`].
     pub(super) fn on_read_index(
         &mut self,
-        number: u64,
+        read_id: u64,
         index: Option<LogIndex>,
         ctx: &mut Ctx<'_, E, S>,
     ) {
-        let Some(read) = self.reads.unindexed.complete(number) else { return };
+        let Some(read) = self.reads.awaiting_index.complete(read_id) else { return };
         match index {
-            Some(index) => self.reads.waiting.add(index, read),
+            Some(index) => self.reads.awaiting_apply.add(index, read),
             None => ctx.reply(read.client, Reply::NotLeader(None)),
         }
     }
 
     pub(super) fn read_bounded(&mut self, request: Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
-        let read = self.read_of(request, ctx);
+        let read = self.client_read(request, ctx);
         if self.reads.freshness.within(self.options.staleness_bound, ctx.now()) {
             return self.serve(&read, ctx);
         }
@@ -110,19 +110,19 @@ where
     pub(super) fn read_session(&mut self, request: Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         let seen = request.operation.value.as_int().unwrap_or(0);
         let seen = LogIndex(u64::try_from(seen).unwrap_or(0));
-        let mut read = self.read_of(request, ctx);
+        let mut read = self.client_read(request, ctx);
         if seen > self.applied && self.leader.is_none() {
             ctx.reply(read.client, Reply::Refused("the state is behind"));
             return Ok(());
         }
-        read.deadline = ctx.now() + self.options.request_deadline / SESSION_PATIENCE;
-        self.reads.waiting.add(seen, read);
-        self.arm_deadline(ctx);
+        read.deadline = ctx.now() + self.options.request_deadline / SESSION_TIMEOUT_DIVISOR;
+        self.reads.awaiting_apply.add(seen, read);
+        self.set_deadline_timer(ctx);
         self.serve_reads(ctx)
     }
 
     pub(super) fn serve_reads(&mut self, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
-        while let Some(read) = self.reads.waiting.reached(self.applied) {
+        while let Some(read) = self.reads.awaiting_apply.reached(self.applied) {
             self.serve(&read, ctx)?;
         }
         Ok(())
@@ -138,7 +138,7 @@ where
 
     /// Refuses the reads without an index after a change of leader: the old leader will not respond.
     pub(super) fn refuse_pending_reads(&mut self, ctx: &mut Ctx<'_, E, S>) {
-        for read in self.reads.unindexed.fail_all() {
+        for read in self.reads.awaiting_index.fail_all() {
             if self.leader.is_none() {
                 ctx.mark("client.rejected-no-leader");
             }
@@ -149,10 +149,10 @@ where
     /// Refuses the reads that have timed out. This is safe, because a read has no effect.
     pub(super) fn expire_reads(&mut self, ctx: &mut Ctx<'_, E, S>) {
         let now = ctx.now();
-        while let Some(read) = self.reads.unindexed.expire(now) {
+        while let Some(read) = self.reads.awaiting_index.expire(now) {
             ctx.reply(read.client, Reply::Refused("no read index in time"));
         }
-        while let Some(read) = self.reads.waiting.remove_where(|read| read.deadline <= now) {
+        while let Some(read) = self.reads.awaiting_apply.remove_where(|read| read.deadline <= now) {
             ctx.reply(read.client, Reply::Refused("the state is behind"));
         }
     }

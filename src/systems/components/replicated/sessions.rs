@@ -9,9 +9,10 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::components::codec::{Reader, Writer};
+use crate::components::encodable::Encodable;
 use crate::components::engine::Command;
 use crate::components::replicated::log_clock::LogClock;
-use crate::components::replicated::state_machine::{Applied, StateMachine};
+use crate::components::replicated::state_machine::{ApplyResult, StateMachine};
 use crate::history::{Value, functions};
 use crate::kernel::ids::{LogIndex, RequestId};
 use crate::kernel::time::{LocalTime, nanos};
@@ -44,8 +45,7 @@ impl<C: fmt::Debug> fmt::Debug for SessionCommand<C> {
 impl<C: Command> Command for SessionCommand<C> {
     fn encode(&self, writer: &mut Writer) {
         writer.number(self.at.0);
-        writer.number(self.request.session);
-        writer.number(self.request.sequence);
+        self.request.write(writer);
         writer.tag(u8::from(self.command.is_some()));
         if let Some(command) = &self.command {
             command.encode(writer);
@@ -54,7 +54,7 @@ impl<C: Command> Command for SessionCommand<C> {
 
     fn decode(reader: &mut Reader<'_>) -> Option<Self> {
         let at = LogTime(reader.number()?);
-        let request = RequestId { session: reader.number()?, sequence: reader.number()? };
+        let request = RequestId::read(reader)?;
         let command = match reader.tag()? {
             0 => None,
             1 => Some(C::decode(reader)?),
@@ -67,10 +67,10 @@ impl<C: Command> Command for SessionCommand<C> {
 /// The saved outcome of a request: a value and its version, or an error.
 type Outcome = Result<(Value, u64), &'static str>;
 
-fn reply(outcome: Outcome) -> Reply {
+fn to_reply(outcome: Outcome) -> Reply {
     match outcome {
         Ok((value, version)) => Reply::Ok { value, version },
-        Err(why) => Reply::Fail(why),
+        Err(reason) => Reply::Fail(reason),
     }
 }
 
@@ -84,7 +84,7 @@ pub struct Sessions<S> {
     table: SessionTable<Outcome>,
     clock: LogClock,
     /// The time at which expired sessions were last removed.
-    swept: LogTime,
+    last_sweep: LogTime,
     /// The time without a request after which a session expires.
     expiry: Duration,
     on_duplicate: DuplicateRule,
@@ -98,14 +98,14 @@ impl<S: StateMachine> Sessions<S> {
             state,
             table: SessionTable::default(),
             clock: LogClock::default(),
-            swept: LogTime(0),
+            last_sweep: LogTime(0),
             expiry,
             on_duplicate,
         }
     }
 
     /// Checks for a duplicate, and returns the saved outcome if there is one.
-    fn arrival(&self, request: RequestId) -> (Arrival<()>, Option<Outcome>) {
+    fn deduplicate(&self, request: RequestId) -> (Arrival<()>, Option<Outcome>) {
         let (arrival, outcome) = match self.table.arrival(request) {
             Arrival::Repeat(outcome) => (Arrival::Repeat(()), Some(outcome)),
             Arrival::First => (Arrival::First, None),
@@ -118,27 +118,28 @@ impl<S: StateMachine> Sessions<S> {
     fn execute(
         &mut self,
         index: LogIndex,
-        (request, command): (RequestId, &S::Command),
+        request: RequestId,
+        command: &S::Command,
         machine: &mut Machine<'_>,
-    ) -> Result<Applied, DiskError> {
+    ) -> Result<ApplyResult, DiskError> {
         let outcome = match self.state.apply(index, command, machine)?.reply {
             Reply::Ok { value, version } => Ok((value, version)),
-            Reply::Fail(why) => {
-                assert!(S::FAILURES.contains(&why), "`{why}` is missing from FAILURES");
-                Err(why)
+            Reply::Fail(reason) => {
+                assert!(S::FAILURES.contains(&reason), "`{reason}` is missing from FAILURES");
+                Err(reason)
             }
             other => panic!("a state machine replies `Ok` or `Fail`, not {other:?}"),
         };
         let executed = outcome.is_ok().then_some(request);
         // A client sends one request at a time, so it has the responses to all earlier ones.
         self.table.record(request, request.sequence, self.clock.time, outcome.clone());
-        Ok(Applied { reply: reply(outcome), executed })
+        Ok(ApplyResult { reply: to_reply(outcome), executed })
     }
 
     /// Removes expired sessions from time to time, at the same index on all replicas.
     fn expire(&mut self) {
-        if self.clock.time.0 - self.swept.0 >= nanos(self.expiry) / 8 {
-            self.swept = self.clock.time;
+        if self.clock.time.0 - self.last_sweep.0 >= nanos(self.expiry) / 8 {
+            self.last_sweep = self.clock.time;
             self.table.expire(self.clock.time, self.expiry);
         }
     }
@@ -154,14 +155,14 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
     }
 
     fn command(&self, request: &Request, now: LocalTime) -> Option<Self::Command> {
-        let opens = request.operation.function == functions::OPEN_SESSION;
-        let command = if opens { None } else { Some(self.state.command(request, now)?) };
+        let opens_session = request.operation.function == functions::OPEN_SESSION;
+        let command = if opens_session { None } else { Some(self.state.command(request, now)?) };
         Some(SessionCommand { at: self.clock.stamp(now), request: request.id, command })
     }
 
-    fn answered(&self, request: RequestId) -> Option<Reply> {
-        match self.arrival(request) {
-            (Arrival::Repeat(()), Some(outcome)) => Some(reply(outcome)),
+    fn saved_reply(&self, request: RequestId) -> Option<Reply> {
+        match self.deduplicate(request) {
+            (Arrival::Repeat(()), Some(outcome)) => Some(to_reply(outcome)),
             _ => None,
         }
     }
@@ -171,7 +172,7 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
         index: LogIndex,
         session: &Self::Command,
         machine: &mut Machine<'_>,
-    ) -> Result<Applied, DiskError> {
+    ) -> Result<ApplyResult, DiskError> {
         self.clock.advance(session.at);
         let request = session.request;
         let Some(command) = &session.command else {
@@ -179,12 +180,12 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
             self.expire();
             return Ok(Reply::Ok { value: Value::Nil, version: index.0 }.into());
         };
-        let applied = match self.arrival(request) {
-            (Arrival::First, _) => self.execute(index, (request, command), machine)?,
+        let applied = match self.deduplicate(request) {
+            (Arrival::First, _) => self.execute(index, request, command, machine)?,
             (Arrival::UnknownSession, _) => Reply::SessionExpired.into(),
             (_, outcome) => {
                 machine.mark("client.duplicate-suppressed");
-                outcome.map_or(Reply::Unknown("the result is forgotten"), reply).into()
+                outcome.map_or(Reply::Unknown("the result is forgotten"), to_reply).into()
             }
         };
         self.expire();
@@ -195,17 +196,17 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
         self.state.query(key, machine)
     }
 
-    fn lead(&mut self, now: LocalTime) {
-        self.clock.lead(now);
-        self.state.lead(now);
+    fn on_elected(&mut self, now: LocalTime) {
+        self.clock.on_elected(now);
+        self.state.on_elected(now);
     }
 
     fn encode(&self, writer: &mut Writer, machine: &mut Machine<'_>) -> Result<(), DiskError> {
         writer.number(self.clock.time.0);
-        writer.number(self.swept.0);
+        writer.number(self.last_sweep.0);
         writer.number(self.table.sessions().count() as u64);
-        for (number, session) in self.table.sessions() {
-            writer.number(number);
+        for (id, session) in self.table.sessions() {
+            writer.number(id);
             write_session(writer, session);
         }
         self.state.encode(writer, machine)
@@ -217,11 +218,11 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
         machine: &mut Machine<'_>,
     ) -> Option<Result<(), DiskError>> {
         self.clock.time = LogTime(reader.number()?);
-        self.swept = LogTime(reader.number()?);
+        self.last_sweep = LogTime(reader.number()?);
         self.table = SessionTable::default();
         for _ in 0..reader.count()? {
-            let number = reader.number()?;
-            self.table.restore(number, read_session(reader, S::FAILURES)?);
+            let id = reader.number()?;
+            self.table.restore(id, read_session(reader, S::FAILURES)?);
         }
         self.state.restore(reader, machine)
     }
@@ -231,17 +232,17 @@ fn write_session(writer: &mut Writer, session: &Session<Outcome>) {
     writer.number(session.last_request.0);
     writer.number(session.floor);
     writer.number(session.results.len() as u64);
-    for (number, outcome) in &session.results {
-        writer.number(*number);
+    for (sequence, outcome) in &session.results {
+        writer.number(*sequence);
         match outcome {
             Ok((value, version)) => {
                 writer.tag(0);
                 writer.value(value);
                 writer.number(*version);
             }
-            Err(why) => {
+            Err(reason) => {
                 writer.tag(1);
-                writer.bytes(why.as_bytes());
+                writer.bytes(reason.as_bytes());
             }
         }
     }
@@ -252,16 +253,16 @@ fn read_session(reader: &mut Reader<'_>, failures: &[&'static str]) -> Option<Se
     let floor = reader.number()?;
     let mut results = SortedMap::new();
     for _ in 0..reader.count()? {
-        let number = reader.number()?;
+        let sequence = reader.number()?;
         let outcome = match reader.tag()? {
             0 => Ok((reader.value()?, reader.number()?)),
             1 => {
-                let why = reader.bytes()?;
-                Err(*failures.iter().find(|known| known.as_bytes() == why)?)
+                let reason = reader.bytes()?;
+                Err(*failures.iter().find(|failure| failure.as_bytes() == reason)?)
             }
             _ => return None,
         };
-        results.insert(number, outcome);
+        results.insert(sequence, outcome);
     }
     Some(Session { last_request, floor, results })
 }

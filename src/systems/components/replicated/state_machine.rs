@@ -11,14 +11,14 @@ use crate::node::{Reply, Request};
 
 /// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Applied {
+pub struct ApplyResult {
     /// The response to the client.
     pub reply: Reply,
     /// The id of the request, if it took effect and the state machine tracks requests.
     pub executed: Option<RequestId>,
 }
 
-impl From<Reply> for Applied {
+impl From<Reply> for ApplyResult {
     fn from(reply: Reply) -> Self {
         Self { reply, executed: None }
     }
@@ -26,9 +26,8 @@ impl From<Reply> for Applied {
 
 /// A replicated state machine.
 ///
-/// It must be deterministic: the same commands in the same order give the same state and the same replies on every node. The
-/// `machine` in its functions is the computer of this node: [`apply`](Self::apply) may use the disk, but no clock and no random
-/// numbers.
+/// It must be deterministic: the same commands in the same order give the same state and the same replies on every node. So
+/// [`apply`](Self::apply) may use the disk of its `machine`, but not the clock or random numbers.
 pub trait StateMachine: Clone + 'static {
     /// The commands that change it.
     type Command: Command;
@@ -50,7 +49,7 @@ pub trait StateMachine: Clone + 'static {
     fn command(&self, request: &Request, now: LocalTime) -> Option<Self::Command>;
 
     /// The saved response to a request that was already executed, so that it is not proposed again.
-    fn answered(&self, request: RequestId) -> Option<Reply> {
+    fn saved_reply(&self, request: RequestId) -> Option<Reply> {
         let _ = request;
         None
     }
@@ -64,7 +63,7 @@ pub trait StateMachine: Clone + 'static {
         index: LogIndex,
         command: &Self::Command,
         machine: &mut Machine<'_>,
-    ) -> Result<Applied, DiskError>;
+    ) -> Result<ApplyResult, DiskError>;
 
     /// Returns the value of an object.
     ///
@@ -73,7 +72,7 @@ pub trait StateMachine: Clone + 'static {
     fn query(&self, key: &Value, machine: &mut Machine<'_>) -> Result<Value, DiskError>;
 
     /// Called when this node becomes the leader. It may change only local state, which [`encode`](Self::encode) leaves out.
-    fn lead(&mut self, now: LocalTime) {
+    fn on_elected(&mut self, now: LocalTime) {
         let _ = now;
     }
 

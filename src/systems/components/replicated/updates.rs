@@ -13,7 +13,7 @@ use crate::patterns::majority_quorum::Voters;
 use crate::patterns::request_batch::{BatchLimits, Pipe, RequestBatch, SendTime};
 use crate::patterns::request_waiting_list::RequestWaitingList;
 
-pub(super) struct Updates<S: StateMachine> {
+pub(super) struct PendingUpdates<S: StateMachine> {
     /// Updates that are not proposed yet.
     batch: RequestBatch<(S::Command, ReplyToken, Acknowledge)>,
     /// Clients that wait until an entry is applied.
@@ -22,7 +22,7 @@ pub(super) struct Updates<S: StateMachine> {
     reconfiguring: Option<ReplyToken>,
 }
 
-impl<S: StateMachine> Updates<S> {
+impl<S: StateMachine> PendingUpdates<S> {
     pub(super) fn new(items_max: usize, linger: Duration) -> Self {
         Self {
             batch: RequestBatch::new(BatchLimits { items_max, linger }),
@@ -55,7 +55,7 @@ where
     }
 
     fn update(&mut self, request: &Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
-        if let Some(reply) = self.state.answered(request.id) {
+        if let Some(reply) = self.state.saved_reply(request.id) {
             ctx.mark("client.duplicate-suppressed");
             ctx.reply(request.token, reply);
             return Ok(());
@@ -106,8 +106,8 @@ where
                 }
             }
         }
-        self.arm_deadline(ctx);
-        self.take_outputs(ctx)
+        self.set_deadline_timer(ctx);
+        self.process_outputs(ctx)
     }
 
     /// Answers all clients when leadership is lost. The next leader may still commit proposed updates, so their outcome is
@@ -124,7 +124,7 @@ where
     }
 
     fn reconfigure(&mut self, request: &Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
-        let Some(members) = members_of(&request.operation.value, ctx.cluster_size()) else {
+        let Some(members) = parse_members(&request.operation.value, ctx.cluster_size()) else {
             ctx.reply(request.token, Reply::Fail("malformed operation"));
             return Ok(());
         };
@@ -133,26 +133,24 @@ where
             return Ok(());
         }
         self.updates.reconfiguring = Some(request.token);
-        self.engine(ctx, |engine, ctx| engine.reconfigure(members, ctx))
+        self.call_engine(ctx, |engine, ctx| engine.reconfigure(members, ctx))
     }
 
-    pub(super) fn reconfigured(
+    pub(super) fn on_reconfigured(
         &mut self,
         result: Result<LogIndex, &'static str>,
         ctx: &mut Ctx<'_, E, S>,
     ) {
         let Some(client) = self.updates.reconfiguring.take() else { return };
-        ctx.reply(
-            client,
-            match result {
-                Ok(index) => Reply::Ok { value: Value::Nil, version: index.0 },
-                Err(why) => Reply::Refused(why),
-            },
-        );
+        let reply = match result {
+            Ok(index) => Reply::Ok { value: Value::Nil, version: index.0 },
+            Err(reason) => Reply::Refused(reason),
+        };
+        ctx.reply(client, reply);
     }
 }
 
-fn members_of(value: &Value, nodes: usize) -> Option<Voters> {
+fn parse_members(value: &Value, nodes: usize) -> Option<Voters> {
     let Value::List(list) = value else { return None };
     let node = |value: &Value| {
         let number = u32::try_from(value.as_int()?).ok()?;

@@ -207,7 +207,7 @@ fn recovered(opened: &OpenedStorage) -> impl PartialEq + std::fmt::Debug + use<>
 fn check_recovery(machine: &mut TestMachine, allowed: &AllowedStates, context: &str) {
     let opened = open(machine, AGAIN).expect("the disk works");
     allowed.check(&opened, context);
-    machine.disk.fail(UnsyncedFate::IsLost);
+    machine.disk.fail(UnsyncedFate::Lost);
     let again = open(machine, AGAIN).expect("the disk works");
     if opened.condition != StorageCondition::Sound {
         assert_ne!(again.condition, StorageCondition::Sound, "{context}");
@@ -218,7 +218,7 @@ fn check_recovery(machine: &mut TestMachine, allowed: &AllowedStates, context: &
     let next = record(storage.last_index().0 + 1, 9);
     machine.with(|disk| storage.append(disk, std::slice::from_ref(&next))).expect("it works");
     machine.with(|disk| storage.sync(disk)).expect("it works");
-    machine.disk.fail(UnsyncedFate::IsLost);
+    machine.disk.fail(UnsyncedFate::Lost);
     let last = open(machine, AGAIN).expect("the disk works").records.pop();
     assert_eq!(last, Some(next), "{context}: the store accepts records");
 }
@@ -226,10 +226,10 @@ fn check_recovery(machine: &mut TestMachine, allowed: &AllowedStates, context: &
 fn fates(stream: &mut Stream, visit: &mut dyn FnMut(UnsyncedFate<'_>, &str)) {
     visit(UnsyncedFate::StaysCached, "the process dies");
     visit(UnsyncedFate::StaysUnwritten, "the process dies after a failed sync");
-    visit(UnsyncedFate::IsLost, "nothing unsynced survives");
+    visit(UnsyncedFate::Lost, "nothing unsynced survives");
     visit(UnsyncedFate::Survives, "everything unsynced survives");
     for draw in 0..6 {
-        visit(UnsyncedFate::IsDrawn(&mut *stream), &format!("draw {draw}"));
+        visit(UnsyncedFate::Random(&mut *stream), &format!("draw {draw}"));
     }
 }
 
@@ -283,7 +283,7 @@ fn an_interrupted_recovery_is_repeated() {
         let Some(allowed) = run(&mut machine) else { return };
         let mut unwritten = machine.disk.clone();
         unwritten.fail(UnsyncedFate::StaysUnwritten);
-        machine.disk.fail(UnsyncedFate::IsDrawn(&mut stream));
+        machine.disk.fail(UnsyncedFate::Random(&mut stream));
         for disk in [machine.disk.clone(), unwritten] {
             for more in 0.. {
                 machine.disk = disk.clone();
@@ -291,7 +291,7 @@ fn an_interrupted_recovery_is_repeated() {
                 if open(&mut machine, AGAIN).is_ok() {
                     break;
                 }
-                machine.disk.fail(UnsyncedFate::IsDrawn(&mut stream));
+                machine.disk.fail(UnsyncedFate::Random(&mut stream));
                 let context =
                     format!("operation {operations}, then operation {more} of the recovery");
                 check_recovery(&mut machine, &allowed, &context);
@@ -318,7 +318,7 @@ fn an_interrupted_reset_does_not_make_a_damaged_store_sound() {
         machine.disk.operations_max = Some(machine.disk.operations + operations);
         let mut storage = damaged.storage;
         let result = machine.with(|disk| storage.reset(disk));
-        machine.disk.fail(UnsyncedFate::IsLost);
+        machine.disk.fail(UnsyncedFate::Lost);
         let again = open(&mut machine, AGAIN).expect("the disk works");
         assert_ne!(again.condition, StorageCondition::Sound, "operation {operations}");
         assert_eq!(again.hard_state.generation, Generation(4), "operation {operations}");

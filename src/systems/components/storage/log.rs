@@ -14,19 +14,16 @@ use crate::patterns::segmented_log::{
 };
 use crate::patterns::write_ahead_log::{self, LogTail, RecordView};
 
-/// The number of closed segments that a rotation keeps.
-const ROTATED_KEPT: usize = 4;
+const ROTATION_KEPT_SEGMENTS: usize = 4;
 
 /// The location of a log, and the size of its segments.
 #[derive(Clone, Debug)]
-pub(super) struct LogFiles {
-    /// The directory of the store.
+pub(super) struct LogLayout {
     pub directory: String,
-    /// The maximum size of a segment, in bytes.
     pub segment_bytes: u64,
 }
 
-impl LogFiles {
+impl LogLayout {
     /// The path of the segment whose first record is `first`.
     pub(super) fn path(&self, first: LogIndex) -> String {
         format!("{}/{}", self.directory, segmented_log::file_name(first))
@@ -45,7 +42,7 @@ struct Batch {
 /// Invariant: all segments but the active one are durable and closed.
 #[derive(Debug)]
 pub(super) struct SegmentFiles {
-    files: LogFiles,
+    layout: LogLayout,
     log: SegmentedLog,
     active: FileId,
     durable: LogIndex,
@@ -60,7 +57,7 @@ impl SegmentFiles {
     /// Durably creates a log that follows `origin`.
     pub(super) fn create(
         disk: &mut Disk<'_>,
-        files: LogFiles,
+        layout: LogLayout,
         id: LogId,
         origin: Boundary,
     ) -> Result<Self, DiskError> {
@@ -68,15 +65,15 @@ impl SegmentFiles {
         let checksum = crc32c::crc32c(&id.0.to_le_bytes());
         let previous = LogTail { index: origin.index, generation: origin.generation, checksum };
         let header = SegmentHeader { log: id, number: 1, previous };
-        let active = create_segment(disk, &files, &header)?;
-        Ok(Self::recovered(files, vec![Segment::new(header)], active))
+        let active = create_segment(disk, &layout, &header)?;
+        Ok(Self::from_segments(layout, vec![Segment::new(header)], active))
     }
 
     /// Restores a log from its durable segments. `active` is the file of the last one.
-    pub(super) fn recovered(files: LogFiles, segments: Vec<Segment>, active: FileId) -> Self {
-        let log = SegmentedLog::new(segments, files.segment_bytes);
+    pub(super) fn from_segments(layout: LogLayout, segments: Vec<Segment>, active: FileId) -> Self {
+        let log = SegmentedLog::new(segments, layout.segment_bytes);
         Self {
-            files,
+            layout,
             durable: log.tail().index,
             log,
             active,
@@ -154,7 +151,7 @@ impl SegmentFiles {
     fn roll(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         assert!(self.batch.bytes.is_empty(), "a record never spans segments");
         self.sync(disk)?;
-        let file = create_segment(disk, &self.files, &self.log.next_header())?;
+        let file = create_segment(disk, &self.layout, &self.log.next_header())?;
         self.log.roll();
         disk.close(self.active);
         self.active = file;
@@ -175,8 +172,8 @@ impl SegmentFiles {
     /// Syncs the active file, after all background syncs. If one of them fails, its records are lost, although another sync would
     /// succeed.
     fn sync_active(&self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
-        for &(running, _) in &self.syncing {
-            disk.finish_sync(running)?;
+        for &(ticket, _) in &self.syncing {
+            disk.finish_sync(ticket)?;
         }
         disk.sync(self.active)
     }
@@ -193,7 +190,7 @@ impl SegmentFiles {
 
     pub(super) fn sync_ended(&mut self, ticket: DiskTicket) {
         // An unknown ticket belongs to a log that was replaced.
-        if let Some(position) = self.syncing.iter().position(|&(known, _)| known == ticket) {
+        if let Some(position) = self.syncing.iter().position(|&(pending, _)| pending == ticket) {
             let (_, index) = self.syncing.remove(position);
             self.durable = self.durable.max(index);
         }
@@ -211,13 +208,13 @@ impl SegmentFiles {
     ) -> Result<(), DiskError> {
         let removed = self.log.truncate_from(from);
         for segment in &removed {
-            disk.remove(&self.files.path(segment.first()))?;
-            disk.sync_directory(&self.files.directory)?;
+            disk.remove(&self.layout.path(segment.first()))?;
+            disk.sync_directory(&self.layout.directory)?;
         }
         let segment = self.log.active();
         if !removed.is_empty() {
             disk.close(self.active);
-            self.active = disk.open(&self.files.path(segment.first()), OpenMode::Existing)?;
+            self.active = disk.open(&self.layout.path(segment.first()), OpenMode::Existing)?;
         }
         disk.set_len(self.active, segment.bytes)?;
         self.sync_active(disk)?;
@@ -238,17 +235,17 @@ impl SegmentFiles {
             return Ok(());
         }
         for segment in self.log.discard(count) {
-            disk.remove(&self.files.path(segment.first()))?;
+            disk.remove(&self.layout.path(segment.first()))?;
         }
-        disk.sync_directory(&self.files.directory)?;
+        disk.sync_directory(&self.layout.directory)?;
         disk.mark("wal.segment-discarded");
         Ok(())
     }
 
-    /// Deletes the oldest segments until [`ROTATED_KEPT`] closed ones are left: see
+    /// Deletes the oldest segments until [`ROTATION_KEPT_SEGMENTS`] closed ones are left: see
     /// [`DiscardRule::Rotation`](crate::components::storage::DiscardRule::Rotation).
     pub(super) fn rotate(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
-        self.discard(disk, self.log.segments().len().saturating_sub(1 + ROTATED_KEPT))
+        self.discard(disk, self.log.segments().len().saturating_sub(1 + ROTATION_KEPT_SEGMENTS))
     }
 
     /// The last indices of all closed segments, oldest first.
@@ -290,14 +287,14 @@ impl SegmentFiles {
 /// Durably creates the file of a segment: first the content, then the name.
 fn create_segment(
     disk: &mut Disk<'_>,
-    files: &LogFiles,
+    layout: &LogLayout,
     header: &SegmentHeader,
 ) -> Result<FileId, DiskError> {
     // The file may exist, if an earlier attempt ran out of space.
-    let file = disk.open(&files.path(header.first_index()), OpenMode::Any)?;
+    let file = disk.open(&layout.path(header.first_index()), OpenMode::Any)?;
     disk.set_len(file, 0)?;
     disk.write(file, 0, &header.encode())?;
     disk.sync(file)?;
-    disk.sync_directory(&files.directory)?;
+    disk.sync_directory(&layout.directory)?;
     Ok(file)
 }

@@ -45,11 +45,11 @@ pub(crate) enum UnsyncedFate<'a> {
     /// The process crashed after a failed sync: the cache still shows the data, but later syncs do not write it.
     StaysUnwritten,
     /// All unsynced data is lost.
-    IsLost,
+    Lost,
     /// All unsynced data reached the disk.
     Survives,
     /// Each sector and each change of a directory survives at random. In each file, one sector may be torn.
-    IsDrawn(&'a mut Stream),
+    Random(&'a mut Stream),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -80,7 +80,7 @@ pub(crate) struct MemoryDisk {
     durable: SortedMap<String, DirEntry>,
     pending: Vec<PendingDirectoryChange>,
     open: SortedMap<u32, usize>,
-    opened: u32,
+    last_file_id: u32,
     /// The number of changes so far.
     pub operations: u64,
     /// Power fails after this number of changes. Later ones fail, but half of a write may reach the file.
@@ -91,7 +91,7 @@ pub(crate) struct MemoryDisk {
     /// A file or directory that cannot be read.
     pub unreadable: Option<String>,
     /// The paths whose syncs do nothing, to test a missing sync.
-    pub forgotten_syncs: Option<fn(&str) -> bool>,
+    pub skipped_syncs: Option<fn(&str) -> bool>,
     /// A copy of the disk before each change, since a test began to record them.
     pub recorded: Option<Vec<MemoryDisk>>,
 }
@@ -109,14 +109,14 @@ impl MemoryDisk {
                 self.inodes.iter_mut().for_each(MemoryFile::abandon);
                 return;
             }
-            UnsyncedFate::IsLost => {
+            UnsyncedFate::Lost => {
                 self.inodes.iter_mut().for_each(|inode| inode.cached = inode.durable.clone());
             }
             UnsyncedFate::Survives => {
                 self.inodes.iter_mut().for_each(|inode| inode.durable = inode.cached.clone());
                 self.durable = self.cached.clone();
             }
-            UnsyncedFate::IsDrawn(stream) => {
+            UnsyncedFate::Random(stream) => {
                 let survivors: Vec<_> =
                     self.pending.drain(..).filter(|_| stream.below(2) == 0).collect();
                 apply(&mut self.durable, &survivors);
@@ -140,8 +140,8 @@ impl MemoryDisk {
         files.map(|(path, _)| path.clone()).collect()
     }
 
-    /// Counts a change. Fails after the power failure, or with the configured error.
-    fn change(&mut self) -> Result<(), DiskError> {
+    /// Fails after the power failure, or with the configured error.
+    fn count_operation(&mut self) -> Result<(), DiskError> {
         if self.operations_max.is_some_and(|max| self.operations >= max) {
             return Err(DiskError::Write);
         }
@@ -165,10 +165,10 @@ impl MemoryDisk {
     }
 
     fn skips_sync(&self, path: &str) -> bool {
-        self.forgotten_syncs.is_some_and(|skips| skips(path))
+        self.skipped_syncs.is_some_and(|skips| skips(path))
     }
 
-    fn apply_names(&mut self, path: &str, entries: Vec<(String, Option<DirEntry>)>) {
+    fn change_directory(&mut self, path: &str, entries: Vec<(String, Option<DirEntry>)>) {
         let change = PendingDirectoryChange { directory: parent(path).to_owned(), entries };
         apply(&mut self.cached, std::slice::from_ref(&change));
         self.pending.push(change);
@@ -257,25 +257,25 @@ const fn timed<T>(result: Result<T, DiskError>) -> TimedResult<T> {
 }
 
 impl DiskDriver for MemoryDisk {
-    fn open(&mut self, _: Instant, path: &str, how: OpenMode) -> TimedResult<FileId> {
-        let inode = match (self.cached.get(path), how) {
+    fn open(&mut self, _: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId> {
+        let inode = match (self.cached.get(path), mode) {
             (Some(DirEntry::File(inode)), OpenMode::Existing | OpenMode::Any) => *inode,
             (Some(DirEntry::File(_)), OpenMode::New) => return timed(Err(DiskError::Exists)),
             (Some(DirEntry::Directory), _) => return timed(Err(DiskError::WrongKind)),
             (None, OpenMode::Existing) => return timed(Err(DiskError::NotFound)),
             (None, _) => {
-                if let Err(error) = self.change() {
+                if let Err(error) = self.count_operation() {
                     return timed(Err(error));
                 }
                 self.inodes.push(MemoryFile::default());
                 let inode = self.inodes.len() - 1;
-                self.apply_names(path, vec![(path.to_owned(), Some(DirEntry::File(inode)))]);
+                self.change_directory(path, vec![(path.to_owned(), Some(DirEntry::File(inode)))]);
                 inode
             }
         };
-        self.opened += 1;
-        self.open.insert(self.opened, inode);
-        timed(Ok(FileId(self.opened)))
+        self.last_file_id += 1;
+        self.open.insert(self.last_file_id, inode);
+        timed(Ok(FileId(self.last_file_id)))
     }
 
     fn close(&mut self, file: FileId) {
@@ -304,7 +304,7 @@ impl DiskDriver for MemoryDisk {
     }
 
     fn write(&mut self, _: Instant, file: FileId, offset: u64, bytes: &[u8]) -> TimedResult<()> {
-        let result = self.change();
+        let result = self.count_operation();
         // A failed write may be half done.
         let count = if result.is_ok() { bytes.len() } else { bytes.len() / 2 };
         if self.operations_max.is_none_or(|max| self.operations <= max) {
@@ -319,7 +319,7 @@ impl DiskDriver for MemoryDisk {
     }
 
     fn set_len(&mut self, _: Instant, file: FileId, len: u64) -> TimedResult<()> {
-        timed(self.change().map(|()| self.inode(file).cached.resize(len as usize, 0)))
+        timed(self.count_operation().map(|()| self.inode(file).cached.resize(len as usize, 0)))
     }
 
     fn sync(&mut self, _: Instant, file: FileId) -> TimedResult<()> {
@@ -328,7 +328,7 @@ impl DiskDriver for MemoryDisk {
         if path.is_some_and(|path| self.skips_sync(path)) {
             return timed(Ok(()));
         }
-        timed(self.change().map(|()| self.inode(file).sync()))
+        timed(self.count_operation().map(|()| self.inode(file).sync()))
     }
 
     fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant) {
@@ -345,7 +345,7 @@ impl DiskDriver for MemoryDisk {
             return timed(Err(DiskError::Exists));
         }
         let entries = vec![(path.to_owned(), Some(DirEntry::Directory))];
-        timed(self.change().map(|()| self.apply_names(path, entries)))
+        timed(self.count_operation().map(|()| self.change_directory(path, entries)))
     }
 
     fn list(&mut self, _: Instant, path: &str) -> TimedResult<Vec<String>> {
@@ -363,7 +363,7 @@ impl DiskDriver for MemoryDisk {
         if self.skips_sync(path) {
             return timed(Ok(()));
         }
-        timed(self.change().map(|()| {
+        timed(self.count_operation().map(|()| {
             let (synced, others): (Vec<_>, Vec<_>) =
                 self.pending.drain(..).partition(|change| change.directory == path);
             self.pending = others;
@@ -374,13 +374,16 @@ impl DiskDriver for MemoryDisk {
     fn rename(&mut self, _: Instant, from: &str, to: &str) -> TimedResult<()> {
         let Some(&entry) = self.cached.get(from) else { return timed(Err(DiskError::NotFound)) };
         let entries = vec![(from.to_owned(), None), (to.to_owned(), Some(entry))];
-        timed(self.change().map(|()| self.apply_names(to, entries)))
+        timed(self.count_operation().map(|()| self.change_directory(to, entries)))
     }
 
     fn remove(&mut self, _: Instant, path: &str) -> TimedResult<()> {
         if !self.cached.contains_key(path) {
             return timed(Err(DiskError::NotFound));
         }
-        timed(self.change().map(|()| self.apply_names(path, vec![(path.to_owned(), None)])))
+        timed(
+            self.count_operation()
+                .map(|()| self.change_directory(path, vec![(path.to_owned(), None)])),
+        )
     }
 }

@@ -17,8 +17,10 @@
 
 use std::rc::Rc;
 
-use crate::components::storage::log::{LogFiles, SegmentFiles};
-use crate::components::storage::superblock::{Found, LogStage, Superblock, SuperblockFile};
+use crate::components::storage::log::{LogLayout, SegmentFiles};
+use crate::components::storage::superblock::{
+    LogStage, StoredSuperblock, Superblock, SuperblockFile,
+};
 use crate::components::storage::{
     HardState, LogRecord, OpenedStorage, ReadRetries, Snapshot, Storage, StorageCondition,
     StorageOptions, StorageStart, VotingRights, snapshots,
@@ -44,29 +46,33 @@ pub(super) fn open(
         log: None,
         snapshot: Boundary::default(),
         low_water_mark: LowWaterMark::default(),
-        failed: None,
+        poisoned_by: None,
     };
     match stored {
-        Found::Valid(superblock) => {
-            open_used(disk, Storage { superblock: Some(superblock), ..storage })
+        StoredSuperblock::Valid(superblock) => {
+            open_existing(disk, Storage { superblock: Some(superblock), ..storage })
         }
-        Found::Nothing | Found::Invalid
+        StoredSuperblock::Missing | StoredSuperblock::Invalid
             if start.is_first && is_unused(disk, &storage.options.directory)? =>
         {
             open_new(disk, storage)
         }
-        Found::Nothing => Ok(amnesia(disk, storage, "there is no hard state on the disk")),
-        Found::Invalid => Ok(amnesia(disk, storage, "no copy of the hard state is valid")),
+        StoredSuperblock::Missing => {
+            Ok(report_amnesia(disk, storage, "there is no hard state on the disk"))
+        }
+        StoredSuperblock::Invalid => {
+            Ok(report_amnesia(disk, storage, "no copy of the hard state is valid"))
+        }
     }
 }
 
 fn open_new(disk: &mut Disk<'_>, mut storage: Storage) -> Result<OpenedStorage, DiskError> {
     storage.superblock = Some(format(disk, &storage.options.directory)?);
     storage.begin_log(disk, Boundary::default())?;
-    Ok(opened(disk, storage, None, Vec::new()))
+    Ok(report_recovered(disk, storage, None, Vec::new()))
 }
 
-fn open_used(disk: &mut Disk<'_>, mut storage: Storage) -> Result<OpenedStorage, DiskError> {
+fn open_existing(disk: &mut Disk<'_>, mut storage: Storage) -> Result<OpenedStorage, DiskError> {
     let directory = storage.options.directory.clone();
     storage.superblock_mut().rewrite(disk)?;
     let superblock = storage.superblock_mut().current;
@@ -77,29 +83,29 @@ fn open_used(disk: &mut Disk<'_>, mut storage: Storage) -> Result<OpenedStorage,
         index: snapshot.index,
         generation: snapshot.generation,
     });
-    if superblock.stage == LogStage::Announced {
-        // A new, empty log was announced, after this snapshot or at the beginning.
+    if superblock.stage == LogStage::Pending {
+        // The creation of an empty log was interrupted. That log follows this snapshot, or starts at index 1.
         if superblock.origin != Boundary::default() && superblock.origin != covered {
-            return Ok(damaged(disk, storage, "the snapshot that replaced the log is lost"));
+            return Ok(report_damage(disk, storage, "the snapshot that replaced the log is lost"));
         }
         let snapshot = snapshot.filter(|_| covered == superblock.origin);
         storage.snapshot = superblock.origin;
-        storage.finish_log(disk)?;
-        return Ok(opened(disk, storage, snapshot, Vec::new()));
+        storage.create_pending_log(disk)?;
+        return Ok(report_recovered(disk, storage, snapshot, Vec::new()));
     }
     let Some(files) = read_segments(disk, &directory, retries)? else {
-        return Ok(damaged(disk, storage, "a segment cannot be read"));
+        return Ok(report_damage(disk, storage, "a segment cannot be read"));
     };
-    let chain = match link(files, &superblock, covered.index) {
+    let chain = match link_segments(files, &superblock, covered.index) {
         Ok(chain) => chain,
-        Err(reason) => return Ok(damaged(disk, storage, reason)),
+        Err(reason) => return Ok(report_damage(disk, storage, reason)),
     };
     storage.snapshot = covered;
-    let records = adopt(disk, &mut storage, chain)?;
-    Ok(opened(disk, storage, snapshot, records))
+    let records = install_chain(disk, &mut storage, chain)?;
+    Ok(report_recovered(disk, storage, snapshot, records))
 }
 
-fn opened(
+fn report_recovered(
     disk: &mut Disk<'_>,
     storage: Storage,
     snapshot: Option<Snapshot>,
@@ -116,19 +122,23 @@ fn opened(
     OpenedStorage { storage, hard_state, snapshot, boundary, records, condition }
 }
 
-fn amnesia(disk: &mut Disk<'_>, storage: Storage, reason: &'static str) -> OpenedStorage {
+fn report_amnesia(disk: &mut Disk<'_>, storage: Storage, reason: &'static str) -> OpenedStorage {
     disk.mark("storage.amnesia");
     let hard_state = HardState { voting_rights: VotingRights::Rejoining, ..HardState::default() };
-    unsound(storage, hard_state, StorageCondition::Amnesia(reason))
+    without_log(storage, hard_state, StorageCondition::Amnesia(reason))
 }
 
-fn damaged(disk: &mut Disk<'_>, storage: Storage, reason: &'static str) -> OpenedStorage {
+fn report_damage(disk: &mut Disk<'_>, storage: Storage, reason: &'static str) -> OpenedStorage {
     disk.mark("storage.damage-found");
     let hard_state = storage.hard_state();
-    unsound(storage, hard_state, StorageCondition::Damaged(reason))
+    without_log(storage, hard_state, StorageCondition::Damaged(reason))
 }
 
-fn unsound(storage: Storage, hard_state: HardState, condition: StorageCondition) -> OpenedStorage {
+fn without_log(
+    storage: Storage,
+    hard_state: HardState,
+    condition: StorageCondition,
+) -> OpenedStorage {
     let boundary = Boundary::default();
     OpenedStorage { storage, hard_state, snapshot: None, boundary, records: Vec::new(), condition }
 }
@@ -145,11 +155,15 @@ pub(super) fn format(disk: &mut Disk<'_>, directory: &str) -> Result<SuperblockF
 
 /// Deletes all segments, and all snapshots except the one at `keep`. The caller must sync the directory. After a power failure,
 /// this is repeated.
-pub(super) fn clear(disk: &mut Disk<'_>, directory: &str, keep: LogIndex) -> Result<(), DiskError> {
+pub(super) fn delete_log_files(
+    disk: &mut Disk<'_>,
+    directory: &str,
+    keep: LogIndex,
+) -> Result<(), DiskError> {
     for name in disk.list(directory)? {
         let is_segment = segmented_log::first_index_of(&name).is_some();
-        let is_other_snapshot = snapshots::index_of(&name).is_some_and(|index| index != keep);
-        if is_segment || is_other_snapshot || name == snapshots::PARTIAL {
+        let is_other_snapshot = snapshots::parse_index(&name).is_some_and(|index| index != keep);
+        if is_segment || is_other_snapshot || name == snapshots::PARTIAL_FILE {
             disk.remove(&format!("{directory}/{name}"))?;
         }
     }
@@ -165,7 +179,7 @@ struct SegmentChain {
     /// The content of the last segment's file.
     bytes: Vec<u8>,
     /// The last index that the superblock or a record proves to be durable.
-    proven: LogIndex,
+    known_durable: LogIndex,
     end: Option<LogEnd>,
     /// Files that are not in the chain and can be deleted.
     obsolete: Vec<String>,
@@ -187,7 +201,7 @@ impl SegmentFile {
     }
 
     /// Whether the creation of this segment was interrupted before any record was appended.
-    fn is_unused_segment(&self) -> bool {
+    fn is_unfinished(&self) -> bool {
         let body = self.bytes.get(segmented_log::HEADER_BYTES..).unwrap_or(&[]);
         self.header.is_none() && !write_ahead_log::holds_a_record(body)
     }
@@ -216,16 +230,16 @@ fn read_segments(
 
 /// Links the files, oldest first, to the log of the `superblock`. `covered` is the last index of the snapshot. An error means
 /// damage.
-fn link(
+fn link_segments(
     mut files: Vec<SegmentFile>,
     superblock: &Superblock,
     covered: LogIndex,
 ) -> Result<SegmentChain, &'static str> {
-    let mut chain = SegmentChain { proven: superblock.durable, ..SegmentChain::default() };
+    let mut chain = SegmentChain { known_durable: superblock.durable, ..SegmentChain::default() };
     // If power failed while the last segment was created, the previous one had already been synced.
-    let rolling = files.pop_if(|last| last.is_unused_segment());
-    let is_last_synced = rolling.is_some();
-    chain.obsolete.extend(rolling.map(|file| file.name));
+    let unfinished = files.pop_if(|last| last.is_unfinished());
+    let is_last_synced = unfinished.is_some();
+    chain.obsolete.extend(unfinished.map(|file| file.name));
     let count = files.len();
     for (index, file) in files.into_iter().enumerate() {
         let Some(header) = file.header else {
@@ -242,7 +256,7 @@ fn link(
                 return Err("records are missing in the middle of the log");
             }
             if !follows {
-                chain.restart();
+                chain.drop_covered();
             }
         }
         chain.replay(header, file.bytes);
@@ -256,7 +270,7 @@ fn link(
 
 impl SegmentChain {
     /// Drops the segments so far, which the snapshot covers.
-    fn restart(&mut self) {
+    fn drop_covered(&mut self) {
         let covered = self.segments.drain(..).map(|segment| segment.header.first_index());
         self.obsolete.extend(covered.map(segmented_log::file_name));
         self.records.clear();
@@ -265,14 +279,13 @@ impl SegmentChain {
     fn replay(&mut self, header: SegmentHeader, bytes: Vec<u8>) {
         let mut replay = Replay::new(&bytes[segmented_log::HEADER_BYTES..], header.previous);
         let mut segment = Segment::new(header);
-        while let Some(record) = {
-            segment.bytes = position(&replay);
-            replay.next()
-        } {
+        loop {
+            segment.bytes = (segmented_log::HEADER_BYTES + replay.position()) as u64;
+            let Some(record) = replay.next() else { break };
             let (offset, tail) = (segment.bytes, replay.tail());
             let (generation, checksum) = (tail.generation, tail.checksum);
             segment.slots.push(RecordSlot { offset, generation, checksum });
-            self.proven = self.proven.max(record.vouches_for());
+            self.known_durable = self.known_durable.max(record.vouches_for());
             self.records.push(LogRecord {
                 kind: record.kind,
                 generation: record.generation,
@@ -304,25 +317,21 @@ impl SegmentChain {
     }
 }
 
-fn position(replay: &Replay<'_>) -> u64 {
-    (segmented_log::HEADER_BYTES + replay.position()) as u64
-}
-
-/// The offset after `proven`, the last record known to be durable. It is 0 if that record is in an earlier segment, because then
-/// the header may not be durable either.
-fn offset_after(segment: &Segment, proven: LogIndex) -> u64 {
-    if proven < segment.first() { 0 } else { segment.offset_of(proven.next()) }
+/// The offset after the record `known_durable`. Returns 0 if that record is in an earlier segment, because then the header may
+/// not be durable either.
+fn offset_after(segment: &Segment, known_durable: LogIndex) -> u64 {
+    if known_durable < segment.first() { 0 } else { segment.offset_of(known_durable.next()) }
 }
 
 /// Uses the chain as the log of the store: deletes unneeded files, truncates a torn append, and makes everything durable.
-fn adopt(
+fn install_chain(
     disk: &mut Disk<'_>,
     storage: &mut Storage,
     chain: SegmentChain,
 ) -> Result<Vec<LogRecord>, DiskError> {
     let directory = storage.options.directory.clone();
-    let files =
-        LogFiles { directory: directory.clone(), segment_bytes: storage.options.segment_bytes };
+    let layout =
+        LogLayout { directory: directory.clone(), segment_bytes: storage.options.segment_bytes };
     if let Some(LogEnd::TornTail { stranded }) = chain.end {
         disk.mark("wal.torn-tail-cut");
         let last = chain.tail.index;
@@ -334,26 +343,27 @@ fn adopt(
         }
     }
     let last = chain.segments.last().expect("a valid chain has a segment");
-    let active = disk.open(&files.path(last.header.first_index()), OpenMode::Existing)?;
+    let active = disk.open(&layout.path(last.header.first_index()), OpenMode::Existing)?;
     disk.set_len(active, last.bytes)?;
-    let unproven = offset_after(last, chain.proven);
-    if unproven < last.bytes {
-        disk.write(active, unproven, &chain.bytes[unproven as usize..last.bytes as usize])?;
+    let rewrite_from = offset_after(last, chain.known_durable);
+    if rewrite_from < last.bytes {
+        disk.write(active, rewrite_from, &chain.bytes[rewrite_from as usize..last.bytes as usize])?;
     }
     disk.sync(active)?;
-    let kept = storage.snapshot.index;
+    let snapshot_index = storage.snapshot.index;
     for name in disk.list(&directory)? {
-        let is_older_snapshot = snapshots::index_of(&name).is_some_and(|index| index != kept);
-        if is_older_snapshot || name == snapshots::PARTIAL || chain.obsolete.contains(&name) {
+        let is_older_snapshot =
+            snapshots::parse_index(&name).is_some_and(|index| index != snapshot_index);
+        if is_older_snapshot || name == snapshots::PARTIAL_FILE || chain.obsolete.contains(&name) {
             disk.remove(&format!("{directory}/{name}"))?;
         }
     }
     disk.sync_directory(&directory)?;
-    let log = SegmentFiles::recovered(files, chain.segments, active);
+    let log = SegmentFiles::from_segments(layout, chain.segments, active);
     let snapshot = storage.snapshot;
-    let reaches = log.generation_at(snapshot.index) == Some(snapshot.generation);
+    let log_matches_snapshot = log.generation_at(snapshot.index) == Some(snapshot.generation);
     storage.log = Some(log);
-    if !reaches && snapshot.index > LogIndex(0) {
+    if !log_matches_snapshot && snapshot.index > LogIndex(0) {
         // Power failed between the installation of a snapshot and the replacement of the log; or the log ended before the
         // snapshot.
         storage.begin_log(disk, snapshot)?;
@@ -381,7 +391,7 @@ fn is_unused(disk: &mut Disk<'_>, directory: &str) -> Result<bool, DiskError> {
         let is_segment = segmented_log::first_index_of(&name).is_some();
         let bytes =
             if is_segment { disk.read_all(&format!("{directory}/{name}"))?.len() } else { 0 };
-        if bytes > segmented_log::HEADER_BYTES || snapshots::index_of(&name).is_some() {
+        if bytes > segmented_log::HEADER_BYTES || snapshots::parse_index(&name).is_some() {
             return Ok(false);
         }
     }

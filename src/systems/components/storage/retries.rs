@@ -1,13 +1,13 @@
-//! Repeats reads at the start of a node, because a read error may be transient.
+//! Retries reads at the start of a node, because a read error may be transient.
 
 use std::time::Duration;
 
 use crate::node::disk::DiskError;
 
 /// The interval between attempts to read the disk at the start.
-pub const READ_AGAIN: Duration = Duration::from_millis(200);
-/// The maximum number of failed attempts, in 10 s. In the next attempt, unreadable data counts as lost.
-const READ_ATTEMPTS: u32 = 50;
+pub const READ_RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// After this many failed attempts (10 s), unreadable data counts as lost.
+const READ_ATTEMPTS_MAX: u32 = 50;
 
 /// How `open` treats read errors. A transient error looks like a lost sector, but discarding durable data cannot be undone. So
 /// the node retries first.
@@ -38,10 +38,10 @@ impl ReadAttempts {
     /// How the next attempt treats read errors.
     #[must_use]
     pub const fn retries(self) -> ReadRetries {
-        if self.failed < READ_ATTEMPTS { ReadRetries::Left } else { ReadRetries::Exhausted }
+        if self.failed < READ_ATTEMPTS_MAX { ReadRetries::Left } else { ReadRetries::Exhausted }
     }
 
-    /// The result of an attempt; `None` if the node should try again after [`READ_AGAIN`].
+    /// Records an attempt. Returns its result, or `None` if the node should retry after [`READ_RETRY_INTERVAL`].
     ///
     /// # Errors
     /// Disk errors, except for read errors while retries are left.

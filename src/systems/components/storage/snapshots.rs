@@ -18,7 +18,7 @@ const HEADER_BYTES: usize = 44;
 const PREFIX: &str = "snapshot-";
 
 /// The temporary name of a snapshot.
-pub(super) const PARTIAL: &str = "snapshot.partial";
+pub(super) const PARTIAL_FILE: &str = "snapshot.partial";
 
 /// Durably writes a snapshot under its temporary name.
 ///
@@ -29,7 +29,7 @@ pub(super) fn write_partial(
     directory: &str,
     snapshot: &Snapshot,
 ) -> Result<(), DiskError> {
-    let path = format!("{directory}/{PARTIAL}");
+    let path = format!("{directory}/{PARTIAL_FILE}");
     let file = disk.open(&path, OpenMode::Any)?;
     let result = disk
         .set_len(file, 0)
@@ -46,11 +46,11 @@ pub(super) fn publish(
     index: LogIndex,
 ) -> Result<(), DiskError> {
     let name = file_name(index);
-    disk.rename(&format!("{directory}/{PARTIAL}"), &format!("{directory}/{name}"))?;
+    disk.rename(&format!("{directory}/{PARTIAL_FILE}"), &format!("{directory}/{name}"))?;
     disk.sync_directory(directory)?;
     // The snapshot is durable now. If the deletion of older ones fails, `open` repeats it.
     for other in disk.list(directory).unwrap_or_default() {
-        if index_of(&other).is_some() && other != name {
+        if parse_index(&other).is_some() && other != name {
             // This is not synced. If the file comes back, `open` uses the latest one and deletes the others again.
             disk.remove(&format!("{directory}/{other}"))?;
         }
@@ -68,7 +68,7 @@ pub(super) fn read_newest(
     names: &[String],
     retries: ReadRetries,
 ) -> Result<Option<Snapshot>, DiskError> {
-    for name in names.iter().rev().filter(|name| index_of(name).is_some()) {
+    for name in names.iter().rev().filter(|name| parse_index(name).is_some()) {
         let bytes = match disk.read_all(&format!("{directory}/{name}")) {
             Err(DiskError::Read) if retries == ReadRetries::Exhausted => continue,
             result => result?,
@@ -86,7 +86,7 @@ pub(super) fn file_name(index: LogIndex) -> String {
 }
 
 /// The index in a file name; `None` if it is not a snapshot.
-pub(super) fn index_of(name: &str) -> Option<LogIndex> {
+pub(super) fn parse_index(name: &str) -> Option<LogIndex> {
     name.strip_prefix(PREFIX)?.parse().ok().map(LogIndex)
 }
 
@@ -106,18 +106,18 @@ fn encode(snapshot: &Snapshot) -> Vec<u8> {
 
 fn decode(bytes: &[u8]) -> Option<Snapshot> {
     let (header, body) = bytes.split_at_checked(HEADER_BYTES)?;
-    let number =
+    let u32_at =
         |offset: usize| u32::from_le_bytes(header[offset..offset + 4].try_into().expect("4 bytes"));
-    let word =
+    let u64_at =
         |offset: usize| u64::from_le_bytes(header[offset..offset + 8].try_into().expect("8 bytes"));
     let is_intact = header[..8] == MAGIC
-        && number(8) == FORMAT
-        && number(40) == crc32c::crc32c(&header[..40])
-        && word(28) == body.len() as u64
-        && number(36) == crc32c::crc32c(body);
+        && u32_at(8) == FORMAT
+        && u32_at(40) == crc32c::crc32c(&header[..40])
+        && u64_at(28) == body.len() as u64
+        && u32_at(36) == crc32c::crc32c(body);
     is_intact.then(|| Snapshot {
-        index: LogIndex(word(12)),
-        generation: Generation(word(20)),
+        index: LogIndex(u64_at(12)),
+        generation: Generation(u64_at(20)),
         body: Rc::from(body),
     })
 }
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn a_partial_snapshot_is_ignored() {
-        assert_eq!(index_of(&file_name(LogIndex(42))), Some(LogIndex(42)));
-        assert_eq!(index_of(PARTIAL), None);
+        assert_eq!(parse_index(&file_name(LogIndex(42))), Some(LogIndex(42)));
+        assert_eq!(parse_index(PARTIAL_FILE), None);
     }
 }

@@ -4,8 +4,8 @@
 //! previous version. Each slot has two copies in two sectors: with a single copy, one damaged sector would bring back the
 //! previous version, and the node would forget a vote. The latest valid copy is used.
 //!
-//! It also contains a lower bound of the log's last durable index, updated at each write. If the log ends earlier, it is damaged,
-//! even if its end looks like a torn append.
+//! The superblock also holds a lower bound of the log's last durable index, updated at each write. A log that ends earlier is
+//! damaged, even if its end looks like a torn append.
 
 use crate::components::storage::{HardState, ReadRetries, VotingRights};
 use crate::kernel::crc32c;
@@ -27,20 +27,17 @@ const NO_VOTE: u32 = u32::MAX;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LogStage {
     /// The first segment may be missing, and files of other logs may exist.
-    Announced,
+    Pending,
     /// The log exists. If it is missing, the disk has lost it.
-    Begun,
+    Created,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Superblock {
     /// The version; the highest one is used.
     pub version: u64,
-    /// The replica's hard state.
     pub hard_state: HardState,
-    /// The id of the log.
     pub log: LogId,
-    /// Whether the log exists yet.
     pub stage: LogStage,
     /// The entry before the log's first record: the last one of the snapshot that replaced the previous log.
     pub origin: Boundary,
@@ -58,7 +55,7 @@ impl Superblock {
             voting_rights: VotingRights::Full,
         },
         log: LogId(0),
-        stage: LogStage::Announced,
+        stage: LogStage::Pending,
         origin: Boundary { index: LogIndex(0), generation: Generation(0) },
         durable: LogIndex(0),
     };
@@ -76,8 +73,8 @@ impl Superblock {
             VotingRights::Rejoining => 1,
         });
         bytes.push(match self.stage {
-            LogStage::Announced => 0,
-            LogStage::Begun => 1,
+            LogStage::Pending => 0,
+            LogStage::Created => 1,
         });
         bytes.extend_from_slice(&[0; 2]);
         bytes.extend_from_slice(&self.log.0.to_le_bytes());
@@ -96,12 +93,12 @@ impl Superblock {
         if !is_intact || covered[..8] != MAGIC || covered[8..12] != FORMAT.to_le_bytes() {
             return None;
         }
-        let word = |offset: usize| {
+        let u64_at = |offset: usize| {
             u64::from_le_bytes(covered[offset..offset + 8].try_into().expect("8 bytes"))
         };
         let voted_for = u32::from_le_bytes(covered[28..32].try_into().expect("4 bytes"));
         let hard_state = HardState {
-            generation: Generation(word(20)),
+            generation: Generation(u64_at(20)),
             voted_for: (voted_for != NO_VOTE).then_some(NodeId(voted_for)),
             voting_rights: if covered[32] == 0 {
                 VotingRights::Full
@@ -110,18 +107,18 @@ impl Superblock {
             },
         };
         Some(Self {
-            version: word(12),
+            version: u64_at(12),
             hard_state,
-            log: LogId(u128::from(word(36)) | u128::from(word(44)) << 64),
-            stage: if covered[33] == 0 { LogStage::Announced } else { LogStage::Begun },
-            origin: Boundary { index: LogIndex(word(52)), generation: Generation(word(60)) },
-            durable: LogIndex(word(68)),
+            log: LogId(u128::from(u64_at(36)) | u128::from(u64_at(44)) << 64),
+            stage: if covered[33] == 0 { LogStage::Pending } else { LogStage::Created },
+            origin: Boundary { index: LogIndex(u64_at(52)), generation: Generation(u64_at(60)) },
+            durable: LogIndex(u64_at(68)),
         })
     }
 }
 
-pub(super) enum Found {
-    Nothing,
+pub(super) enum StoredSuperblock {
+    Missing,
     /// The file has no valid copy.
     Invalid,
     Valid(SuperblockFile),
@@ -150,10 +147,10 @@ impl SuperblockFile {
         disk: &mut Disk<'_>,
         path: &str,
         retries: ReadRetries,
-    ) -> Result<Found, DiskError> {
+    ) -> Result<StoredSuperblock, DiskError> {
         let file = match disk.open(path, OpenMode::Existing) {
             Ok(file) => file,
-            Err(DiskError::NotFound) => return Ok(Found::Nothing),
+            Err(DiskError::NotFound) => return Ok(StoredSuperblock::Missing),
             Err(error) => return Err(error),
         };
         let mut newest: Option<Superblock> = None;
@@ -164,20 +161,22 @@ impl SuperblockFile {
                 let mut bytes = [0; SECTOR];
                 match disk.read(file, ((slot * COPIES + copy) * SECTOR) as u64, &mut bytes) {
                     Ok(_) => valid = valid.or(Superblock::decode(&bytes)),
-                    Err(failed) => error = Err(failed),
+                    Err(read_error) => error = Err(read_error),
                 }
             }
-            newest = newest.into_iter().chain(valid).max_by_key(|one| one.version);
+            newest = newest.into_iter().chain(valid).max_by_key(|superblock| superblock.version);
             if valid.is_none() {
                 unreadable = unreadable.and(error);
             }
         }
         let result = match (newest, unreadable, retries) {
             (Some(current), Ok(()), _) => {
-                return Ok(Found::Valid(Self { file, current }));
+                return Ok(StoredSuperblock::Valid(Self { file, current }));
             }
             (_, Err(error), ReadRetries::Left) => Err(error),
-            (None, Ok(()), _) | (_, Err(_), ReadRetries::Exhausted) => Ok(Found::Invalid),
+            (None, Ok(()), _) | (_, Err(_), ReadRetries::Exhausted) => {
+                Ok(StoredSuperblock::Invalid)
+            }
         };
         disk.close(file);
         result
@@ -222,7 +221,7 @@ impl SuperblockFile {
         self.sync(disk)
     }
 
-    /// Announces a new log, which follows `origin`. It does not exist yet.
+    /// Records the id of a new log that follows `origin`, before its files are created.
     pub(super) fn begin_log(
         &mut self,
         disk: &mut Disk<'_>,
@@ -231,13 +230,12 @@ impl SuperblockFile {
     ) -> Result<(), DiskError> {
         let durable = origin.index;
         self.current =
-            Superblock { log, stage: LogStage::Announced, origin, durable, ..self.current };
+            Superblock { log, stage: LogStage::Pending, origin, durable, ..self.current };
         self.write_through(disk)
     }
 
-    /// Records that the announced log exists.
-    pub(super) fn log_is_begun(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
-        self.current.stage = LogStage::Begun;
+    pub(super) fn mark_log_created(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
+        self.current.stage = LogStage::Created;
         self.write_through(disk)
     }
 }
@@ -255,7 +253,7 @@ mod tests {
                 voting_rights: VotingRights::Rejoining,
             },
             log: LogId(3 << 64 | 4),
-            stage: LogStage::Begun,
+            stage: LogStage::Created,
             origin: Boundary { index: LogIndex(10), generation: Generation(4) },
             durable: LogIndex(12),
         }

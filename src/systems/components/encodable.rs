@@ -2,46 +2,60 @@
 
 use crate::components::codec::{Reader, Writer};
 use crate::history::Value;
-use crate::kernel::ids::{Generation, GroupId, RequestId};
+use crate::kernel::ids::{Generation, GroupId, LogIndex, NodeId, RequestId};
 use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::kernel::time::LocalTime;
+use crate::patterns::emergent_leader::Member;
 use crate::patterns::hybrid_clock::HybridTime;
+use crate::patterns::idempotent_receiver::LogTime;
 
 /// A value that can be encoded and decoded.
-pub trait Encoded: Sized {
+pub trait Encodable: Sized {
     /// Writes the encoded value.
     fn write(&self, writer: &mut Writer);
 
     /// Reads what [`write`](Self::write) wrote; `None` if the bytes are invalid.
     fn read(reader: &mut Reader<'_>) -> Option<Self>;
 
-    /// The number of bytes that [`write`](Self::write) writes.
-    fn encoded_size(&self) -> usize {
+    /// Encodes the value into a new buffer.
+    fn to_bytes(&self) -> Vec<u8> {
         let mut writer = Writer::default();
         self.write(&mut writer);
-        writer.finish().len()
+        writer.finish()
+    }
+
+    /// Decodes the value at the start of `bytes`; `None` if they are invalid.
+    #[must_use]
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        Self::read(&mut Reader::new(bytes))
+    }
+
+    /// The size of the encoded value, in bytes.
+    fn encoded_size(&self) -> usize {
+        self.to_bytes().len()
     }
 }
 
-/// Implements [`Encoded`] for a structure, or for an enum with named fields, whose variants each need a tag.
-macro_rules! encoded {
+/// Implements [`Encodable`] for a structure, or for an enum with named fields, whose variants each need a tag.
+macro_rules! impl_encodable {
     (struct $name:ty { $($field:tt),* }) => {
-        impl $crate::components::encoded::Encoded for $name {
+        impl $crate::components::encodable::Encodable for $name {
             fn write(&self, writer: &mut $crate::components::codec::Writer) {
-                $($crate::components::encoded::Encoded::write(&self.$field, writer);)*
+                $($crate::components::encodable::Encodable::write(&self.$field, writer);)*
             }
 
             fn read(reader: &mut $crate::components::codec::Reader<'_>) -> Option<Self> {
-                Some(Self { $($field: $crate::components::encoded::Encoded::read(reader)?),* })
+                Some(Self { $($field: $crate::components::encodable::Encodable::read(reader)?),* })
             }
         }
     };
     (enum $name:ident { $($tag:literal $variant:ident { $($field:ident),* })* }) => {
-        impl $crate::components::encoded::Encoded for $name {
+        impl $crate::components::encodable::Encodable for $name {
             fn write(&self, writer: &mut $crate::components::codec::Writer) {
                 match self {
                     $(Self::$variant { $($field),* } => {
                         writer.tag($tag);
-                        $($crate::components::encoded::Encoded::write($field, writer);)*
+                        $($crate::components::encodable::Encodable::write($field, writer);)*
                     })*
                 }
             }
@@ -49,7 +63,7 @@ macro_rules! encoded {
             fn read(reader: &mut $crate::components::codec::Reader<'_>) -> Option<Self> {
                 Some(match reader.tag()? {
                     $($tag => Self::$variant {
-                        $($field: $crate::components::encoded::Encoded::read(reader)?),*
+                        $($field: $crate::components::encodable::Encodable::read(reader)?),*
                     },)*
                     _ => return None,
                 })
@@ -57,9 +71,9 @@ macro_rules! encoded {
         }
     };
 }
-pub(crate) use encoded;
+pub(crate) use impl_encodable;
 
-impl Encoded for u64 {
+impl Encodable for u64 {
     fn write(&self, writer: &mut Writer) {
         writer.number(*self);
     }
@@ -69,7 +83,7 @@ impl Encoded for u64 {
     }
 }
 
-impl Encoded for Value {
+impl Encodable for Value {
     fn write(&self, writer: &mut Writer) {
         writer.value(self);
     }
@@ -79,7 +93,7 @@ impl Encoded for Value {
     }
 }
 
-impl Encoded for u32 {
+impl Encodable for u32 {
     fn write(&self, writer: &mut Writer) {
         writer.number(u64::from(*self));
     }
@@ -89,12 +103,26 @@ impl Encoded for u32 {
     }
 }
 
-encoded!(struct HybridTime { 0 });
-encoded!(struct Generation { 0 });
-encoded!(struct GroupId { 0 });
-encoded!(struct RequestId { session, sequence });
+impl Encodable for LocalTime {
+    fn write(&self, writer: &mut Writer) {
+        writer.number(self.as_nanos());
+    }
 
-impl<T: Encoded> Encoded for Option<T> {
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        reader.number().map(Self::from_nanos)
+    }
+}
+
+impl_encodable!(struct HybridTime { 0 });
+impl_encodable!(struct Generation { 0 });
+impl_encodable!(struct GroupId { 0 });
+impl_encodable!(struct NodeId { 0 });
+impl_encodable!(struct LogIndex { 0 });
+impl_encodable!(struct LogTime { 0 });
+impl_encodable!(struct Member { node, life });
+impl_encodable!(struct RequestId { session, sequence });
+
+impl<T: Encodable> Encodable for Option<T> {
     fn write(&self, writer: &mut Writer) {
         writer.tag(u8::from(self.is_some()));
         if let Some(value) = self {
@@ -111,7 +139,7 @@ impl<T: Encoded> Encoded for Option<T> {
     }
 }
 
-impl<A: Encoded, B: Encoded> Encoded for (A, B) {
+impl<A: Encodable, B: Encodable> Encodable for (A, B) {
     fn write(&self, writer: &mut Writer) {
         self.0.write(writer);
         self.1.write(writer);
@@ -123,7 +151,7 @@ impl<A: Encoded, B: Encoded> Encoded for (A, B) {
 }
 
 /// Writes the number of items, and then each item.
-fn write_items<'a, T: Encoded + 'a>(
+fn write_items<'a, T: Encodable + 'a>(
     count: usize,
     items: impl IntoIterator<Item = &'a T>,
     writer: &mut Writer,
@@ -134,12 +162,11 @@ fn write_items<'a, T: Encoded + 'a>(
     }
 }
 
-/// Reads what [`write_items`] has written.
-fn read_items<T: Encoded, C: FromIterator<T>>(reader: &mut Reader<'_>) -> Option<C> {
+fn read_items<T: Encodable, C: FromIterator<T>>(reader: &mut Reader<'_>) -> Option<C> {
     (0..reader.count()?).map(|_| T::read(reader)).collect()
 }
 
-impl<T: Encoded> Encoded for Vec<T> {
+impl<T: Encodable> Encodable for Vec<T> {
     fn write(&self, writer: &mut Writer) {
         write_items(self.len(), self, writer);
     }
@@ -149,7 +176,7 @@ impl<T: Encoded> Encoded for Vec<T> {
     }
 }
 
-impl<K: Encoded + Ord, V: Encoded> Encoded for SortedMap<K, V> {
+impl<K: Encodable + Ord, V: Encodable> Encodable for SortedMap<K, V> {
     fn write(&self, writer: &mut Writer) {
         writer.number(self.len() as u64);
         for (key, value) in self {
@@ -163,7 +190,7 @@ impl<K: Encoded + Ord, V: Encoded> Encoded for SortedMap<K, V> {
     }
 }
 
-impl<T: Encoded + Ord> Encoded for SortedSet<T> {
+impl<T: Encodable + Ord> Encodable for SortedSet<T> {
     fn write(&self, writer: &mut Writer) {
         write_items(self.len(), self, writer);
     }
@@ -183,12 +210,8 @@ mod tests {
             [(1, (None, vec![GroupId(3)])), (2, (Some(Value::from("x")), Vec::new()))]
                 .into_iter()
                 .collect();
-        let mut writer = Writer::default();
-        data.write(&mut writer);
-        let bytes = writer.finish();
-        let read = |bytes: &[u8]| {
-            SortedMap::<u64, (Option<Value>, Vec<GroupId>)>::read(&mut Reader::new(bytes))
-        };
+        let bytes = data.to_bytes();
+        let read = SortedMap::<u64, (Option<Value>, Vec<GroupId>)>::from_bytes;
         assert_eq!(read(&bytes), Some(data));
         for end in 0..bytes.len() {
             assert_eq!(read(&bytes[..end]), None, "cut at {end}");

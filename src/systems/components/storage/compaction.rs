@@ -2,7 +2,7 @@
 //!
 //! Every replacement of the whole log goes through `begin_log`, with a single write of the superblock.
 
-use crate::components::storage::log::{LogFiles, SegmentFiles};
+use crate::components::storage::log::{LogLayout, SegmentFiles};
 use crate::components::storage::{
     DiscardRule, Snapshot, Storage, VotingRights, recovery, snapshots,
 };
@@ -27,14 +27,14 @@ impl Storage {
         disk: &mut Disk<'_>,
         snapshot: &Snapshot,
     ) -> Result<(), DiskError> {
-        self.check_not_failed()?;
+        self.check_poisoned()?;
         assert!(snapshot.index <= self.last_index(), "the log contains the applied entries");
         if snapshot.index <= self.snapshot.index {
             return Ok(());
         }
         self.write_snapshot(disk, snapshot)?;
         let published = self.publish_snapshot(disk, snapshot);
-        self.save_error(published)
+        self.poison_on_error(published)
     }
 
     /// Installs a snapshot from the leader. If the log contains the last entry of the snapshot, the later entries stay (Ongaro
@@ -49,13 +49,13 @@ impl Storage {
         disk: &mut Disk<'_>,
         snapshot: &Snapshot,
     ) -> Result<(), DiskError> {
-        self.check_not_failed()?;
+        self.check_poisoned()?;
         if snapshot.index <= self.snapshot.index {
             return Ok(());
         }
         self.write_snapshot(disk, snapshot)?;
-        let result = self.publish_and_supersede(disk, snapshot);
-        self.save_error(result)?;
+        let result = self.publish_and_replace_log(disk, snapshot);
+        self.poison_on_error(result)?;
         disk.mark("snapshot.installed");
         Ok(())
     }
@@ -74,12 +74,12 @@ impl Storage {
         Ok(())
     }
 
-    /// Adds a note that the log does not fit on the disk. If a snapshot covers a part of the log, the note says so, because that
-    /// part could have been deleted.
-    pub(super) fn note_size(&self, disk: &mut Disk<'_>) {
-        let (covered, kept) = (self.snapshot.index, self.first_index());
+    /// Adds a note that the log does not fit on the disk. If a snapshot covers a part of the log, the note mentions it, because
+    /// that part could have been deleted.
+    pub(super) fn note_disk_full(&self, disk: &mut Disk<'_>) {
+        let (covered, first_index) = (self.snapshot.index, self.first_index());
         disk.note(|| {
-            let contradicted_by = if covered < kept {
+            let contradicted_by = if covered < first_index {
                 String::new()
             } else {
                 format!("a snapshot covers everything through {covered}")
@@ -98,7 +98,7 @@ impl Storage {
         let written = snapshots::write_partial(disk, &self.options.directory, snapshot);
         match written {
             Err(DiskError::Full | DiskError::Write) => written,
-            _ => self.save_error(written),
+            _ => self.poison_on_error(written),
         }
     }
 
@@ -115,7 +115,7 @@ impl Storage {
 
     /// Publishes the written snapshot, and replaces the log if it does not match. If power fails between the two steps, `open`
     /// completes the change.
-    fn publish_and_supersede(
+    fn publish_and_replace_log(
         &mut self,
         disk: &mut Disk<'_>,
         snapshot: &Snapshot,
@@ -136,15 +136,17 @@ impl Storage {
         disk: &mut Disk<'_>,
         through: LogIndex,
     ) -> Result<u64, DiskError> {
-        self.check_not_failed()?;
-        let requested: Vec<_> = self.log_mut().closed_last_indices().collect();
-        let requested = requested.into_iter().take_while(|&last| last <= through);
+        self.check_poisoned()?;
         let count = match self.options.discard {
-            DiscardRule::LowWaterMark => self.low_water_mark.removable(requested),
+            DiscardRule::LowWaterMark => {
+                let requested =
+                    self.log().closed_last_indices().take_while(|&last| last <= through);
+                self.low_water_mark.removable(requested)
+            }
             DiscardRule::Rotation => 0, // `append` rotates the log
         };
         let result = self.log_mut().discard(disk, count);
-        self.save_error(result)?;
+        self.poison_on_error(result)?;
         Ok(count as u64)
     }
 
@@ -154,9 +156,9 @@ impl Storage {
     /// # Errors
     /// Disk errors: stop the node.
     pub fn reset(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
-        self.check_not_failed()?;
+        self.check_poisoned()?;
         let result = self.start_empty_log(disk);
-        self.save_error(result)
+        self.poison_on_error(result)
     }
 
     fn start_empty_log(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
@@ -178,21 +180,21 @@ impl Storage {
         let id = LogId(self.start.entropy ^ self.logs_created);
         self.logs_created += 1;
         self.superblock_mut().begin_log(disk, id, origin)?;
-        self.finish_log(disk)
+        self.create_pending_log(disk)
     }
 
-    /// Creates the log that the superblock announces: deletes all other files, and creates the first segment.
-    pub(super) fn finish_log(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
+    /// Creates the log that the superblock names: deletes all other files, and creates the first segment.
+    pub(super) fn create_pending_log(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         if let Some(log) = self.log.take() {
             log.close(disk);
         }
-        let announced = self.superblock_mut().current;
+        let superblock = self.superblock_mut().current;
         let directory = self.options.directory.clone();
-        recovery::clear(disk, &directory, announced.origin.index)?;
-        let files = LogFiles { directory, segment_bytes: self.options.segment_bytes };
-        self.log = Some(SegmentFiles::create(disk, files, announced.log, announced.origin)?);
+        recovery::delete_log_files(disk, &directory, superblock.origin.index)?;
+        let layout = LogLayout { directory, segment_bytes: self.options.segment_bytes };
+        self.log = Some(SegmentFiles::create(disk, layout, superblock.log, superblock.origin)?);
         self.low_water_mark = LowWaterMark::default();
-        self.low_water_mark.snapshot_is_durable(announced.origin.index);
-        self.superblock_mut().log_is_begun(disk)
+        self.low_water_mark.snapshot_is_durable(superblock.origin.index);
+        self.superblock_mut().mark_log_created(disk)
     }
 }
