@@ -1,12 +1,12 @@
 //! The checkers of a run: each observes the events that it needs, and returns a verdict at the end.
 
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::registry::{self, Build, CheckerBuilder, CheckerEntry};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
 use crate::{Checker, CheckerOptions, Verdict, Violation};
 
-/// A built-in checker. It also reads the state that all checkers share; the registry knows its name and its events.
+/// A built-in checker. Unlike a [`Checker`], it can read the shared [`RunState`], and its name and interest are in the registry.
 pub(super) trait BuiltInChecker {
     /// Observes one event, which `run` does not include yet.
     ///
@@ -18,7 +18,7 @@ pub(super) trait BuiltInChecker {
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict;
 }
 
-/// Custom checkers do not use the shared state.
+/// For built-in checkers that are also public as a [`Checker`].
 impl<C: Checker> BuiltInChecker for C {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         Checker::observe(self, event)
@@ -76,7 +76,7 @@ impl ActiveChecker {
             Verdict::Unknown(_) => 2,
             Verdict::Violation(_) => 3,
         };
-        verdicts.max_by_key(severity).expect("there is a first instance")
+        verdicts.max_by_key(severity).expect("a checker has at least one instance")
     }
 }
 
@@ -97,7 +97,7 @@ impl Default for Checkers {
 }
 
 impl Checkers {
-    /// No checkers yet. Built-in checkers get these options.
+    /// An empty set. Built-in checkers that are added later get these options.
     #[must_use]
     pub fn new(options: CheckerOptions) -> Self {
         let (by_class, interest) = (Default::default(), Interest::NONE);
@@ -121,8 +121,8 @@ impl Checkers {
 
     /// Adds a custom checker.
     #[must_use]
-    pub fn with_custom(mut self, own: Box<dyn Checker>) -> Self {
-        self.add(own.name(), own.interest(), Box::new(own), None);
+    pub fn with_custom(mut self, checker: Box<dyn Checker>) -> Self {
+        self.add(checker.name(), checker.interest(), Box::new(checker), None);
         self
     }
 
@@ -144,12 +144,12 @@ impl Checkers {
         self.active.iter().map(|checker| checker.name)
     }
 
-    /// Passes an event of this class to the checkers that observe it, and their violations to `found`.
-    pub fn show(
+    /// Passes an event of this class to the checkers that observe it, and their violations to `on_violation`.
+    pub fn observe(
         &mut self,
         event: &Event,
         class: Interest,
-        mut found: impl FnMut(&'static str, Violation),
+        mut on_violation: impl FnMut(&'static str, Violation),
     ) {
         let Self { run, active, by_class, .. } = self;
         let changes_state =
@@ -163,7 +163,7 @@ impl Checkers {
                 && let Err(violation) = checker.observe(event, run)
             {
                 checker.is_violated = true;
-                found(checker.name, violation);
+                on_violation(checker.name, violation);
             }
         }
         if changes_state {
@@ -174,8 +174,8 @@ impl Checkers {
     /// The verdicts of all checkers that have reported no violation.
     pub fn finish(&mut self, end: Instant) -> Vec<(&'static str, Verdict)> {
         let Self { run, active, .. } = self;
-        let rest = active.iter_mut().filter(|checker| !checker.is_violated);
-        rest.map(|checker| (checker.name, checker.finish(end, run))).collect()
+        let unviolated = active.iter_mut().filter(|checker| !checker.is_violated);
+        unviolated.map(|checker| (checker.name, checker.finish(end, run))).collect()
     }
 }
 
@@ -192,7 +192,7 @@ mod tests {
         let mut found = Vec::new();
         for (event, group) in script.events().iter().zip(groups.iter().cycle()) {
             let event = Event { group: GroupId(*group), ..event.clone() };
-            checkers.show(&event, event.fact.class(), |_, violation| found.push(violation));
+            checkers.observe(&event, event.fact.class(), |_, violation| found.push(violation));
         }
         let verdicts = checkers.finish(Instant::MAX);
         (found, verdicts.into_iter().next().map_or(Verdict::Ok, |(_, verdict)| verdict))

@@ -26,8 +26,7 @@ impl Violation {
     /// A violation that became visible at `at`.
     #[must_use]
     pub fn new(at: impl Into<Instant>, message: impl Into<String>) -> Self {
-        let (at, message) = (at.into(), message.into());
-        Self { at, message, evidence: Vec::new(), requests: Vec::new(), contradiction: None }
+        Self { at: at.into(), message: message.into(), ..Self::default() }
     }
 
     /// Adds a fact. Pass the event itself, or [`Evidence::new`] with the [`Moment`] of an earlier event, so that reports can show
@@ -35,6 +34,13 @@ impl Violation {
     #[must_use]
     pub fn because(mut self, fact: impl Into<Evidence>) -> Self {
         self.evidence.push(fact.into());
+        self
+    }
+
+    /// Adds several facts, in order.
+    #[must_use]
+    pub(crate) fn because_all(mut self, facts: impl IntoIterator<Item: Into<Evidence>>) -> Self {
+        self.evidence.extend(facts.into_iter().map(Into::into));
         self
     }
 
@@ -56,13 +62,6 @@ impl Violation {
     #[must_use]
     pub fn about(mut self, request: RequestId) -> Self {
         self.requests.push(request);
-        self
-    }
-
-    /// The same violation, visible at `at`.
-    #[must_use]
-    pub(crate) const fn visible_at(mut self, at: Instant) -> Self {
-        self.at = at;
         self
     }
 }
@@ -134,7 +133,7 @@ impl Evidence {
 
     /// Adds the request of the operation involved.
     #[must_use]
-    pub const fn of(mut self, request: RequestId) -> Self {
+    pub const fn with_request(mut self, request: RequestId) -> Self {
         self.request = Some(request);
         self
     }

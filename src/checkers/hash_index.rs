@@ -1,13 +1,12 @@
-//! A deterministic hash table from hashes to the numbers of items that its owner stores: open addressing with linear probing, one
-//! word per entry. The search for legal orders spends most of its time here.
+//! A deterministic hash table from hashes to item ids; the caller stores the items. It uses open addressing with linear probing,
+//! and one word per entry. The search for legal orders spends most of its time here.
 
-/// An empty slot.
 const EMPTY: u64 = 0;
 
-/// Item numbers by hash. The owner distinguishes items with the same hash.
+/// Item ids by hash. The caller distinguishes items with the same hash.
 #[derive(Clone, Debug)]
 pub(super) struct HashIndex {
-    /// The upper half of the hash, and the number plus one. The length is a power of two.
+    /// Each slot holds the upper 32 bits of the hash, then `id + 1`. The length is a power of two.
     slots: Vec<u64>,
     len: usize,
 }
@@ -19,47 +18,47 @@ impl Default for HashIndex {
 }
 
 impl HashIndex {
-    /// The number of the item with this hash for which `is_item` holds.
+    /// The id of the item with this hash for which `is_item` holds.
     pub fn find(&self, hash: u64, mut is_item: impl FnMut(u32) -> bool) -> Option<u32> {
-        let mut slot_index = self.first(hash);
+        let mut slot_index = self.home_slot(hash);
         loop {
             let slot = self.slots[slot_index];
             if slot == EMPTY {
                 return None;
             }
-            let number = slot as u32 - 1;
-            if slot >> 32 == hash >> 32 && is_item(number) {
-                return Some(number);
+            let id = slot as u32 - 1;
+            if slot >> 32 == hash >> 32 && is_item(id) {
+                return Some(id);
             }
             slot_index = (slot_index + 1) & (self.slots.len() - 1);
         }
     }
 
-    /// Adds the number of an item that `find` has not found.
-    pub fn insert(&mut self, hash: u64, number: u32) {
-        assert!(number < u32::MAX, "a table numbers at most 2^32 - 1 items");
+    /// Adds the id of an item that `find` has not found.
+    pub fn insert(&mut self, hash: u64, id: u32) {
+        assert!(id < u32::MAX, "a table holds at most 2^32 - 1 items");
         if (self.len + 1) * 4 > self.slots.len() * 3 {
             let grown = vec![EMPTY; self.slots.len() * 2];
             for slot in std::mem::replace(&mut self.slots, grown) {
                 if slot != EMPTY {
-                    self.put(slot);
+                    self.insert_slot(slot);
                 }
             }
         }
-        self.put((hash >> 32) << 32 | u64::from(number + 1));
+        self.insert_slot((hash >> 32) << 32 | u64::from(id + 1));
         self.len += 1;
     }
 
-    fn put(&mut self, slot: u64) {
-        let mut slot_index = self.first(slot);
+    fn insert_slot(&mut self, slot: u64) {
+        let mut slot_index = self.home_slot(slot);
         while self.slots[slot_index] != EMPTY {
             slot_index = (slot_index + 1) & (self.slots.len() - 1);
         }
         self.slots[slot_index] = slot;
     }
 
-    /// The slot at which the search for a hash begins. It depends only on the upper half, because the table stores no more.
-    fn first(&self, hash: u64) -> usize {
+    /// The slot at which probing starts. Only the upper 32 bits count, because a resize has only those.
+    fn home_slot(&self, hash: u64) -> usize {
         (hash >> 32) as usize & (self.slots.len() - 1)
     }
 }
@@ -70,22 +69,22 @@ mod tests {
     use crate::kernel::digest::Digest;
 
     #[test]
-    fn inserted_numbers_are_found() {
+    fn inserted_ids_are_found() {
         let mut table = HashIndex::default();
-        for number in 0..10_000_u32 {
-            assert_eq!(table.find(Digest::of(&number), |found| found == number), None);
-            table.insert(Digest::of(&number), number);
+        for id in 0..10_000_u32 {
+            assert_eq!(table.find(Digest::of(&id), |found| found == id), None);
+            table.insert(Digest::of(&id), id);
         }
-        for number in 0..10_000_u32 {
-            assert_eq!(table.find(Digest::of(&number), |found| found == number), Some(number));
+        for id in 0..10_000_u32 {
+            assert_eq!(table.find(Digest::of(&id), |found| found == id), Some(id));
         }
     }
 
     #[test]
     fn items_with_the_same_hash_are_distinguished() {
         let mut table = HashIndex::default();
-        for number in 0..100 {
-            table.insert(7 << 32, number);
+        for id in 0..100 {
+            table.insert(7 << 32, id);
         }
         assert_eq!(table.find(7 << 32, |found| found == 99), Some(99));
         assert_eq!(table.find(7 << 32, |found| found == 100), None);

@@ -13,7 +13,6 @@ pub mod delivery;
 mod evidence;
 mod hash_index;
 pub mod histories;
-mod known;
 pub mod log;
 pub mod membership;
 pub mod models;
@@ -24,6 +23,7 @@ mod recent;
 pub mod recorded;
 pub mod registry;
 mod rule;
+mod run_state;
 #[cfg(test)]
 pub(crate) mod testing;
 pub mod transactions;
@@ -54,10 +54,10 @@ pub enum Verdict<V = Violation> {
 }
 
 impl<V> Verdict<V> {
-    /// `Ok` if anything was checked, otherwise vacuous for this reason.
+    /// `Ok` if anything was `checked`, otherwise `Vacuous(reason)`.
     #[must_use]
-    pub fn ok_if(checked: bool, why_not: &str) -> Self {
-        if checked { Self::Ok } else { Self::Vacuous(why_not.into()) }
+    pub fn ok_if(checked: bool, reason: &str) -> Self {
+        if checked { Self::Ok } else { Self::Vacuous(reason.into()) }
     }
 }
 

@@ -21,8 +21,8 @@ pub struct CheckerOptions {
     pub staleness_bound: Duration,
     /// The bounds of all other checkers.
     pub bounds: Bounds,
-    /// Whether the network loses no message while no fault is active. Then `progress` and `atomic-commitment` do not accept lost
-    /// messages as an excuse.
+    /// Whether the network loses no message while no fault is active. Then `progress` and `atomic-commitment` assume that
+    /// every message arrives.
     pub lossless: bool,
     /// The nodes and the period that `quiet-minority` and `stability` check.
     pub watch: Option<PartitionedMinority>,
@@ -96,8 +96,8 @@ pub struct Bounds {
 }
 
 impl Bounds {
-    /// No bound except for clocks: for runs whose faults may keep the system from settling. Safety checkers then skip what
-    /// they check only in the quiet phase.
+    /// No time limits, for runs whose faults may keep the system from settling. Checkers then skip every rule that has a deadline
+    /// in the quiet phase. The bound for clocks still applies.
     #[must_use]
     pub const fn none() -> Self {
         Self::all(Duration::from_nanos(u64::MAX))

@@ -17,8 +17,8 @@ enum NodeState {
     Stopped(Instant),
 }
 
-/// When the quiet phase began, in which no new faults start, and which nodes are live. [Checkers](super::Checker) of liveness
-/// need both.
+/// Tracks which nodes are live, and when the quiet phase began, in which no new faults start. [Checkers](super::Checker) of
+/// liveness need both.
 ///
 /// ```
 /// # mod elara {
@@ -85,7 +85,6 @@ pub struct QuietPeriod {
     cut_off: SortedSet<(NodeId, u32)>,
     /// When the partition of a node ended.
     reconnected: SortedMap<NodeId, Instant>,
-    /// When a node last started, resumed or reconnected.
     last_node_back: Instant,
 }
 
@@ -103,10 +102,10 @@ impl QuietPeriod {
             }
             Fact::FaultEnded { index, .. } => {
                 let ended = self.cut_off.iter().filter(|(_, fault)| *fault == index);
-                let before = self.cut_off.len();
+                let count_before = self.cut_off.len();
                 self.reconnected.extend(ended.map(|&(node, _)| (node, event.at)));
                 self.cut_off.retain(|(_, fault)| *fault != index);
-                if self.cut_off.len() < before {
+                if self.cut_off.len() < count_before {
                     self.last_node_back = event.at;
                 }
                 return;
@@ -136,12 +135,12 @@ impl QuietPeriod {
     /// Since when a node has been running and reachable; `None` if it is down, paused or still partitioned.
     #[must_use]
     pub fn live_since(&self, node: NodeId) -> Option<Instant> {
-        let since = self.runs_since(node)?;
+        let since = self.running_since(node)?;
         Some(self.reconnected.get(&node).map_or(since, |&reconnected| since.max(reconnected)))
     }
 
-    /// Since when a node has been running, even if it was partitioned since; `None` if it is down, paused or still partitioned.
-    pub(super) fn runs_since(&self, node: NodeId) -> Option<Instant> {
+    /// Like [`live_since`](Self::live_since), but a reconnection does not reset the time.
+    pub(super) fn running_since(&self, node: NodeId) -> Option<Instant> {
         match self.nodes.get(&node) {
             Some(&NodeState::Up(since)) if !self.is_cut_off(node) => Some(since),
             _ => None,
@@ -234,7 +233,7 @@ mod tests {
         }
         let reconnected = after(&once.at(50).fault_ends(1));
         assert_eq!(reconnected.live_since(NodeId(1)), Some(at(50)));
-        assert_eq!(reconnected.runs_since(NodeId(1)), Some(at(1)));
+        assert_eq!(reconnected.running_since(NodeId(1)), Some(at(1)));
     }
 
     #[test]

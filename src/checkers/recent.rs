@@ -1,12 +1,13 @@
-//! A map that forgets its oldest keys, which bounds the memory of checkers in long runs.
+//! A map that evicts its oldest keys, which bounds the memory of checkers in long runs.
 //!
-//! Checkers may miss violations of forgotten entries, but must not invent any: code that relies on the *absence* of a key must
-//! check [`Recent::has_forgotten`] first.
+//! Checkers may miss violations of evicted entries, but must not invent any: code that relies on the *absence* of a key must
+//! check [`Recent::has_evicted`] first.
 
-use crate::kernel::sorted::SortedMap;
 use std::collections::VecDeque;
 
-/// The number of keys that are kept.
+use crate::kernel::sorted::SortedMap;
+
+/// The maximum number of entries in a checker's map or queue.
 pub(super) const CAPACITY: usize = 1 << 16;
 
 /// A map of the [`CAPACITY`] keys that were inserted last.
@@ -14,12 +15,12 @@ pub(super) const CAPACITY: usize = 1 << 16;
 pub(super) struct Recent<K, V> {
     items: SortedMap<K, V>,
     insertion_order: VecDeque<K>,
-    forgotten: bool,
+    has_evicted: bool,
 }
 
 impl<K, V> Default for Recent<K, V> {
     fn default() -> Self {
-        Self { items: SortedMap::new(), insertion_order: VecDeque::new(), forgotten: false }
+        Self { items: SortedMap::new(), insertion_order: VecDeque::new(), has_evicted: false }
     }
 }
 
@@ -31,7 +32,7 @@ impl<K: Ord + Copy, V> Recent<K, V> {
             && let Some(oldest_key) = self.insertion_order.pop_front()
         {
             self.items.remove(&oldest_key);
-            self.forgotten = true;
+            self.has_evicted = true;
         }
         self.items.entry(key).or_insert_with(|| {
             self.insertion_order.push_back(key);
@@ -60,8 +61,8 @@ impl<K: Ord + Copy, V> Recent<K, V> {
         self.items.is_empty()
     }
 
-    pub const fn has_forgotten(&self) -> bool {
-        self.forgotten
+    pub const fn has_evicted(&self) -> bool {
+        self.has_evicted
     }
 }
 
@@ -70,19 +71,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_key_is_forgotten_when_the_map_is_full() {
+    fn the_oldest_key_is_evicted_when_the_map_is_full() {
         let mut recent = Recent::default();
         assert!(recent.is_empty());
         for key in 0..CAPACITY {
             *recent.entry(key) = 1;
         }
         *recent.entry(0) += 1;
-        assert_eq!((recent.get(&0), recent.has_forgotten()), (Some(&2), false));
+        assert_eq!((recent.get(&0), recent.has_evicted()), (Some(&2), false));
         assert_eq!(*recent.or_insert_with(CAPACITY, || 7), 7);
-        assert_eq!(
-            (recent.get(&0), recent.get(&1), recent.has_forgotten()),
-            (None, Some(&1), true)
-        );
+        assert_eq!((recent.get(&0), recent.get(&1), recent.has_evicted()), (None, Some(&1), true));
         assert_eq!(recent.iter().next(), Some((&1, &1)));
         assert_eq!(recent.iter().count(), CAPACITY);
     }

@@ -3,7 +3,7 @@
 use crate::checker_set::BuiltInChecker;
 use crate::history::HistoryEvent;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact};
 use crate::{Verdict, Violation};
 
@@ -50,8 +50,8 @@ impl From<HistoryVerdict> for Verdict {
         match verdict {
             HistoryVerdict::Ok => Self::Ok,
             HistoryVerdict::Violation(counterexample) => Self::Violation(counterexample.violation),
-            HistoryVerdict::Vacuous(why) => Self::Vacuous(why),
-            HistoryVerdict::Unknown(why) => Self::Unknown(why),
+            HistoryVerdict::Vacuous(reason) => Self::Vacuous(reason),
+            HistoryVerdict::Unknown(reason) => Self::Unknown(reason),
         }
     }
 }
@@ -82,10 +82,13 @@ impl BuiltInChecker for HistoryChecker {
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
         match (self.check)(&self.history) {
-            HistoryVerdict::Violation(mut found) if found.violation.requests.is_empty() => {
-                let requests = found.operations.iter().map(|line| self.history[*line].request);
-                found.violation.requests = requests.collect();
-                Verdict::Violation(found.violation)
+            HistoryVerdict::Violation(mut counterexample)
+                if counterexample.violation.requests.is_empty() =>
+            {
+                let requests =
+                    counterexample.operations.iter().map(|line| self.history[*line].request);
+                counterexample.violation.requests = requests.collect();
+                Verdict::Violation(counterexample.violation)
             }
             verdict => verdict.into(),
         }

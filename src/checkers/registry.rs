@@ -22,7 +22,7 @@ pub enum PropertyKind {
 /// The systems that a checker applies to if a scenario names no checkers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppliesTo {
-    /// Every system: no design may break this.
+    /// Every system: no design may violate the property.
     EverySystem,
     /// Systems whose description lists it, and systems that do not list their promises: clients expect it of most systems.
     MostSystems,
@@ -117,9 +117,9 @@ const PANICS: CheckerEntry = CheckerEntry {
     build: Build::Never,
 };
 
-/// All checkers. The module of each folder lists its own.
+/// All checkers. Each module lists its own.
 pub fn checkers() -> impl Iterator<Item = &'static CheckerEntry> {
-    let folders = [
+    let modules = [
         log::CHECKERS,
         histories::CHECKERS,
         transactions::CHECKERS,
@@ -129,14 +129,14 @@ pub fn checkers() -> impl Iterator<Item = &'static CheckerEntry> {
         versions::CHECKERS,
         &[PANICS],
     ];
-    folders.into_iter().flatten()
+    modules.into_iter().flatten()
 }
 
 /// Builds a checker without options.
-pub(super) fn new_checker<J: BuiltInChecker + Default + 'static>(
+pub(super) fn new_checker<C: BuiltInChecker + Default + 'static>(
     _: &CheckerOptions,
 ) -> Box<dyn BuiltInChecker> {
-    Box::new(J::default())
+    Box::new(C::default())
 }
 
 /// The entry with this name.

@@ -25,7 +25,7 @@ use crate::{Checker, Verdict, Violation};
 /// fn never_twice() -> impl Checker {
 ///     let mut seen = BTreeSet::new();
 ///     Rule::new("never-twice", "ticket", move |node, number, _| {
-///         if seen.insert(number) { Ok(()) } else { Err(format!("{node} gives out {number} once more")) }
+///         if seen.insert(number) { Ok(()) } else { Err(format!("{node} issues {number} twice")) }
 ///     })
 /// }
 /// ```
@@ -37,14 +37,14 @@ pub struct Rule<F> {
     claim: &'static str,
     check: F,
     /// The last claim of each node for each first number.
-    last: SortedMap<(u64, NodeId), Event>,
+    last_claims: SortedMap<(u64, NodeId), Event>,
 }
 
 impl<F: FnMut(NodeId, u64, u64) -> Result<(), String>> Rule<F> {
     /// A checker called `name` for the claims called `claim`.
     #[must_use]
     pub const fn new(name: &'static str, claim: &'static str, check: F) -> Self {
-        Self { name, claim, check, last: SortedMap::new() }
+        Self { name, claim, check, last_claims: SortedMap::new() }
     }
 }
 
@@ -60,14 +60,15 @@ impl<F: FnMut(NodeId, u64, u64) -> Result<(), String>> Checker for Rule<F> {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match event.claim() {
             Some((node, Claim::Custom { name, a, b })) if *name == self.claim => {
-                let previous = self.last.insert((*a, node), event.clone());
+                let previous = self.last_claims.insert((*a, node), event.clone());
                 (self.check)(node, *a, b.unwrap_or(0)).map_err(|message| {
-                    let same_number = self.last.range((*a, NodeId(0))..=(*a, NodeId(u32::MAX)));
-                    let others = same_number.map(|(_, last)| last).filter(|last| *last != event);
+                    let same_number =
+                        self.last_claims.range((*a, NodeId(0))..=(*a, NodeId(u32::MAX)));
+                    let others =
+                        same_number.map(|(_, claim)| claim).filter(|claim| *claim != event);
                     let previous =
-                        previous.as_ref().or_else(|| others.max_by_key(|last| last.number));
-                    let violation = Violation::new(event.at, message);
-                    previous.into_iter().chain([event]).fold(violation, Violation::because)
+                        previous.as_ref().or_else(|| others.max_by_key(|claim| claim.number));
+                    Violation::new(event.at, message).because_all(previous).because(event)
                 })
             }
             _ => Ok(()),
@@ -75,6 +76,6 @@ impl<F: FnMut(NodeId, u64, u64) -> Result<(), String>> Checker for Rule<F> {
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        Verdict::ok_if(!self.last.is_empty(), &format!("nobody claimed `{}`", self.claim))
+        Verdict::ok_if(!self.last_claims.is_empty(), &format!("nobody claimed `{}`", self.claim))
     }
 }

@@ -12,7 +12,7 @@ use crate::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
 use crate::kernel::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
+use crate::run::RunState;
 use crate::trace::{Endpoint, Event, Fact, Stop};
 use crate::{Bounds, CheckerOptions, Checkers, Verdict};
 
@@ -318,7 +318,7 @@ impl Script {
         assert!(checkers.names().eq([name]), "the checker is registered");
         let mut found = None;
         for event in &self.events {
-            checkers.show(event, event.fact.class(), |_, violation| found = Some(violation));
+            checkers.observe(event, event.fact.class(), |_, violation| found = Some(violation));
         }
         let end = Instant::from_nanos(self.now * 1_000_000);
         found.map_or_else(|| checkers.finish(end).remove(0).1, Verdict::Violation)
@@ -326,13 +326,13 @@ impl Script {
 
     /// Passes the trace to a checker, which finds no violation, and returns the state of the run.
     pub(super) fn pass_to(&self, checker: &mut dyn BuiltInChecker) -> RunState {
-        let mut known = RunState::new(CheckerOptions::new(3));
+        let mut run = RunState::new(CheckerOptions::new(3));
         for event in &self.events {
-            known.select_group(event);
-            assert_eq!(checker.observe(event, &known), Ok(()));
-            known.observe(event);
+            run.select_group(event);
+            assert_eq!(checker.observe(event, &run), Ok(()));
+            run.observe(event);
         }
-        known
+        run
     }
 }
 

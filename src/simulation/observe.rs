@@ -110,7 +110,7 @@ impl Observer {
     fn notify(&mut self, event: &Event, class: Interest) {
         self.summarize(event);
         let Self { checkers, outcome, stop_at, stopped, .. } = self;
-        checkers.show(event, class, |name, violation| {
+        checkers.observe(event, class, |name, violation| {
             *stopped |= stop_at.as_deref() == Some(name);
             outcome.violations.push((name, violation));
         });

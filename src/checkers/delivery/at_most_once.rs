@@ -1,8 +1,8 @@
 //! **At-most-once execution**: a request changes the state at most once.
 //!
-//! A node claims the request that each applied entry executes. For a retry that it detects, it claims none. A request at two log
-//! indices was executed twice, on whichever nodes. Source: Birrell and Nelson, *Implementing Remote Procedure Calls*, 1984,
-//! section 1.4; Ongaro, *Consensus: Bridging Theory and Practice*, 2014, section 6.3.
+//! A node claims the request that each applied entry executes. For a deduplicated retry, it claims none. A request at two log
+//! indices was executed twice, even if on different nodes. Source: Birrell and Nelson, *Implementing Remote Procedure Calls*,
+//! 1984, section 1.4; Ongaro, *Consensus: Bridging Theory and Practice*, 2014, section 6.3.
 //!
 //! Only recent requests are remembered, so a second execution long after the first is missed.
 
@@ -10,9 +10,9 @@ use crate::checker_set::BuiltInChecker;
 use crate::claim::Claim;
 use crate::kernel::ids::{GroupId, LogIndex, NodeId, RequestId};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -39,9 +39,8 @@ struct Execution {
     at: Moment,
 }
 
-/// Checks that no request is executed twice.
 #[derive(Debug, Default)]
-pub struct AtMostOnce {
+struct AtMostOnce {
     executions: Recent<RequestId, Execution>,
 }
 
@@ -52,8 +51,12 @@ impl AtMostOnce {
         if (first.group, first.index) == (group, index) {
             return Ok(());
         }
-        let position = |of: GroupId, index: LogIndex| {
-            if first.group == group { index.to_string() } else { format!("{index} of {of}") }
+        let position = |entry_group: GroupId, index: LogIndex| {
+            if first.group == group {
+                index.to_string()
+            } else {
+                format!("{index} of {entry_group}")
+            }
         };
         let (before, now) = (position(first.group, first.index), position(group, index));
         let message = format!("request {request} was executed twice, at {before} and at {now}");
@@ -82,8 +85,8 @@ impl BuiltInChecker for AtMostOnce {
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
-        let why_not = "no node claimed the requests that it applied";
-        Verdict::ok_if(!self.executions.is_empty(), why_not)
+        let reason = "no node claimed the requests that it applied";
+        Verdict::ok_if(!self.executions.is_empty(), reason)
     }
 }
 

@@ -12,8 +12,8 @@ use crate::claim::Claim;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -34,48 +34,30 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 /// The number of earlier values in the evidence.
 const EARLIER_VALUES: usize = 4;
 
-/// Checks that gauges stay under their caps.
 #[derive(Debug, Default)]
-pub struct BoundedResources {
+struct BoundedResources {
     /// The last values of each gauge.
     values: SortedMap<(NodeId, &'static str), VecDeque<(Moment, u64)>>,
 }
 
-impl BoundedResources {
-    fn gauge(
-        &mut self,
-        event: &Event,
-        gauge: (NodeId, &'static str),
-        used: (u64, u64),
-    ) -> Result<(), Violation> {
-        let (node, resource) = gauge;
-        let (value, cap) = used;
-        let values = self.values.entry(gauge).or_default();
+impl BuiltInChecker for BoundedResources {
+    fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
+        let Some((node, &Claim::Gauge { resource, value, cap })) = event.claim() else {
+            return Ok(());
+        };
+        let values = self.values.entry((node, resource)).or_default();
         if value > cap {
             let message = format!("{node} uses {value} of {resource}; the limit is {cap}");
-            let violation =
-                values.iter().fold(Violation::new(event.at, message), |violation, (at, value)| {
-                    let text = format_args!("uses {value} of {resource}");
-                    violation.because(Evidence::new(*at, node, text))
-                });
-            return Err(violation.because(event));
+            let growth = values.iter().map(|&(at, value)| {
+                Evidence::new(at, node, format_args!("uses {value} of {resource}"))
+            });
+            return Err(Violation::new(event.at, message).because_all(growth).because(event));
         }
         if values.len() == EARLIER_VALUES {
             values.pop_front();
         }
         values.push_back((event.moment(), value));
         Ok(())
-    }
-}
-
-impl BuiltInChecker for BoundedResources {
-    fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
-        match event.claim() {
-            Some((node, &Claim::Gauge { resource, value, cap })) => {
-                self.gauge(event, (node, resource), (value, cap))
-            }
-            _ => Ok(()),
-        }
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {

@@ -13,9 +13,9 @@ use crate::claim::delivery::{ChannelFrame, Delivery};
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::CAPACITY;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -40,15 +40,12 @@ type FramePosition = (u64, u64);
 struct Channel {
     /// Frames in flight, with digest, sender and time.
     sent: SortedMap<FramePosition, (u64, NodeId, Moment)>,
-    /// Frames up to this one may be missing from `sent`.
-    forgotten: Option<FramePosition>,
-    /// The last frame that arrived.
-    last: Option<(FramePosition, NodeId, Moment)>,
+    evicted_through: Option<FramePosition>,
+    last_delivered: Option<(FramePosition, NodeId, Moment)>,
 }
 
-/// Checks that channels keep their order.
 #[derive(Debug, Default)]
-pub struct OrderedChannel {
+struct OrderedChannel {
     channels: SortedMap<u64, Channel>,
     has_delivered: bool,
 }
@@ -57,32 +54,32 @@ impl Channel {
     fn send(&mut self, frame: ChannelFrame, node: NodeId, at: Moment) {
         self.sent.insert((frame.epoch, frame.sequence), (frame.digest, node, at));
         if self.sent.len() > CAPACITY {
-            self.forgotten = self.sent.pop_first().map(|(position, _)| position);
+            self.evicted_through = self.sent.pop_first().map(|(position, _)| position);
         }
     }
 
     fn deliver(
         &mut self,
-        (event, node): (&Event, NodeId),
+        event: &Event,
+        node: NodeId,
         frame: ChannelFrame,
     ) -> Result<(), Violation> {
         let ChannelFrame { channel, epoch, sequence, .. } = frame;
-        let last = self.last.replace(((epoch, sequence), node, event.moment()));
-        let violation_of = |message: String| {
-            let violation = Violation::new(event.at, message);
-            let before = last.map(|((epoch, sequence), node, at)| {
+        let last_delivered = self.last_delivered.replace(((epoch, sequence), node, event.moment()));
+        let violation = |message: String| {
+            let previous = last_delivered.map(|((epoch, sequence), node, at)| {
                 let text =
                     format_args!("receives frame {sequence} of epoch {epoch} on channel {channel}");
                 Evidence::new(at, node, text)
             });
-            before.into_iter().fold(violation, Violation::because).because(event)
+            Violation::new(event.at, message).because_all(previous).because(event)
         };
-        let expected = match last {
+        let expected = match last_delivered {
             Some(((newest, _), ..)) if epoch < newest => {
                 let message = format!(
                     "a frame of epoch {epoch} arrives on channel {channel} after one of epoch {newest}"
                 );
-                return Err(violation_of(message));
+                return Err(violation(message));
             }
             Some(((newest, sequence), ..)) if epoch == newest => sequence + 1,
             _ => 1,
@@ -91,10 +88,10 @@ impl Channel {
             let message = format!(
                 "frame {sequence} of epoch {epoch} arrives on channel {channel} where frame {expected} was due"
             );
-            return Err(violation_of(message));
+            return Err(violation(message));
         }
         // No frame of an older epoch may arrive any more.
-        while self.sent.pop_first_if(|&(of, _)| of < epoch).is_some() {}
+        while self.sent.pop_first_if(|&(sent_epoch, _)| sent_epoch < epoch).is_some() {}
         match self.sent.remove(&(epoch, sequence)) {
             Some((digest, ..)) if digest == frame.digest => Ok(()),
             Some((digest, node, at)) => {
@@ -102,10 +99,12 @@ impl Channel {
                     "frame {sequence} of epoch {epoch} on channel {channel} arrives with different content than was sent"
                 );
                 let sent = Evidence::new(at, node, format_args!("sends it as {digest:016x}"));
-                Err(violation_of(message).because(sent))
+                Err(violation(message).because(sent))
             }
-            None if self.forgotten.is_some_and(|position| (epoch, sequence) <= position) => Ok(()),
-            None => Err(violation_of(format!(
+            None if self.evicted_through.is_some_and(|position| (epoch, sequence) <= position) => {
+                Ok(())
+            }
+            None => Err(violation(format!(
                 "frame {sequence} of epoch {epoch} arrives on channel {channel}, and nobody has sent it"
             ))),
         }
@@ -121,7 +120,7 @@ impl BuiltInChecker for OrderedChannel {
             }
             Some((node, &Claim::Delivery(Delivery::FrameDelivered(frame)))) => {
                 self.has_delivered = true;
-                self.channels.entry(frame.channel).or_default().deliver((event, node), frame)
+                self.channels.entry(frame.channel).or_default().deliver(event, node, frame)
             }
             _ => Ok(()),
         }
@@ -228,10 +227,10 @@ mod tests {
         let at = Script::new().start(1).events()[0].moment();
         (1..=CAPACITY as u64 + 2)
             .for_each(|sequence| channel.send(frame((1, sequence)), NodeId(0), at));
-        assert_eq!((channel.sent.len(), channel.forgotten), (CAPACITY, Some((1, 2))));
+        assert_eq!((channel.sent.len(), channel.evicted_through), (CAPACITY, Some((1, 2))));
         (1..=3).for_each(|sequence| channel.send(frame((2, sequence)), NodeId(0), at));
         let event = Script::new().start(1).events()[0].clone();
-        assert!(channel.deliver((&event, NodeId(0)), frame((2, 1))).is_ok());
+        assert!(channel.deliver(&event, NodeId(0), frame((2, 1))).is_ok());
         assert_eq!(channel.sent.len(), 2, "delivered and older frames are forgotten");
     }
 }

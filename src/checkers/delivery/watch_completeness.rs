@@ -2,7 +2,7 @@
 //! watch starts: once, in the order of revisions, and without gaps.
 //!
 //! A gap shows at the watcher's next notification; missing notifications of the last changes are checked in the quiet phase. A
-//! resumed watch continues where it stopped. After a watch has ended, the watcher may start again with the whole state, but not
+//! resumed watch continues where it stopped. After a watch has ended, the watcher may restart with the whole state, but not
 //! with an older one than it knew. Source: Hunt et al. 2010, section 2.1; the guarantees of etcd's watch API (ordered, unique,
 //! reliable, atomic, resumable).
 //!
@@ -17,9 +17,9 @@ use crate::claim::delivery::Delivery;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::CAPACITY;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -49,30 +49,29 @@ struct Change {
 #[derive(Debug, Default)]
 struct Changes {
     recent: VecDeque<Change>,
-    /// All changes through this revision are forgotten.
-    forgotten: u64,
+    evicted_through: u64,
 }
 
 impl Changes {
     fn add(&mut self, change: Change) {
         if self.recent.back().is_some_and(|last| change.revision <= last.revision) {
-            return; // another replica applies it too
+            return; // another replica has already claimed this change
         }
         self.recent.push_back(change);
         if self.recent.len() > CAPACITY
             && let Some(oldest) = self.recent.pop_front()
         {
-            self.forgotten = oldest.revision;
+            self.evicted_through = oldest.revision;
         }
     }
 
-    fn after(&self, revision: u64) -> Option<&Change> {
+    fn first_after(&self, revision: u64) -> Option<&Change> {
         self.recent.get(self.recent.partition_point(|change| change.revision <= revision))
     }
 
-    fn has(&self, revision: u64) -> bool {
+    fn contains(&self, revision: u64) -> bool {
         let found = self.recent.binary_search_by_key(&revision, |change| change.revision);
-        revision <= self.forgotten || found.is_ok()
+        revision <= self.evicted_through || found.is_ok()
     }
 }
 
@@ -84,14 +83,14 @@ struct WatchedObject {
     through: u64,
     /// When the watch started or resumed, if it is active.
     since: Option<Instant>,
-    /// Whether the watch ended, and was not started again.
+    /// Whether the watch ended, and was not restarted.
     has_ended: bool,
     /// The time of the last notification, or of the start of the watch.
     notified_at: Moment,
 }
 
 impl WatchedObject {
-    fn state(&self, watcher: u64) -> Evidence {
+    fn evidence(&self, watcher: u64) -> Evidence {
         let text = format_args!(
             "runs watcher {watcher}, which expects only revisions after {}",
             self.through
@@ -100,9 +99,8 @@ impl WatchedObject {
     }
 }
 
-/// Checks that watchers miss no change.
 #[derive(Debug, Default)]
-pub struct WatchCompleteness {
+struct WatchCompleteness {
     changes: SortedMap<u64, Changes>,
     /// By watcher and object.
     watches: SortedMap<(u64, u64), WatchedObject>,
@@ -110,7 +108,7 @@ pub struct WatchCompleteness {
 }
 
 impl WatchCompleteness {
-    fn delivery(&mut self, event: &Event, node: NodeId, claim: Delivery) -> Result<(), Violation> {
+    fn on_claim(&mut self, event: &Event, node: NodeId, claim: Delivery) -> Result<(), Violation> {
         match claim {
             Delivery::Changed { object, revision } => {
                 let change = Change { revision, node, at: event.moment() };
@@ -118,10 +116,10 @@ impl WatchCompleteness {
                 Ok(())
             }
             Delivery::Watches { watcher, object, from } => {
-                self.watches(event, node, ((watcher, object), from))
+                self.on_watch(event, node, watcher, object, from)
             }
             Delivery::Notified { watcher, object, revision } => {
-                self.notified(event, (watcher, object), revision)
+                self.on_notified(event, watcher, object, revision)
             }
             Delivery::WatchEnded { watcher } => {
                 for ((other, _), watch) in &mut self.watches {
@@ -135,13 +133,14 @@ impl WatchCompleteness {
         }
     }
 
-    fn watches(
+    fn on_watch(
         &mut self,
         event: &Event,
         node: NodeId,
-        request: ((u64, u64), u64),
+        watcher: u64,
+        object: u64,
+        from: u64,
     ) -> Result<(), Violation> {
-        let ((watcher, object), from) = request;
         let through = from.saturating_sub(1);
         let (since, notified_at) = (Some(event.at), event.moment());
         let new = || WatchedObject { node, through, since, has_ended: false, notified_at };
@@ -153,13 +152,14 @@ impl WatchCompleteness {
                 "watcher {watcher} begins anew with object {object} at revision {through}, but it knew revision {}",
                 watch.through
             );
-            let violation = Violation::new(event.at, message).because(watch.state(watcher));
+            let violation = Violation::new(event.at, message).because(watch.evidence(watcher));
             return Err(violation.because(event));
         }
-        let missed = self.changes.get(&object).and_then(|changes| changes.after(watch.through));
+        let missed =
+            self.changes.get(&object).and_then(|changes| changes.first_after(watch.through));
         if let Some(missed) = missed.filter(|missed| missed.revision <= through) {
             let action = format!("resumes its watch of object {object} at revision {from}");
-            return Err(gap((watcher, &action), watch, missed).because(event).visible_at(event.at));
+            return Err(gap(event.at, watcher, &action, watch, missed).because(event));
         }
         *watch = WatchedObject {
             node,
@@ -171,9 +171,15 @@ impl WatchCompleteness {
         Ok(())
     }
 
-    fn notified(&mut self, event: &Event, key: (u64, u64), revision: u64) -> Result<(), Violation> {
-        let (watcher, object) = key;
-        let Some(watch) = self.watches.get_mut(&key).filter(|watch| !watch.has_ended) else {
+    fn on_notified(
+        &mut self,
+        event: &Event,
+        watcher: u64,
+        object: u64,
+        revision: u64,
+    ) -> Result<(), Violation> {
+        let Some(watch) = self.watches.get_mut(&(watcher, object)).filter(|watch| !watch.has_ended)
+        else {
             return Ok(());
         };
         if revision <= watch.through {
@@ -181,17 +187,17 @@ impl WatchCompleteness {
                 "watcher {watcher} is notified of revision {revision} of object {object}, but it already knows all up to {}",
                 watch.through
             );
-            let violation = Violation::new(event.at, message).because(watch.state(watcher));
+            let violation = Violation::new(event.at, message).because(watch.evidence(watcher));
             return Err(violation.because(event));
         }
         let changes = self.changes.entry(object).or_default();
         if let Some(missed) =
-            changes.after(watch.through).filter(|missed| missed.revision < revision)
+            changes.first_after(watch.through).filter(|missed| missed.revision < revision)
         {
             let action = format!("is notified of revision {revision} of object {object}");
-            return Err(gap((watcher, &action), watch, missed).because(event).visible_at(event.at));
+            return Err(gap(event.at, watcher, &action, watch, missed).because(event));
         }
-        if !changes.has(revision) {
+        if !changes.contains(revision) {
             let message = format!(
                 "watcher {watcher} is notified of revision {revision} of object {object}, which nobody has made"
             );
@@ -205,36 +211,42 @@ impl WatchCompleteness {
     /// The violation if a watcher was not notified of a change in time.
     fn missing_notification(&self, end: Instant, run: &RunState) -> Option<Violation> {
         self.watches.iter().find_map(|((watcher, object), watch)| {
-            let missed = self.changes.get(object)?.after(watch.through)?;
+            let missed = self.changes.get(object)?.first_after(watch.through)?;
             let live = run.quiet.live_since(watch.node)?;
             let since = watch.since?.max(missed.at.at).max(live);
             if !run.had_time_to_settle(since, end) {
                 return None;
             }
             let action = format!("watches object {object} to the end");
-            Some(gap((*watcher, &action), watch, missed).visible_at(end))
+            Some(gap(end, *watcher, &action, watch, missed))
         })
     }
 }
 
-/// The violation of a watcher that missed this change. The caller sets the time with `visible_at`.
-fn gap((watcher, action): (u64, &str), watch: &WatchedObject, missed: &Change) -> Violation {
+/// The violation of a watcher that missed this change.
+fn gap(
+    now: Instant,
+    watcher: u64,
+    action: &str,
+    watch: &WatchedObject,
+    missed: &Change,
+) -> Violation {
     let Change { revision, node, at } = missed;
     let message =
         format!("watcher {watcher} {action}, and was never notified of revision {revision}");
     let change = Evidence::new(*at, *node, format_args!("makes revision {revision}"));
-    Violation::new(Instant::ZERO, message).because(watch.state(watcher)).because(change)
+    Violation::new(now, message).because(watch.evidence(watcher)).because(change)
 }
 
 impl BuiltInChecker for WatchCompleteness {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         match (&event.fact, event.node) {
             (&Fact::Claimed(Claim::Delivery(claim)), Some(node)) => {
-                self.delivery(event, node, claim)
+                self.on_claim(event, node, claim)
             }
             (Fact::Stopped(_), Some(node)) => {
-                let own = self.watches.values_mut().filter(|watch| watch.node == node);
-                own.for_each(|watch| watch.since = None);
+                let on_node = self.watches.values_mut().filter(|watch| watch.node == node);
+                on_node.for_each(|watch| watch.since = None);
                 Ok(())
             }
             _ => Ok(()),
@@ -398,7 +410,9 @@ mod tests {
         }
         assert_eq!(changes.recent.len(), 1, "a replica that applies it too changes nothing");
         (1..=CAPACITY as u64 + 3).for_each(|revision| changes.add(Change { revision, node, at }));
-        assert_eq!((changes.recent.len(), changes.forgotten), (CAPACITY, 3));
-        assert!(changes.has(3) && changes.has(4) && !changes.has(CAPACITY as u64 + 4));
+        assert_eq!((changes.recent.len(), changes.evicted_through), (CAPACITY, 3));
+        assert!(
+            changes.contains(3) && changes.contains(4) && !changes.contains(CAPACITY as u64 + 4)
+        );
     }
 }

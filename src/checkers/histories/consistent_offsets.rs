@@ -18,9 +18,9 @@ use crate::history::{HistoryEvent, Phase, Value, functions};
 use crate::kernel::ids::RequestId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::CAPACITY;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
 use crate::{Verdict, Violation};
 

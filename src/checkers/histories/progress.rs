@@ -19,8 +19,8 @@ use crate::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
 use crate::kernel::ids::{ClientId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
 use crate::{Evidence, Verdict, Violation};
 
@@ -102,7 +102,8 @@ impl Progress {
         if self.evidence.len() < SHOWN_MAX {
             let Pending { since, request, operation } = pending;
             let text = format_args!("invokes {operation}: {outcome}");
-            self.evidence.push((*request, Evidence::at(*since, client, text).of(*request)));
+            self.evidence
+                .push((*request, Evidence::at(*since, client, text).with_request(*request)));
         }
     }
 }

@@ -16,9 +16,9 @@ use crate::history::{EndedBy, HistoryEvent, Operation, Phase};
 use crate::kernel::ids::{ClientId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::options::{ScenarioKey, ServiceLevel};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
 use crate::{Evidence, Verdict, Violation};
 
@@ -72,8 +72,11 @@ impl ServiceLevelChecker {
         self.in_time += u64::from(is_in_time);
         if self.slowest.as_ref().is_none_or(|(longest, ..)| took > *longest) {
             let text = format_args!("invokes {operation}: took {took:?}");
-            self.slowest =
-                Some((took, request, Evidence::at(since, event.client, text).of(request)));
+            self.slowest = Some((
+                took,
+                request,
+                Evidence::at(since, event.client, text).with_request(request),
+            ));
         }
     }
 
@@ -140,7 +143,11 @@ impl BuiltInChecker for ServiceLevelChecker {
         let waiting = self.pending.iter().min_by_key(|(_, (since, ..))| *since);
         let waiting = waiting.map(|(client, (since, request, operation))| {
             let text = format_args!("invokes {operation}: no answer");
-            (end.since(*since), *request, Evidence::at(*since, *client, text).of(*request))
+            (
+                end.since(*since),
+                *request,
+                Evidence::at(*since, *client, text).with_request(*request),
+            )
         });
         let slowest = self.slowest.take().into_iter().chain(waiting).max_by_key(|(took, ..)| *took);
         let (_, request, slowest) = slowest.expect("an operation was invoked");

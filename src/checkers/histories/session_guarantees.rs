@@ -18,8 +18,8 @@ use crate::history::{HistoryEvent, Operation, Phase, Value, functions};
 use crate::kernel::ids::{ClientId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
 use crate::{Evidence, Verdict, Violation};
 
@@ -72,7 +72,7 @@ impl SessionGuarantees {
             );
             let fact = |at, request, operation: &Operation, version: u64| {
                 Evidence::at(at, client, format_args!("{operation} at version {version}"))
-                    .of(request)
+                    .with_request(request)
             };
             return Err(Violation::new(at, message)
                 .because(fact(seen.at, seen.request, &seen.operation, seen.version))

@@ -15,9 +15,9 @@ use crate::claim::agreement::Agreement;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -42,23 +42,35 @@ struct Instance {
     /// The proposers, each with the time of its first proposal.
     proposers: SortedMap<NodeId, Moment>,
     /// The value that each node learned first.
-    learned: SortedMap<NodeId, (u64, Moment)>,
-    /// The chosen value that was learned first, its learner, and the time.
-    chosen: Option<(u64, NodeId, Moment)>,
+    learned: SortedMap<NodeId, LearnedValue>,
+    /// The value that any node learned first.
+    chosen: Option<LearnedValue>,
 }
 
 impl Instance {
-    fn with_proposals(&self, id: u64, violation: Violation) -> Violation {
-        self.proposed.iter().fold(violation, |violation, (value, (node, at))| {
-            let text = format_args!("proposes {value:016x} for instance {id}");
-            violation.because(Evidence::new(*at, *node, text))
+    fn proposals(&self, id: u64) -> impl Iterator<Item = Evidence> {
+        self.proposed.iter().map(move |(value, &(node, at))| {
+            Evidence::new(at, node, format_args!("proposes {value:016x} for instance {id}"))
         })
     }
 }
 
-/// Checks agreement, validity, integrity and termination.
+#[derive(Clone, Copy, Debug)]
+struct LearnedValue {
+    value: u64,
+    node: NodeId,
+    at: Moment,
+}
+
+impl LearnedValue {
+    fn evidence(self, id: u64) -> Evidence {
+        let Self { value, node, at } = self;
+        Evidence::new(at, node, format_args!("learns {value:016x} for instance {id}"))
+    }
+}
+
 #[derive(Debug, Default)]
-pub struct Consensus {
+struct Consensus {
     instances: Recent<u64, Instance>,
     /// The last instance that each node's installed snapshot includes: the node need not learn the values up to it.
     caught_up: SortedMap<NodeId, u64>,
@@ -66,56 +78,55 @@ pub struct Consensus {
 }
 
 impl Consensus {
-    fn learn(&mut self, id: u64, value: u64, event: (NodeId, Moment)) -> Result<(), Violation> {
-        let (node, at) = event;
+    /// Checks validity, integrity and agreement.
+    fn on_chosen(&mut self, id: u64, new: LearnedValue) -> Result<(), Violation> {
+        let LearnedValue { value, node, at } = new;
         self.has_chosen = true;
-        let forgotten = self.instances.has_forgotten();
+        let has_evicted = self.instances.has_evicted();
         let instance = self.instances.entry(id);
-        let now = Evidence::new(at, node, format_args!("learns {value:016x} for instance {id}"));
-        if !instance.proposed.contains_key(&value) && !forgotten {
+        if !instance.proposed.contains_key(&value) && !has_evicted {
             let message =
                 format!("{value:016x} is chosen for instance {id}, but no node has proposed it");
-            return Err(instance.with_proposals(id, Violation::new(at, message)).because(now));
+            let violation = Violation::new(at, message).because_all(instance.proposals(id));
+            return Err(violation.because(new.evidence(id)));
         }
-        let own = *instance.learned.entry(node).or_insert((value, at));
-        let (first, by, since) = *instance.chosen.get_or_insert((value, node, at));
-        let (earlier, learner, learned_at) =
-            if own.0 == value { (first, by, since) } else { (own.0, node, own.1) };
-        if earlier == value {
+        let first_of_node = *instance.learned.entry(node).or_insert(new);
+        let first_of_all = *instance.chosen.get_or_insert(new);
+        let earlier = if first_of_node.value == value { first_of_all } else { first_of_node };
+        if earlier.value == value {
             return Ok(());
         }
-        let message = if learner == node {
-            format!("{node} learns two values for instance {id}: {earlier:016x} and {value:016x}")
+        let values = format!("for instance {id}: {:016x} and {value:016x}", earlier.value);
+        let message = if earlier.node == node {
+            format!("{node} learns two values {values}")
         } else {
-            format!("two values are chosen for instance {id}: {earlier:016x} and {value:016x}")
+            format!("two values are chosen {values}")
         };
-        let violation = instance.with_proposals(id, Violation::new(at, message));
-        let learned = Evidence::new(
-            learned_at,
-            learner,
-            format_args!("learns {earlier:016x} for instance {id}"),
-        );
-        Err(violation.because_both(learned, now))
+        let violation = Violation::new(at, message).because_all(instance.proposals(id));
+        Err(violation.because_both(earlier.evidence(id), new.evidence(id)))
     }
 
-    /// The violation if a proposer that has been up does not learn the chosen value in time.
-    fn missing_choice(&self, end: Instant, run: &RunState) -> Option<Violation> {
-        self.instances.iter().find_map(|(id, instance)| {
-            let waits = |(node, since): &(&NodeId, &Moment)| {
-                let live = run.quiet.live_since(**node).unwrap_or(end);
-                run.quiet.runs_since(**node).is_some_and(|runs| runs <= since.at)
-                    && !instance.learned.contains_key(*node)
-                    && self.caught_up.get(node).is_none_or(|through| through < id)
-                    && run.had_time_to_settle(live.max(since.at), end)
-            };
-            let (node, since) = instance.proposers.iter().find(waits)?;
-            let settle = run.settle();
-            let message = format!(
-                "{node} has not learned the value chosen for instance {id} within {settle:?} after the faults"
-            );
-            let violation = Violation::new(end, message);
-            Some(instance.with_proposals(*id, violation.because(Evidence::new(*since, *node, "proposes a value"))))
-        })
+    /// Fails if a proposer that has been up since its proposal has not learned the chosen value in time.
+    fn check_termination(&self, end: Instant, run: &RunState) -> Result<(), Violation> {
+        for (&id, instance) in self.instances.iter() {
+            for (&node, &proposed) in &instance.proposers {
+                let live_since = run.quiet.live_since(node).unwrap_or(end);
+                if run.quiet.running_since(node).is_some_and(|since| since <= proposed.at)
+                    && !instance.learned.contains_key(&node)
+                    && self.caught_up.get(&node).is_none_or(|&through| through < id)
+                    && run.had_time_to_settle(live_since.max(proposed.at), end)
+                {
+                    let message = format!(
+                        "{node} has not learned the value chosen for instance {id} within {:?} after the faults",
+                        run.settle()
+                    );
+                    return Err(Violation::new(end, message)
+                        .because(Evidence::new(proposed, node, "proposes a value"))
+                        .because_all(instance.proposals(id)));
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -130,7 +141,7 @@ impl BuiltInChecker for Consensus {
                 Ok(())
             }
             Agreement::Chosen { instance, value } => {
-                self.learn(instance, value, (node, event.moment()))
+                self.on_chosen(instance, LearnedValue { value, node, at: event.moment() })
             }
             Agreement::CaughtUp { through } => {
                 self.caught_up.insert(node, through);
@@ -141,7 +152,7 @@ impl BuiltInChecker for Consensus {
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        if let Some(violation) = self.missing_choice(end, run) {
+        if let Err(violation) = self.check_termination(end, run) {
             return Verdict::Violation(violation);
         }
         Verdict::ok_if(self.has_chosen, "no node ever learned that a value is chosen")

@@ -15,10 +15,10 @@ use crate::claim::Claim;
 use crate::history::{HistoryEvent, Phase};
 use crate::kernel::ids::RequestId;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
-use crate::log::durability::final_log::{AppliedEntry, Contested, EntryFate, FinalLog};
+use crate::log::durability::final_log::{AppliedEntry, ContestedIndices, EntryFate, FinalLog};
 use crate::log::durability::records::{WriteRecord, WriteRecords};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
 use crate::{Evidence, Verdict, Violation};
 
@@ -36,65 +36,72 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::Once(new_checker::<Durability>),
 };
 
-/// The reason why the fate of the writes is unknown.
 const NO_LEADER: &str = "no node leads at the end, and the nodes do not claim their logs";
-/// The maximum number of lost writes in the evidence.
-const SHOWN: usize = 5;
+const EVIDENCE_WRITES_MAX: usize = 5;
+/// The minimum number of new writes between two searches for settled ones.
+const SETTLE_INTERVAL_MIN: usize = 5;
 
-/// Checks that no acknowledged write is lost.
+struct LostWrite<'a> {
+    acknowledged: Instant,
+    request: RequestId,
+    record: &'a WriteRecord,
+    reason: String,
+}
+
 #[derive(Debug, Default)]
-pub struct Durability {
+struct Durability {
     records: WriteRecords,
-    contested: Contested,
-    /// The number of writes above which to look for settled ones.
+    contested: ContestedIndices,
+    /// The number of records at which to look for settled writes again.
     settle_above: usize,
 }
 
 impl Durability {
-    fn history(&mut self, history: &HistoryEvent, run: &RunState) {
+    fn on_history(&mut self, history: &HistoryEvent, run: &RunState) {
         match history.phase {
             Phase::Invoke => {
                 if self.records.len() > self.settle_above {
                     self.settle(run);
-                    self.settle_above = 2 * self.records.len() + SHOWN;
+                    self.settle_above = 2 * self.records.len() + SETTLE_INTERVAL_MIN;
                 }
-                self.records.invoked(history);
+                self.records.on_invoke(history);
             }
-            Phase::Ok => self.records.acknowledged(history),
-            Phase::Fail | Phase::Info => self.records.ended(history.request),
+            Phase::Ok => self.records.on_acknowledge(history),
+            // A write that failed or has an unknown outcome need not be in the log.
+            Phase::Fail | Phase::Info => self.records.remove(history.request),
         }
     }
 
     /// Forgets the writes that every node has in a snapshot.
     fn settle(&mut self, run: &RunState) {
         let contested = &self.contested;
-        self.records
-            .settle(|entry| entry.index <= run.log_of(entry.group).floor && !contested.has(entry));
+        self.records.settle(|entry| {
+            entry.index <= run.log_of(entry.group).floor && !contested.contains(entry)
+        });
     }
 
     fn fate(&self, entry: &AppliedEntry, run: &RunState) -> EntryFate {
         FinalLog::new(run.log_of(entry.group), &self.contested).fate(entry)
     }
 
-    /// Whether the fate of an acknowledged write is unknown.
-    fn has_unknown(&self, run: &RunState) -> bool {
+    fn has_unknown_fate(&self, run: &RunState) -> bool {
         let mut acknowledged =
-            self.records.all().filter(|(_, record)| record.acknowledged.is_some());
+            self.records.unsettled().filter(|(_, record)| record.acknowledged.is_some());
         acknowledged.any(|(_, record)| {
             let mut fates = record.entries.iter().map(|entry| self.fate(entry, run));
             fates.any(|fate| fate == EntryFate::Unknown)
         })
     }
 
-    /// All acknowledged writes that are lost, with the reasons.
-    fn lost(&self, run: &RunState) -> Vec<(Instant, RequestId, &WriteRecord, String)> {
+    /// The lost writes, in the order of their acknowledgements.
+    fn lost_writes(&self, run: &RunState) -> Vec<LostWrite<'_>> {
         let mut lost = Vec::new();
-        for (request, record) in self.records.all() {
+        for (request, record) in self.records.unsettled() {
             let Some(acknowledged) = record.acknowledged else { continue };
             if record.entries.is_empty() {
                 if !record.may_change_nothing() {
                     let reason = "no node ever applied it".to_owned();
-                    lost.push((acknowledged, request, record, reason));
+                    lost.push(LostWrite { acknowledged, request, record, reason });
                 }
                 continue;
             }
@@ -103,16 +110,16 @@ impl Durability {
             if let Some(EntryFate::Lost(reason)) = fates.last()
                 && fates.iter().all(|fate| matches!(fate, EntryFate::Lost(_)))
             {
-                lost.push((acknowledged, request, record, reason.clone()));
+                lost.push(LostWrite { acknowledged, request, record, reason: reason.clone() });
             }
         }
-        lost.sort_by_key(|&(at, request, ..)| (at, request));
+        lost.sort_by_key(|write| (write.acknowledged, write.request));
         lost
     }
 
     /// The violation if the final log of a group ends before its last settled write.
-    fn settled_is_lost(&self, end: Instant, run: &RunState) -> Option<Violation> {
-        self.records.settled_last().find_map(|(request, entry)| {
+    fn lost_settled_write(&self, end: Instant, run: &RunState) -> Option<Violation> {
+        self.records.last_settled().find_map(|(request, entry)| {
             let last = FinalLog::new(run.log_of(entry.group), &self.contested).last();
             let message = format!(
                 "acknowledged writes are lost: the final log ends at {last}, but request {request} was \
@@ -120,7 +127,7 @@ impl Durability {
                 entry.index
             );
             (last < entry.index).then(|| {
-                Violation::new(end, message).because(applied(entry)).about(request)
+                Violation::new(end, message).because(entry.evidence()).about(request)
             })
         })
     }
@@ -129,31 +136,32 @@ impl Durability {
 impl BuiltInChecker for Durability {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         if let Fact::History(history) = &event.fact {
-            self.history(history, run);
+            self.on_history(history, run);
         } else if let Some((node, &Claim::Apply { index, digest, request })) = event.claim() {
             let entry =
                 AppliedEntry { index, digest, group: event.group, node, at: event.moment() };
             let first = run.log().applied.get(index);
-            self.contested.applied(entry, first);
+            self.contested.on_apply(entry, first);
             // An entry that another node has applied before is recorded already.
-            let is_known = first.is_some_and(|it| (it.digest, it.request) == (digest, request));
-            if let (Some(request), false) = (request, is_known) {
-                self.records.applied(request, entry);
+            let is_recorded =
+                first.is_some_and(|first| (first.digest, first.request) == (digest, request));
+            if !is_recorded && let Some(request) = request {
+                self.records.on_apply(request, entry);
             }
         }
         Ok(())
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        if let Some(why) = self.records.nothing_to_check() {
-            return Verdict::Vacuous(why.into());
+        if let Some(reason) = self.records.vacuous_reason() {
+            return Verdict::Vacuous(reason.into());
         }
         self.settle(run);
-        let lost = self.lost(run);
-        let Some((acknowledged, request, record, reason)) = lost.first() else {
-            return match self.settled_is_lost(end, run) {
+        let lost = self.lost_writes(run);
+        let Some(LostWrite { acknowledged, request, record, reason }) = lost.first() else {
+            return match self.lost_settled_write(end, run) {
                 Some(violation) => Verdict::Violation(violation),
-                None if self.has_unknown(run) => Verdict::Unknown(NO_LEADER.into()),
+                None if self.has_unknown_fate(run) => Verdict::Unknown(NO_LEADER.into()),
                 None => Verdict::Ok,
             };
         };
@@ -166,23 +174,21 @@ impl BuiltInChecker for Durability {
             record.client,
         );
         let mut violation = Violation::new(end, message);
-        for (acknowledged, request, record, reason) in lost.iter().take(SHOWN) {
-            violation = record.entries.iter().map(applied).fold(violation, Violation::because);
+        for LostWrite { acknowledged, request, record, reason } in
+            lost.iter().take(EVIDENCE_WRITES_MAX)
+        {
+            violation = violation.because_all(record.entries.iter().map(AppliedEntry::evidence));
             let text = format_args!(
                 "gets the acknowledgement of {} (request {request}), but {reason}",
                 record.operation
             );
-            let answered = Evidence::at(*acknowledged, record.client, text).of(*request);
-            violation = violation.because(answered);
+            let acknowledgement =
+                Evidence::at(*acknowledged, record.client, text).with_request(*request);
+            violation = violation.because(acknowledgement);
         }
-        violation.requests = lost.iter().map(|(_, request, ..)| *request).collect();
+        violation.requests = lost.iter().map(|write| write.request).collect();
         Verdict::Violation(violation)
     }
-}
-
-fn applied(entry: &AppliedEntry) -> Evidence {
-    let text = format_args!("applies {} ({:016x})", entry.index, entry.digest);
-    Evidence::new(entry.at, entry.node, text)
 }
 
 #[cfg(test)]

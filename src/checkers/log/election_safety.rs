@@ -8,8 +8,8 @@ use crate::claim::{Claim, Role};
 use crate::kernel::ids::{Generation, NodeId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -27,19 +27,24 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::ForEachGroup(new_checker::<ElectionSafety>),
 };
 
-/// The number of generations that are remembered.
+/// Older elections are evicted.
 const GENERATIONS_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
 struct Election {
     leader: Option<(NodeId, Moment)>,
-    /// The voter, the candidate and the time of each vote.
-    votes: Vec<(NodeId, NodeId, Moment)>,
+    votes: Vec<Vote>,
 }
 
-/// Checks that no generation has two leaders.
+#[derive(Debug)]
+struct Vote {
+    voter: NodeId,
+    candidate: NodeId,
+    at: Moment,
+}
+
 #[derive(Debug, Default)]
-pub struct ElectionSafety {
+struct ElectionSafety {
     elections: SortedMap<Generation, Election>,
     has_leader: bool,
 }
@@ -57,7 +62,11 @@ impl BuiltInChecker for ElectionSafety {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         match event.claim() {
             Some((node, &Claim::Vote { generation, candidate })) => {
-                self.election(generation).votes.push((node, candidate, event.moment()));
+                self.election(generation).votes.push(Vote {
+                    voter: node,
+                    candidate,
+                    at: event.moment(),
+                });
             }
             Some((node, &Claim::Role { generation, role: Role::Leader, .. })) => {
                 self.has_leader = true;
@@ -69,7 +78,7 @@ impl BuiltInChecker for ElectionSafety {
                         |at, node| Evidence::new(at, node, format_args!("leads {generation}"));
                     let violation = Violation::new(event.at, message)
                         .because_both(leads(since, leader), leads(event.moment(), node));
-                    return Err(with_votes(violation, generation, &election.votes));
+                    return Err(violation.because_all(vote_evidence(&election.votes, generation)));
                 }
             }
             _ => {}
@@ -82,22 +91,15 @@ impl BuiltInChecker for ElectionSafety {
     }
 }
 
-/// Adds the votes of the nodes that voted for two candidates, or all votes if no node voted twice.
-fn with_votes(
-    violation: Violation,
-    generation: Generation,
-    votes: &[(NodeId, NodeId, Moment)],
-) -> Violation {
-    let voted_twice = |(voter, candidate, _): &&(NodeId, NodeId, Moment)| {
-        votes
-            .iter()
-            .any(|(other, other_candidate, _)| other == voter && other_candidate != candidate)
+/// The votes of the nodes that voted for two candidates, or all votes if no node did.
+fn vote_evidence(votes: &[Vote], generation: Generation) -> impl Iterator<Item = Evidence> {
+    let is_double = |vote: &Vote| {
+        votes.iter().any(|other| other.voter == vote.voter && other.candidate != vote.candidate)
     };
-    let twice: Vec<_> = votes.iter().filter(voted_twice).collect();
-    let listed = if twice.is_empty() { votes.iter().collect() } else { twice };
-    listed.into_iter().fold(violation, |violation, (voter, candidate, at)| {
-        let text = format_args!("votes for {candidate} in {generation}");
-        violation.because(Evidence::new(*at, *voter, text))
+    let has_double = votes.iter().any(is_double);
+    votes.iter().filter(move |vote| !has_double || is_double(vote)).map(move |vote| {
+        let text = format_args!("votes for {} in {generation}", vote.candidate);
+        Evidence::new(vote.at, vote.voter, text)
     })
 }
 

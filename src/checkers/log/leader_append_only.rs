@@ -6,8 +6,8 @@
 use crate::checker_set::BuiltInChecker;
 use crate::claim::Claim;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest};
 use crate::{Verdict, Violation};
 
@@ -25,16 +25,15 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::Once(new_checker::<LeaderAppendOnly>),
 };
 
-/// Checks that leaders only append.
 #[derive(Debug, Default)]
-pub struct LeaderAppendOnly {
-    appended: bool,
+struct LeaderAppendOnly {
+    has_appended: bool,
 }
 
 impl BuiltInChecker for LeaderAppendOnly {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         let Some((node, claim)) = event.claim() else { return Ok(()) };
-        let node_log = run.log().of(node);
+        let node_log = run.log().node(node);
         let Some(led_generation) = node_log.led_generation() else { return Ok(()) };
         let last = node_log.log.last();
         let action = match *claim {
@@ -46,12 +45,15 @@ impl BuiltInChecker for LeaderAppendOnly {
             }
             Claim::Snapshot { index, generation, .. }
                 if index > last
-                    || node_log.log.get(index).is_some_and(|own| own.generation != generation) =>
+                    || node_log
+                        .log
+                        .get(index)
+                        .is_some_and(|entry| entry.generation != generation) =>
             {
                 format!("replaces its log, which ends at {last}, with a snapshot through {index}")
             }
             _ => {
-                self.appended |= matches!(claim, Claim::Append { .. });
+                self.has_appended |= matches!(claim, Claim::Append { .. });
                 return Ok(());
             }
         };
@@ -60,7 +62,7 @@ impl BuiltInChecker for LeaderAppendOnly {
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
-        Verdict::ok_if(self.appended, "no leader ever appended to its log")
+        Verdict::ok_if(self.has_appended, "no leader ever appended to its log")
     }
 }
 

@@ -11,10 +11,10 @@ use crate::checker_set::BuiltInChecker;
 use crate::claim::{Claim, Role};
 use crate::kernel::ids::{Generation, LogIndex, NodeId};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::log::logs::{LogEntry, NodeLog, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -34,17 +34,16 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 
 /// A committed entry, and the leader that committed it first.
 #[derive(Clone, Copy, Debug)]
-struct Committed {
+struct CommittedEntry {
     entry: LogEntry,
     leader: NodeId,
     leader_generation: Generation,
     at: Moment,
 }
 
-/// Checks that leaders have all entries that were committed before.
 #[derive(Debug, Default)]
-pub struct LeaderCompleteness {
-    committed: IndexWindow<Committed>,
+struct LeaderCompleteness {
+    committed: IndexWindow<CommittedEntry>,
     /// The last index that each node has committed in its current leadership.
     committed_through: Vec<LogIndex>,
     has_committed: bool,
@@ -58,33 +57,34 @@ impl LeaderCompleteness {
         &mut self.committed_through[node.index()]
     }
 
-    fn commit(
+    fn on_commit(
         &mut self,
         event: &Event,
-        (node, index): (NodeId, LogIndex),
+        node: NodeId,
+        index: LogIndex,
         run: &RunState,
     ) -> Result<(), Violation> {
         let log = run.log();
-        let Some(leader_generation) = log.of(node).led_generation() else { return Ok(()) };
+        let Some(leader_generation) = log.node(node).led_generation() else { return Ok(()) };
         self.has_committed = true;
-        let own = &log.of(node).log;
-        if index > own.last() {
-            let message = format!("{node} commits {index}, but its log ends at {}", own.last());
+        let claimed = &log.node(node).log;
+        if index > claimed.last() {
+            let message = format!("{node} commits {index}, but its log ends at {}", claimed.last());
             return Err(Violation::new(event.at, message).because(event));
         }
         let is_new = index > self.committed.last();
-        let from = own.base.max(*self.committed_through(node)).next();
+        let from = claimed.base.max(*self.committed_through(node)).next();
         for index in (from.0..=index.0).map(LogIndex) {
-            let entry = *own.get(index).expect("the index is in the log");
+            let entry = *claimed.get(index).expect("the index is in the log");
             let committed =
-                Committed { entry, leader: node, leader_generation, at: event.moment() };
-            self.commit_entry(event.moment(), (index, committed), log)?;
+                CommittedEntry { entry, leader: node, leader_generation, at: event.moment() };
+            self.commit_entry(index, committed, log)?;
         }
         let committed_through = self.committed_through(node);
         *committed_through = index.max(*committed_through);
         match (run.options.voters, self.committed.get(index)) {
             (Some(voters), Some(committed)) if is_new => {
-                check_majority(event, (index, committed), log, voters)
+                check_majority(event, index, committed, log, voters)
             }
             // If only a snapshot covers the index, the entry is unknown, so its copies cannot be counted.
             _ => Ok(()),
@@ -93,11 +93,11 @@ impl LeaderCompleteness {
 
     fn commit_entry(
         &mut self,
-        at: Moment,
-        (index, new): (LogIndex, Committed),
+        index: LogIndex,
+        new: CommittedEntry,
         log: &ReplicatedLog,
     ) -> Result<(), Violation> {
-        let Committed { entry, leader, leader_generation, .. } = new;
+        let CommittedEntry { entry, leader, leader_generation, at } = new;
         if let Some(first) = self.committed.get(index) {
             if first.entry == entry {
                 return Ok(());
@@ -106,54 +106,60 @@ impl LeaderCompleteness {
                 "{leader} commits another entry at {index} ({}, {:016x}) than was committed before",
                 entry.generation, entry.digest
             );
-            return Err(conflict(at, leader, (index, first), log, message));
+            return Err(conflict(at, leader, index, first, log, message));
         }
         self.committed.set(index, new, log.floor);
-        let lacks = log.all().find_map(|(node, node_log)| {
-            let generation = node_log.led_generation().filter(|it| *it > leader_generation)?;
-            (!node_log.log.holds(index, entry)).then_some((node, generation))
-        });
-        lacks.map_or(Ok(()), |(node, generation)| {
-            let message =
-                format!("{node} leads {generation} without {index}, which is now committed");
-            Err(conflict(at, node, (index, &new), log, message))
-        })
+        for (node, node_log) in log.nodes() {
+            if let Some(generation) = node_log.led_generation()
+                && generation > leader_generation
+                && !node_log.log.holds(index, entry)
+            {
+                let message =
+                    format!("{node} leads {generation} without {index}, which is now committed");
+                return Err(conflict(at, node, index, &new, log, message));
+            }
+        }
+        Ok(())
     }
 }
 
+/// The violation of a node whose log lacks the committed entry at `index`.
 fn conflict(
     now: Moment,
     node: NodeId,
-    (index, committed): (LogIndex, &Committed),
+    index: LogIndex,
+    committed: &CommittedEntry,
     log: &ReplicatedLog,
     message: String,
 ) -> Violation {
-    let Committed { entry: LogEntry { generation, digest }, leader, leader_generation, at } =
+    let CommittedEntry { entry: LogEntry { generation, digest }, leader, leader_generation, at } =
         committed;
-    let own = &log.of(node).log;
-    let there = own.get(index).map_or_else(
-        || format!("has a log that ends at {}", own.last()),
-        |own| format!("has {} ({:016x}) at {index}", own.generation, own.digest),
+    let claimed = &log.node(node).log;
+    let found = claimed.get(index).map_or_else(
+        || format!("has a log that ends at {}", claimed.last()),
+        |entry| format!("has {} ({:016x}) at {index}", entry.generation, entry.digest),
     );
     let text = format_args!(
         "commits {index} of {generation} ({digest:016x}) as leader of {leader_generation}"
     );
     let commits = Evidence::new(*at, *leader, text);
-    Violation::new(now, message).because_both(commits, Evidence::new(now, node, there))
+    Violation::new(now, message).because_both(commits, Evidence::new(now, node, found))
 }
 
 /// At the commit, the entry must be durable on a majority.
 fn check_majority(
     event: &Event,
-    (index, committed): (LogIndex, &Committed),
+    index: LogIndex,
+    committed: &CommittedEntry,
     log: &ReplicatedLog,
     voters: usize,
 ) -> Result<(), Violation> {
     let holds = |(_, node_log): &(NodeId, &NodeLog)| {
         let log = node_log.on_disk();
-        node_log.lost_through >= index || log.durable >= index && log.holds(index, committed.entry)
+        node_log.lost_through >= index
+            || (log.durable >= index && log.holds(index, committed.entry))
     };
-    let (holders, needed) = (log.all().filter(holds).count(), voters / 2 + 1);
+    let (holders, needed) = (log.nodes().filter(holds).count(), voters / 2 + 1);
     if holders >= needed {
         return Ok(());
     }
@@ -162,15 +168,11 @@ fn check_majority(
         committed.leader
     );
     let violation = Violation::new(event.at, message).because(event);
-    let others = log.all().filter(|node| !holds(node));
-    Err(others.fold(violation, |violation, (node, node_log)| {
+    let others = log.nodes().filter(|node| !holds(node));
+    Err(violation.because_all(others.map(|(node, node_log)| {
         let log = node_log.on_disk();
-        violation.because(format!(
-            "{node} has its log durable through {}, and it ends at {}",
-            log.durable,
-            log.last()
-        ))
-    }))
+        format!("{node} has its log durable through {}, and it ends at {}", log.durable, log.last())
+    })))
 }
 
 impl BuiltInChecker for LeaderCompleteness {
@@ -179,18 +181,18 @@ impl BuiltInChecker for LeaderCompleteness {
             Some((node, &Claim::Role { generation, role: Role::Leader, .. })) => {
                 *self.committed_through(node) = LogIndex(0);
                 let log = run.log();
-                let lacks = |(index, committed): &(LogIndex, &Committed)| {
+                let is_missing = |(index, committed): &(LogIndex, &CommittedEntry)| {
                     committed.leader_generation < generation
-                        && !log.of(node).log.holds(*index, committed.entry)
+                        && !log.node(node).log.holds(*index, committed.entry)
                 };
-                let Some(lacked) = self.committed.iter().find(lacks) else { return Ok(()) };
-                let message = format!(
-                    "{node} leads {generation} without the committed entry at {}",
-                    lacked.0
-                );
-                Err(conflict(event.moment(), node, lacked, log, message))
+                let Some((index, committed)) = self.committed.iter().find(is_missing) else {
+                    return Ok(());
+                };
+                let message =
+                    format!("{node} leads {generation} without the committed entry at {index}");
+                Err(conflict(event.moment(), node, index, committed, log, message))
             }
-            Some((node, &Claim::Commit { index })) => self.commit(event, (node, index), run),
+            Some((node, &Claim::Commit { index })) => self.on_commit(event, node, index, run),
             _ => Ok(()),
         }
     }

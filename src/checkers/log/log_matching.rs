@@ -9,10 +9,10 @@ use crate::checker_set::BuiltInChecker;
 use crate::claim::Claim;
 use crate::kernel::ids::{Generation, LogIndex, NodeId};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::log::logs::{LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -48,23 +48,22 @@ impl FirstAppend {
     }
 }
 
-/// Checks that logs with a common entry have the same prefix.
 #[derive(Debug, Default)]
-pub struct LogMatching {
+struct LogMatching {
     /// The first append of each generation at each index. There is rarely more than one.
-    earlier: IndexWindow<Vec<FirstAppend>>,
-    compared: bool,
+    appends: IndexWindow<Vec<FirstAppend>>,
+    has_compared: bool,
 }
 
 impl LogMatching {
-    fn appended(
+    fn on_append(
         &mut self,
         index: LogIndex,
         new: FirstAppend,
         log: &ReplicatedLog,
     ) -> Result<(), Violation> {
-        let Some(appends) = self.earlier.get_mut(index) else {
-            self.earlier.set(index, vec![new], log.floor);
+        let Some(appends) = self.appends.get_mut(index) else {
+            self.appends.set(index, vec![new], log.floor);
             return Ok(());
         };
         let has_same_generation =
@@ -73,7 +72,7 @@ impl LogMatching {
             appends.push(new);
             return Ok(());
         };
-        self.compared |= earlier.node != new.node;
+        self.has_compared |= earlier.node != new.node;
         let previous = earlier.previous.zip(new.previous);
         if earlier.entry == new.entry && previous.is_none_or(|(one, other)| one == other) {
             earlier.previous = earlier.previous.or(new.previous);
@@ -85,12 +84,12 @@ impl LogMatching {
              up to it"
         );
         let violation = Violation::new(new.at, message);
-        Err(match first_difference(log, (index, *earlier, new)) {
+        Err(match first_difference(log, index, earlier, &new) {
             Some((first, a, b)) => {
-                let has = |of: &FirstAppend, LogEntry { generation, digest }| {
+                let has = |append: &FirstAppend, LogEntry { generation, digest }| {
                     let text =
                         format_args!("has an entry of {generation} ({digest:016x}) at {first}");
-                    Evidence::new(of.at, of.node, text)
+                    Evidence::new(append.at, append.node, text)
                 };
                 violation.because_both(has(earlier, a), has(&new, b))
             }
@@ -102,10 +101,12 @@ impl LogMatching {
 /// The first index at which two logs that should match differ, if both still have the entries.
 fn first_difference(
     log: &ReplicatedLog,
-    (last, one, other): (LogIndex, FirstAppend, FirstAppend),
+    last: LogIndex,
+    one: &FirstAppend,
+    other: &FirstAppend,
 ) -> Option<(LogIndex, LogEntry, LogEntry)> {
-    let other_log = &log.of(other.node).log;
-    let before = log.of(one.node).log.entries().take_while(|(index, _)| *index < last);
+    let other_log = &log.append(other.node).log;
+    let before = log.append(one.node).log.entries().take_while(|(index, _)| *index < last);
     let mut both = before.filter_map(|(index, a)| Some((index, *a, *other_log.get(index)?)));
     both.find(|(_, a, b)| a != b)
         .or_else(|| (one.entry != other.entry).then_some((last, one.entry, other.entry)))
@@ -116,19 +117,19 @@ impl BuiltInChecker for LogMatching {
         let Some((node, &Claim::Append { index, generation, digest })) = event.claim() else {
             return Ok(());
         };
-        let own = &run.log().of(node).log;
-        if index > own.last().next() {
-            let message = format!("{node} appends {index}, but its log ends at {}", own.last());
+        let claimed = &run.log().append(node).log;
+        if index > claimed.last().next() {
+            let message = format!("{node} appends {index}, but its log ends at {}", claimed.last());
             return Err(Violation::new(event.at, message).because(event));
         }
         let entry = LogEntry { generation, digest };
-        let previous = own.generation(index.previous());
-        self.appended(index, FirstAppend { entry, previous, node, at: event.moment() }, run.log())
+        let previous = claimed.generation(index.previous());
+        self.on_append(index, FirstAppend { entry, previous, node, at: event.moment() }, run.log())
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
         Verdict::ok_if(
-            self.compared,
+            self.has_compared,
             "no two nodes ever appended an entry of the same generation at the same index",
         )
     }
@@ -265,6 +266,6 @@ mod tests {
             }
         }
         script.append(0, (1001, 1), 1001).pass_to(&mut checker);
-        assert!(checker.earlier.iter().map(|(index, _)| index).eq([LogIndex(1001)]));
+        assert!(checker.appends.iter().map(|(index, _)| index).eq([LogIndex(1001)]));
     }
 }

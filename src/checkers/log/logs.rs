@@ -14,7 +14,6 @@ use crate::trace::{Event, Fact, Moment, Stop};
 /// The number of state digests to remember: nodes take snapshots at different indices.
 const STATES_MAX: usize = 1024;
 
-/// One entry of a node's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LogEntry {
     /// The generation whose leader created it.
@@ -83,8 +82,8 @@ impl ClaimedLog {
     }
 
     fn truncate(&mut self, from: LogIndex) {
-        let kept = from.0.saturating_sub(self.base.0 + 1);
-        self.entries.truncate(kept as usize);
+        let retained = from.0.saturating_sub(self.base.0 + 1);
+        self.entries.truncate(retained as usize);
         self.durable = self.durable.min(self.last());
     }
 
@@ -116,22 +115,21 @@ pub(super) struct NodeLog {
     /// The last durable index on a disk that was replaced: the node may have acknowledged everything through it.
     pub lost_through: LogIndex,
     /// The last index in the node's snapshot; `None` before its first start.
-    covered: Option<LogIndex>,
+    snapshot_index: Option<LogIndex>,
     /// Whether the node claims the entries that it appends. If not, `log` consists of the entries that it has applied.
     pub claims_log: bool,
-    /// When and why the node stopped itself during a recovery in the quiet phase, if it has not started again.
-    pub gave_up: Option<(Moment, &'static str)>,
+    /// When and why the node stopped itself during a recovery in the quiet phase, unless it has restarted since.
+    pub failed_recovery: Option<(Moment, &'static str)>,
     /// Whether the disk may have lost synced data. Then missing entries prove nothing about the node.
-    pub is_suspect: bool,
+    pub has_suspect_disk: bool,
 }
 
 impl NodeLog {
-    /// The log on the node's disk, as far as events show it.
+    /// The log on the node's disk, according to its claims.
     pub fn on_disk(&self) -> &ClaimedLog {
         self.before_restart.as_ref().unwrap_or(&self.log)
     }
 
-    /// The generation that the node leads.
     pub fn led_generation(&self) -> Option<Generation> {
         self.role.filter(|(_, role)| *role == Role::Leader).map(|(generation, _)| generation)
     }
@@ -141,7 +139,7 @@ impl NodeLog {
         self.before_restart.is_some()
     }
 
-    fn claim(&mut self, claim: &Claim) {
+    fn on_claim(&mut self, claim: &Claim) {
         match *claim {
             Claim::Role { generation, role, .. } => self.role = Some((generation, role)),
             Claim::Append { index, generation, digest } => {
@@ -162,18 +160,18 @@ impl NodeLog {
             Claim::Snapshot { index, generation, .. } => {
                 self.log.snapshot(index, generation);
                 self.applied = self.applied.map(|applied| applied.max(index));
-                self.covered = Some(index);
+                self.snapshot_index = Some(index);
             }
             Claim::Recovering => {
                 let log = std::mem::take(&mut self.log);
                 self.before_restart.get_or_insert(log);
                 self.applied = None;
-                self.covered.get_or_insert(LogIndex(0));
+                self.snapshot_index.get_or_insert(LogIndex(0));
             }
             Claim::Recovered { applied, .. } => {
                 if let Some(before) = self.before_restart.take() {
-                    let kept = before.durable.min(self.log.last());
-                    self.log.durable = self.log.durable.max(kept);
+                    let retained = before.durable.min(self.log.last());
+                    self.log.durable = self.log.durable.max(retained);
                 }
                 self.applied = Some(applied);
             }
@@ -183,8 +181,8 @@ impl NodeLog {
 
     fn wipe(&mut self) {
         let lost_through = self.lost_through.max(self.on_disk().durable);
-        let Self { covered, is_suspect, .. } = *self;
-        *self = Self { lost_through, covered, is_suspect, ..Self::default() };
+        let Self { snapshot_index, has_suspect_disk, .. } = *self;
+        *self = Self { lost_through, snapshot_index, has_suspect_disk, ..Self::default() };
     }
 }
 
@@ -206,79 +204,81 @@ pub(crate) struct ReplicatedLog {
     pub applied: IndexWindow<FirstClaim>,
     /// The first digest of the state after each index.
     pub(super) states: SortedMap<LogIndex, FirstClaim>,
-    /// Whether the quiet phase has begun.
-    is_quiet: bool,
+    in_quiet_phase: bool,
     /// The generation of the last claim to lead.
-    last_led: Option<Generation>,
+    last_leader_generation: Option<Generation>,
     /// All nodes have the entries through this index in a snapshot, except for nodes that lag far behind. No checker needs them
     /// any more.
     pub(super) floor: LogIndex,
 }
 
 impl ReplicatedLog {
-    /// Observes an event.
     pub fn observe(&mut self, event: &Event) {
-        self.is_quiet |= event.fact == Fact::PhaseBegan("quiet");
+        self.in_quiet_phase |= event.fact == Fact::PhaseBegan("quiet");
         let Some(node) = event.node else { return };
         self.add_node(node);
         let node_log = &mut self.nodes[node.index()];
         match &event.fact {
             Fact::Claimed(claim) => {
-                node_log.claim(claim);
-                self.remember(event, node, claim);
+                node_log.on_claim(claim);
+                self.record_claim(event, node, claim);
             }
             Fact::Started { .. } | Fact::Stopped(_) => {
                 (node_log.role, node_log.applied) = (None, None);
-                node_log.gave_up = match event.fact {
-                    Fact::Stopped(Stop::Exit(why)) if self.is_quiet && node_log.is_recovering() => {
-                        Some((event.moment(), why))
+                node_log.failed_recovery = match event.fact {
+                    Fact::Stopped(Stop::Exit(reason))
+                        if self.in_quiet_phase && node_log.is_recovering() =>
+                    {
+                        Some((event.moment(), reason))
                     }
                     _ => None,
                 };
                 if matches!(event.fact, Fact::Started { .. }) {
-                    node_log.covered.get_or_insert(LogIndex(0));
+                    node_log.snapshot_index.get_or_insert(LogIndex(0));
                 }
             }
             Fact::Wiped => node_log.wipe(),
-            Fact::DiskSuspect => node_log.is_suspect = true,
+            Fact::DiskSuspect => node_log.has_suspect_disk = true,
             _ => {}
         }
     }
 
-    fn remember(&mut self, event: &Event, node: NodeId, claim: &Claim) {
+    fn record_claim(&mut self, event: &Event, node: NodeId, claim: &Claim) {
         let first = |digest, request| FirstClaim { digest, request, node, at: event.moment() };
         let node_log = &self.nodes[node.index()];
         match *claim {
-            Claim::Role { generation, role: Role::Leader, .. } => self.last_led = Some(generation),
+            Claim::Role { generation, role: Role::Leader, .. } => {
+                self.last_leader_generation = Some(generation)
+            }
             Claim::Apply { index, digest, request } if self.applied.get(index).is_none() => {
                 self.applied.set(index, first(digest, request), self.floor);
             }
             Claim::Snapshot { index, state, .. } => {
                 if !node_log.is_recovering() {
-                    self.remember_state(index, first(state, None));
+                    self.record_state(index, first(state, None));
                 }
                 self.raise_floor();
             }
-            Claim::Recovered { applied, state, .. } if !node_log.is_suspect => {
-                self.remember_state(applied, first(state, None));
+            Claim::Recovered { applied, state, .. } if !node_log.has_suspect_disk => {
+                self.record_state(applied, first(state, None));
             }
             _ => {}
         }
     }
 
-    fn remember_state(&mut self, index: LogIndex, state: FirstClaim) {
+    fn record_state(&mut self, index: LogIndex, state: FirstClaim) {
         self.states.entry(index).or_insert(state);
         if self.states.len() > STATES_MAX {
             self.states.pop_first();
         }
     }
 
-    /// Raises the floor. A node that lags by more than [`SLACK`] entries does not hold it back.
+    /// A node that lags by more than [`SLACK`] entries does not hold the floor back.
     fn raise_floor(&mut self) {
-        let covered = self.nodes.iter().filter_map(|node| node.covered);
-        let (lowest, highest) = (covered.clone().min(), covered.max().unwrap_or_default());
-        let reachable = LogIndex(highest.0.saturating_sub(SLACK));
-        self.floor = self.floor.max(lowest.unwrap_or_default()).max(reachable);
+        let snapshots = self.nodes.iter().filter_map(|node| node.snapshot_index);
+        let (lowest, highest) = (snapshots.clone().min(), snapshots.max().unwrap_or_default());
+        let slack_limit = LogIndex(highest.0.saturating_sub(SLACK));
+        self.floor = self.floor.max(lowest.unwrap_or_default()).max(slack_limit);
     }
 
     /// Adds a node, unless it is known already.
@@ -288,27 +288,26 @@ impl ReplicatedLog {
         }
     }
 
-    /// The log of a known node.
-    pub(super) fn of(&self, node: NodeId) -> &NodeLog {
+    /// Panics unless the node was added.
+    pub(super) fn node(&self, node: NodeId) -> &NodeLog {
         &self.nodes[node.index()]
     }
 
-    /// The logs of all known nodes.
-    pub(super) fn all(&self) -> impl Iterator<Item = (NodeId, &NodeLog)> {
+    pub(super) fn nodes(&self) -> impl Iterator<Item = (NodeId, &NodeLog)> {
         self.nodes.iter().enumerate().map(|(index, node)| (NodeId(index as u32), node))
     }
 
     /// Whether nodes have claimed to lead, but none leads now.
-    pub(super) fn lacks_leader(&self) -> bool {
-        self.last_led.is_some() && self.leader().is_none()
+    pub(super) fn has_lost_leader(&self) -> bool {
+        self.last_leader_generation.is_some() && self.leader().is_none()
     }
 
     /// The leader of the newest generation, which has the final log. `None` if the last claim to lead was of a newer generation,
     /// whose leader has stopped or stepped down.
     pub(super) fn leader(&self) -> Option<NodeId> {
         let (led_generation, node) =
-            self.all().filter_map(|(node, log)| Some((log.led_generation()?, node))).max()?;
-        (Some(led_generation) >= self.last_led).then_some(node)
+            self.nodes().filter_map(|(node, log)| Some((log.led_generation()?, node))).max()?;
+        (Some(led_generation) >= self.last_leader_generation).then_some(node)
     }
 }
 
@@ -324,7 +323,7 @@ mod tests {
     }
 
     fn node_after(script: &Script) -> NodeLog {
-        log_after(script).of(NodeId(0)).clone()
+        log_after(script).node(NodeId(0)).clone()
     }
 
     fn filled() -> Script {

@@ -13,9 +13,9 @@ use crate::checker_set::BuiltInChecker;
 use crate::claim::Claim;
 use crate::kernel::ids::{LogIndex, NodeId};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -33,7 +33,6 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::ForEachGroup(new_checker::<NoDirtyRead>),
 };
 
-/// An entry that a node showed to a reader.
 #[derive(Clone, Copy, Debug)]
 struct ShownEntry {
     index: LogIndex,
@@ -49,17 +48,17 @@ impl ShownEntry {
     }
 }
 
-/// Checks that no shown entry vanishes.
 #[derive(Debug, Default)]
-pub struct NoDirtyRead {
+struct NoDirtyRead {
     entries: Recent<LogIndex, ShownEntry>,
+    /// The shown entry with the highest index.
     highest: Option<ShownEntry>,
     /// Whether a high-water mark covered all shown entries after the faults.
     is_covered: bool,
 }
 
 impl NoDirtyRead {
-    fn shown(
+    fn on_shown(
         &mut self,
         entry: ShownEntry,
         mark: LogIndex,
@@ -106,7 +105,7 @@ impl BuiltInChecker for NoDirtyRead {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         match event.claim() {
             Some((node, &Claim::Shown { index, digest, mark })) => {
-                self.shown(ShownEntry { index, digest, node, at: event.moment() }, mark, run)
+                self.on_shown(ShownEntry { index, digest, node, at: event.moment() }, mark, run)
             }
             _ => Ok(()),
         }

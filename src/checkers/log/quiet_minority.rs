@@ -18,9 +18,9 @@ use crate::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
 use crate::kernel::ids::{ClientId, Generation, GroupId, NodeId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::options::ScenarioKey;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Endpoint, Event, Fact, Interest, Moment};
 use crate::{Evidence, PartitionedMinority, Verdict, Violation};
 
@@ -42,11 +42,9 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::Once(new_checker::<QuietMinority>),
 };
 
-/// One second, in nanoseconds.
-const SECOND: u64 = 1_000_000_000;
+const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
-/// The time limit for refusing a write. It equals the default timeout of clients, so a client without an answer gives up right
-/// after it.
+/// The time limit for refusing a write. It equals the default timeout of clients.
 pub const REFUSED_WITHIN: Duration = Duration::from_secs(1);
 
 /// A pending write of a client on the minority's side.
@@ -61,49 +59,48 @@ struct PendingWrite {
 
 /// The messages from a node to a peer in the current second of the watched period.
 #[derive(Clone, Copy, Debug, Default)]
-struct Rate {
+struct SendRate {
     second: u64,
     sent: u64,
 }
 
-/// Checks that the watched nodes are quiet.
 #[derive(Debug, Default)]
-pub struct QuietMinority {
-    /// The number of active partitions.
-    partitions: u32,
+struct QuietMinority {
+    active_partitions: u32,
     /// Whether a partition was active in the watched period.
     was_partitioned: bool,
     /// The generation of each watched node.
     generations: SortedMap<(NodeId, GroupId), Generation>,
-    rates: SortedMap<(NodeId, Endpoint), Rate>,
+    rates: SortedMap<(NodeId, Endpoint), SendRate>,
     /// The pending write of each client on the minority's side, if it was invoked in the watched period.
     pending: SortedMap<ClientId, PendingWrite>,
     has_written: bool,
 }
 
 impl QuietMinority {
-    fn sent(
+    fn on_sent(
         &mut self,
         event: &Event,
-        link: (NodeId, Endpoint),
+        node: NodeId,
+        to: Endpoint,
         watch: &PartitionedMinority,
     ) -> Result<(), Violation> {
-        let second = (event.at.as_nanos() - watch.from.as_nanos()) / SECOND;
-        let rate = self.rates.entry(link).or_default();
+        let second = (event.at.as_nanos() - watch.from.as_nanos()) / NANOS_PER_SECOND;
+        let rate = self.rates.entry((node, to)).or_default();
         if rate.second != second {
-            *rate = Rate { second, sent: 0 };
+            *rate = SendRate { second, sent: 0 };
         }
         rate.sent += 1;
         if rate.sent <= watch.messages_max {
             return Ok(());
         }
-        let (node, to, max) = (link.0, NodeId(link.1.0), watch.messages_max);
+        let (to, max) = (NodeId(to.0), watch.messages_max);
         let message =
             format!("{node} is cut off and sends {to} more than {max} messages in a second");
         Err(Violation::new(event.at, message).because(event))
     }
 
-    fn history(
+    fn on_history(
         &mut self,
         now: Moment,
         history: &HistoryEvent,
@@ -113,8 +110,8 @@ impl QuietMinority {
         let client = history.client;
         if history.phase == Phase::Invoke {
             let is_write = !history.operation.function.starts_with(functions::READ);
-            let inside = watch.from <= history.at && history.at <= watch.to;
-            if is_write && inside && self.partitions > 0 {
+            let is_watched_time = watch.from <= history.at && history.at <= watch.to;
+            if is_write && is_watched_time && self.active_partitions > 0 {
                 let may_hang = watch.nodes.iter().any(|node| run.quiet.is_down(*node));
                 let operation = history.operation.clone();
                 let request = history.request;
@@ -134,7 +131,10 @@ impl QuietMinority {
         };
         let message = format!("{client} is cut off, but its {} {outcome}", pending.operation);
         Err(Violation::new(history.at, message)
-            .because(Evidence::new(pending.at, client, "invokes the write").of(pending.request))
+            .because(
+                Evidence::new(pending.at, client, "invokes the write")
+                    .with_request(pending.request),
+            )
             .because(Evidence::new(now, client, format_args!("is answered: {history}")))
             .about(pending.request))
     }
@@ -146,18 +146,18 @@ impl PendingWrite {
         &self,
         now: Instant,
         client: ClientId,
-        window_end: Instant,
+        watch_end: Instant,
     ) -> Result<(), Violation> {
-        let latest = self.at.at + REFUSED_WITHIN;
-        if now < latest || window_end < latest || self.may_hang {
+        let deadline = self.at.at + REFUSED_WITHIN;
+        if now < deadline || watch_end < deadline || self.may_hang {
             return Ok(());
         }
         let operation = &self.operation;
         let message = format!("{client} is cut off and gets no answer to {operation}");
         let waits = format_args!("is still waiting after {REFUSED_WITHIN:?}");
-        Err(Violation::new(latest, message)
+        Err(Violation::new(deadline, message)
             .because(Evidence::new(self.at, client, "invokes the write"))
-            .because(Evidence::at(latest, client, waits))
+            .because(Evidence::at(deadline, client, waits))
             .about(self.request))
     }
 }
@@ -166,10 +166,10 @@ impl BuiltInChecker for QuietMinority {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         let Some(watch) = &run.options.watch else { return Ok(()) };
         match event.fact {
-            Fact::FaultBegan { kind: "partition", .. } => self.partitions += 1,
+            Fact::FaultBegan { kind: "partition", .. } => self.active_partitions += 1,
             Fact::FaultEnded { kind: "partition", .. } => {
-                self.partitions -= 1;
-                if self.partitions == 0 {
+                self.active_partitions -= 1;
+                if self.active_partitions == 0 {
                     let pending = std::mem::take(&mut self.pending);
                     pending.iter().try_for_each(|(client, pending)| {
                         pending.check_refusal(event.at, *client, watch.to)
@@ -178,11 +178,12 @@ impl BuiltInChecker for QuietMinority {
             }
             _ => {}
         }
-        let inside = self.partitions > 0 && watch.from <= event.at && event.at <= watch.to;
-        self.was_partitioned |= inside;
+        let is_watched_time =
+            self.active_partitions > 0 && watch.from <= event.at && event.at <= watch.to;
+        self.was_partitioned |= is_watched_time;
         if let Fact::History(history) = &event.fact {
             let is_watched = watch.clients.contains(&history.client);
-            return if is_watched { self.history(event.moment(), history, run) } else { Ok(()) };
+            return if is_watched { self.on_history(event.moment(), history, run) } else { Ok(()) };
         }
         let Some(node) = event.node.filter(|node| watch.nodes.contains(node)) else {
             return Ok(());
@@ -197,20 +198,20 @@ impl BuiltInChecker for QuietMinority {
             }
             Fact::Claimed(Claim::Role { generation, .. } | Claim::Vote { generation, .. }) => {
                 match self.generations.insert((node, event.group), generation) {
-                    Some(before) if inside && before != generation => {
+                    Some(before) if is_watched_time && before != generation => {
                         format!("moves from {before} to {generation}")
                     }
                     _ => return Ok(()),
                 }
             }
             Fact::Claimed(Claim::Append { index, .. })
-                if inside && !run.log().of(node).is_recovering() =>
+                if is_watched_time && !run.log().node(node).is_recovering() =>
             {
                 format!("appends {index} to its log")
             }
             // Only messages to other nodes are limited, not answers to clients.
-            Fact::Sent { to, .. } if inside && (to.0 as usize) < run.options.nodes => {
-                return self.sent(event, (node, to), watch);
+            Fact::Sent { to, .. } if is_watched_time && (to.0 as usize) < run.options.nodes => {
+                return self.on_sent(event, node, to, watch);
             }
             _ => return Ok(()),
         };
@@ -233,9 +234,9 @@ impl BuiltInChecker for QuietMinority {
         if !self.was_partitioned {
             return Verdict::Vacuous("no link was cut while the minority was watched".into());
         }
-        let is_silent =
+        let lacks_generation =
             |node: &&NodeId| !self.generations.keys().any(|(claimed, _)| claimed == *node);
-        if let Some(node) = watch.nodes.iter().find(is_silent) {
+        if let Some(node) = watch.nodes.iter().find(lacks_generation) {
             return Verdict::Vacuous(format!("{node} never claimed a generation"));
         }
         let checked = self.has_written || watch.clients.is_empty();

@@ -9,7 +9,7 @@
 //!    after a write reached the disk, and before the node claims it.
 //! 3. The state after the last applied index equals the state of every other node after the same index.
 //!
-//! It is also a violation if a node gives up recovering durable entries in the quiet phase and does not start again, unless its
+//! It is also a violation if a node gives up recovering durable entries in the quiet phase and does not restart, unless its
 //! disk may have lost synced data.
 //!
 //! If a recovery is interrupted, the next complete one is compared with the log before the first: recovering twice must give the
@@ -17,9 +17,9 @@
 
 use crate::checker_set::BuiltInChecker;
 use crate::claim::Claim;
+use crate::expected::RunState;
 use crate::kernel::ids::{LogIndex, NodeId};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::log::logs::{ClaimedLog, LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
@@ -40,9 +40,8 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::ForEachGroup(new_checker::<RecoveryEquivalence>),
 };
 
-/// Checks that recovery restores the durable entries.
 #[derive(Debug, Default)]
-pub struct RecoveryEquivalence {
+struct RecoveryEquivalence {
     /// The entries that were ever appended at each index. There is rarely more than one.
     appended: IndexWindow<Vec<LogEntry>>,
     /// Whether a node with durable entries has recovered.
@@ -53,7 +52,7 @@ pub struct RecoveryEquivalence {
 type Problem = (String, Evidence);
 
 impl RecoveryEquivalence {
-    fn remember(&mut self, index: LogIndex, entry: LogEntry, floor: LogIndex) {
+    fn record_append(&mut self, index: LogIndex, entry: LogEntry, floor: LogIndex) {
         match self.appended.get_mut(index) {
             None => self.appended.set(index, vec![entry], floor),
             Some(entries) if entries.contains(&entry) => {}
@@ -61,44 +60,47 @@ impl RecoveryEquivalence {
         }
     }
 
-    fn recovered(
+    fn on_recovered(
         &mut self,
         event: &Event,
         node: NodeId,
-        (last, applied, state): (LogIndex, LogIndex, u64),
+        last: LogIndex,
+        applied: LogIndex,
+        state: u64,
         log: &ReplicatedLog,
     ) -> Result<(), Violation> {
-        let node_log = log.of(node);
-        let (nothing, found) = (ClaimedLog::default(), &node_log.log);
-        let before = node_log.before_restart.as_ref().unwrap_or(&nothing);
+        let node_log = log.node(node);
+        let (empty, found) = (ClaimedLog::default(), &node_log.log);
+        let before = node_log.before_restart.as_ref().unwrap_or(&empty);
         self.has_recovered |= before.durable > LogIndex(0);
         let problem = missing_entry(node, before, found)
-            .or_else(|| self.never_appended(node, before, found))
+            .or_else(|| self.invented_entry(node, before, found))
             .or_else(|| (found.last() != last).then(|| wrong_end(node, found, last)))
-            .or_else(|| different_state(node, (applied, state), log));
-        if let Some((message, because)) = problem {
-            return Err(Violation::new(event.at, message).because_both(because, event));
+            .or_else(|| different_state(node, applied, state, log));
+        if let Some((message, evidence)) = problem {
+            return Err(Violation::new(event.at, message).because_both(evidence, event));
         }
-        found.entries().for_each(|(index, entry)| self.remember(index, *entry, log.floor));
+        found.entries().for_each(|(index, entry)| self.record_append(index, *entry, log.floor));
         Ok(())
     }
 
     /// The first recovered entry that no node ever appended.
-    fn never_appended(
+    fn invented_entry(
         &self,
         node: NodeId,
         before: &ClaimedLog,
         found: &ClaimedLog,
     ) -> Option<Problem> {
-        let is_wrong = |(index, new): &(LogIndex, &LogEntry)| {
-            let beyond = *index > before.last() && new.generation >= before.last_generation();
+        let is_invented = |(index, new): &(LogIndex, &LogEntry)| {
+            let may_be_unclaimed =
+                *index > before.last() && new.generation >= before.last_generation();
             let is_unknown = match self.appended.get(*index) {
                 Some(entries) => !entries.contains(new),
                 None => *index > self.appended.last(),
             };
-            is_unknown && !beyond
+            is_unknown && !may_be_unclaimed
         };
-        let (index, new) = found.entries().find(is_wrong)?;
+        let (index, new) = found.entries().find(is_invented)?;
         let message = format!(
             "{node} recovered {} at {index}, which no node ever appended there",
             describe(new)
@@ -109,14 +111,15 @@ impl RecoveryEquivalence {
 
 fn different_state(
     node: NodeId,
-    (applied, state): (LogIndex, u64),
+    applied: LogIndex,
+    state: u64,
     log: &ReplicatedLog,
 ) -> Option<Problem> {
     let first = log.states.get(&applied).filter(|first| first.digest != state)?;
-    let (known, other, at) = (first.digest, first.node, first.at);
+    let (expected, other, at) = (first.digest, first.node, first.at);
     let message = format!("{node} recovered another state after {applied} than {other} had");
     let text = format_args!(
-        "has the state {known:016x} after {applied}; that of {node} is now {state:016x}"
+        "has the state {expected:016x} after {applied}; that of {node} is now {state:016x}"
     );
     Some((message, Evidence::new(at, other, text)))
 }
@@ -129,7 +132,7 @@ fn missing_entry(node: NodeId, before: &ClaimedLog, found: &ClaimedLog) -> Optio
             before.durable, before.base
         )
     };
-    if replaced(before, found) {
+    if is_replaced_by_snapshot(before, found) {
         return None;
     }
     if found.last() < before.durable {
@@ -149,7 +152,7 @@ fn missing_entry(node: NodeId, before: &ClaimedLog, found: &ClaimedLog) -> Optio
 
 /// Whether the node installed a snapshot that conflicts with its old log (another generation at the snapshot's last index), which
 /// discards the whole log. Power failed before the node could claim the snapshot.
-fn replaced(before: &ClaimedLog, found: &ClaimedLog) -> bool {
+fn is_replaced_by_snapshot(before: &ClaimedLog, found: &ClaimedLog) -> bool {
     let old = before.get(found.base);
     old.is_some_and(|old| Some(old.generation) != found.base_generation)
 }
@@ -167,11 +170,11 @@ impl BuiltInChecker for RecoveryEquivalence {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         let (Some((node, claim)), log) = (event.claim(), run.log()) else { return Ok(()) };
         match *claim {
-            Claim::Recovered { last, applied, state } if !log.of(node).is_suspect => {
-                self.recovered(event, node, (last, applied, state), log)?;
+            Claim::Recovered { last, applied, state } if !log.node(node).has_suspect_disk => {
+                self.on_recovered(event, node, last, applied, state, log)?;
             }
-            Claim::Append { index, generation, digest } if !log.of(node).is_recovering() => {
-                self.remember(index, LogEntry { generation, digest }, log.floor);
+            Claim::Append { index, generation, digest } if !log.node(node).is_recovering() => {
+                self.record_append(index, LogEntry { generation, digest }, log.floor);
             }
             _ => {}
         }
@@ -179,18 +182,17 @@ impl BuiltInChecker for RecoveryEquivalence {
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        let gave_up = run.log().all().find_map(|(node, log)| {
-            let had = log.before_restart.as_ref().filter(|_| !log.is_suspect)?.durable;
-            (had > LogIndex(0)).then_some((node, had, log.gave_up?))
+        let failed_recovery = run.log().nodes().find_map(|(node, log)| {
+            let durable = log.before_restart.as_ref().filter(|_| !log.has_suspect_disk)?.durable;
+            (durable > LogIndex(0)).then_some((node, durable, log.failed_recovery?))
         });
-        if let Some((node, had, (at, why))) = gave_up {
+        if let Some((node, durable, (at, reason))) = failed_recovery {
             let message =
-                format!("{node} gives up recovering its log, which was durable through {had}");
-            let because = Evidence::new(at, node, format_args!("stops itself: {why}"));
-            return Verdict::Violation(Violation::new(end, message).because(because));
+                format!("{node} gives up recovering its log, which was durable through {durable}");
+            let evidence = Evidence::new(at, node, format_args!("stops itself: {reason}"));
+            return Verdict::Violation(Violation::new(end, message).because(evidence));
         }
-        let why_not = "no node with durable entries was restarted";
-        Verdict::ok_if(self.has_recovered, why_not)
+        Verdict::ok_if(self.has_recovered, "no node with durable entries was restarted")
     }
 }
 

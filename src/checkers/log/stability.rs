@@ -8,9 +8,9 @@ use crate::checker_set::BuiltInChecker;
 use crate::claim::{Claim, Role};
 use crate::kernel::ids::{Generation, NodeId};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::options::ScenarioKey;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -28,64 +28,67 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::ForEachGroup(new_checker::<Stability>),
 };
 
-/// Checks that leadership does not change from the beginning of the watched period to the end of the run.
 #[derive(Debug, Default)]
-pub struct Stability {
+struct Stability {
     /// The leader of the newest generation, and since when; `None` if it has stepped down or stopped.
     leader: Option<(Generation, NodeId, Moment)>,
-    /// The reason if a fault kept the leader from leading: then the verdict is *vacuous*.
+    /// The fault that stopped or paused the leader, as the reason for a *vacuous* verdict.
     interruption: Option<String>,
 }
 
 impl BuiltInChecker for Stability {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
-        let watched = run.options.watch.as_ref().is_some_and(|watch| watch.from <= event.at);
-        let before = self.leader;
-        if let Some((_, leader, _)) = before
+        let is_watched = run.options.watch.as_ref().is_some_and(|watch| watch.from <= event.at);
+        let previous = self.leader;
+        if let Some((_, leader, _)) = previous
             && event.node == Some(leader)
         {
             let at = event.at;
             match event.fact {
                 Fact::Stopped(_) => {
                     self.leader = None;
-                    let why = || format!("{leader}, the leader, stopped at {at}");
-                    self.interruption = watched.then(why);
+                    let reason = || format!("{leader}, the leader, stopped at {at}");
+                    self.interruption = is_watched.then(reason);
                 }
                 Fact::Paused => {
                     self.interruption = Some(format!("{leader}, the leader, was paused at {at}"));
                 }
-                // It still leads, and the watched period has not begun.
-                Fact::Resumed if !watched => self.interruption = None,
+                // A pause that ends before the watched period does not matter.
+                Fact::Resumed if !is_watched => self.interruption = None,
                 _ => {}
             }
         }
         let Some((node, &Claim::Role { generation, role, .. })) = event.claim() else {
             return Ok(());
         };
-        match (role, before) {
-            (Role::Leader, Some((newest, ..))) if newest > generation => return Ok(()),
-            (Role::Leader, Some((newest, leader, _))) if (newest, leader) == (generation, node) => {
+        match (role, previous) {
+            (Role::Leader, Some((led_generation, ..))) if led_generation > generation => {
+                return Ok(());
+            }
+            (Role::Leader, Some((led_generation, leader, _)))
+                if (led_generation, leader) == (generation, node) =>
+            {
                 return Ok(());
             }
             (Role::Leader, _) => {
                 self.leader = Some((generation, node, event.moment()));
-                if !watched {
+                if !is_watched {
                     self.interruption = None; // faults of earlier leaders are irrelevant
                 }
             }
             (_, Some((_, leader, _))) if leader == node => self.leader = None,
             _ => return Ok(()),
         }
-        let Some((newest, leader, since)) =
-            before.filter(|_| watched && self.interruption.is_none())
+        let Some((led_generation, leader, since)) =
+            previous.filter(|_| is_watched && self.interruption.is_none())
         else {
             return Ok(());
         };
         let message = format!(
-            "{leader} is deposed as leader of {newest}, though the leader should stay the same after a partition"
+            "{leader} is deposed as leader of {led_generation}, though the leader should stay the same after a partition"
         );
         Err(Violation::new(event.at, message)
-            .because(Evidence::new(since, leader, format_args!("leads {newest}")))
+            .because(Evidence::new(since, leader, format_args!("leads {led_generation}")))
             .because(event))
     }
 
@@ -93,14 +96,14 @@ impl BuiltInChecker for Stability {
         let Some(watch) = &run.options.watch else {
             return Verdict::Vacuous("the scenario names no period to watch".into());
         };
-        if let Some(why) = &self.interruption {
-            return Verdict::Vacuous(why.clone());
+        if let Some(reason) = &self.interruption {
+            return Verdict::Vacuous(reason.clone());
         }
         if end < watch.to {
             return Verdict::Vacuous(format!("the run ended before {}", watch.to));
         }
-        let led = self.leader.is_some_and(|(.., since)| since.at < watch.from);
-        Verdict::ok_if(led, "no node led when the watched period began")
+        let had_leader = self.leader.is_some_and(|(.., since)| since.at < watch.from);
+        Verdict::ok_if(had_leader, "no node led when the watched period began")
     }
 }
 

@@ -8,8 +8,8 @@ use crate::checker_set::BuiltInChecker;
 use crate::claim::Claim;
 use crate::kernel::ids::LogIndex;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest};
 use crate::{Evidence, Verdict, Violation};
 
@@ -27,10 +27,9 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::Once(new_checker::<StateMachineSafety>),
 };
 
-/// Checks that all state machines apply the same entries.
 #[derive(Debug, Default)]
-pub struct StateMachineSafety {
-    applied: bool,
+struct StateMachineSafety {
+    has_applied: bool,
 }
 
 impl BuiltInChecker for StateMachineSafety {
@@ -38,18 +37,20 @@ impl BuiltInChecker for StateMachineSafety {
         let (Some((node, claim)), log) = (event.claim(), run.log()) else { return Ok(()) };
         match *claim {
             Claim::Apply { index, digest, .. } => {
-                self.applied = true;
-                let reached = log.of(node).applied.filter(|reached| index != reached.next());
-                if let Some(reached) = reached {
-                    let message = format!("{node} applies {index} after {reached}");
+                self.has_applied = true;
+                let last_applied =
+                    log.node(node).applied.filter(|last_applied| index != last_applied.next());
+                if let Some(last_applied) = last_applied {
+                    let message = format!("{node} applies {index} after {last_applied}");
                     return Err(Violation::new(event.at, message).because(event));
                 }
                 let other = log.applied.get(index).filter(|first| first.digest != digest);
                 let Some(first) = other else { return Ok(()) };
-                let (one, at) = (first.node, first.at);
-                let message = format!("{one} and {node} applied different entries at {index}");
+                let (first_node, at) = (first.node, first.at);
+                let message =
+                    format!("{first_node} and {node} applied different entries at {index}");
                 let text = format_args!("applies {index} ({:016x})", first.digest);
-                let first = Evidence::new(at, one, text);
+                let first = Evidence::new(at, first_node, text);
                 Err(Violation::new(event.at, message).because_both(first, event))
             }
             Claim::Snapshot { index, state, .. }
@@ -58,17 +59,17 @@ impl BuiltInChecker for StateMachineSafety {
             {
                 let other = log.states.get(&index).filter(|first| first.digest != state);
                 let Some(first) = other else { return Ok(()) };
-                let (one, at) = (first.node, first.at);
-                let message = if one == node {
+                let (first_node, at) = (first.node, first.at);
+                let message = if first_node == node {
                     format!("{node} has two different states after {index}")
                 } else {
-                    format!("{one} and {node} are in different states after {index}")
+                    format!("{first_node} and {node} are in different states after {index}")
                 };
                 let state_of = |at, node, state: u64| {
                     let text = format_args!("has the state {state:016x} after {index}");
                     Evidence::new(at, node, text)
                 };
-                let other = state_of(at, one, first.digest);
+                let other = state_of(at, first_node, first.digest);
                 let new = state_of(event.moment(), node, state);
                 Err(Violation::new(event.at, message).because_both(other, new))
             }
@@ -77,7 +78,7 @@ impl BuiltInChecker for StateMachineSafety {
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
-        Verdict::ok_if(self.applied, "no node ever applied an entry")
+        Verdict::ok_if(self.has_applied, "no node ever applied an entry")
     }
 }
 

@@ -1,8 +1,7 @@
-//! The memory of checkers for recent log indices.
+//! A sliding window of values by log index.
 //!
-//! A run may last for days of virtual time, so checkers must forget. Entries that all nodes have in a snapshot are hardly needed
-//! again. A node that lags far behind must not block this, so checkers keep at most [`SLACK`] entries for it. Checkers may miss
-//! violations at forgotten indices, but never invent one.
+//! A run may last for days of virtual time, so checkers evict the entries that all nodes have in a snapshot. For a node that
+//! lags far behind, they keep at most [`SLACK`] entries. Checkers may miss violations at evicted indices, but never invent one.
 
 use std::collections::VecDeque;
 
@@ -11,7 +10,7 @@ use crate::kernel::ids::LogIndex;
 /// The maximum number of entries that are kept for a lagging node.
 pub(super) const SLACK: u64 = 1 << 16;
 
-/// One value for each index in a range of the log, which forgets the oldest.
+/// At most one value for each index in a range of the log.
 #[derive(Debug)]
 pub(crate) struct IndexWindow<T> {
     /// The index of the first item.
@@ -26,7 +25,6 @@ impl<T> Default for IndexWindow<T> {
 }
 
 impl<T> IndexWindow<T> {
-    /// The value at an index, if it is remembered.
     pub fn get(&self, index: LogIndex) -> Option<&T> {
         self.items.get(index.0.checked_sub(self.first)? as usize)?.as_ref()
     }
@@ -35,7 +33,7 @@ impl<T> IndexWindow<T> {
         self.items.get_mut(index.0.checked_sub(self.first)? as usize)?.as_mut()
     }
 
-    /// Sets the value at an index above `floor`, and forgets everything through `floor`. A jump by more than [`SLACK`] forgets
+    /// Sets the value at an index above `floor`, and evicts everything through `floor`. A jump by more than [`SLACK`] evicts
     /// everything before it.
     pub fn set(&mut self, index: LogIndex, value: T, floor: LogIndex) {
         while self.first <= floor.0 && self.items.pop_front().is_some() {

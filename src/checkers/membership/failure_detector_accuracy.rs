@@ -16,11 +16,11 @@ use crate::claim::membership::Opinion;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest, Moment};
-use crate::{Evidence, Verdict, Violation};
+use crate::{Bounds, Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     name: "failure-detector-accuracy",
@@ -34,18 +34,16 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     source: "Chandra and Toueg 1996, section 2.2; Chen, Toueg and Aguilera 2002, section 2.2",
     needs: "`Thinks`, or `WatchesAll` at the start",
     build: Build::Once(|options| {
-        Box::new(FailureDetectorAccuracy::new(
-            options.bounds.trust,
-            options.bounds.mistakes_per_minute,
-        ))
+        let Bounds { trust: within, mistakes_per_minute, .. } = options.bounds;
+        Box::new(FailureDetectorAccuracy { within, mistakes_per_minute, ..Default::default() })
     }),
 };
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Checks that live nodes are eventually trusted.
-#[derive(Debug)]
-pub struct FailureDetectorAccuracy {
+#[derive(Debug, Default)]
+struct FailureDetectorAccuracy {
+    /// How long a mistake may last: the time R.
     within: Duration,
     mistakes_per_minute: u64,
     opinions: Opinions,
@@ -54,13 +52,6 @@ pub struct FailureDetectorAccuracy {
 }
 
 impl FailureDetectorAccuracy {
-    /// Allows each mistake to last for `within` (the time R), and each pair `mistakes_per_minute` mistakes.
-    #[must_use]
-    pub fn new(within: Duration, mistakes_per_minute: u64) -> Self {
-        let (opinions, mistakes) = (Opinions::default(), SortedMap::new());
-        Self { within, mistakes_per_minute, opinions, mistakes }
-    }
-
     /// Fails if a suspicion that lasts until `now` has lasted for too long.
     fn check_duration(&self, pair: Pair, held: HeldOpinion, now: Instant) -> Result<(), Violation> {
         let Some(live) = self.opinions.both_live_since(pair) else { return Ok(()) };
@@ -97,19 +88,18 @@ impl FailureDetectorAccuracy {
             mistakes.len(),
             self.mistakes_per_minute
         );
-        let violation = Violation::new(at, message);
-        Err(mistakes.iter().fold(violation, |violation, mistake| {
-            violation.because(Evidence::new(*mistake, watcher, format_args!("suspects {watched}")))
-        }))
+        let suspects =
+            |at: &Moment| Evidence::new(*at, watcher, format_args!("suspects {watched}"));
+        Err(Violation::new(at, message).because_all(mistakes.iter().map(suspects)))
     }
 
     /// Checks the suspicions that end because a node stops or pauses: its own, and those of other nodes about it.
     fn check_ending_suspicions(&self, node: NodeId, at: Instant) -> Result<(), Violation> {
-        let mut concerned = self
+        let mut affected = self
             .opinions
             .explicit()
             .filter(|((watcher, watched), _)| *watcher == node || *watched == node);
-        concerned.try_for_each(|(pair, held)| self.check_duration(pair, held, at))
+        affected.try_for_each(|(pair, held)| self.check_duration(pair, held, at))
     }
 }
 
@@ -118,14 +108,15 @@ impl BuiltInChecker for FailureDetectorAccuracy {
         if let (Fact::Stopped(_) | Fact::Paused, Some(node)) = (&event.fact, event.node) {
             self.check_ending_suspicions(node, event.at)?;
         }
-        if let Some((pair, opinion)) = Opinions::claimed(event) {
-            let held = self.opinions.get(pair).filter(|held| held.opinion != opinion);
-            if let Some(held) = held {
-                self.check_duration(pair, held, event.at)?;
-            }
-            let is_new = held.is_some() || self.opinions.get(pair).is_none();
-            if opinion == Opinion::Suspects && is_new {
-                self.count_mistake(pair, event.moment())?;
+        if let Some((pair, opinion)) = Opinions::parse_claim(event) {
+            let held = self.opinions.get(pair);
+            if held.is_none_or(|held| held.opinion != opinion) {
+                if let Some(held) = held {
+                    self.check_duration(pair, held, event.at)?;
+                }
+                if opinion == Opinion::Suspects {
+                    self.count_mistake(pair, event.moment())?;
+                }
             }
         }
         self.opinions.observe(event);
@@ -133,20 +124,16 @@ impl BuiltInChecker for FailureDetectorAccuracy {
     }
 
     fn finish(&mut self, end: Instant, _: &RunState) -> Verdict {
-        let mut checked = 0;
+        let mut checked = false;
         for (pair, held) in self.opinions.all() {
             if let Err(violation) = self.check_duration(pair, held, end) {
                 return Verdict::Violation(violation);
             }
             let live = self.opinions.both_live_since(pair);
             let had_time = |since| self.opinions.quiet.overdue(since, self.within, end);
-            checked += u64::from(held.opinion != Opinion::Ignores && live.is_some_and(had_time));
+            checked |= held.opinion != Opinion::Ignores && live.is_some_and(had_time);
         }
-        if checked == 0 {
-            let why = "in the quiet phase no node watched a live one for long";
-            return Verdict::Vacuous(why.into());
-        }
-        Verdict::Ok
+        Verdict::ok_if(checked, "in the quiet phase no node watched a live one for long")
     }
 }
 

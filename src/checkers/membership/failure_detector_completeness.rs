@@ -14,9 +14,9 @@ use std::time::Duration;
 use crate::checker_set::BuiltInChecker;
 use crate::claim::membership::Opinion;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest};
 use crate::{Evidence, Verdict, Violation};
 
@@ -32,48 +32,45 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     source: "Chandra and Toueg 1996, section 2.2",
     needs: "`Thinks`; `WatchesAll`, from nodes that watch all others from the start",
     build: Build::Once(|options| {
-        Box::new(FailureDetectorCompleteness::new(options.bounds.suspect))
+        Box::new(FailureDetectorCompleteness {
+            within: options.bounds.suspect,
+            opinions: Opinions::default(),
+        })
     }),
 };
 
-/// Checks that stopped nodes are suspected in time.
 #[derive(Debug)]
-pub struct FailureDetectorCompleteness {
+struct FailureDetectorCompleteness {
+    /// The time to suspect a stopped node: the time D.
     within: Duration,
     opinions: Opinions,
-    checked: u64,
 }
 
 impl FailureDetectorCompleteness {
-    /// Gives each watcher this long to suspect a stopped node: the time D.
-    #[must_use]
-    pub fn new(within: Duration) -> Self {
-        Self { within, opinions: Opinions::default(), checked: 0 }
-    }
-
-    /// Whether the watcher had its full time to suspect the stopped node until `now`.
-    fn is_due(&self, pair: Pair, now: Instant) -> bool {
+    /// Whether the watcher's deadline for suspecting the stopped node has passed.
+    fn is_overdue(&self, pair: Pair, now: Instant) -> bool {
         let quiet = &self.opinions.quiet;
-        let since = self.opinions.watched_stop_since(pair);
+        let since = self.opinions.detectable_since(pair);
         since
             .is_some_and(|since| quiet.overdue(since.max(quiet.last_node_back()), self.within, now))
     }
 
     fn violation(&self, pair: Pair, at: Instant, action: &str) -> Violation {
         let (watcher, watched) = pair;
-        let stopped = self.opinions.quiet.stopped_since(watched).expect("it is stopped");
+        let stopped =
+            self.opinions.quiet.stopped_since(watched).expect("only stopped nodes are overdue");
         let message =
             format!("{watcher} {action} {watched}, which stopped more than {:?} ago", self.within);
         let violation =
             Violation::new(at, message).because(Evidence::at(stopped, watched, "stops"));
         match self.opinions.get(pair) {
             Some(HeldOpinion { opinion, since }) => {
-                let thinks = match opinion {
+                let verb = match opinion {
                     Opinion::Trusts => "trusts",
                     Opinion::Suspects => "suspects",
                     Opinion::Ignores => "no longer watches",
                 };
-                violation.because(Evidence::new(since, watcher, format_args!("{thinks} {watched}")))
+                violation.because(Evidence::new(since, watcher, format_args!("{verb} {watched}")))
             }
             None => violation,
         }
@@ -82,20 +79,18 @@ impl FailureDetectorCompleteness {
 
 impl BuiltInChecker for FailureDetectorCompleteness {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
-        if let Some((pair, opinion)) = Opinions::claimed(event)
+        if let Some((pair, opinion)) = Opinions::parse_claim(event)
             && let Some(held) = self.opinions.get(pair)
             && held.opinion != opinion
-            && self.is_due(pair, event.at)
+            && self.is_overdue(pair, event.at)
         {
-            let violation = match (held.opinion, opinion) {
-                (Opinion::Trusts, _) => Some(self.violation(pair, event.at, "still trusted")),
-                (_, Opinion::Trusts) => {
-                    Some(self.violation(pair, event.at, "suspected and now trusts"))
-                }
+            let action = match (held.opinion, opinion) {
+                (Opinion::Trusts, _) => Some("still trusted"),
+                (_, Opinion::Trusts) => Some("suspected and now trusts"),
                 _ => None,
             };
-            if let Some(violation) = violation {
-                return Err(violation.because(event));
+            if let Some(action) = action {
+                return Err(self.violation(pair, event.at, action).because(event));
             }
         }
         self.opinions.observe(event);
@@ -103,17 +98,18 @@ impl BuiltInChecker for FailureDetectorCompleteness {
     }
 
     fn finish(&mut self, end: Instant, _: &RunState) -> Verdict {
+        let mut checked = false;
         for (pair, held) in self.opinions.all() {
-            if held.opinion == Opinion::Ignores || !self.is_due(pair, end) {
+            if held.opinion == Opinion::Ignores || !self.is_overdue(pair, end) {
                 continue;
             }
             if held.opinion == Opinion::Trusts {
                 return Verdict::Violation(self.violation(pair, end, "trusts"));
             }
-            self.checked += 1;
+            checked = true;
         }
-        let why_not = "in the quiet phase no live node watched a stopped one for long";
-        Verdict::ok_if(self.checked > 0, why_not)
+        let reason = "in the quiet phase no live node watched a stopped one for long";
+        Verdict::ok_if(checked, reason)
     }
 }
 

@@ -14,9 +14,9 @@ use crate::claim::membership::Membership;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -42,35 +42,37 @@ struct NamedLeader {
     has_left: bool,
 }
 
-/// Checks that each view has one leader, which stays.
 #[derive(Debug, Default)]
-pub struct LeaderAgreement {
+struct LeaderAgreement {
     /// The leader of each view, and the first node that named it.
     views: Recent<u64, (NodeId, NodeId, Moment)>,
-    named: SortedMap<NodeId, NamedLeader>,
+    /// The current leader of each node.
+    leaders: SortedMap<NodeId, NamedLeader>,
 }
 
 impl LeaderAgreement {
-    fn viewed(
+    fn on_view(
         &mut self,
         event: &Event,
         node: NodeId,
-        (view, leader): (u64, NodeId),
+        view: u64,
+        leader: NodeId,
     ) -> Result<(), Violation> {
         let at = event.moment();
-        let (first, first_node, since) = *self.views.or_insert_with(view, || (leader, node, at));
-        if first != leader {
+        let (first_leader, first_node, since) =
+            *self.views.or_insert_with(view, || (leader, node, at));
+        if first_leader != leader {
             let message = format!(
-                "in view {view:016x} {first_node} names {first} leader, and {node} names {leader}"
+                "in view {view:016x} {first_node} names {first_leader} leader, and {node} names {leader}"
             );
             let violation = Violation::new(at, message);
-            let text = format_args!("names {first} leader of view {view:016x}");
+            let text = format_args!("names {first_leader} leader of view {view:016x}");
             let named = Evidence::new(since, first_node, text);
             return Err(violation.because_both(named, event));
         }
-        let previous = self.named.get(&node).filter(|previous| previous.leader == leader);
+        let previous = self.leaders.get(&node).filter(|previous| previous.leader == leader);
         let has_left = previous.is_some_and(|previous| previous.has_left);
-        let previous = self.named.insert(node, NamedLeader { leader, at, has_left });
+        let previous = self.leaders.insert(node, NamedLeader { leader, at, has_left });
         match previous {
             Some(NamedLeader { leader: old, at: since, has_left: false }) if old != leader => {
                 let message = format!(
@@ -90,16 +92,16 @@ impl BuiltInChecker for LeaderAgreement {
         let Some(node) = event.node else { return Ok(()) };
         match event.fact {
             Fact::Claimed(Claim::Membership(Membership::Viewed { view, leader })) => {
-                return self.viewed(event, node, (view, leader));
+                return self.on_view(event, node, view, leader);
             }
             Fact::Claimed(Claim::Membership(Membership::Left { member })) => {
-                let named = self.named.get_mut(&node).filter(|named| named.leader == member);
+                let named = self.leaders.get_mut(&node).filter(|named| named.leader == member);
                 if let Some(named) = named {
                     named.has_left = true;
                 }
             }
             Fact::Stopped(_) => {
-                self.named.remove(&node);
+                self.leaders.remove(&node);
             }
             _ => {}
         }

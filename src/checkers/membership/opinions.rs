@@ -19,22 +19,23 @@ pub(super) struct HeldOpinion {
 /// The watcher, and the node that it watches.
 pub(super) type Pair = (NodeId, NodeId);
 
-/// All present opinions, and the live nodes.
+/// All current opinions, and the live nodes.
 #[derive(Debug, Default)]
 pub(super) struct Opinions {
     pub quiet: QuietPeriod,
     held: SortedMap<Pair, HeldOpinion>,
     /// The nodes that trust all others unless they claim something else, and since when.
-    trusting: SortedMap<NodeId, Moment>,
+    watches_all: SortedMap<NodeId, Moment>,
 }
 
 impl Opinions {
     /// The opinion that an event claims.
-    pub const fn claimed(event: &Event) -> Option<(Pair, Opinion)> {
+    pub const fn parse_claim(event: &Event) -> Option<(Pair, Opinion)> {
         match (&event.fact, event.node) {
-            (&Fact::Claimed(Claim::Membership(Membership::Thinks { of, opinion })), Some(node)) => {
-                Some(((node, of), opinion))
-            }
+            (
+                &Fact::Claimed(Claim::Membership(Membership::Thinks { of: watched, opinion })),
+                Some(node),
+            ) => Some(((node, watched), opinion)),
             _ => None,
         }
     }
@@ -44,14 +45,14 @@ impl Opinions {
         self.quiet.observe(event);
         if let (Fact::Stopped(_), Some(node)) = (&event.fact, event.node) {
             self.held.retain(|(watcher, _), _| *watcher != node);
-            self.trusting.remove(&node);
+            self.watches_all.remove(&node);
         }
         if let (Fact::Claimed(Claim::Membership(Membership::WatchesAll)), Some(node)) =
             (&event.fact, event.node)
         {
-            self.trusting.insert(node, event.moment());
+            self.watches_all.insert(node, event.moment());
         }
-        if let Some((pair, opinion)) = Self::claimed(event) {
+        if let Some((pair, opinion)) = Self::parse_claim(event) {
             let before = self.get(pair);
             if before.is_none_or(|before| before.opinion != opinion) {
                 self.held.insert(pair, HeldOpinion { opinion, since: event.moment() });
@@ -61,10 +62,11 @@ impl Opinions {
 
     /// The opinion of one node about another.
     pub fn get(&self, pair: Pair) -> Option<HeldOpinion> {
-        let (watcher, of) = pair;
+        let (watcher, watched) = pair;
         let trusts = |&since: &Moment| HeldOpinion { opinion: Opinion::Trusts, since };
         let explicit = self.held.get(&pair).copied();
-        explicit.or_else(|| self.trusting.get(&watcher).filter(|_| watcher != of).map(trusts))
+        explicit
+            .or_else(|| self.watches_all.get(&watcher).filter(|_| watcher != watched).map(trusts))
     }
 
     /// The opinions that were claimed one by one, in the order of the nodes. They include all suspicions.
@@ -75,20 +77,20 @@ impl Opinions {
     /// All opinions. A node that watches all others has one about each node that has ever started.
     pub fn all(&self) -> impl Iterator<Item = (Pair, HeldOpinion)> {
         let pairs = self
-            .trusting
+            .watches_all
             .keys()
-            .flat_map(|&watcher| self.quiet.nodes().map(move |of| (watcher, of)));
+            .flat_map(|&watcher| self.quiet.nodes().map(move |watched| (watcher, watched)));
         let others = pairs.filter(|pair| !self.held.contains_key(pair));
         self.explicit().chain(others.filter_map(|pair| Some((pair, self.get(pair)?))))
     }
 
     /// Since when the watcher has been live and the other node stopped.
-    pub fn watched_stop_since(&self, (watcher, of): Pair) -> Option<Instant> {
-        Some(self.quiet.live_since(watcher)?.max(self.quiet.stopped_since(of)?))
+    pub fn detectable_since(&self, (watcher, watched): Pair) -> Option<Instant> {
+        Some(self.quiet.live_since(watcher)?.max(self.quiet.stopped_since(watched)?))
     }
 
     /// Since when both nodes have been live.
-    pub fn both_live_since(&self, (watcher, of): Pair) -> Option<Instant> {
-        Some(self.quiet.live_since(watcher)?.max(self.quiet.live_since(of)?))
+    pub fn both_live_since(&self, (watcher, watched): Pair) -> Option<Instant> {
+        Some(self.quiet.live_since(watcher)?.max(self.quiet.live_since(watched)?))
     }
 }

@@ -14,9 +14,9 @@ use crate::claim::ownership::Ownership;
 use crate::kernel::ids::{Generation, NodeId};
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -34,34 +34,31 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::Once(new_checker::<MappingStability>),
 };
 
-/// The maximum number of moves in the evidence.
-const SHOWN: usize = 5;
+const EVIDENCE_MOVES_MAX: usize = 5;
 
-/// Checks that keys stay in their partitions, and that few partitions move.
 #[derive(Debug, Default)]
-pub struct MappingStability {
+struct MappingStability {
     /// The partition to which each key was first mapped, by which node, and when.
     mapped: Recent<u64, (u64, NodeId, Moment)>,
     /// The node of each partition.
     table: SortedMap<u64, NodeId>,
     /// The epoch of the table.
     epoch: Option<Generation>,
-    /// The table of the previous epoch.
-    previous: SortedMap<u64, NodeId>,
+    previous_table: SortedMap<u64, NodeId>,
     /// The partitions that were placed in this epoch.
     placed: SortedSet<u64>,
-    /// The time of the last placement.
-    at: Instant,
+    last_placed_at: Instant,
 }
 
 impl MappingStability {
-    fn map(
+    fn on_mapped(
         &mut self,
         event: &Event,
         node: NodeId,
-        (key, partition): (u64, u64),
+        key: u64,
+        partition: u64,
     ) -> Result<(), Violation> {
-        let (first, by, at) =
+        let (first, first_node, at) =
             *self.mapped.or_insert_with(key, || (partition, node, event.moment()));
         if first == partition {
             return Ok(());
@@ -70,26 +67,26 @@ impl MappingStability {
             format!("key {key} is mapped to partition {first} and to partition {partition}");
         let violation = Violation::new(event.at, message);
         let text = format_args!("maps key {key} to partition {first}");
-        Err(violation.because_both(Evidence::new(at, by, text), event))
+        Err(violation.because_both(Evidence::new(at, first_node, text), event))
     }
 
-    fn place(
+    fn on_placed(
         &mut self,
         event: &Event,
-        placement: (u64, NodeId),
+        partition: u64,
+        on: NodeId,
         epoch: Generation,
     ) -> Result<(), Violation> {
-        let (partition, on) = placement;
         if self.epoch.is_some_and(|current| epoch < current) {
             return Ok(());
         }
         if self.epoch != Some(epoch) {
             self.check_moves()?;
             self.epoch = Some(epoch);
-            self.previous.clone_from(&self.table);
+            self.previous_table.clone_from(&self.table);
             self.placed.clear();
         }
-        self.at = event.at;
+        self.last_placed_at = event.at;
         let earlier = self.table.insert(partition, on);
         if !self.placed.insert(partition)
             && let Some(other) = earlier.filter(|other| *other != on)
@@ -104,18 +101,18 @@ impl MappingStability {
     /// Fails if the complete table of this epoch has moved too many partitions.
     fn check_moves(&self) -> Result<(), Violation> {
         let moves: Vec<(&u64, &NodeId, &NodeId)> = self
-            .previous
+            .previous_table
             .iter()
             .filter_map(|(partition, from)| Some((partition, from, self.table.get(partition)?)))
             .filter(|(_, from, to)| from != to)
             .collect();
         let nodes =
             |table: &SortedMap<u64, NodeId>| table.values().copied().collect::<SortedSet<_>>();
-        let (before, after) = (nodes(&self.previous), nodes(&self.table));
-        let resized =
+        let (before, after) = (nodes(&self.previous_table), nodes(&self.table));
+        let changed_nodes =
             (before.difference(&after).count() + after.difference(&before).count()).max(1);
         let fewer_nodes = before.len().min(after.len()).max(1);
-        let allowed = resized * (self.table.len().div_ceil(fewer_nodes) + 1);
+        let allowed = changed_nodes * (self.table.len().div_ceil(fewer_nodes) + 1);
         let Some(epoch) = self.epoch.filter(|_| moves.len() > allowed) else { return Ok(()) };
         let message = format!(
             "{epoch} moves {} of {} partitions ({} nodes before, {} after); the limit is {allowed}",
@@ -124,10 +121,10 @@ impl MappingStability {
             before.len(),
             after.len()
         );
-        let violation = Violation::new(self.at, message);
-        Err(moves.iter().take(SHOWN).fold(violation, |violation, (partition, from, to)| {
-            violation.because(format!("partition {partition} moves from {from} to {to}"))
-        }))
+        let evidence = moves.iter().take(EVIDENCE_MOVES_MAX).map(|(partition, from, to)| {
+            format!("partition {partition} moves from {from} to {to}")
+        });
+        Err(Violation::new(self.last_placed_at, message).because_all(evidence))
     }
 }
 
@@ -135,10 +132,10 @@ impl BuiltInChecker for MappingStability {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         match event.claim() {
             Some((node, &Claim::Ownership(Ownership::Mapped { key, partition }))) => {
-                self.map(event, node, (key, partition))
+                self.on_mapped(event, node, key, partition)
             }
             Some((_, &Claim::Ownership(Ownership::Placed { partition, on, epoch }))) => {
-                self.place(event, (partition, on), epoch)
+                self.on_placed(event, partition, on, epoch)
             }
             _ => Ok(()),
         }

@@ -13,9 +13,9 @@ use crate::claim::Claim;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -33,16 +33,15 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::Once(new_checker::<MutualExclusion>),
 };
 
-/// A write that a resource accepted.
 #[derive(Clone, Copy, Debug)]
-struct Write {
+struct AcceptedWrite {
     token: u64,
     holder: u64,
     node: NodeId,
     at: Moment,
 }
 
-impl Write {
+impl AcceptedWrite {
     fn evidence(&self) -> Evidence {
         let Self { token, holder, node, at } = self;
         let text = format_args!("accepts a write of holder {holder} under token {token}");
@@ -50,18 +49,17 @@ impl Write {
     }
 }
 
-/// Checks that accepted tokens never decrease, and that each has one holder.
 #[derive(Debug, Default)]
-pub struct MutualExclusion {
+struct MutualExclusion {
     /// The last write that each resource accepted.
-    last: SortedMap<u64, Write>,
-    /// The holder of each token of each resource.
+    last_writes: SortedMap<u64, AcceptedWrite>,
+    /// The first holder, by resource and token.
     holders: Recent<(u64, u64), (NodeId, Moment)>,
 }
 
 impl MutualExclusion {
-    fn accepted(&mut self, resource: u64, write: Write) -> Result<(), Violation> {
-        let Some(last) = self.last.insert(resource, write) else { return Ok(()) };
+    fn on_token_accepted(&mut self, resource: u64, write: AcceptedWrite) -> Result<(), Violation> {
+        let Some(last) = self.last_writes.insert(resource, write) else { return Ok(()) };
         let message = if write.token < last.token {
             format!(
                 "resource {resource} accepts token {} after token {}: holder {} should be fenced off",
@@ -78,12 +76,17 @@ impl MutualExclusion {
         Err(Violation::new(write.at, message).because_both(last.evidence(), write.evidence()))
     }
 
-    fn held(&mut self, lease: (u64, u64), node: NodeId, at: Moment) -> Result<(), Violation> {
-        let (holder, since) = *self.holders.or_insert_with(lease, || (node, at));
+    fn on_lease_held(
+        &mut self,
+        resource: u64,
+        token: u64,
+        node: NodeId,
+        at: Moment,
+    ) -> Result<(), Violation> {
+        let (holder, since) = *self.holders.or_insert_with((resource, token), || (node, at));
         if holder == node {
             return Ok(());
         }
-        let (resource, token) = lease;
         let message =
             format!("{holder} and {node} both hold the lease on {resource} under token {token}");
         let holds = |at, node| Evidence::new(at, node, format_args!("holds token {token}"));
@@ -97,15 +100,18 @@ impl BuiltInChecker for MutualExclusion {
         let at = event.moment();
         match *claim {
             Claim::TokenAccepted { resource, token, holder } => {
-                self.accepted(resource, Write { token, holder, node, at })
+                self.on_token_accepted(resource, AcceptedWrite { token, holder, node, at })
             }
-            Claim::LeaseHeld { resource, token } => self.held((resource, token), node, at),
+            Claim::LeaseHeld { resource, token } => self.on_lease_held(resource, token, node, at),
             _ => Ok(()),
         }
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
-        Verdict::ok_if(!self.last.is_empty(), "no resource ever accepted a write under a token")
+        Verdict::ok_if(
+            !self.last_writes.is_empty(),
+            "no resource ever accepted a write under a token",
+        )
     }
 }
 

@@ -13,9 +13,9 @@ use crate::claim::Claim;
 use crate::claim::ownership::{KeyRange, Ownership};
 use crate::kernel::ids::{Generation, NodeId};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -33,63 +33,64 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::Once(new_checker::<OwnershipCover>),
 };
 
-/// A range that a node owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Holding {
+struct OwnedRange {
     range: KeyRange,
     epoch: Generation,
     node: NodeId,
     at: Moment,
 }
 
-impl Holding {
+impl OwnedRange {
     fn evidence(&self) -> Evidence {
         let Self { range, epoch, node, at } = self;
         Evidence::new(*at, *node, format_args!("owns keys {range} in {epoch}"))
     }
 
-    /// The parts outside a range.
-    fn without(self, gone: KeyRange) -> impl Iterator<Item = Self> {
+    /// The parts of this range outside `removed`: none, one or two.
+    fn without(self, removed: KeyRange) -> impl Iterator<Item = Self> {
         let KeyRange { first, last } = self.range;
-        let below = gone.first.checked_sub(1).map(|end| KeyRange { first, last: end.min(last) });
+        let below = removed.first.checked_sub(1).map(|end| KeyRange { first, last: end.min(last) });
         let above =
-            gone.last.checked_add(1).map(|start| KeyRange { first: start.max(first), last });
+            removed.last.checked_add(1).map(|start| KeyRange { first: start.max(first), last });
         let parts = [below, above].into_iter().flatten();
         parts.filter(|part| part.first <= part.last).map(move |range| Self { range, ..self })
     }
 }
 
 /// The last accepted write to a key: its epoch, its node and its time.
-type Accepted = (Generation, NodeId, Moment);
+type LastWrite = (Generation, NodeId, Moment);
 
-/// Checks that each key has one owner.
 #[derive(Debug, Default)]
-pub struct OwnershipCover {
-    holdings: Vec<Holding>,
+struct OwnershipCover {
+    ranges: Vec<OwnedRange>,
     /// The keys from the first to the last ever owned.
-    space: Option<KeyRange>,
-    /// The time of the last change of ownership.
-    changed: Instant,
-    accepted: Recent<u64, Accepted>,
+    key_space: Option<KeyRange>,
+    last_change: Instant,
+    last_writes: Recent<u64, LastWrite>,
 }
 
 impl OwnershipCover {
-    fn disowns(&mut self, node: NodeId, gone: KeyRange, at: Instant) {
-        let without = |held: Holding| -> Vec<Holding> {
-            let is_affected = held.node == node && held.range.overlaps(gone);
-            if is_affected { held.without(gone).collect() } else { vec![held] }
+    fn remove_range(&mut self, node: NodeId, removed: KeyRange, at: Instant) {
+        let without = |owned: OwnedRange| -> Vec<OwnedRange> {
+            let is_affected = owned.node == node && owned.range.overlaps(removed);
+            if is_affected { owned.without(removed).collect() } else { vec![owned] }
         };
-        self.holdings = std::mem::take(&mut self.holdings).into_iter().flat_map(without).collect();
-        self.changed = at;
+        self.ranges = std::mem::take(&mut self.ranges).into_iter().flat_map(without).collect();
+        self.last_change = at;
     }
 
-    fn owns(&mut self, new: Holding) -> Result<(), Violation> {
-        self.disowns(new.node, new.range, new.at.at);
+    fn on_owns(&mut self, new: OwnedRange) -> Result<(), Violation> {
+        self.remove_range(new.node, new.range, new.at.at);
         let range = new.range;
-        let space = self.space.get_or_insert(range);
-        *space = KeyRange { first: space.first.min(range.first), last: space.last.max(range.last) };
-        let conflicts = |held: &&Holding| held.epoch == new.epoch && held.range.overlaps(range);
-        if let Some(other) = self.holdings.iter().find(conflicts) {
+        let key_space = self.key_space.get_or_insert(range);
+        *key_space = KeyRange {
+            first: key_space.first.min(range.first),
+            last: key_space.last.max(range.last),
+        };
+        let conflicts =
+            |owned: &&OwnedRange| owned.epoch == new.epoch && owned.range.overlaps(range);
+        if let Some(other) = self.ranges.iter().find(conflicts) {
             let message = format!(
                 "{} and {} both own keys of {range} in {}",
                 other.node, new.node, new.epoch
@@ -97,67 +98,68 @@ impl OwnershipCover {
             let violation = Violation::new(new.at, message);
             return Err(violation.because_both(other.evidence(), new.evidence()));
         }
-        self.holdings.push(new);
+        self.ranges.push(new);
         Ok(())
     }
 
-    fn accepts(
+    fn on_write_accepted(
         &mut self,
         event: &Event,
         node: NodeId,
-        write: (u64, Generation),
+        key: u64,
+        epoch: Generation,
     ) -> Result<(), Violation> {
-        let (key, epoch) = write;
-        let owned = |held: &&Holding| held.node == node && held.range.contains(key);
-        let holding = self.holdings.iter().find(owned).copied();
-        if holding.is_none_or(|holding| holding.epoch != epoch) {
+        let covers_key = |owned: &&OwnedRange| owned.node == node && owned.range.contains(key);
+        let owned_range = self.ranges.iter().find(covers_key).copied();
+        if owned_range.is_none_or(|owned_range| owned_range.epoch != epoch) {
             let message =
                 format!("{node} accepts a write to key {key} in {epoch}, but does not own it then");
-            let violation = Violation::new(event.at, message);
-            let facts = holding.iter().map(Holding::evidence);
-            return Err(facts.fold(violation, Violation::because).because(event));
+            let facts = owned_range.iter().map(OwnedRange::evidence);
+            return Err(Violation::new(event.at, message).because_all(facts).because(event));
         }
         let new = (epoch, node, event.moment());
-        let last = self.accepted.or_insert_with(key, || new);
-        let (newest, by, at) = std::mem::replace(last, new);
-        if by == node || newest < epoch {
+        let last = self.last_writes.or_insert_with(key, || new);
+        let (last_epoch, last_node, at) = std::mem::replace(last, new);
+        if last_node == node || last_epoch < epoch {
             return Ok(());
         }
-        let message =
-            format!("{node} accepts a write to key {key} in {epoch} after {by} did in {newest}");
+        let message = format!(
+            "{node} accepts a write to key {key} in {epoch} after {last_node} did in {last_epoch}"
+        );
         let violation = Violation::new(event.at, message);
-        let text = format_args!("accepts a write to key {key} in {newest}");
-        Err(violation.because_both(Evidence::new(at, by, text), event))
+        let text = format_args!("accepts a write to key {key} in {last_epoch}");
+        Err(violation.because_both(Evidence::new(at, last_node, text), event))
     }
 
     /// The violation if a key has two live owners, or none.
-    fn wrong_cover(&self, end: Instant, run: &RunState) -> Option<Violation> {
-        let space = self.space?;
-        let live = |held: &&Holding| run.quiet.live_since(held.node).is_some();
-        let mut holdings: Vec<&Holding> = self.holdings.iter().filter(live).collect();
-        holdings.sort_by_key(|held| (held.range, held.node));
-        if let Some(two) = holdings.windows(2).find(|two| two[0].range.overlaps(two[1].range)) {
+    fn cover_violation(&self, end: Instant, run: &RunState) -> Option<Violation> {
+        let key_space = self.key_space?;
+        let live = |owned: &&OwnedRange| run.quiet.live_since(owned.node).is_some();
+        let mut ranges: Vec<&OwnedRange> = self.ranges.iter().filter(live).collect();
+        ranges.sort_by_key(|owned| (owned.range, owned.node));
+        if let Some(pair) = ranges.windows(2).find(|pair| pair[0].range.overlaps(pair[1].range)) {
             let message = format!(
                 "{} and {} both own key {} in the end",
-                two[0].node, two[1].node, two[1].range.first
+                pair[0].node, pair[1].node, pair[1].range.first
             );
             let violation = Violation::new(end, message);
-            return Some(violation.because_both(two[0].evidence(), two[1].evidence()));
+            return Some(violation.because_both(pair[0].evidence(), pair[1].evidence()));
         }
-        let mut next = Some(space.first);
-        let mut before: Option<&Holding> = None;
-        for held in holdings {
-            if next.is_some_and(|next| next < held.range.first) {
+        // The first key that no range covers so far, and the range that ends before it.
+        let mut next = Some(key_space.first);
+        let mut before: Option<&OwnedRange> = None;
+        for owned in ranges {
+            if next.is_some_and(|next| next < owned.range.first) {
                 break;
             }
-            next = held.range.last.checked_add(1);
-            before = Some(held);
+            next = owned.range.last.checked_add(1);
+            before = Some(owned);
         }
-        let gap = next.filter(|next| *next <= space.last)?;
-        let message = format!("in the end nobody owns key {gap}, of the keys {space}");
+        let gap = next.filter(|next| *next <= key_space.last)?;
+        let message = format!("in the end nobody owns key {gap}, of the keys {key_space}");
         let violation = Violation::new(end, message)
-            .because(format!("{} ownership changed for the last time", self.changed));
-        Some(before.iter().map(|held| held.evidence()).fold(violation, Violation::because))
+            .because(format!("{} ownership changed for the last time", self.last_change));
+        Some(violation.because_all(before.map(OwnedRange::evidence)))
     }
 }
 
@@ -167,19 +169,19 @@ impl BuiltInChecker for OwnershipCover {
         let at = event.at;
         match event.fact {
             Fact::Stopped(_) => {
-                let before = self.holdings.len();
-                self.holdings.retain(|held| held.node != node);
-                if self.holdings.len() < before {
-                    self.changed = at;
+                let before = self.ranges.len();
+                self.ranges.retain(|owned| owned.node != node);
+                if self.ranges.len() < before {
+                    self.last_change = at;
                 }
             }
             Fact::Claimed(Claim::Ownership(claim)) => match claim {
                 Ownership::Owns { range, epoch } => {
-                    return self.owns(Holding { range, epoch, node, at: event.moment() });
+                    return self.on_owns(OwnedRange { range, epoch, node, at: event.moment() });
                 }
-                Ownership::Disowns { range } => self.disowns(node, range, at),
+                Ownership::Disowns { range } => self.remove_range(node, range, at),
                 Ownership::WriteAccepted { key, epoch } => {
-                    return self.accepts(event, node, (key, epoch));
+                    return self.on_write_accepted(event, node, key, epoch);
                 }
                 Ownership::Mapped { .. } | Ownership::Placed { .. } => {}
             },
@@ -189,12 +191,12 @@ impl BuiltInChecker for OwnershipCover {
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        if self.space.is_none() && self.accepted.is_empty() {
+        if self.key_space.is_none() && self.last_writes.is_empty() {
             return Verdict::Vacuous("no node ever owned a key".into());
         }
-        let live = self.holdings.iter().filter_map(|held| run.quiet.live_since(held.node));
-        let is_stable = run.had_time_to_settle(live.fold(self.changed, Instant::max), end);
-        match self.wrong_cover(end, run) {
+        let live = self.ranges.iter().filter_map(|owned| run.quiet.live_since(owned.node));
+        let is_stable = run.had_time_to_settle(live.fold(self.last_change, Instant::max), end);
+        match self.cover_violation(end, run) {
             None => Verdict::Ok,
             Some(violation) if is_stable => Verdict::Violation(violation),
             Some(_) => Verdict::Vacuous("the run ended before ownership had settled".into()),

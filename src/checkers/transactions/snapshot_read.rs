@@ -11,8 +11,8 @@
 use crate::checker_set::BuiltInChecker;
 use crate::history::{HistoryEvent, Phase, Value, functions};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
 use crate::transactions::multiversion::{StampedTransaction, Transactions};
 use crate::{Evidence, Verdict, Violation};
@@ -62,7 +62,7 @@ impl SnapshotRead {
         };
         let message = format!("request {} is answered with {problem}", history.request);
         let text = format_args!("reads the balances {balances}");
-        let read = Evidence::at(history.at, history.client, text).of(history.request);
+        let read = Evidence::at(history.at, history.client, text).with_request(history.request);
         Err(Violation::new(history.at, message).because(read).about(history.request))
     }
 }

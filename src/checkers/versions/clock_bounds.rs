@@ -17,8 +17,8 @@ use crate::claim::versioning::Stamp;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::{Instant, WallTime};
-use crate::known::RunState;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -36,38 +36,38 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::Once(new_checker::<ClockBounds>),
 };
 
-/// Checks that hybrid clocks stay near true time.
 #[derive(Debug, Default)]
-pub struct ClockBounds {
-    last: SortedMap<NodeId, (Stamp, Moment)>,
-    checked: u64,
+struct ClockBounds {
+    last_stamps: SortedMap<NodeId, (Stamp, Moment)>,
+    has_checked: bool,
     /// The last node whose own clock was too far off to check its stamp, and when.
     wrong_clock: Option<(NodeId, Instant)>,
     /// The highest stamp of each node while its own clock was too far off.
     wrong_stamps: SortedMap<NodeId, WallTime>,
 }
 
-fn is_off(shown: WallTime, at: Instant, bound: Duration) -> bool {
-    let off = i128::from(shown.as_nanos()) - i128::from(at.as_nanos());
-    off.unsigned_abs() > bound.as_nanos()
+fn exceeds_bound(reading: WallTime, at: Instant, bound: Duration) -> bool {
+    let error = i128::from(reading.as_nanos()) - i128::from(at.as_nanos());
+    error.unsigned_abs() > bound.as_nanos()
 }
 
 impl ClockBounds {
-    fn stamped(
+    fn on_stamp(
         &mut self,
         event: &Event,
         node: NodeId,
-        (stamp, clock): (Stamp, WallTime),
+        stamp: Stamp,
+        clock: WallTime,
         bound: Duration,
     ) -> Result<(), Violation> {
-        let previous = self.last.insert(node, (stamp, event.moment()));
+        let previous = self.last_stamps.insert(node, (stamp, event.moment()));
         if let Some((last, at)) = previous.filter(|(last, _)| *last >= stamp) {
             let message = format!("the hybrid clock of {node} goes back from {last} to {stamp}");
             let violation = Violation::new(event.at, message);
             let stamped = Evidence::new(at, node, format_args!("stamps {last}"));
             return Err(violation.because(stamped).because(event));
         }
-        if is_off(clock, event.at, bound) {
+        if exceeds_bound(clock, event.at, bound) {
             self.wrong_clock = Some((node, event.at));
             let highest = self.wrong_stamps.entry(node).or_insert(stamp.wall);
             *highest = stamp.wall.max(*highest);
@@ -77,8 +77,8 @@ impl ClockBounds {
         if is_ahead && self.wrong_stamps.get(&node).is_some_and(|highest| stamp.wall <= *highest) {
             return Ok(());
         }
-        self.checked += 1;
-        if !is_off(stamp.wall, event.at, bound) {
+        self.has_checked = true;
+        if !exceeds_bound(stamp.wall, event.at, bound) {
             return Ok(());
         }
         let message = format!(
@@ -98,14 +98,14 @@ impl BuiltInChecker for ClockBounds {
             Some((node, &Claim::Stamped { stamp, clock, .. }))
                 if stamp.wall != WallTime::ZERO || clock != WallTime::ZERO =>
             {
-                self.stamped(event, node, (stamp, clock), run.options.bounds.clock)
+                self.on_stamp(event, node, stamp, clock, run.options.bounds.clock)
             }
             _ => Ok(()),
         }
     }
 
     fn finish(&mut self, _: Instant, run: &RunState) -> Verdict {
-        if self.checked > 0 {
+        if self.has_checked {
             return Verdict::Ok;
         }
         match self.wrong_clock {

@@ -14,11 +14,11 @@ use crate::claim::versioning::{Stamp, VersionId, Versioning};
 use crate::kernel::ids::{NodeId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest, Moment};
-use crate::versions::causality::{Causality, Knows, Version};
+use crate::versions::causality::{Ancestry, Causality, Version};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -35,11 +35,9 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::Once(new_checker::<ClockCondition>),
 };
 
-/// Checks that each event has a greater stamp than its cause, and that only known versions are discarded for newer ones.
 #[derive(Debug, Default)]
-pub struct ClockCondition {
-    /// The last stamp of each node.
-    last: SortedMap<NodeId, (Stamp, Moment)>,
+struct ClockCondition {
+    last_stamps: SortedMap<NodeId, (Stamp, Moment)>,
     causality: Causality,
     /// The request, the node and the time of each version's write.
     written: Recent<Version, (RequestId, NodeId, Moment)>,
@@ -47,14 +45,15 @@ pub struct ClockCondition {
 }
 
 impl ClockCondition {
-    fn stamped(
+    fn on_stamp(
         &mut self,
         event: &Event,
         node: NodeId,
-        (stamp, after): (Stamp, Stamp),
+        stamp: Stamp,
+        after: Stamp,
     ) -> Result<(), Violation> {
         self.has_checked = true;
-        let previous = self.last.insert(node, (stamp, event.moment()));
+        let previous = self.last_stamps.insert(node, (stamp, event.moment()));
         if let Some((last, at)) = previous.filter(|(last, _)| *last >= stamp) {
             let message = format!("the clock of {node} gives out {stamp} after {last}");
             let violation = Violation::new(event.at, message);
@@ -69,15 +68,15 @@ impl ClockCondition {
         Ok(())
     }
 
-    fn wrote(
+    fn on_write(
         &mut self,
         event: &Event,
+        node: NodeId,
         version: Version,
-        write: (RequestId, NodeId),
+        request: RequestId,
     ) -> Result<(), Violation> {
-        let (request, node) = write;
-        self.causality.wrote(version);
-        let (first, by, at) =
+        self.causality.add_version(version);
+        let (first, first_node, at) =
             *self.written.or_insert_with(version, || (request, node, event.moment()));
         if first == request {
             return Ok(());
@@ -86,34 +85,31 @@ impl ClockCondition {
         let message =
             format!("requests {first} and {request} both write version {dot} of object {object}");
         let violation = Violation::new(event.at, message);
-        let written = Evidence::new(at, by, format_args!("writes it for request {first}"));
+        let written = Evidence::new(at, first_node, format_args!("writes it for request {first}"));
         Err(violation.because_both(written, event).about(first).about(request))
     }
 
-    fn discarded(
+    fn on_discard(
         &mut self,
         event: &Event,
         object: u64,
-        (dot, by): (VersionId, VersionId),
+        dot: VersionId,
+        by: VersionId,
     ) -> Result<(), Violation> {
         self.has_checked = true;
-        if dot == by || self.causality.knows((object, by), dot) != Knows::No {
+        if dot == by || self.causality.ancestry((object, by), dot) != Ancestry::NotAncestor {
             return Ok(());
         }
         let message = format!(
             "version {dot} of object {object} is dropped for {by}, which is not newer: its writer did not know {dot}"
         );
-        let writers = [dot, by].map(|dot| (dot, self.written.get(&(object, dot))));
-        let violation =
-            writers.into_iter().fold(Violation::new(event.at, message), |violation, writer| {
-                match writer {
-                    (dot, Some((request, node, at))) => {
-                        let text = format_args!("writes {dot} for request {request}");
-                        violation.because(Evidence::new(*at, *node, text)).about(*request)
-                    }
-                    (_, None) => violation,
-                }
-            });
+        let mut violation = Violation::new(event.at, message);
+        for dot in [dot, by] {
+            if let Some(&(request, node, at)) = self.written.get(&(object, dot)) {
+                let text = format_args!("writes {dot} for request {request}");
+                violation = violation.because(Evidence::new(at, node, text)).about(request);
+            }
+        }
         Err(violation.because(event))
     }
 }
@@ -122,16 +118,16 @@ impl BuiltInChecker for ClockCondition {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         let Some((node, claim)) = event.claim() else { return Ok(()) };
         match *claim {
-            Claim::Stamped { stamp, after, .. } => self.stamped(event, node, (stamp, after)),
+            Claim::Stamped { stamp, after, .. } => self.on_stamp(event, node, stamp, after),
             Claim::Versioning(Versioning::Wrote { object, dot, request }) => {
-                self.wrote(event, (object, dot), (request, node))
+                self.on_write(event, node, (object, dot), request)
             }
             Claim::Versioning(Versioning::Supersedes { object, newer, older }) => {
-                self.causality.supersedes((object, newer), older);
+                self.causality.add_to_context((object, newer), older);
                 Ok(())
             }
             Claim::Versioning(Versioning::Discarded { object, dot, by }) => {
-                self.discarded(event, object, (dot, by))
+                self.on_discard(event, object, dot, by)
             }
             _ => Ok(()),
         }

@@ -18,9 +18,9 @@ use crate::history::functions::READ;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::quiet_period::QuietPeriod;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
@@ -40,14 +40,13 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 
 /// The number of states to remember per object: a state that returns is not new.
 const STATES_MAX: usize = 64;
-/// The maximum number of replicas in the evidence.
-const SHOWN: usize = 8;
+const EVIDENCE_REPLICAS_MAX: usize = 8;
 
 #[derive(Debug, Default)]
 struct ReplicatedObject {
     /// The state of each replica, and the time of its last claim.
     replicas: SortedMap<NodeId, (u64, Moment)>,
-    states: VecDeque<u64>,
+    recent_states: VecDeque<u64>,
     /// The last claim of a new state.
     last_change: Instant,
     /// When the replicas last became equal.
@@ -55,20 +54,20 @@ struct ReplicatedObject {
 }
 
 impl ReplicatedObject {
-    /// The state of a node that stays partitioned is not new: the others need not learn it.
-    fn claim(&mut self, node: NodeId, digest: u64, (at, quiet): (Moment, &QuietPeriod)) {
-        if !self.states.contains(&digest) && quiet.live_since(node).is_some() {
-            self.states.push_back(digest);
-            if self.states.len() > STATES_MAX {
-                self.states.pop_front();
+    /// Only the state of a live node counts as a change: the others cannot learn that of a partitioned one.
+    fn set_state(&mut self, node: NodeId, digest: u64, at: Moment, quiet: &QuietPeriod) {
+        if !self.recent_states.contains(&digest) && quiet.live_since(node).is_some() {
+            self.recent_states.push_back(digest);
+            if self.recent_states.len() > STATES_MAX {
+                self.recent_states.pop_front();
             }
             self.last_change = at.at;
         }
         self.replicas.insert(node, (digest, at));
     }
 
-    /// Whether the live replicas differ; `None` if fewer than two are live. It stops at the first difference, because it runs at
-    /// each claim, and a thousand replicas may claim the same change.
+    /// Whether the live replicas differ; `None` if fewer than two are live. This runs at each claim of up to a thousand replicas,
+    /// so it stops at the first difference.
     fn differs(&self, quiet: &QuietPeriod) -> Option<bool> {
         let mut live = self.live(quiet).map(|(digest, _)| digest);
         let (first, second) = (live.next()?, live.next()?);
@@ -86,43 +85,46 @@ impl ReplicatedObject {
         replicas.filter_map(|(node, (digest, _))| Some((*digest, quiet.live_since(*node)?)))
     }
 
-    fn with_states(&self, violation: Violation) -> Violation {
+    fn add_evidence(&self, violation: Violation) -> Violation {
         let violation = violation.because(format!(
             "{} a replica changes the object for the last time",
             self.last_change
         ));
-        self.replicas.iter().take(SHOWN).fold(violation, |violation, (node, (digest, at))| {
-            violation.because(Evidence::new(*at, *node, format_args!("holds {digest:016x}")))
-        })
+        self.replicas.iter().take(EVIDENCE_REPLICAS_MAX).fold(
+            violation,
+            |violation, (node, (digest, at))| {
+                violation.because(Evidence::new(*at, *node, format_args!("holds {digest:016x}")))
+            },
+        )
     }
 }
 
-/// Checks that replicas become equal.
 #[derive(Debug, Default)]
-pub struct Convergence {
+struct Convergence {
     objects: SortedMap<u64, ReplicatedObject>,
-    /// The number of pending client updates, and the time at which the last one began or ended.
-    updates: (u32, Instant),
+    pending_updates: u32,
+    /// When a client's update last began or ended.
+    last_update: Instant,
 }
 
 impl Convergence {
-    fn holds(
+    fn on_state(
         &mut self,
         id: u64,
-        (node, digest): (NodeId, u64),
-        (now, run): (Moment, &RunState),
+        node: NodeId,
+        digest: u64,
+        now: Moment,
+        run: &RunState,
     ) -> Result<(), Violation> {
         let at = now.at;
         let object = self.objects.entry(id).or_default();
         let quiet = &run.quiet;
         let differed = if quiet.has_begun() { object.differs(quiet) } else { None };
-        object.claim(node, digest, (now, quiet));
+        object.set_state(node, digest, now, quiet);
         let differs = differed.and_then(|_| object.differs(quiet));
-        if (differed, differs) == (Some(false), Some(true)) {
-            let (pending, last) = self.updates;
-            if pending > 0 || object.became_equal <= last {
-                object.last_change = at; // even if the state is old
-            }
+        let may_be_written = self.pending_updates > 0 || object.became_equal <= self.last_update;
+        if (differed, differs) == (Some(false), Some(true)) && may_be_written {
+            object.last_change = at; // a client may have written an old state again
         }
         if (differed, differs) != (Some(true), Some(false)) {
             return Ok(());
@@ -135,7 +137,7 @@ impl Convergence {
             "the replicas of object {id} took longer than {:?} to become equal",
             run.settle()
         );
-        Err(object.with_states(Violation::new(at, message)))
+        Err(object.add_evidence(Violation::new(at, message)))
     }
 }
 
@@ -143,13 +145,14 @@ impl BuiltInChecker for Convergence {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         match (&event.fact, event.node) {
             (&Fact::Claimed(Claim::Holds { object, digest }), Some(node)) => {
-                self.holds(object, (node, digest), (event.moment(), run))
+                self.on_state(object, node, digest, event.moment(), run)
             }
             (Fact::History(history), _) if !history.operation.function.starts_with(READ) => {
-                let (pending, last) = &mut self.updates;
-                let begins = history.phase == Phase::Invoke;
-                *pending = if begins { *pending + 1 } else { pending.saturating_sub(1) };
-                *last = event.at;
+                self.pending_updates = match history.phase {
+                    Phase::Invoke => self.pending_updates + 1,
+                    _ => self.pending_updates.saturating_sub(1),
+                };
+                self.last_update = event.at;
                 Ok(())
             }
             (Fact::Stopped(_), Some(node)) => {
@@ -165,24 +168,23 @@ impl BuiltInChecker for Convergence {
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         let mut checked = false;
         for (id, object) in &self.objects {
-            let Some(differ) = object.differs(&run.quiet) else { continue };
+            let Some(differs) = object.differs(&run.quiet) else { continue };
             if !run.had_time_to_settle(object.at_rest_since(&run.quiet), end) {
                 continue;
             }
-            if differ {
+            if differs {
                 let settle = run.settle();
                 let message = format!(
                     "the live replicas of object {id} still differ after {settle:?} of rest"
                 );
-                return Verdict::Violation(object.with_states(Violation::new(end, message)));
+                return Verdict::Violation(object.add_evidence(Violation::new(end, message)));
             }
             checked = true;
         }
-        if !checked {
-            let why = "in the quiet phase no object with two live replicas rested for long";
-            return Verdict::Vacuous(why.into());
-        }
-        Verdict::Ok
+        Verdict::ok_if(
+            checked,
+            "in the quiet phase no object with two live replicas rested for long",
+        )
     }
 }
 

@@ -16,11 +16,11 @@ use crate::history::{HistoryEvent, Phase};
 use crate::kernel::ids::{NodeId, RequestId};
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::kernel::time::Instant;
-use crate::known::RunState;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest, Moment};
-use crate::versions::causality::{Causality, Knows, Version};
+use crate::versions::causality::{Ancestry, Causality, Version};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -40,7 +40,6 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 /// The maximum number of concurrent acknowledged writes per object that are compared with reads.
 const FRONTIER_MAX: usize = 256;
 
-/// An acknowledged write.
 #[derive(Clone, Copy, Debug)]
 struct AcknowledgedWrite {
     dot: VersionId,
@@ -58,14 +57,13 @@ struct ReadAnswer {
     siblings: SortedSet<VersionId>,
 }
 
-/// Checks that no acknowledged write is lost, and that no replaced version comes back.
 #[derive(Debug, Default)]
-pub struct NoLostUpdate {
+struct NoLostUpdate {
     causality: Causality,
     /// When each request was invoked. Recorded only after the first version was written.
     invoked: Recent<RequestId, Moment>,
     /// The version that each request wrote.
-    wrote: Recent<RequestId, Version>,
+    written_versions: Recent<RequestId, Version>,
     /// For each object, the acknowledged writes that no other acknowledged write knew.
     frontier: SortedMap<u64, Vec<AcknowledgedWrite>>,
     /// The unfinished answer of each node.
@@ -75,26 +73,27 @@ pub struct NoLostUpdate {
 }
 
 impl NoLostUpdate {
-    fn history(&mut self, now: Moment, history: &HistoryEvent) {
+    fn on_history(&mut self, now: Moment, history: &HistoryEvent) {
         let request = history.request;
         match history.phase {
-            Phase::Invoke if !self.wrote.is_empty() => {
+            Phase::Invoke if !self.written_versions.is_empty() => {
                 self.invoked.or_insert_with(request, || now);
             }
             Phase::Ok => {
-                if let Some(&(object, dot)) = self.wrote.get(&request) {
-                    self.acknowledged(object, AcknowledgedWrite { dot, request, at: now });
+                if let Some(&(object, dot)) = self.written_versions.get(&request) {
+                    self.on_acknowledged(object, AcknowledgedWrite { dot, request, at: now });
                 }
             }
             _ => {}
         }
     }
 
-    fn acknowledged(&mut self, object: u64, write: AcknowledgedWrite) {
+    fn on_acknowledged(&mut self, object: u64, write: AcknowledgedWrite) {
         let frontier = self.frontier.entry(object).or_default();
-        let knows = |newer, older| self.causality.knows((object, newer), older) == Knows::Yes;
-        frontier.retain(|other| !knows(write.dot, other.dot));
-        if frontier.iter().any(|other| knows(other.dot, write.dot)) {
+        let descends_from =
+            |newer, older| self.causality.ancestry((object, newer), older) == Ancestry::Ancestor;
+        frontier.retain(|other| !descends_from(write.dot, other.dot));
+        if frontier.iter().any(|other| descends_from(other.dot, write.dot)) {
             return;
         }
         if frontier.len() >= FRONTIER_MAX {
@@ -103,25 +102,26 @@ impl NoLostUpdate {
         frontier.push(write);
     }
 
-    fn versioning(
+    fn on_claim(
         &mut self,
         event: &Event,
-        (node, claim): (NodeId, Versioning),
+        node: NodeId,
+        claim: Versioning,
         run: &RunState,
     ) -> Result<(), Violation> {
         match claim {
             Versioning::Wrote { object, dot, request } => {
-                self.causality.wrote((object, dot));
-                *self.wrote.entry(request) = (object, dot);
+                self.causality.add_version((object, dot));
+                *self.written_versions.entry(request) = (object, dot);
             }
             Versioning::Supersedes { object, newer, older } => {
-                self.causality.supersedes((object, newer), older);
+                self.causality.add_to_context((object, newer), older);
             }
             Versioning::Answered { object, request, siblings } => {
                 let answer =
                     ReadAnswer { object, request, missing: siblings, siblings: SortedSet::new() };
                 if siblings == 0 {
-                    return self.check_answer(event, (node, &answer), run);
+                    return self.check_answer(event, node, &answer, run);
                 }
                 self.answers.insert(node, answer);
             }
@@ -133,7 +133,7 @@ impl NoLostUpdate {
                 answer.siblings.insert(dot);
                 answer.missing -= 1;
                 if answer.missing == 0 {
-                    return self.check_answer(event, (node, &answer), run);
+                    return self.check_answer(event, node, &answer, run);
                 }
                 self.answers.insert(node, answer);
             }
@@ -142,30 +142,34 @@ impl NoLostUpdate {
         Ok(())
     }
 
-    /// Checks an answer, of which the node has claimed all siblings.
+    /// Checks an answer once the node has claimed all of its siblings.
     fn check_answer(
         &mut self,
         event: &Event,
-        (node, answer): (NodeId, &ReadAnswer),
+        node: NodeId,
+        answer: &ReadAnswer,
         run: &RunState,
     ) -> Result<(), Violation> {
         let ReadAnswer { object, request, siblings, .. } = answer;
         for newer in siblings {
-            let is_known =
-                |older: &&VersionId| self.causality.knows((*object, *newer), **older) == Knows::Yes;
-            if let Some(older) = siblings.iter().find(is_known) {
+            let is_ancestor = |older: &&VersionId| {
+                self.causality.ancestry((*object, *newer), **older) == Ancestry::Ancestor
+            };
+            if let Some(older) = siblings.iter().find(is_ancestor) {
                 let message = format!(
                     "request {request} is answered with {older} of object {object} beside {newer}, whose writer knew it"
                 );
                 let violation =
-                    Violation::new(event.at, message).because(answered(event, node, answer));
+                    Violation::new(event.at, message).because(answer_evidence(event, node, answer));
                 return Err(violation.about(*request));
             }
         }
         let Some(&invoked) = self.invoked.get(request) else { return Ok(()) };
         let covers = |dot: VersionId| {
             siblings.contains(&dot)
-                || siblings.iter().any(|by| self.causality.knows((*object, *by), dot) != Knows::No)
+                || siblings.iter().any(|sibling| {
+                    self.causality.ancestry((*object, *sibling), dot) != Ancestry::NotAncestor
+                })
         };
         let quiet = &run.quiet;
         let all_are_up = !quiet.is_any_node_away();
@@ -182,20 +186,22 @@ impl NoLostUpdate {
              version {dot} nor one whose writer knew it"
         );
         Err(Violation::new(event.at, message)
-            .because(client_fact(*at, format!("request {writer} is acknowledged; it wrote {dot}")))
-            .because(client_fact(invoked, format!("request {request} is invoked")))
-            .because(answered(event, node, answer))
+            .because(client_evidence(
+                *at,
+                format!("request {writer} is acknowledged; it wrote {dot}"),
+            ))
+            .because(client_evidence(invoked, format!("request {request} is invoked")))
+            .because(answer_evidence(event, node, answer))
             .about(*writer)
             .about(*request))
     }
 }
 
-/// An action of a client.
-fn client_fact(moment: Moment, text: String) -> Evidence {
+fn client_evidence(moment: Moment, text: String) -> Evidence {
     Evidence { at: Some(moment.at), event: Some(moment.event), ..text.into() }
 }
 
-fn answered(event: &Event, node: NodeId, answer: &ReadAnswer) -> Evidence {
+fn answer_evidence(event: &Event, node: NodeId, answer: &ReadAnswer) -> Evidence {
     let siblings: Vec<String> = answer.siblings.iter().map(ToString::to_string).collect();
     let siblings = siblings.join(", ");
     let text = format_args!("answers request {} with [{siblings}]", answer.request);
@@ -206,11 +212,11 @@ impl BuiltInChecker for NoLostUpdate {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         match (&event.fact, event.node) {
             (Fact::History(history), _) => {
-                self.history(event.moment(), history);
+                self.on_history(event.moment(), history);
                 Ok(())
             }
             (&Fact::Claimed(Claim::Versioning(claim)), Some(node)) => {
-                self.versioning(event, (node, claim), run)
+                self.on_claim(event, node, claim, run)
             }
             (Fact::Stopped(_), Some(node)) => {
                 self.answers.remove(&node);
@@ -221,8 +227,8 @@ impl BuiltInChecker for NoLostUpdate {
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
-        let why_not = "no read was answered long enough after an acknowledged write of its object";
-        Verdict::ok_if(self.has_compared, why_not)
+        let reason = "no read was answered long enough after an acknowledged write of its object";
+        Verdict::ok_if(self.has_compared, reason)
     }
 }
 

@@ -265,10 +265,12 @@ fn counterexample(cycle: &[Pair<'_>]) -> Counterexample {
     let mut operations = SortedSet::new();
     for edge @ (earlier, later) in cycle {
         let name = guarantee(edge).name();
-        violation = violation
-            .because(Evidence::from(format!("{name}: {}", describe(earlier))).of(earlier.request));
-        violation = violation
-            .because(Evidence::from(format!("{name}: then {}", describe(later))).of(later.request));
+        violation = violation.because(
+            Evidence::from(format!("{name}: {}", describe(earlier))).with_request(earlier.request),
+        );
+        violation = violation.because(
+            Evidence::from(format!("{name}: then {}", describe(later))).with_request(later.request),
+        );
         operations.extend([earlier.line, later.line]);
     }
     Counterexample::new(violation, operations.into_iter().collect())

@@ -20,7 +20,7 @@ pub(super) struct WriteRecord {
 }
 
 impl WriteRecord {
-    /// Whether it may leave the state unchanged: a delete of a missing key does.
+    /// Whether the write may need no log entry, like a delete of a missing key.
     pub fn may_change_nothing(&self) -> bool {
         self.operation.function == functions::DELETE
     }
@@ -30,11 +30,12 @@ impl WriteRecord {
 #[derive(Debug, Default)]
 pub(super) struct WriteRecords {
     writes: SortedMap<RequestId, WriteRecord>,
-    acknowledged: u64,
-    applied: u64,
-    unapplied: usize,
+    acknowledged_count: u64,
+    applied_count: u64,
+    /// The number of writes that were acknowledged before any node claimed to apply them.
+    unapplied_count: usize,
     /// The settled write with the highest index in each group.
-    settled_last: SortedMap<GroupId, (RequestId, AppliedEntry)>,
+    last_settled: SortedMap<GroupId, (RequestId, AppliedEntry)>,
 }
 
 /// Whether the operation is a write, which must not be lost once it is acknowledged.
@@ -51,7 +52,7 @@ fn is_write(operation: &Operation) -> bool {
 }
 
 impl WriteRecords {
-    pub fn invoked(&mut self, history: &HistoryEvent) {
+    pub fn on_invoke(&mut self, history: &HistoryEvent) {
         if is_write(&history.operation) {
             let record = WriteRecord {
                 client: history.client,
@@ -63,25 +64,24 @@ impl WriteRecords {
         }
     }
 
-    pub fn acknowledged(&mut self, history: &HistoryEvent) {
+    pub fn on_acknowledge(&mut self, history: &HistoryEvent) {
         let Some(record) = self.writes.get_mut(&history.request) else { return };
         record.acknowledged = Some(history.at);
-        self.acknowledged += 1;
+        self.acknowledged_count += 1;
         if record.entries.is_empty() {
-            self.unapplied += 1;
-            if self.unapplied > UNAPPLIED_MAX && self.applied == 0 {
+            self.unapplied_count += 1;
+            if self.unapplied_count > UNAPPLIED_MAX && self.applied_count == 0 {
                 self.writes.remove(&history.request);
             }
         }
     }
 
-    /// A write that failed or has an unknown outcome need not be in the log.
-    pub fn ended(&mut self, request: RequestId) {
+    pub fn remove(&mut self, request: RequestId) {
         self.writes.remove(&request);
     }
 
-    pub fn applied(&mut self, request: RequestId, entry: AppliedEntry) {
-        self.applied += 1;
+    pub fn on_apply(&mut self, request: RequestId, entry: AppliedEntry) {
+        self.applied_count += 1;
         let Some(record) = self.writes.get_mut(&request) else { return };
         let is_same = |other: &AppliedEntry| {
             (other.group, other.index, other.digest) == (entry.group, entry.index, entry.digest)
@@ -93,11 +93,11 @@ impl WriteRecords {
 
     /// Forgets acknowledged writes whose entries are all settled, except for the last of each group.
     pub fn settle(&mut self, is_settled: impl Fn(&AppliedEntry) -> bool) {
-        let settled_last = &mut self.settled_last;
+        let last_settled = &mut self.last_settled;
         self.writes.retain(|&request, record| {
             let settled = record.acknowledged.is_some() && record.entries.iter().all(&is_settled);
             let Some(&entry) = record.entries.last().filter(|_| settled) else { return true };
-            let last = settled_last.entry(entry.group).or_insert((request, entry));
+            let last = last_settled.entry(entry.group).or_insert((request, entry));
             if last.1.index < entry.index {
                 *last = (request, entry);
             }
@@ -105,21 +105,19 @@ impl WriteRecords {
         });
     }
 
-    /// All writes that are not settled, by request.
-    pub fn all(&self) -> impl Iterator<Item = (RequestId, &WriteRecord)> {
+    pub fn unsettled(&self) -> impl Iterator<Item = (RequestId, &WriteRecord)> {
         self.writes.iter().map(|(&request, record)| (request, record))
     }
 
-    pub fn settled_last(&self) -> impl Iterator<Item = (RequestId, &AppliedEntry)> {
-        self.settled_last.values().map(|(request, entry)| (*request, entry))
+    pub fn last_settled(&self) -> impl Iterator<Item = (RequestId, &AppliedEntry)> {
+        self.last_settled.values().map(|(request, entry)| (*request, entry))
     }
 
-    /// The reason if there is nothing to check.
-    pub fn nothing_to_check(&self) -> Option<&'static str> {
-        if self.acknowledged == 0 {
+    pub fn vacuous_reason(&self) -> Option<&'static str> {
+        if self.acknowledged_count == 0 {
             return Some("no write was acknowledged");
         }
-        (self.applied == 0).then_some("no node claimed the requests that it applied")
+        (self.applied_count == 0).then_some("no node claimed the requests that it applied")
     }
 
     pub fn len(&self) -> usize {

@@ -1,4 +1,4 @@
-//! The state of a run so far. State that several checkers need is derived from the events once, here.
+//! The state that several checkers need, derived from the events once.
 
 use std::time::Duration;
 
@@ -12,7 +12,6 @@ use crate::trace::{Event, Fact};
 /// The state of a run that all checkers share. Checkers observe an event before this state includes it.
 pub(super) struct RunState {
     pub options: CheckerOptions,
-    /// The live nodes, and whether the quiet phase has begun.
     pub quiet: QuietPeriod,
     /// Whether the network is lossless, and no fault, stop or pause has happened.
     pub is_fault_free: bool,
