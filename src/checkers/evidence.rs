@@ -133,7 +133,7 @@ impl Evidence {
 
     /// Adds the request of the operation involved.
     #[must_use]
-    pub const fn with_request(mut self, request: RequestId) -> Self {
+    pub const fn about(mut self, request: RequestId) -> Self {
         self.request = Some(request);
         self
     }

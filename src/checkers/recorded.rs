@@ -82,13 +82,10 @@ impl BuiltInChecker for HistoryChecker {
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
         match (self.check)(&self.history) {
-            HistoryVerdict::Violation(mut counterexample)
-                if counterexample.violation.requests.is_empty() =>
-            {
-                let requests =
-                    counterexample.operations.iter().map(|line| self.history[*line].request);
-                counterexample.violation.requests = requests.collect();
-                Verdict::Violation(counterexample.violation)
+            HistoryVerdict::Violation(mut found) if found.violation.requests.is_empty() => {
+                let requests = found.operations.iter().map(|line| self.history[*line].request);
+                found.violation.requests = requests.collect();
+                Verdict::Violation(found.violation)
             }
             verdict => verdict.into(),
         }

@@ -12,7 +12,7 @@ use crate::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
 use crate::kernel::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::run::RunState;
+use crate::run_state::RunState;
 use crate::trace::{Endpoint, Event, Fact, Stop};
 use crate::{Bounds, CheckerOptions, Checkers, Verdict};
 

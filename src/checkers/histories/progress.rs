@@ -102,8 +102,7 @@ impl Progress {
         if self.evidence.len() < SHOWN_MAX {
             let Pending { since, request, operation } = pending;
             let text = format_args!("invokes {operation}: {outcome}");
-            self.evidence
-                .push((*request, Evidence::at(*since, client, text).with_request(*request)));
+            self.evidence.push((*request, Evidence::at(*since, client, text).about(*request)));
         }
     }
 }

@@ -72,11 +72,8 @@ impl ServiceLevelChecker {
         self.in_time += u64::from(is_in_time);
         if self.slowest.as_ref().is_none_or(|(longest, ..)| took > *longest) {
             let text = format_args!("invokes {operation}: took {took:?}");
-            self.slowest = Some((
-                took,
-                request,
-                Evidence::at(since, event.client, text).with_request(request),
-            ));
+            self.slowest =
+                Some((took, request, Evidence::at(since, event.client, text).about(request)));
         }
     }
 
@@ -143,11 +140,7 @@ impl BuiltInChecker for ServiceLevelChecker {
         let waiting = self.pending.iter().min_by_key(|(_, (since, ..))| *since);
         let waiting = waiting.map(|(client, (since, request, operation))| {
             let text = format_args!("invokes {operation}: no answer");
-            (
-                end.since(*since),
-                *request,
-                Evidence::at(*since, *client, text).with_request(*request),
-            )
+            (end.since(*since), *request, Evidence::at(*since, *client, text).about(*request))
         });
         let slowest = self.slowest.take().into_iter().chain(waiting).max_by_key(|(took, ..)| *took);
         let (_, request, slowest) = slowest.expect("an operation was invoked");

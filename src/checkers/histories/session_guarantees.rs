@@ -72,7 +72,7 @@ impl SessionGuarantees {
             );
             let fact = |at, request, operation: &Operation, version: u64| {
                 Evidence::at(at, client, format_args!("{operation} at version {version}"))
-                    .with_request(request)
+                    .about(request)
             };
             return Err(Violation::new(at, message)
                 .because(fact(seen.at, seen.request, &seen.operation, seen.version))

@@ -182,8 +182,7 @@ impl BuiltInChecker for Durability {
                 "gets the acknowledgement of {} (request {request}), but {reason}",
                 record.operation
             );
-            let acknowledgement =
-                Evidence::at(*acknowledged, record.client, text).with_request(*request);
+            let acknowledgement = Evidence::at(*acknowledged, record.client, text).about(*request);
             violation = violation.because(acknowledgement);
         }
         violation.requests = lost.iter().map(|write| write.request).collect();

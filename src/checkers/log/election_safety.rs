@@ -62,11 +62,8 @@ impl BuiltInChecker for ElectionSafety {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         match event.claim() {
             Some((node, &Claim::Vote { generation, candidate })) => {
-                self.election(generation).votes.push(Vote {
-                    voter: node,
-                    candidate,
-                    at: event.moment(),
-                });
+                let vote = Vote { voter: node, candidate, at: event.moment() };
+                self.election(generation).votes.push(vote);
             }
             Some((node, &Claim::Role { generation, role: Role::Leader, .. })) => {
                 self.has_leader = true;

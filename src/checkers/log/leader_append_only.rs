@@ -35,7 +35,7 @@ impl BuiltInChecker for LeaderAppendOnly {
         let Some((node, claim)) = event.claim() else { return Ok(()) };
         let node_log = run.log().node(node);
         let Some(led_generation) = node_log.led_generation() else { return Ok(()) };
-        let last = node_log.log.last();
+        let (log, last) = (&node_log.log, node_log.log.last());
         let action = match *claim {
             Claim::Append { index, .. } if index <= last => {
                 format!("rewrites {index} of its log, which ends at {last}")
@@ -45,10 +45,7 @@ impl BuiltInChecker for LeaderAppendOnly {
             }
             Claim::Snapshot { index, generation, .. }
                 if index > last
-                    || node_log
-                        .log
-                        .get(index)
-                        .is_some_and(|entry| entry.generation != generation) =>
+                    || log.get(index).is_some_and(|entry| entry.generation != generation) =>
             {
                 format!("replaces its log, which ends at {last}, with a snapshot through {index}")
             }

@@ -105,8 +105,8 @@ fn first_difference(
     one: &FirstAppend,
     other: &FirstAppend,
 ) -> Option<(LogIndex, LogEntry, LogEntry)> {
-    let other_log = &log.append(other.node).log;
-    let before = log.append(one.node).log.entries().take_while(|(index, _)| *index < last);
+    let other_log = &log.node(other.node).log;
+    let before = log.node(one.node).log.entries().take_while(|(index, _)| *index < last);
     let mut both = before.filter_map(|(index, a)| Some((index, *a, *other_log.get(index)?)));
     both.find(|(_, a, b)| a != b)
         .or_else(|| (one.entry != other.entry).then_some((last, one.entry, other.entry)))
@@ -117,7 +117,7 @@ impl BuiltInChecker for LogMatching {
         let Some((node, &Claim::Append { index, generation, digest })) = event.claim() else {
             return Ok(());
         };
-        let claimed = &run.log().append(node).log;
+        let claimed = &run.log().node(node).log;
         if index > claimed.last().next() {
             let message = format!("{node} appends {index}, but its log ends at {}", claimed.last());
             return Err(Violation::new(event.at, message).because(event));

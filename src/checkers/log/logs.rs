@@ -18,7 +18,6 @@ const STATES_MAX: usize = 1024;
 pub(super) struct LogEntry {
     /// The generation whose leader created it.
     pub generation: Generation,
-    /// The digest of its content.
     pub digest: u64,
 }
 
@@ -31,13 +30,11 @@ pub(super) struct ClaimedLog {
     pub base: LogIndex,
     /// The generation of the entry at `base`, if it was claimed.
     pub base_generation: Option<Generation>,
-    /// The last durable index.
     pub durable: LogIndex,
     entries: VecDeque<LogEntry>,
 }
 
 impl ClaimedLog {
-    /// The index of the last entry.
     pub fn last(&self) -> LogIndex {
         LogIndex(self.base.0 + self.entries.len() as u64)
     }
@@ -248,7 +245,7 @@ impl ReplicatedLog {
         let node_log = &self.nodes[node.index()];
         match *claim {
             Claim::Role { generation, role: Role::Leader, .. } => {
-                self.last_leader_generation = Some(generation)
+                self.last_leader_generation = Some(generation);
             }
             Claim::Apply { index, digest, request } if self.applied.get(index).is_none() => {
                 self.applied.set(index, first(digest, request), self.floor);

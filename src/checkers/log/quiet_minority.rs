@@ -131,10 +131,7 @@ impl QuietMinority {
         };
         let message = format!("{client} is cut off, but its {} {outcome}", pending.operation);
         Err(Violation::new(history.at, message)
-            .because(
-                Evidence::new(pending.at, client, "invokes the write")
-                    .with_request(pending.request),
-            )
+            .because(Evidence::new(pending.at, client, "invokes the write").about(pending.request))
             .because(Evidence::new(now, client, format_args!("is answered: {history}")))
             .about(pending.request))
     }

@@ -17,12 +17,12 @@
 
 use crate::checker_set::BuiltInChecker;
 use crate::claim::Claim;
-use crate::expected::RunState;
 use crate::kernel::ids::{LogIndex, NodeId};
 use crate::kernel::time::Instant;
 use crate::log::logs::{ClaimedLog, LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
 use crate::trace::{Event, Interest};
 use crate::{Evidence, Verdict, Violation};
 

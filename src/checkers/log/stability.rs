@@ -62,12 +62,10 @@ impl BuiltInChecker for Stability {
             return Ok(());
         };
         match (role, previous) {
-            (Role::Leader, Some((led_generation, ..))) if led_generation > generation => {
+            (Role::Leader, Some((newest, ..))) if newest > generation => {
                 return Ok(());
             }
-            (Role::Leader, Some((led_generation, leader, _)))
-                if (led_generation, leader) == (generation, node) =>
-            {
+            (Role::Leader, Some((newest, leader, _))) if (newest, leader) == (generation, node) => {
                 return Ok(());
             }
             (Role::Leader, _) => {
@@ -79,16 +77,16 @@ impl BuiltInChecker for Stability {
             (_, Some((_, leader, _))) if leader == node => self.leader = None,
             _ => return Ok(()),
         }
-        let Some((led_generation, leader, since)) =
+        let Some((newest, leader, since)) =
             previous.filter(|_| is_watched && self.interruption.is_none())
         else {
             return Ok(());
         };
         let message = format!(
-            "{leader} is deposed as leader of {led_generation}, though the leader should stay the same after a partition"
+            "{leader} is deposed as leader of {newest}, though the leader should stay the same after a partition"
         );
         Err(Violation::new(event.at, message)
-            .because(Evidence::new(since, leader, format_args!("leads {led_generation}")))
+            .because(Evidence::new(since, leader, format_args!("leads {newest}")))
             .because(event))
     }
 

@@ -30,12 +30,11 @@ pub(super) struct Opinions {
 
 impl Opinions {
     /// The opinion that an event claims.
-    pub const fn parse_claim(event: &Event) -> Option<(Pair, Opinion)> {
-        match (&event.fact, event.node) {
-            (
-                &Fact::Claimed(Claim::Membership(Membership::Thinks { of: watched, opinion })),
-                Some(node),
-            ) => Some(((node, watched), opinion)),
+    pub fn parse_claim(event: &Event) -> Option<(Pair, Opinion)> {
+        match event.claim()? {
+            (watcher, &Claim::Membership(Membership::Thinks { of, opinion })) => {
+                Some(((watcher, of), opinion))
+            }
             _ => None,
         }
     }
@@ -47,9 +46,7 @@ impl Opinions {
             self.held.retain(|(watcher, _), _| *watcher != node);
             self.watches_all.remove(&node);
         }
-        if let (Fact::Claimed(Claim::Membership(Membership::WatchesAll)), Some(node)) =
-            (&event.fact, event.node)
-        {
+        if let Some((node, Claim::Membership(Membership::WatchesAll))) = event.claim() {
             self.watches_all.insert(node, event.moment());
         }
         if let Some((pair, opinion)) = Self::parse_claim(event) {

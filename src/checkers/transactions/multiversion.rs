@@ -82,7 +82,7 @@ impl fmt::Display for StampedTransaction {
 
 impl From<&StampedTransaction> for Evidence {
     fn from(done: &StampedTransaction) -> Self {
-        Self::from(done.to_string()).with_request(done.request)
+        Self::from(done.to_string()).about(done.request)
     }
 }
 

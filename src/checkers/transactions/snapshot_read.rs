@@ -62,7 +62,7 @@ impl SnapshotRead {
         };
         let message = format!("request {} is answered with {problem}", history.request);
         let text = format_args!("reads the balances {balances}");
-        let read = Evidence::at(history.at, history.client, text).with_request(history.request);
+        let read = Evidence::at(history.at, history.client, text).about(history.request);
         Err(Violation::new(history.at, message).because(read).about(history.request))
     }
 }

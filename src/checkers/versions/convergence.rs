@@ -90,12 +90,10 @@ impl ReplicatedObject {
             "{} a replica changes the object for the last time",
             self.last_change
         ));
-        self.replicas.iter().take(EVIDENCE_REPLICAS_MAX).fold(
-            violation,
-            |violation, (node, (digest, at))| {
-                violation.because(Evidence::new(*at, *node, format_args!("holds {digest:016x}")))
-            },
-        )
+        let replicas = self.replicas.iter().take(EVIDENCE_REPLICAS_MAX);
+        violation.because_all(replicas.map(|(&node, &(digest, at))| {
+            Evidence::new(at, node, format_args!("holds {digest:016x}"))
+        }))
     }
 }
 

@@ -172,7 +172,7 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         answer.value
     );
     let until = format!("the history has a legal order until {}", describe(ended));
-    let mut evidence = vec![Evidence::from(until).with_request(ended.request)];
+    let mut evidence = vec![Evidence::from(until).about(ended.request)];
     if segment.settled > 0 {
         evidence.extend(segment.recent.iter().rev().map(Call::fact));
         let all = segment.settled;

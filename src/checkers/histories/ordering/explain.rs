@@ -77,7 +77,7 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         for call in unplaced.iter().take(SHOWN) {
             let blocker = unplaced.iter().find(|other| waits_for(call, other));
             let text = format!("does not fit: {}: {}", describe(call), self.reason(call, blocker));
-            facts.push(Evidence::from(text).with_request(call.request));
+            facts.push(Evidence::from(text).about(call.request));
         }
         if unplaced.len() > SHOWN {
             facts.push(format!("and {} more do not fit", unplaced.len() - SHOWN).into());
@@ -110,7 +110,7 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
 impl Call {
     /// The operation as a fact.
     pub fn fact(&self) -> Evidence {
-        Evidence::from(describe(self)).with_request(self.request)
+        Evidence::from(describe(self)).about(self.request)
     }
 }
 

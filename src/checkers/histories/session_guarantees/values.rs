@@ -266,10 +266,10 @@ fn counterexample(cycle: &[Pair<'_>]) -> Counterexample {
     for edge @ (earlier, later) in cycle {
         let name = guarantee(edge).name();
         violation = violation.because(
-            Evidence::from(format!("{name}: {}", describe(earlier))).with_request(earlier.request),
+            Evidence::from(format!("{name}: {}", describe(earlier))).about(earlier.request),
         );
         violation = violation.because(
-            Evidence::from(format!("{name}: then {}", describe(later))).with_request(later.request),
+            Evidence::from(format!("{name}: then {}", describe(later))).about(later.request),
         );
         operations.extend([earlier.line, later.line]);
     }
