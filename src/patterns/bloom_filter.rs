@@ -24,7 +24,7 @@ use crate::kernel::digest::Digest;
 const BITS_PER_KEY: usize = 10;
 const PROBES: u64 = 7;
 
-/// The hash of a key. One hash serves all filters.
+/// The hash of a key. A read computes it once, for the filters of all files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyHash(u64);
 
@@ -37,10 +37,10 @@ impl KeyHash {
         Self(digest.value())
     }
 
-    /// The positions of the key's bits in a filter of `bits` bits.
-    fn bit_positions(self, bits: u64) -> impl Iterator<Item = usize> {
+    /// Double hashing: probe `n` is at `first + n * step`.
+    fn bit_positions(self, bit_count: u64) -> impl Iterator<Item = usize> {
         let (first, step) = (self.0, self.0.rotate_left(32) | 1);
-        (0..PROBES).map(move |n| (first.wrapping_add(n.wrapping_mul(step)) % bits) as usize)
+        (0..PROBES).map(move |n| (first.wrapping_add(n.wrapping_mul(step)) % bit_count) as usize)
     }
 }
 
@@ -53,10 +53,10 @@ pub struct BloomFilter {
 impl BloomFilter {
     /// The filter of a file with these keys.
     #[must_use]
-    pub fn of(keys: &[KeyHash]) -> Self {
+    pub fn from_keys(keys: &[KeyHash]) -> Self {
         let mut bits = vec![0; (keys.len() * BITS_PER_KEY).div_ceil(8).max(8)];
-        let count = 8 * bits.len() as u64;
-        for position in keys.iter().flat_map(|key| key.bit_positions(count)) {
+        let bit_count = 8 * bits.len() as u64;
+        for position in keys.iter().flat_map(|key| key.bit_positions(bit_count)) {
             bits[position / 8] |= 1 << (position % 8);
         }
         Self { bits }
@@ -77,8 +77,9 @@ impl BloomFilter {
     /// Whether the file may have the key. `false` is certain.
     #[must_use]
     pub fn may_contain(&self, key: KeyHash) -> bool {
-        let count = 8 * self.bits.len() as u64;
-        key.bit_positions(count).all(|position| self.bits[position / 8] & 1 << (position % 8) != 0)
+        let bit_count = 8 * self.bits.len() as u64;
+        key.bit_positions(bit_count)
+            .all(|position| self.bits[position / 8] & (1 << (position % 8)) != 0)
     }
 }
 
@@ -92,7 +93,7 @@ mod tests {
 
     #[test]
     fn one_percent_of_absent_keys_are_false_positives() {
-        let filter = BloomFilter::of(&hashes(0..1_000));
+        let filter = BloomFilter::from_keys(&hashes(0..1_000));
         assert!(hashes(0..1_000).into_iter().all(|key| filter.may_contain(key)));
         let passed = hashes(1_000..11_000).into_iter().filter(|&key| filter.may_contain(key));
         let passed = passed.count();
@@ -101,14 +102,14 @@ mod tests {
 
     #[test]
     fn an_empty_filter_contains_nothing() {
-        let filter = BloomFilter::of(&[]);
+        let filter = BloomFilter::from_keys(&[]);
         assert!(hashes(0..100).into_iter().all(|key| !filter.may_contain(key)));
     }
 
     /// Later releases must read the filters that are on disk.
     #[test]
     fn the_format_is_frozen() {
-        let filter = BloomFilter::of(&[KeyHash::of(b"key")]);
+        let filter = BloomFilter::from_keys(&[KeyHash::of(b"key")]);
         assert_eq!(filter.as_bytes(), [0, 68, 0, 8, 0, 17, 0, 34]);
         assert_eq!(BloomFilter::from_bytes(filter.as_bytes()), Some(filter));
     }

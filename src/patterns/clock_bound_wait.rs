@@ -1,4 +1,4 @@
-//! Clock-Bound Wait: a result stays hidden until its timestamp has surely passed.
+//! Clock-Bound Wait: a result stays hidden until its timestamp is in the past on every clock.
 //!
 //! **Problem**: A transaction ends, and its client tells a colleague, who starts the next one at a server whose clock is slow.
 //! The second transaction gets an earlier timestamp, and does not see the first. The servers exchanged no message, so the second
@@ -21,29 +21,29 @@ use std::time::Duration;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::WallTime;
 
-/// Results that are not visible yet, by the time that must have passed.
+/// Results that are not visible yet, by timestamp.
 #[derive(Clone, Debug)]
 pub struct ClockBoundWait<T> {
     waiting: SortedMap<(WallTime, u64), T>,
-    /// The number of added results, so that those with the same time leave in the order of arrival.
-    added: u64,
+    /// Breaks ties, so that results with the same time leave in the order of arrival.
+    arrivals: u64,
 }
 
 impl<T> Default for ClockBoundWait<T> {
     fn default() -> Self {
-        Self { waiting: SortedMap::new(), added: 0 }
+        Self { waiting: SortedMap::new(), arrivals: 0 }
     }
 }
 
 impl<T> ClockBoundWait<T> {
     /// Hides a result until this time has passed.
     pub fn add(&mut self, time: WallTime, result: T) {
-        self.added += 1;
-        self.waiting.insert((time, self.added), result);
+        self.arrivals += 1;
+        self.waiting.insert((time, self.arrivals), result);
     }
 
-    /// The next result whose time has surely passed, given the lower end of a new reading. Call it until it returns `None`.
-    pub fn passed(&mut self, earliest: WallTime) -> Option<T> {
+    /// Removes the next result whose time is before `earliest`, the lower end of a new reading. Call it until it returns `None`.
+    pub fn pop_passed(&mut self, earliest: WallTime) -> Option<T> {
         self.waiting.pop_first_if(|&(time, _)| time < earliest).map(|(_, result)| result)
     }
 
@@ -69,9 +69,9 @@ mod tests {
         let mut wait = ClockBoundWait::default();
         // The clock shows 100 and may be off by 20, so the timestamp is 120.
         wait.add(at(120), "done");
-        assert_eq!(wait.passed(at(120)), None);
+        assert_eq!(wait.pop_passed(at(120)), None);
         assert_eq!(wait.remaining(at(80)), Some(Duration::from_nanos(41)));
-        assert_eq!(wait.passed(at(121)), Some("done"));
+        assert_eq!(wait.pop_passed(at(121)), Some("done"));
         assert_eq!(wait.remaining(at(121)), None);
     }
 
@@ -81,7 +81,7 @@ mod tests {
         let (mut wait, truth, off) = (ClockBoundWait::default(), 141, 20);
         wait.add(at(100), ());
         let earliest = truth - off - 20;
-        assert_eq!(wait.passed(at(earliest)), Some(()));
+        assert_eq!(wait.pop_passed(at(earliest)), Some(()));
         // The slowest clock shows 121 now; the latest end of its interval is never before true time.
         let latest = truth - 20 + off;
         assert!(latest > 100);
@@ -93,7 +93,7 @@ mod tests {
         for (time, name) in [(5, "c"), (3, "a"), (3, "b"), (9, "d")] {
             wait.add(at(time), name);
         }
-        let passed: Vec<_> = std::iter::from_fn(|| wait.passed(at(6))).collect();
+        let passed: Vec<_> = std::iter::from_fn(|| wait.pop_passed(at(6))).collect();
         assert_eq!(passed, ["a", "b", "c"]);
     }
 }

@@ -43,7 +43,7 @@ pub struct OwnerChange<M> {
 /// The state of a core for a cluster with members `M`: the live members, and the owner of each partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ConsistentCore<M> {
-    /// How many partitions there are, numbered from 0.
+    /// The number of partitions; their ids start at 0.
     pub partitions: u64,
     /// The live members, and the partitions that they own.
     pub owners: LeaseTable<M>,
@@ -54,13 +54,13 @@ pub struct ConsistentCore<M> {
 impl<M: Copy + Ord> ConsistentCore<M> {
     /// A new cluster. A member that is silent for the length of a lease loses what it owns.
     #[must_use]
-    pub const fn new(partitions: u64, lease: Duration, changes_kept: usize) -> Self {
-        let changes = ChangeHistory::new(changes_kept);
+    pub const fn new(partitions: u64, lease: Duration, history_capacity: usize) -> Self {
+        let changes = ChangeHistory::new(history_capacity);
         Self { partitions, owners: LeaseTable::new(lease), changes }
     }
 
-    /// A member reports that it is alive, at the time `requested_at` on its own clock. It may give back a partition, which it
-    /// names with its token. It gets free partitions as long as no other member has fewer.
+    /// A member reports that it is alive, at the time `requested_at` on its own clock. It may release a partition:
+    /// `released` is `(partition, token)`. It gets free partitions as long as no other member has fewer.
     pub fn report(
         &mut self,
         member: M,
@@ -78,7 +78,7 @@ impl<M: Copy + Ord> ConsistentCore<M> {
             self.changes.record(OwnerChange { partition, owner: None });
         }
         for partition in 0..self.partitions {
-            if self.count(member) == self.count_min()
+            if self.owned_count(member) == self.fewest_owned()
                 && let Some(grant) = self.owners.grant(partition, member)
             {
                 self.changes.record(OwnerChange { partition, owner: Some(grant) });
@@ -86,19 +86,18 @@ impl<M: Copy + Ord> ConsistentCore<M> {
         }
     }
 
-    /// Whether the member should give a partition back, because another one has too few.
+    /// Whether the member should release a partition, because another one has too few.
     #[must_use]
     pub fn has_too_many(&self, member: M) -> bool {
-        self.count(member) > self.count_min() + 1
+        self.owned_count(member) > self.fewest_owned() + 1
     }
 
-    fn count(&self, member: M) -> usize {
+    fn owned_count(&self, member: M) -> usize {
         self.owners.grants.values().filter(|grant| grant.holder == member).count()
     }
 
-    /// The number of partitions of the member that owns the fewest.
-    fn count_min(&self) -> usize {
-        self.owners.leases.keys().map(|member| self.count(*member)).min().unwrap_or(0)
+    fn fewest_owned(&self) -> usize {
+        self.owners.leases.keys().map(|member| self.owned_count(*member)).min().unwrap_or(0)
     }
 }
 
@@ -106,7 +105,7 @@ impl<M: Copy + Ord> ConsistentCore<M> {
 mod tests {
     use super::*;
 
-    const ASKED: LocalTime = LocalTime::from_nanos(0);
+    const REQUESTED_AT: LocalTime = LocalTime::from_nanos(0);
 
     /// The owners of the partitions.
     fn owners(core: &ConsistentCore<char>) -> String {
@@ -117,30 +116,30 @@ mod tests {
     /// One member, which owns all partitions.
     fn core() -> ConsistentCore<char> {
         let mut core = ConsistentCore::new(4, Duration::from_nanos(100), 99);
-        core.report('a', ASKED, None, LogTime(0));
+        core.report('a', REQUESTED_AT, None, LogTime(0));
         core
     }
 
     #[test]
     fn members_share_the_partitions_by_giving_some_back() {
         let mut core = core();
-        core.report('b', ASKED, None, LogTime(1));
+        core.report('b', REQUESTED_AT, None, LogTime(1));
         assert_eq!((owners(&core).as_str(), core.has_too_many('a')), ("aaaa", true));
-        core.report('a', ASKED, Some((3, 4)), LogTime(2));
+        core.report('a', REQUESTED_AT, Some((3, 4)), LogTime(2));
         assert_eq!(owners(&core), "aaa-", "it does not take it again");
-        core.report('b', ASKED, None, LogTime(3));
-        core.report('a', ASKED, Some((2, 3)), LogTime(4));
-        core.report('b', ASKED, None, LogTime(5));
+        core.report('b', REQUESTED_AT, None, LogTime(3));
+        core.report('a', REQUESTED_AT, Some((2, 3)), LogTime(4));
+        core.report('b', REQUESTED_AT, None, LogTime(5));
         assert_eq!((owners(&core).as_str(), core.has_too_many('a')), ("aabb", false));
     }
 
     #[test]
     fn a_silent_member_loses_its_partitions_and_each_change_is_recorded() {
         let mut core = core();
-        core.report('b', ASKED, None, LogTime(99));
+        core.report('b', REQUESTED_AT, None, LogTime(99));
         assert_eq!(owners(&core), "aaaa");
         let before = core.changes.revision;
-        core.report('b', ASKED, None, LogTime(100));
+        core.report('b', REQUESTED_AT, None, LogTime(100));
         assert_eq!(owners(&core), "bbbb");
         assert_eq!(core.changes.revision, before + 8, "each partition lost an owner and got one");
         let tokens = core.owners.grants.values().map(|grant| grant.token);

@@ -30,8 +30,8 @@ use crate::kernel::time::LocalTime;
 pub struct Member {
     /// The node.
     pub node: NodeId,
-    /// Its generation, which increases each time it joins.
-    pub life: u64,
+    /// Increases each time the node joins.
+    pub generation: u64,
 }
 
 /// The members of a cluster, as published by a leader.
@@ -39,8 +39,8 @@ pub struct Member {
 pub struct View {
     /// Increases with each view.
     pub number: u64,
-    /// The node that published it.
-    pub by: Member,
+    /// The leader that published the view.
+    pub publisher: Member,
     /// The members, oldest first. There is at least one.
     pub members: Vec<Member>,
 }
@@ -54,19 +54,23 @@ impl View {
 
     /// Whether the view contains this member.
     #[must_use]
-    pub fn has(&self, member: Member) -> bool {
+    pub fn contains(&self, member: Member) -> bool {
         self.members.contains(&member)
     }
 
     /// Whether a member with this view accepts `other`: it must be newer, and published by a member of this view.
     #[must_use]
-    pub fn is_followed_by(&self, other: &Self) -> bool {
-        other.number > self.number && self.has(other.by)
+    pub fn accepts(&self, other: &Self) -> bool {
+        other.number > self.number && self.contains(other.publisher)
     }
 
-    /// Removes the members for which `has_left` holds, and adds the new ones at the end.
+    /// The members of the next view: without those for which `has_left` holds, and with `joining` at the end.
     #[must_use]
-    pub fn changed(&self, has_left: impl Fn(Member) -> bool, joining: &[Member]) -> Vec<Member> {
+    pub fn next_members(
+        &self,
+        has_left: impl Fn(Member) -> bool,
+        joining: &[Member],
+    ) -> Vec<Member> {
         let remaining = self.members.iter().copied().filter(|&member| !has_left(member));
         remaining.chain(joining.iter().copied()).collect()
     }
@@ -90,14 +94,14 @@ pub struct SplitRule {
     configured: Vec<NodeId>,
     stable_after: Duration,
     missing: Vec<NodeId>,
-    since: LocalTime,
+    stable_since: LocalTime,
 }
 
 impl SplitRule {
     /// A rule for the configured nodes. The same nodes must be missing for `stable_after` before it decides.
     #[must_use]
     pub fn new(configured: Vec<NodeId>, stable_after: Duration, now: LocalTime) -> Self {
-        Self { configured, stable_after, missing: Vec::new(), since: now }
+        Self { configured, stable_after, missing: Vec::new(), stable_since: now }
     }
 
     /// Decides, given the configured nodes that are missing now, in order.
@@ -107,10 +111,10 @@ impl SplitRule {
             let had_majority = self.has_majority();
             self.missing = missing;
             if had_majority || self.has_majority() {
-                self.since = now;
+                self.stable_since = now;
             }
         }
-        let stable_for = now.since(self.since);
+        let stable_for = now.since(self.stable_since);
         if !self.has_majority() {
             return if stable_for >= self.stable_after {
                 SplitDecision::GoDown
@@ -122,9 +126,10 @@ impl SplitRule {
     }
 
     fn has_majority(&self) -> bool {
-        let (all, reachable) = (self.configured.len(), self.configured.len() - self.missing.len());
-        let has_first = self.missing.first() != self.configured.first();
-        2 * reachable > all || 2 * reachable == all && has_first
+        let (total, reachable) =
+            (self.configured.len(), self.configured.len() - self.missing.len());
+        let wins_tie = self.missing.first() != self.configured.first();
+        2 * reachable > total || (2 * reachable == total && wins_tie)
     }
 }
 
@@ -132,12 +137,12 @@ impl SplitRule {
 mod tests {
     use super::*;
 
-    fn member(node: u32, life: u64) -> Member {
-        Member { node: NodeId(node), life }
+    fn member(node: u32, generation: u64) -> Member {
+        Member { node: NodeId(node), generation }
     }
 
     fn view(number: u64, members: &[Member]) -> View {
-        View { number, by: members[0], members: members.to_vec() }
+        View { number, publisher: members[0], members: members.to_vec() }
     }
 
     fn at(millis: u64) -> LocalTime {
@@ -155,9 +160,9 @@ mod tests {
     #[test]
     fn the_oldest_member_leads_until_it_leaves() {
         let first = view(1, &[member(3, 1), member(4, 1)]);
-        let joined = view(2, &first.changed(|_| false, &[member(0, 1)]));
+        let joined = view(2, &first.next_members(|_| false, &[member(0, 1)]));
         assert_eq!(joined.leader(), member(3, 1));
-        let left = joined.changed(|it| it == member(3, 1), &[member(3, 2)]);
+        let left = joined.next_members(|it| it == member(3, 1), &[member(3, 2)]);
         assert_eq!(
             left,
             [member(4, 1), member(0, 1), member(3, 2)],
@@ -168,10 +173,10 @@ mod tests {
     #[test]
     fn members_accept_only_newer_views_of_their_cluster() {
         let ours = view(2, &[member(0, 1), member(1, 1)]);
-        assert!(ours.is_followed_by(&view(3, &[member(1, 1)])));
-        assert!(!ours.is_followed_by(&view(1, &[member(1, 1)])));
-        assert!(!ours.is_followed_by(&view(3, &[member(2, 1)])));
-        assert!(!ours.is_followed_by(&view(3, &[member(1, 2)])), "it rejoined as another member");
+        assert!(ours.accepts(&view(3, &[member(1, 1)])));
+        assert!(!ours.accepts(&view(1, &[member(1, 1)])));
+        assert!(!ours.accepts(&view(3, &[member(2, 1)])));
+        assert!(!ours.accepts(&view(3, &[member(1, 2)])), "it rejoined as another member");
     }
 
     #[test]

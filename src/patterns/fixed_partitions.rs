@@ -1,4 +1,4 @@
-//! Fixed Partitions: a key stays in its partition for ever, and whole partitions move between nodes.
+//! Fixed Partitions: a key stays in its partition forever, and whole partitions move between nodes.
 //!
 //! **Problem**: If a key is stored on the node `hash(key) % nodes`, a new node moves nearly every key. Until all keys are copied,
 //! clients look for many of them on the wrong node.
@@ -10,8 +10,8 @@
 //! **Invariant**: `mapping-stability`: a key always maps to the same partition, and few partitions move when nodes join or leave.
 //!
 //! **What your code must do**: Use a hash function that never changes: it is part of the data's format. Keep the table in a
-//! consistent store, and number its changes. A request contains the number of the table that its sender knows, and a node with
-//! another number refuses it.
+//! consistent store, and increment its *epoch* with each change. A request contains the epoch that its sender knows, and a node
+//! with another epoch rejects it.
 //!
 //! **Source**: Joshi (2023), ch. 19; DeCandia et al., *Dynamo* (2007), section 6.2.
 
@@ -23,7 +23,7 @@ use crate::kernel::sorted::SortedMap;
 pub struct FixedPartitions<N> {
     /// The node of each partition.
     pub owners: Vec<N>,
-    /// The number of the last change of the table.
+    /// Increases with each change of the table.
     pub epoch: Generation,
 }
 
@@ -55,7 +55,7 @@ impl<N: Ord + Copy> FixedPartitions<N> {
     ///
     /// # Panics
     /// If there is no node.
-    pub fn spread(&mut self, nodes: &[N]) {
+    pub fn rebalance(&mut self, nodes: &[N]) {
         assert!(!nodes.is_empty(), "partitions need at least one node");
         let before = self.owners.clone();
         let mut load: SortedMap<N, usize> = nodes.iter().map(|&node| (node, 0)).collect();
@@ -64,17 +64,19 @@ impl<N: Ord + Copy> FixedPartitions<N> {
         }
         loop {
             let loads = || nodes.iter().map(|node| (load[node], *node));
-            let (least, target) = loads().min().expect("there is a node");
-            let (most, fullest) = loads().max().expect("there is a node");
-            // The partitions of nodes that leave must move. Then the fullest node gives some away, until the nodes are even.
-            let leaves = self.owners.iter().position(|owner| !nodes.contains(owner));
-            let gives = || self.owners.iter().position(|owner| *owner == fullest);
-            let Some(moves) = leaves.or_else(|| gives().filter(|_| most > least + 1)) else {
+            let (min_load, emptiest) = loads().min().expect("there is a node");
+            let (max_load, fullest) = loads().max().expect("there is a node");
+            // The partitions of nodes that leave must move. Then move from the fullest node until the load is even.
+            let orphaned = self.owners.iter().position(|owner| !nodes.contains(owner));
+            let surplus = || self.owners.iter().position(|owner| *owner == fullest);
+            let Some(partition) =
+                orphaned.or_else(|| surplus().filter(|_| max_load > min_load + 1))
+            else {
                 break;
             };
-            let source = std::mem::replace(&mut self.owners[moves], target);
+            let source = std::mem::replace(&mut self.owners[partition], emptiest);
             *load.entry(source).or_default() -= 1;
-            *load.entry(target).or_default() += 1;
+            *load.entry(emptiest).or_default() += 1;
         }
         if self.owners != before {
             self.epoch = self.epoch.next();
@@ -94,7 +96,7 @@ mod tests {
     fn a_new_node_gets_its_share_and_the_rest_stays() {
         let before = FixedPartitions::new(12, &['a', 'b']);
         let mut after = before.clone();
-        after.spread(&['a', 'b', 'c']);
+        after.rebalance(&['a', 'b', 'c']);
         assert_eq!(moved(&before, &after), 4);
         assert_eq!(after.owners.iter().filter(|&&owner| owner == 'c').count(), 4);
         assert_eq!((before.epoch, after.epoch), (Generation(1), Generation(2)));
@@ -105,9 +107,9 @@ mod tests {
     #[test]
     fn no_partition_moves_between_nodes_that_stay() {
         let mut before = FixedPartitions::new(12, &['a']);
-        before.spread(&['a', 'b']);
+        before.rebalance(&['a', 'b']);
         let mut after = before.clone();
-        after.spread(&['a', 'b', 'c']);
+        after.rebalance(&['a', 'b', 'c']);
         assert_eq!(moved(&before, &after), 4, "{:?} -> {:?}", before.owners, after.owners);
     }
 
@@ -115,7 +117,7 @@ mod tests {
     fn only_the_partitions_of_a_node_that_leaves_move() {
         let before = FixedPartitions::new(12, &['a', 'b', 'c']);
         let mut after = before.clone();
-        after.spread(&['a', 'b']);
+        after.rebalance(&['a', 'b']);
         assert_eq!(moved(&before, &after), 4);
         assert_eq!(after.owners.iter().filter(|&&owner| owner == 'a').count(), 6);
     }
@@ -124,7 +126,7 @@ mod tests {
     fn without_a_change_nothing_moves() {
         let before = FixedPartitions::new(8, &['a', 'b', 'c']);
         let mut after = before.clone();
-        after.spread(&['c', 'b', 'a']);
+        after.rebalance(&['c', 'b', 'a']);
         assert_eq!(before, after);
     }
 }

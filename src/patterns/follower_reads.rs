@@ -16,11 +16,11 @@
 //!
 //! **Source**: Joshi (2023), ch. 16; the read index: Ongaro's dissertation (2014), §6.4.
 
-use crate::kernel::sorted::SortedMap;
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::kernel::ids::LogIndex;
+use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::LocalTime;
 
 /// A round of heartbeats that proves leadership. Rounds are numbered in the order in which they start.
@@ -51,14 +51,14 @@ impl<T> Default for ReadIndex<T> {
 impl<T> ReadIndex<T> {
     /// Adds a read at `index`: the leader's commit index, or that of its own first entry if that is higher. The read needs a
     /// round that starts after `started`, the last started round.
-    pub fn ask(&mut self, started: Round, index: LogIndex, item: T) {
+    pub fn add(&mut self, started: Round, index: LogIndex, item: T) {
         let required = started.next();
         assert!(self.pending.back().is_none_or(|last| last.0 <= required), "rounds start in order");
         self.pending.push_back((required, index, item));
     }
 
-    /// The next read whose round is `proven`, with its index. Call it until it returns `None`.
-    pub fn confirmed(&mut self, proven: Round) -> Option<(LogIndex, T)> {
+    /// Removes the next read that the round `proven` confirms, and returns it with its index. Call it until it returns `None`.
+    pub fn pop_confirmed(&mut self, proven: Round) -> Option<(LogIndex, T)> {
         if self.pending.front()?.0 > proven {
             return None;
         }
@@ -103,15 +103,15 @@ impl<T> WaitForIndex<T> {
         self.waiting.insert((index, self.arrivals), item);
     }
 
-    /// The next read that can be served now that `applied` is applied. Call it until it returns `None`.
-    pub fn reached(&mut self, applied: LogIndex) -> Option<T> {
+    /// Removes the next read whose index is at most `applied`. Call it until it returns `None`.
+    pub fn pop_ready(&mut self, applied: LogIndex) -> Option<T> {
         let first = self.waiting.pop_first_if(|&(index, _)| index <= applied);
         first.map(|(_, item)| item)
     }
 
-    /// Removes the next read for which `given_up` holds. Call it until it returns `None`.
-    pub fn remove_where(&mut self, given_up: impl Fn(&T) -> bool) -> Option<T> {
-        let key = *self.waiting.iter().find(|(_, item)| given_up(item))?.0;
+    /// Removes the next read for which `predicate` holds. Call it until it returns `None`.
+    pub fn remove_where(&mut self, predicate: impl Fn(&T) -> bool) -> Option<T> {
+        let key = *self.waiting.iter().find(|(_, item)| predicate(item))?.0;
         self.waiting.remove(&key)
     }
 
@@ -132,14 +132,14 @@ pub struct Freshness {
 }
 
 impl Freshness {
-    /// The state was up to date at some time after `moment`.
-    pub fn proven(&mut self, moment: LocalTime) {
+    /// Records that the state was up to date at some time after `moment`.
+    pub fn record(&mut self, moment: LocalTime) {
         self.fresh_since = self.fresh_since.max(Some(moment));
     }
 
     /// Whether the state was up to date at some time within the last `bound`.
     #[must_use]
-    pub fn within(&self, bound: Duration, now: LocalTime) -> bool {
+    pub fn is_within(&self, bound: Duration, now: LocalTime) -> bool {
         self.fresh_since.is_some_and(|moment| now.since(moment) <= bound)
     }
 }
@@ -151,28 +151,28 @@ mod tests {
     #[test]
     fn a_read_needs_a_round_that_starts_after_it() {
         let mut reads = ReadIndex::default();
-        reads.ask(Round(4), LogIndex(10), 'r'); // round 4 is in flight when the read arrives
+        reads.add(Round(4), LogIndex(10), 'r'); // round 4 is in flight when the read arrives
         assert!(reads.wants_round_after(Round(4)));
-        assert_eq!(reads.confirmed(Round(4)), None);
-        assert_eq!(reads.confirmed(Round(5)), Some((LogIndex(10), 'r')));
-        assert_eq!(reads.confirmed(Round(5)), None);
+        assert_eq!(reads.pop_confirmed(Round(4)), None);
+        assert_eq!(reads.pop_confirmed(Round(5)), Some((LogIndex(10), 'r')));
+        assert_eq!(reads.pop_confirmed(Round(5)), None);
     }
 
     #[test]
     fn one_round_serves_all_earlier_reads() {
         let mut reads = ReadIndex::default();
-        reads.ask(Round(0), LogIndex(1), 'a');
-        reads.ask(Round(0), LogIndex(2), 'b');
-        reads.ask(Round(1), LogIndex(3), 'c');
-        assert_eq!(reads.confirmed(Round(1)), Some((LogIndex(1), 'a')));
-        assert_eq!(reads.confirmed(Round(1)), Some((LogIndex(2), 'b')));
-        assert_eq!(reads.confirmed(Round(1)), None);
+        reads.add(Round(0), LogIndex(1), 'a');
+        reads.add(Round(0), LogIndex(2), 'b');
+        reads.add(Round(1), LogIndex(3), 'c');
+        assert_eq!(reads.pop_confirmed(Round(1)), Some((LogIndex(1), 'a')));
+        assert_eq!(reads.pop_confirmed(Round(1)), Some((LogIndex(2), 'b')));
+        assert_eq!(reads.pop_confirmed(Round(1)), None);
     }
 
     #[test]
     fn losing_leadership_returns_all_reads() {
         let mut reads = ReadIndex::default();
-        reads.ask(Round(0), LogIndex(1), 'a');
+        reads.add(Round(0), LogIndex(1), 'a');
         assert_eq!(reads.take_all().collect::<Vec<_>>(), ['a']);
         assert!(reads.is_empty());
     }
@@ -182,9 +182,9 @@ mod tests {
         let mut waiting = WaitForIndex::default();
         waiting.add(LogIndex(5), 'b');
         waiting.add(LogIndex(3), 'a');
-        assert_eq!(waiting.reached(LogIndex(2)), None);
-        assert_eq!(waiting.reached(LogIndex(4)), Some('a'));
-        assert_eq!(waiting.reached(LogIndex(4)), None);
+        assert_eq!(waiting.pop_ready(LogIndex(2)), None);
+        assert_eq!(waiting.pop_ready(LogIndex(4)), Some('a'));
+        assert_eq!(waiting.pop_ready(LogIndex(4)), None);
         assert_eq!(waiting.remove_where(|&item| item == 'b'), Some('b'));
     }
 
@@ -192,10 +192,10 @@ mod tests {
     fn a_state_becomes_stale_without_new_proof() {
         let at = LocalTime::from_nanos;
         let mut freshness = Freshness::default();
-        assert!(!freshness.within(Duration::from_nanos(100), at(5)));
-        freshness.proven(at(50));
-        freshness.proven(at(20)); // an older proof that arrives late changes nothing
-        assert!(freshness.within(Duration::from_nanos(100), at(150)));
-        assert!(!freshness.within(Duration::from_nanos(100), at(151)));
+        assert!(!freshness.is_within(Duration::from_nanos(100), at(5)));
+        freshness.record(at(50));
+        freshness.record(at(20)); // an older proof that arrives late changes nothing
+        assert!(freshness.is_within(Duration::from_nanos(100), at(150)));
+        assert!(!freshness.is_within(Duration::from_nanos(100), at(151)));
     }
 }

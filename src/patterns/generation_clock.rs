@@ -9,8 +9,8 @@
 //! **Invariant**: `election-safety`: at most one leader per generation. A node's generation never decreases, even after a
 //! restart.
 //!
-//! **What your code must do**: Write a new generation to disk before you send any message that depends on it, or a power failure
-//! undoes a promise. Clear the vote when the generation changes.
+//! **What your code must do**: Write a new generation to disk before you send any message that depends on it, or after a power
+//! failure the node may accept a leader that it has already rejected. Clear the vote when the generation changes.
 //!
 //! **Source**: Joshi, *Patterns of Distributed Systems* (2023), ch. 9. *Term* in Raft (Ongaro and Ousterhout 2014, §5.1),
 //! *ballot* in Paxos, *view* in Viewstamped Replication, *epoch* in Zab and Kafka.

@@ -76,7 +76,7 @@ impl<S: Clone> Records<S> {
     }
 
     /// Changes this node's own record.
-    pub fn change(&mut self, state: S) {
+    pub fn update(&mut self, state: S) {
         let Version { generation, change } = self.own().version;
         let version = Version { generation, change: change + 1 };
         self.put(Record { node: self.own_node, version, state });
@@ -105,9 +105,9 @@ impl<S: Clone> Records<S> {
         (newer, wanted)
     }
 
-    /// The records of these nodes, as far as this node has them.
+    /// Copies the records of these nodes, and skips unknown nodes.
     #[must_use]
-    pub fn of(&self, nodes: &[NodeId]) -> Vec<Record<S>> {
+    pub fn select(&self, nodes: &[NodeId]) -> Vec<Record<S>> {
         nodes.iter().filter_map(|&node| self.get(node).cloned()).collect()
     }
 
@@ -156,7 +156,7 @@ fn version_of<S>(record: Option<&Record<S>>) -> Version {
 }
 
 /// The number of rounds in which a change reaches practically all nodes, even if 5 % of the messages are lost: log2(nodes),
-/// because the number of nodes that have it about doubles in each round, and some rounds more.
+/// because the number of informed nodes about doubles in each round, plus a margin of 6.
 #[must_use]
 pub const fn rounds(nodes: usize) -> u32 {
     6 + (nodes as u64).next_power_of_two().ilog2()
@@ -175,14 +175,14 @@ mod tests {
     fn exchange<S: Clone>(from: &mut Records<S>, to: &mut Records<S>) {
         let (newer, wanted) = to.compare(&from.digest());
         from.merge(newer);
-        to.merge(from.of(&wanted));
+        to.merge(from.select(&wanted));
     }
 
     #[test]
     fn an_exchange_makes_both_nodes_equal() {
         let (mut one, mut other) = (node(0, 1), node(1, 1));
-        one.change("ready");
-        other.merge(node(2, 1).of(&[NodeId(2)]));
+        one.update("ready");
+        other.merge(node(2, 1).select(&[NodeId(2)]));
         exchange(&mut one, &mut other);
         for records in [&one, &other] {
             assert_eq!(records.get(NodeId(0)).expect("it is known").state, "ready");
@@ -195,8 +195,8 @@ mod tests {
     #[test]
     fn an_old_record_does_not_replace_a_newer_one() {
         let (mut one, mut other) = (node(0, 1), node(1, 1));
-        let old = one.of(&[NodeId(0)]);
-        one.change("ready");
+        let old = one.select(&[NodeId(0)]);
+        one.update("ready");
         exchange(&mut one, &mut other);
         assert!(other.merge(old).is_empty());
         assert_eq!(other.get(NodeId(0)).expect("it is known").state, "ready");
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn a_restarted_node_replaces_its_earlier_record() {
         let (mut before, mut other) = (node(0, 1), node(1, 1));
-        (0..9).for_each(|_| before.change("busy"));
+        (0..9).for_each(|_| before.update("busy"));
         exchange(&mut before, &mut other);
         exchange(&mut node(0, 2), &mut other);
         assert_eq!(other.get(NodeId(0)).expect("it is known").state, "started");
@@ -226,7 +226,7 @@ mod tests {
     fn rounds_to_reach_all(nodes: usize, loss: Probability, stream: &mut Stream) -> u32 {
         // Only the record of n1 matters here: the others would spread in the same way.
         let mut all = vec![node(0, 1); nodes];
-        all.last_mut().expect("n1").change("ready");
+        all.last_mut().expect("n1").update("ready");
         for round in 1.. {
             for from in 0..nodes {
                 let to = (from + 1 + stream.below(nodes as u64 - 1) as usize) % nodes;
@@ -238,7 +238,7 @@ mod tests {
                 for record in newer {
                     all[from].put(record);
                 }
-                let requested = all[from].of(&wanted);
+                let requested = all[from].select(&wanted);
                 if !is_lost[2] {
                     for record in requested {
                         all[to].put(record);

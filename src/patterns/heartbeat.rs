@@ -67,13 +67,13 @@ impl HeartbeatMonitor {
         self.timers[node.index()].get_or_insert(now);
     }
 
-    /// The answer of `node` arrived: stops its timer.
-    pub fn answered(&mut self, node: NodeId) {
+    /// A response from `node` arrived: stops its timer.
+    pub fn stop(&mut self, node: NodeId) {
         self.timers[node.index()] = None;
     }
 
     /// Stops all timers.
-    pub fn clear_expectations(&mut self) {
+    pub fn stop_all(&mut self) {
         self.timers.fill(None);
     }
 
@@ -121,7 +121,7 @@ mod tests {
     fn an_answer_stops_the_timer() {
         let mut monitor = monitor();
         monitor.expect(PEER, at(0));
-        monitor.answered(PEER);
+        monitor.stop(PEER);
         assert!(!monitor.suspects(PEER, at(10_000)));
     }
 }

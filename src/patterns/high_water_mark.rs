@@ -37,13 +37,13 @@ impl HighWaterMark {
         self.mark
     }
 
-    /// A majority has stored the log through `decided`. Returns the new mark if it advanced.
-    pub fn advance(&mut self, decided: LogIndex) -> Option<LogIndex> {
-        if decided <= self.mark {
+    /// A majority has stored the log through `majority_index`. Returns the new mark if it advanced.
+    pub fn advance(&mut self, majority_index: LogIndex) -> Option<LogIndex> {
+        if majority_index <= self.mark {
             return None;
         }
-        self.mark = decided;
-        Some(decided)
+        self.mark = majority_index;
+        Some(majority_index)
     }
 
     /// The leader sent its mark in a message that verified this log through `verified`. Returns the new mark if it advanced.

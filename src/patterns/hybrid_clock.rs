@@ -1,4 +1,4 @@
-//! Hybrid Clock: timestamps that follow causes, and stay close to the time of day.
+//! Hybrid Clock: timestamps that respect causality, and stay close to the time of day.
 //!
 //! **Problem**: The wall clocks of two servers disagree, so a later write may get the earlier timestamp. A counter that travels
 //! with the messages orders causes and effects, but does not show the time of day: no client can read the state at ten o'clock.
@@ -24,7 +24,7 @@ use crate::kernel::time::{WallTime, nanos};
 /// The size of the counter, in the lower bits of a timestamp. If it overflows, it carries into the time, so timestamps still
 /// grow.
 const COUNTER_BITS: u32 = 16;
-const MILLISECOND: u64 = 1_000_000;
+const NANOS_PER_MILLI: u64 = 1_000_000;
 /// How far ahead a clock reserves timestamps: each reservation costs a sync.
 const RESERVED_AHEAD: Duration = Duration::from_millis(100);
 
@@ -40,7 +40,7 @@ impl HybridTime {
     #[must_use]
     pub fn at(time: WallTime) -> Self {
         let nanos = u64::try_from(time.as_nanos()).unwrap_or(0);
-        Self(nanos.div_ceil(MILLISECOND) << COUNTER_BITS)
+        Self(nanos.div_ceil(NANOS_PER_MILLI) << COUNTER_BITS)
     }
 
     /// The timestamp after this one.
@@ -52,22 +52,22 @@ impl HybridTime {
     /// The timestamp earlier by `span`, in whole milliseconds.
     #[must_use]
     pub fn minus(self, span: Duration) -> Self {
-        Self(self.0.saturating_sub((nanos(span) / MILLISECOND) << COUNTER_BITS))
+        Self(self.0.saturating_sub((nanos(span) / NANOS_PER_MILLI) << COUNTER_BITS))
     }
 
     /// The timestamp later by `span`, in whole milliseconds.
     #[must_use]
     pub fn plus(self, span: Duration) -> Self {
-        Self(self.0.saturating_add((nanos(span) / MILLISECOND) << COUNTER_BITS))
+        Self(self.0.saturating_add((nanos(span) / NANOS_PER_MILLI) << COUNTER_BITS))
     }
 
-    /// Its time.
+    /// The physical part.
     #[must_use]
     pub const fn time(self) -> WallTime {
-        WallTime::from_nanos(((self.0 >> COUNTER_BITS) * MILLISECOND) as i64)
+        WallTime::from_nanos(((self.0 >> COUNTER_BITS) * NANOS_PER_MILLI) as i64)
     }
 
-    /// Its counter.
+    /// The logical part.
     #[must_use]
     pub const fn counter(self) -> u64 {
         self.0 & ((1 << COUNTER_BITS) - 1)
@@ -88,38 +88,39 @@ impl fmt::Display for HybridTime {
 pub struct HybridClock {
     /// The greatest timestamp that it has issued or seen.
     last: HybridTime,
-    /// It may issue timestamps up to this one, which is saved on disk.
+    /// The limit for new timestamps, which is saved on disk.
     reserved: HybridTime,
 }
 
 impl HybridClock {
     /// A clock after a restart. All timestamps that it issued before were at most `reserved`.
     #[must_use]
-    pub const fn restarted(reserved: HybridTime) -> Self {
+    pub const fn restore(reserved: HybridTime) -> Self {
         Self { last: reserved, reserved }
     }
 
-    /// A clock whose timestamps are all in a log, from which it is [restored](Self::observe): it reserves nothing.
+    /// A clock that needs no reservations, because all its timestamps are in a log. After a restart, [`observe`](Self::observe)
+    /// them again.
     #[must_use]
-    pub const fn in_a_log() -> Self {
+    pub const fn without_reservations() -> Self {
         Self { last: HybridTime(0), reserved: HybridTime::MAX }
     }
 
-    /// The reservation that is due before the next timestamp: make it durable, and pass it to [`reserve`](Self::reserve).
+    /// The new limit, if the next timestamp would exceed the reserved one. Save it, then pass it to [`reserve`](Self::reserve).
     #[must_use]
-    pub fn reservation(&self, shown: WallTime) -> Option<HybridTime> {
-        let next = HybridTime::at(shown).max(self.last.next());
+    pub fn reservation(&self, wall_time: WallTime) -> Option<HybridTime> {
+        let next = HybridTime::at(wall_time).max(self.last.next());
         (next > self.reserved).then(|| next.plus(RESERVED_AHEAD))
     }
 
-    /// The reservation is durable.
+    /// Records that the reservation is durable.
     pub fn reserve(&mut self, until: HybridTime) {
         self.reserved = self.reserved.max(until);
     }
 
-    /// A new timestamp, greater than all that this clock has issued or seen. The wall clock shows `shown`.
-    pub fn now(&mut self, shown: WallTime) -> HybridTime {
-        self.last = HybridTime::at(shown).max(self.last.next());
+    /// A new timestamp, greater than all that this clock has issued or seen.
+    pub fn now(&mut self, wall_time: WallTime) -> HybridTime {
+        self.last = HybridTime::at(wall_time).max(self.last.next());
         assert!(self.last <= self.reserved, "a timestamp is reserved before it is issued");
         self.last
     }
@@ -146,7 +147,8 @@ mod tests {
 
     #[test]
     fn an_effect_is_later_than_its_cause_although_the_wall_clock_is_slow() {
-        let (mut fast, mut slow) = (HybridClock::in_a_log(), HybridClock::in_a_log());
+        let (mut fast, mut slow) =
+            (HybridClock::without_reservations(), HybridClock::without_reservations());
         let cause = fast.now(millis(50));
         slow.observe(cause);
         let effect = slow.now(millis(20));
@@ -158,8 +160,8 @@ mod tests {
 
     #[test]
     fn a_timestamp_is_never_before_the_time_that_the_clock_shows() {
-        let shown = WallTime::from_nanos(1_000_001);
-        assert_eq!(HybridTime::at(shown).time(), millis(2));
+        let wall_time = WallTime::from_nanos(1_000_001);
+        assert_eq!(HybridTime::at(wall_time).time(), millis(2));
         assert_eq!(HybridTime::at(millis(-5)), HybridTime(0));
         let (early, late) = (HybridTime::at(millis(7)), HybridTime::at(millis(9)));
         assert_eq!(early.plus(Duration::from_millis(2)), late);
@@ -168,13 +170,13 @@ mod tests {
 
     #[test]
     fn a_restarted_clock_continues_after_its_reservation() {
-        let mut clock = HybridClock::restarted(HybridTime(0));
+        let mut clock = HybridClock::restore(HybridTime(0));
         let until = clock.reservation(millis(10)).expect("nothing is reserved yet");
         clock.reserve(until);
         let last = clock.now(millis(10));
         assert_eq!(clock.reservation(millis(60)), None);
         // The wall clock was set back while the server was down.
-        let mut again = HybridClock::restarted(until);
+        let mut again = HybridClock::restore(until);
         again.reserve(again.reservation(millis(3)).expect("it is used up"));
         assert!(again.now(millis(3)) > last);
     }

@@ -17,10 +17,10 @@
 //!
 //! **Source**: Joshi (2023), ch. 15; Ongaro's dissertation (2014), §6.3.
 
-use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
 
 use crate::kernel::ids::RequestId;
+use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::nanos;
 
 /// The timestamp of a log entry, in nanoseconds. It never decreases, and is the same on all replicas.
@@ -29,13 +29,13 @@ pub struct LogTime(pub u64);
 
 /// Whether a request is new.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Arrival<R> {
-    /// New: execute it and [`record`](SessionTable::record) the result.
-    First,
-    /// A duplicate: return this result.
-    Repeat(R),
-    /// A duplicate of a request whose result the client already has.
-    Forgotten,
+pub enum RequestStatus<R> {
+    /// Execute it and [`record`](SessionTable::record) the result.
+    New,
+    /// It was executed before: return this result.
+    Duplicate(R),
+    /// A late duplicate below the floor: the client already has its result.
+    Stale,
     /// The session was never opened, or has expired.
     UnknownSession,
 }
@@ -73,14 +73,14 @@ impl<R: Clone> SessionTable<R> {
 
     /// Checks whether a request is a duplicate.
     #[must_use]
-    pub fn arrival(&self, request: RequestId) -> Arrival<R> {
+    pub fn status(&self, request: RequestId) -> RequestStatus<R> {
         let Some(session) = self.sessions.get(&request.session) else {
-            return Arrival::UnknownSession;
+            return RequestStatus::UnknownSession;
         };
         match session.results.get(&request.sequence) {
-            Some(result) => Arrival::Repeat(result.clone()),
-            None if request.sequence < session.floor => Arrival::Forgotten,
-            None => Arrival::First,
+            Some(result) => RequestStatus::Duplicate(result.clone()),
+            None if request.sequence < session.floor => RequestStatus::Stale,
+            None => RequestStatus::New,
         }
     }
 
@@ -91,9 +91,7 @@ impl<R: Clone> SessionTable<R> {
         session.last_request = now;
         session.floor = session.floor.max(floor);
         session.results.insert(request.sequence, result);
-        while session.results.first_key_value().is_some_and(|(&number, _)| number < session.floor) {
-            session.results.pop_first();
-        }
+        while session.results.pop_first_if(|&sequence| sequence < session.floor).is_some() {}
     }
 
     /// Deletes the sessions whose last request is at least `idle` older than `now`.
@@ -104,12 +102,12 @@ impl<R: Clone> SessionTable<R> {
 
     /// All sessions, in order, for a snapshot.
     pub fn sessions(&self) -> impl Iterator<Item = (u64, &Session<R>)> {
-        self.sessions.iter().map(|(&number, session)| (number, session))
+        self.sessions.iter().map(|(&id, session)| (id, session))
     }
 
     /// Restores a session from a snapshot.
-    pub fn restore(&mut self, number: u64, session: Session<R>) {
-        self.sessions.insert(number, session);
+    pub fn restore(&mut self, id: u64, session: Session<R>) {
+        self.sessions.insert(id, session);
     }
 }
 
@@ -130,9 +128,9 @@ mod tests {
     #[test]
     fn a_duplicate_gets_the_saved_result() {
         let mut table = opened();
-        assert_eq!(table.arrival(request(1)), Arrival::First);
+        assert_eq!(table.status(request(1)), RequestStatus::New);
         table.record(request(1), 1, LogTime(1), "one");
-        assert_eq!(table.arrival(request(1)), Arrival::Repeat("one"));
+        assert_eq!(table.status(request(1)), RequestStatus::Duplicate("one"));
     }
 
     #[test]
@@ -140,25 +138,25 @@ mod tests {
         let mut table = opened();
         table.record(request(1), 1, LogTime(1), "one");
         table.record(request(3), 3, LogTime(2), "three"); // number 2 was a read, which is not recorded
-        assert_eq!(table.arrival(request(1)), Arrival::Forgotten);
-        assert_eq!(table.arrival(request(2)), Arrival::Forgotten);
-        assert_eq!(table.arrival(request(3)), Arrival::Repeat("three"));
+        assert_eq!(table.status(request(1)), RequestStatus::Stale);
+        assert_eq!(table.status(request(2)), RequestStatus::Stale);
+        assert_eq!(table.status(request(3)), RequestStatus::Duplicate("three"));
     }
 
     #[test]
     fn a_client_may_have_several_requests_in_flight() {
         let mut table = opened();
         table.record(request(2), 1, LogTime(1), "two");
-        assert_eq!(table.arrival(request(1)), Arrival::First);
+        assert_eq!(table.status(request(1)), RequestStatus::New);
         table.record(request(1), 1, LogTime(1), "one");
-        assert_eq!(table.arrival(request(2)), Arrival::Repeat("two"));
+        assert_eq!(table.status(request(2)), RequestStatus::Duplicate("two"));
     }
 
     #[test]
     fn a_request_of_an_unknown_session_is_not_executed() {
         let table = opened();
         let unknown = RequestId { session: 8, sequence: 1 };
-        assert_eq!(table.arrival(unknown), Arrival::UnknownSession);
+        assert_eq!(table.status(unknown), RequestStatus::UnknownSession);
     }
 
     #[test]
@@ -166,9 +164,9 @@ mod tests {
         let mut table = opened();
         table.open(8, LogTime(90));
         table.expire(LogTime(100), Duration::from_nanos(100));
-        assert_eq!(table.arrival(request(1)), Arrival::UnknownSession);
+        assert_eq!(table.status(request(1)), RequestStatus::UnknownSession);
         let live = RequestId { session: 8, sequence: 1 };
-        assert_eq!(table.arrival(live), Arrival::First);
+        assert_eq!(table.status(live), RequestStatus::New);
     }
 
     #[test]
@@ -176,6 +174,6 @@ mod tests {
         let mut table = opened();
         table.record(request(1), 1, LogTime(1), "one");
         table.open(7, LogTime(2));
-        assert_eq!(table.arrival(request(1)), Arrival::Repeat("one"));
+        assert_eq!(table.status(request(1)), RequestStatus::Duplicate("one"));
     }
 }

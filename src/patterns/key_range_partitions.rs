@@ -1,16 +1,16 @@
 //! Key-Range Partitions: neighbouring keys are in the same partition, and a partition that grows is split.
 //!
 //! **Problem**: A hash scatters neighbours over all partitions, so a client that reads an interval of keys must ask every node.
-//! And nobody knows in advance which intervals will get most of the keys.
+//! But fixed intervals fill unevenly, because the distribution of the keys is not known in advance.
 //!
 //! **Rule**: A partition is a *range*, an interval of keys. A key is in the last range that begins at or before it. When a range
 //! has too many keys, it is split in the middle, and either half may move to another node.
 //!
 //! **Invariant**: `ownership-cover`: each key is in exactly one range, and only its owner accepts writes.
 //!
-//! **What your code must do**: Replicate each range by a log, and split it by a command in that log, so that all copies split at
-//! the same entry. Each change gives the range a new number. A request contains the number that its sender knows, and is refused
-//! if that number is out of date: the client must look up the new owner, and must not write to the old one.
+//! **What your code must do**: Replicate each range by a log, and split it by a command in that log, so that all replicas split
+//! at the same entry. Each change increments the range's *epoch*. A request contains the epoch that its sender knows, and is
+//! rejected if that epoch is stale: the client must look up the new owner, and must not write to the old one.
 //!
 //! **Source**: Joshi (2023), ch. 20; Chang et al., *Bigtable* (2006), section 5.
 
@@ -24,7 +24,7 @@ pub struct KeyInterval {
     pub first: u64,
     /// The last key, which is included.
     pub last: u64,
-    /// The number of the range, which increases with each split or move.
+    /// Increases with each split or move.
     pub epoch: Generation,
 }
 
@@ -50,7 +50,7 @@ pub struct KeyRanges {
 }
 
 impl KeyRanges {
-    /// The range of a key, if it is here.
+    /// The range that contains a key, if this node owns it.
     #[must_use]
     pub fn find(&self, key: u64) -> Option<KeyInterval> {
         let (_, range) = self.ranges.range(..=&key).next_back()?;
@@ -69,7 +69,7 @@ impl KeyRanges {
         self.ranges.remove(&first)
     }
 
-    /// Splits a range: `at` is the first key of the upper half. Returns whether there was something to split.
+    /// Splits a range: `at` is the first key of the upper half. Returns `false` if no range contains `at`, or one begins there.
     pub fn split(&mut self, at: u64) -> bool {
         let Some(whole) = self.find(at).filter(|whole| whole.first < at) else { return false };
         let epoch = whole.epoch.next();
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn both_halves_of_a_split_have_a_new_number_and_no_key_is_lost() {
+    fn both_halves_of_a_split_have_a_new_epoch_and_no_key_is_lost() {
         let mut ranges = all();
         assert!(ranges.split(50));
         let found = [0, 49, 50, 99].map(|key| ranges.find(key).expect("it is in a range"));

@@ -31,25 +31,25 @@ pub struct Timestamp {
 #[derive(Clone, Debug)]
 pub struct LamportClock {
     node: NodeId,
-    latest: u64,
+    counter: u64,
 }
 
 impl LamportClock {
     /// A new clock, at 0.
     #[must_use]
     pub const fn new(node: NodeId) -> Self {
-        Self { node, latest: 0 }
+        Self { node, counter: 0 }
     }
 
     /// Raises the counter to that of a timestamp from a message or from disk.
     pub fn observe(&mut self, seen: Timestamp) {
-        self.latest = self.latest.max(seen.counter);
+        self.counter = self.counter.max(seen.counter);
     }
 
     /// The timestamp of the next event at this node.
     pub const fn tick(&mut self) -> Timestamp {
-        self.latest += 1;
-        Timestamp { counter: self.latest, node: self.node }
+        self.counter += 1;
+        Timestamp { counter: self.counter, node: self.node }
     }
 }
 

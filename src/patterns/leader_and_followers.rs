@@ -16,7 +16,8 @@
 //!
 //! A node that lost its disk may have forgotten its votes. As a `Learner`, it does not vote until the leader readmits it.
 //!
-//! **Invariant**: `election-safety`: each generation has at most one leader. `leader-append-only`: it never overwrites its log.
+//! **Invariant**: `election-safety`: each generation has at most one leader. `leader-append-only`: a leader never overwrites
+//! its log.
 //!
 //! **What your code must do**: Write generation and vote to disk before you send them. Answer all waiting clients after a
 //! step-down.

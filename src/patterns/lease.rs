@@ -12,11 +12,11 @@
 //!   holder A    |- request --- valid --------| stops
 //! ```
 //!
-//! **Invariant**: `linearizability`, if holders answer from memory: only the present holder answers.
+//! **Invariant**: `linearizability`, if holders answer from memory: only the current holder answers.
 //!
 //! **What your code must do**: Replicate the table of leases, and take the time from log entries. Then a lease expires at the
-//! same entry on all replicas, and no lease expires while the replicas have no leader. Ask [`HeldLease::is_valid`] again after
-//! each wait. A request that is already on its way may still arrive after the lease: protect the resource by a fencing token.
+//! same entry on all replicas, and no lease expires while the replicas have no leader. Check [`HeldLease::is_valid`] again after
+//! each wait. A request in flight may still arrive after the lease has expired: protect the resource with a fencing token.
 //!
 //! **Source**: Joshi (2023), ch. 26; Gray and Cheriton, *Leases* (1989).
 
@@ -31,8 +31,8 @@ use crate::kernel::time::{LocalTime, nanos};
 pub struct Lease {
     /// The time of the holder's request, on its own clock. The grantor returns this time, and the holder counts from it.
     pub requested_at: LocalTime,
-    /// When it ends, in log time.
-    pub ends: LogTime,
+    /// When it expires, in log time.
+    pub expires_at: LogTime,
 }
 
 /// The right to a resource.
@@ -53,7 +53,7 @@ pub struct LeaseTable<H> {
     pub leases: SortedMap<H, Lease>,
     /// The rights, by resource.
     pub grants: SortedMap<u64, Grant<H>>,
-    /// The greatest token that was given.
+    /// The last token that was issued.
     pub last_token: u64,
 }
 
@@ -66,9 +66,9 @@ impl<H: Copy + Ord> LeaseTable<H> {
 
     /// Begins or renews a lease. `requested_at` is the time on the holder's clock.
     pub fn renew(&mut self, holder: H, requested_at: LocalTime, now: LogTime) {
-        let ends = LogTime(now.0 + nanos(self.length));
-        let lease = self.leases.entry(holder).or_insert(Lease { requested_at, ends });
-        *lease = Lease { requested_at: lease.requested_at.max(requested_at), ends };
+        let expires_at = LogTime(now.0 + nanos(self.length));
+        let lease = self.leases.entry(holder).or_insert(Lease { requested_at, expires_at });
+        *lease = Lease { requested_at: lease.requested_at.max(requested_at), expires_at };
     }
 
     /// Gives a free resource to a holder with a lease, under a new token.
@@ -82,20 +82,20 @@ impl<H: Copy + Ord> LeaseTable<H> {
         Some(grant)
     }
 
-    /// The holder gives a resource back. Returns whether it still had it under this token.
+    /// Releases a resource. Returns `false` if it is not held under this token.
     pub fn release(&mut self, resource: u64, token: u64) -> bool {
-        let has = self.grants.get(&resource).is_some_and(|grant| grant.token == token);
-        has && self.grants.remove(&resource).is_some()
+        let is_held = self.grants.get(&resource).is_some_and(|grant| grant.token == token);
+        is_held && self.grants.remove(&resource).is_some()
     }
 
-    /// Ends the leases that are over, and returns the resources that are free again.
+    /// Removes the expired leases, and returns the resources that are free again.
     pub fn expire(&mut self, now: LogTime) -> Vec<u64> {
-        self.leases.retain(|_, lease| now < lease.ends);
-        let is_over = |grant: &Grant<H>| !self.leases.contains_key(&grant.holder);
-        let over = self.grants.iter().filter(|(_, grant)| is_over(grant));
-        let free: Vec<u64> = over.map(|(resource, _)| *resource).collect();
-        self.grants.retain(|resource, _| !free.contains(resource));
-        free
+        self.leases.retain(|_, lease| now < lease.expires_at);
+        let is_expired = |grant: &Grant<H>| !self.leases.contains_key(&grant.holder);
+        let expired = self.grants.iter().filter(|(_, grant)| is_expired(grant));
+        let freed: Vec<u64> = expired.map(|(resource, _)| *resource).collect();
+        self.grants.retain(|resource, _| !freed.contains(resource));
+        freed
     }
 }
 
@@ -113,8 +113,8 @@ impl HeldLease {
         Self { length, requested_at: None }
     }
 
-    /// The grantor has renewed the lease, as requested at this time.
-    pub fn renewed(&mut self, requested_at: LocalTime) {
+    /// Records that the grantor has granted the renewal that was requested at `requested_at`.
+    pub fn renew(&mut self, requested_at: LocalTime) {
         self.requested_at = self.requested_at.max(Some(requested_at));
     }
 
@@ -160,8 +160,8 @@ mod tests {
     #[test]
     fn a_holder_stops_before_the_grantor_ends_its_lease() {
         let mut held = HeldLease::new(Duration::from_nanos(100));
-        held.renewed(LocalTime::from_nanos(7));
-        held.renewed(LocalTime::from_nanos(3)); // an answer that was overtaken
+        held.renew(LocalTime::from_nanos(7));
+        held.renew(LocalTime::from_nanos(3)); // an answer that was overtaken
         assert!(held.is_valid(LocalTime::from_nanos(81)));
         assert!(!held.is_valid(LocalTime::from_nanos(82))); // 7 + 3/4 of 100
     }

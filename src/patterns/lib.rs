@@ -62,7 +62,7 @@ pub struct Pattern {
     pub source: &'static str,
 }
 
-/// The text that describes a pattern.
+/// The publication that describes a pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PatternOrigin {
     /// A chapter of the book.
@@ -85,7 +85,7 @@ macro_rules! patterns {
     (@source $file:literal) => { include_str!(concat!($file, ".rs")) };
 }
 
-/// All patterns: first those of the book, by chapter, then the others. There is no other list.
+/// All patterns: first those of the book, by chapter, then the others.
 pub const PATTERNS: &[Pattern] = patterns! {
     Chapter(3), "write-ahead-log" in "write_ahead_log":
         "Writes each change to a log on disk before it is acknowledged.",
@@ -103,7 +103,7 @@ pub const PATTERNS: &[Pattern] = patterns! {
         "Shows at regular intervals that a node is alive, so that others notice a failure.",
         also "heartbeat-timeout" "keep-alive" "failure-detector" "node-down";
     Chapter(8), "majority-quorum" in "majority_quorum":
-        "Takes a decision once more than half of the nodes agree: two majorities intersect.",
+        "Makes a decision once more than half of the nodes agree: two majorities intersect.",
         also "quorum" "split-brain" "two-leaders";
     Chapter(9), "generation-clock" in "generation_clock":
         "Gives each new leader a higher number, so that nodes recognise messages of a deposed leader.",
@@ -127,7 +127,7 @@ pub const PATTERNS: &[Pattern] = patterns! {
         "Recognises a repeated request, so that it is executed once.",
         also "idempotence" "idempotency-key" "deduplication" "exactly-once" "duplicate-request" "ran-twice" "charged-twice";
     Chapter(16), "follower-reads" in "follower_reads":
-        "Serves reads from followers, within stated limits of age.",
+        "Serves reads from followers, with a stated limit on staleness.",
         also "read-replica" "stale-reads" "read-index" "stale-read" "read-your-writes";
     Chapter(17), "versioned-value" in "versioned_value":
         "Keeps old versions of each value, so that a reader sees a consistent snapshot.",
@@ -136,7 +136,7 @@ pub const PATTERNS: &[Pattern] = patterns! {
         "Distinguishes a newer version of a value from a concurrent one.",
         also "vector-clock" "dotted-version-vector" "siblings" "lost-update" "conflict";
     Chapter(19), "fixed-partitions" in "fixed_partitions":
-        "Keeps each key in its partition for ever, and moves whole partitions.",
+        "Keeps each key in its partition forever, and moves whole partitions.",
         also "sharding" "shards" "consistent-hashing" "hash-slots";
     Chapter(20), "key-range-partitions" in "key_range_partitions":
         "Keeps neighbouring keys together, and splits a range that grows.",
@@ -148,7 +148,7 @@ pub const PATTERNS: &[Pattern] = patterns! {
         "Numbers events so that a cause always comes before its effect.",
         also "logical-clock" "lamport-timestamp" "happens-before";
     Chapter(23), "hybrid-clock" in "hybrid_clock":
-        "Gives timestamps that follow causes and stay close to the time of day.",
+        "Gives timestamps that respect causality and stay close to the time of day.",
         also "hlc" "hybrid-logical-clock";
     Chapter(24), "clock-bound-wait" in "clock_bound_wait":
         "Hides a result until its timestamp has passed on every clock.",

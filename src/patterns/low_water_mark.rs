@@ -32,13 +32,13 @@ pub struct Boundary {
 pub struct LowWaterMark(LogIndex);
 
 impl LowWaterMark {
-    /// A snapshot at `index` is durable. Snapshots older than the newest are ignored.
-    pub fn snapshot_is_durable(&mut self, index: LogIndex) {
+    /// Advances the mark to `index`, once the snapshot at this index is durable. The mark never decreases.
+    pub fn advance(&mut self, index: LogIndex) {
         self.0 = self.0.max(index);
     }
 
     /// The number of segments that can be deleted, given the last index of each segment, oldest first.
-    pub fn removable(&self, last_indices: impl IntoIterator<Item = LogIndex>) -> usize {
+    pub fn removable_segments(&self, last_indices: impl IntoIterator<Item = LogIndex>) -> usize {
         last_indices.into_iter().take_while(|&last| last <= self.0).count()
     }
 }
@@ -51,9 +51,9 @@ mod tests {
     fn removable(snapshots: &[u64]) -> usize {
         let mut mark = LowWaterMark::default();
         for &index in snapshots {
-            mark.snapshot_is_durable(LogIndex(index));
+            mark.advance(LogIndex(index));
         }
-        mark.removable([5, 9, 12].map(LogIndex))
+        mark.removable_segments([5, 9, 12].map(LogIndex))
     }
 
     #[test]

@@ -15,9 +15,8 @@
 //! **Source**: Joshi (2023), ch. 8; joint consensus: Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm*
 //! (2014), §6. `VoteResult` is that of etcd's `quorum` package.
 
-use crate::kernel::sorted::SortedSet;
-
 use crate::kernel::ids::NodeId;
+use crate::kernel::sorted::SortedSet;
 
 /// The reply of a member to a request for its vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,11 +79,11 @@ impl Voters {
         let shared = self.members.iter().filter(|&&node| others.contains(node)).count();
         // The number of shared nodes in a majority that has as few of them as possible.
         let shared_min =
-            |of: &Self| majority(of.members.len()).saturating_sub(of.members.len() - shared);
+            |set: &Self| majority(set.members.len()).saturating_sub(set.members.len() - shared);
         shared_min(self) + shared_min(others) > shared
     }
 
-    /// Counts the votes. An empty set grants nothing.
+    /// Counts the votes. With no members, the vote is lost.
     #[must_use]
     pub fn tally(&self, reply: impl Fn(NodeId) -> VoteReply) -> VoteResult {
         let count = |wanted| self.members.iter().filter(|&&node| reply(node) == wanted).count();
@@ -98,19 +97,20 @@ impl Voters {
         }
     }
 
-    /// The highest position that a majority has reached: the (n/2 + 1)-th largest; `None` without members.
+    /// The highest position that a majority has reached: the (n/2 + 1)-th largest; `None` without members. In etcd, this is
+    /// `CommittedIndex`.
     ///
     /// This runs at each acknowledgement, so it allocates only if there are more than eight members.
     #[must_use]
-    pub fn decided<P: Ord + Copy>(&self, position: impl Fn(NodeId) -> P) -> Option<P> {
+    pub fn quorum_position<P: Ord + Copy>(&self, position: impl Fn(NodeId) -> P) -> Option<P> {
         let count = self.members.len();
         let first = position(*self.members.first()?);
-        let (mut few, mut many) = ([first; 8], Vec::new());
-        let positions = if count <= few.len() {
-            &mut few[..count]
+        let (mut inline, mut heap) = ([first; 8], Vec::new());
+        let positions = if count <= inline.len() {
+            &mut inline[..count]
         } else {
-            many.resize(count, first);
-            &mut many[..]
+            heap.resize(count, first);
+            &mut heap[..]
         };
         for (slot, &node) in positions.iter_mut().zip(&self.members).skip(1) {
             *slot = position(node);
@@ -130,7 +130,7 @@ pub struct JointQuorum {
 }
 
 impl JointQuorum {
-    /// The voters outside a change.
+    /// The voters while no change is in progress.
     #[must_use]
     pub const fn simple(members: Voters) -> Self {
         Self { incoming: members, outgoing: None }
@@ -176,19 +176,22 @@ impl JointQuorum {
 
     /// The highest position that a majority of each set has reached.
     #[must_use]
-    pub fn decided<P: Ord + Copy>(&self, position: impl Fn(NodeId) -> P + Copy) -> Option<P> {
-        let incoming = self.incoming.decided(position)?;
+    pub fn quorum_position<P: Ord + Copy>(
+        &self,
+        position: impl Fn(NodeId) -> P + Copy,
+    ) -> Option<P> {
+        let incoming = self.incoming.quorum_position(position)?;
         match &self.outgoing {
             None => Some(incoming),
-            Some(old) => old.decided(position).map(|outgoing| outgoing.min(incoming)),
+            Some(old) => old.quorum_position(position).map(|outgoing| outgoing.min(incoming)),
         }
     }
 
-    /// Removes the members for which `counts` is false. Only a system without this pattern needs this, to count reachable nodes.
+    /// A copy with only the members for which `is_counted` holds. Only ablations use it, to count just the reachable nodes.
     #[must_use]
-    pub fn among(&self, counts: impl Fn(NodeId) -> bool) -> Self {
+    pub fn filtered(&self, is_counted: impl Fn(NodeId) -> bool) -> Self {
         let keep = |set: &Voters| Voters {
-            members: set.members.iter().copied().filter(|&node| counts(node)).collect(),
+            members: set.members.iter().copied().filter(|&node| is_counted(node)).collect(),
         };
         Self { incoming: keep(&self.incoming), outgoing: self.outgoing.as_ref().map(keep) }
     }
@@ -236,11 +239,11 @@ mod tests {
     #[test]
     fn a_position_is_decided_when_a_majority_has_reached_it() {
         let at = |positions: &'static [u64]| move |node: NodeId| positions[node.index()];
-        assert_eq!(nodes(&[0, 1, 2]).decided(at(&[9, 5, 1])), Some(5));
-        assert_eq!(nodes(&[0, 1, 2, 3]).decided(at(&[9, 8, 5, 1])), Some(5)); // three of four have 5
-        assert_eq!(nodes(&[0, 1, 2, 3, 4]).decided(at(&[9, 9, 1, 1, 1])), Some(1));
+        assert_eq!(nodes(&[0, 1, 2]).quorum_position(at(&[9, 5, 1])), Some(5));
+        assert_eq!(nodes(&[0, 1, 2, 3]).quorum_position(at(&[9, 8, 5, 1])), Some(5)); // three of four have 5
+        assert_eq!(nodes(&[0, 1, 2, 3, 4]).quorum_position(at(&[9, 9, 1, 1, 1])), Some(1));
         let many: Vec<u32> = (0..20).collect();
-        assert_eq!(nodes(&many).decided(|node| node.0), Some(9)); // 9 to 19 are eleven of twenty
+        assert_eq!(nodes(&many).quorum_position(|node| node.0), Some(9)); // 9 to 19 are eleven of twenty
     }
 
     #[test]
@@ -253,7 +256,7 @@ mod tests {
     #[test]
     fn an_empty_set_decides_nothing() {
         assert_eq!(nodes(&[]).tally(granted_by(&[])), VoteResult::Lost);
-        assert_eq!(nodes(&[]).decided(|_| 7), None);
+        assert_eq!(nodes(&[]).quorum_position(|_| 7), None);
     }
 
     #[test]
@@ -261,7 +264,7 @@ mod tests {
         let joint = JointQuorum::joint(nodes(&[2, 3, 4]), nodes(&[0, 1, 2]));
         assert_eq!(joint.tally(granted_by(&[2, 3, 4])), VoteResult::Pending);
         assert_eq!(joint.tally(granted_by(&[1, 2, 3])), VoteResult::Won);
-        assert_eq!(joint.decided(|node| [1, 1, 9, 9, 9][node.index()]), Some(1));
+        assert_eq!(joint.quorum_position(|node| [1, 1, 9, 9, 9][node.index()]), Some(1));
         assert_eq!(joint.members().count(), 5);
     }
 

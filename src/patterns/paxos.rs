@@ -17,9 +17,8 @@
 //!
 //! **Source**: Lamport, *Paxos Made Simple*, 2001, section 2; Joshi (2023), ch. 11.
 
-use crate::kernel::sorted::SortedSet;
-
 use crate::kernel::ids::NodeId;
+use crate::kernel::sorted::SortedSet;
 use crate::majority_quorum::majority;
 
 /// The number of an attempt. The node breaks ties, so no two nodes share a number. The default is lower than all others.
@@ -124,23 +123,24 @@ impl<V: Clone> Proposer<V> {
     }
 
     /// An acceptor promised this ballot, and returned its last accepted proposal.
-    pub fn promised(&mut self, by: NodeId, accepted: Option<&Proposal<V>>) {
-        let highest = self.highest.as_ref().map(|known| known.ballot);
-        if let Some(accepted) = accepted.filter(|it| Some(it.ballot) > highest) {
+    pub fn on_promise(&mut self, acceptor: NodeId, accepted: Option<&Proposal<V>>) {
+        let highest = self.highest.as_ref().map(|proposal| proposal.ballot);
+        if let Some(accepted) = accepted.filter(|proposal| Some(proposal.ballot) > highest) {
             self.highest = Some(accepted.clone());
         }
-        self.promised_by.insert(by);
+        self.promised_by.insert(acceptor);
     }
 
-    /// The value to propose: one that may have been chosen, or else `own`. `None` without a majority of promises.
-    pub fn value(&self, own: impl FnOnce() -> V) -> Option<V> {
+    /// The value to propose: one that may have been chosen, or else `own_value`. `None` without a majority of promises.
+    pub fn value(&self, own_value: impl FnOnce() -> V) -> Option<V> {
         let is_ready = self.promised_by.len() >= self.majority;
-        is_ready.then(|| self.highest.as_ref().map_or_else(own, |highest| highest.value.clone()))
+        is_ready
+            .then(|| self.highest.as_ref().map_or_else(own_value, |highest| highest.value.clone()))
     }
 
     /// An acceptor accepted the value in this ballot.
-    pub fn accepted(&mut self, by: NodeId) {
-        self.accepted_by.insert(by);
+    pub fn on_accepted(&mut self, acceptor: NodeId) {
+        self.accepted_by.insert(acceptor);
     }
 
     /// Whether the value is chosen.
@@ -190,15 +190,15 @@ mod tests {
     #[test]
     fn a_proposer_adopts_the_value_with_the_highest_ballot() {
         let mut proposer = Proposer::new(5);
-        proposer.promised(A, Some(&proposal(ballot(3, B), 'b')));
-        proposer.promised(A, Some(&proposal(ballot(3, B), 'b')));
-        proposer.promised(B, None);
+        proposer.on_promise(A, Some(&proposal(ballot(3, B), 'b')));
+        proposer.on_promise(A, Some(&proposal(ballot(3, B), 'b')));
+        proposer.on_promise(B, None);
         assert_eq!(proposer.value(|| 'o'), None, "a promise that arrives twice counts once");
-        proposer.promised(C, Some(&proposal(ballot(2, C), 'c')));
+        proposer.on_promise(C, Some(&proposal(ballot(2, C), 'c')));
         assert_eq!(proposer.value(|| 'o'), Some('b'));
         let mut free = Proposer::new(3);
-        free.promised(A, None);
-        free.promised(B, None);
+        free.on_promise(A, None);
+        free.on_promise(B, None);
         assert_eq!(free.value(|| 'o'), Some('o'));
     }
 
@@ -210,13 +210,13 @@ mod tests {
         for node in [A, B] {
             let accepted = acceptors[node.index()].accept(proposal(ballot(1, A), 'a'));
             assert_eq!(accepted, Ok(()));
-            first.accepted(node);
+            first.on_accepted(node);
         }
         assert!(first.is_chosen(), "now A crashes");
         let mut second = Proposer::new(3);
         for node in [B, C] {
             let accepted = acceptors[node.index()].prepare(ballot(1, C)).expect("C outbids A");
-            second.promised(node, accepted);
+            second.on_promise(node, accepted);
         }
         assert_eq!(second.value(|| 'c'), Some('a'));
     }

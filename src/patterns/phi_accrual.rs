@@ -24,8 +24,7 @@ use crate::kernel::time::LocalTime;
 
 /// The number of intervals in the mean.
 const WINDOW: usize = 100;
-/// ln 10, in thousandths.
-const LN_10: u128 = 2_303;
+const LN_10_THOUSANDTHS: u128 = 2_303;
 
 /// The failure detector for one node.
 #[derive(Clone, Debug)]
@@ -34,34 +33,39 @@ pub struct PhiAccrual {
     /// The last intervals, oldest first.
     intervals: VecDeque<Duration>,
     sum: Duration,
-    last: LocalTime,
+    last_heartbeat: LocalTime,
 }
 
 impl PhiAccrual {
     /// A detector that suspects the node above phi = `threshold`. It starts with `estimate` as the mean interval.
     #[must_use]
     pub fn new(threshold: u64, estimate: Duration, now: LocalTime) -> Self {
-        assert!(!estimate.is_zero(), "heartbeats take time");
-        Self { threshold, intervals: VecDeque::from([estimate]), sum: estimate, last: now }
+        assert!(!estimate.is_zero(), "the estimated interval is positive");
+        Self {
+            threshold,
+            intervals: VecDeque::from([estimate]),
+            sum: estimate,
+            last_heartbeat: now,
+        }
     }
 
-    /// A heartbeat arrived.
+    /// Records a heartbeat.
     ///
-    /// An interval is capped at the longest trusted silence. So one outage does not make the detector too patient, but a node
-    /// that has become slower for good is trusted again after a while.
-    pub fn received(&mut self, now: LocalTime) {
-        let interval = now.since(self.last).min(self.longest_trusted());
+    /// The interval is capped at the current timeout. So one outage raises the mean only a little, but a node that has become
+    /// permanently slower is trusted again after a while.
+    pub fn on_heartbeat(&mut self, now: LocalTime) {
+        let interval = now.since(self.last_heartbeat).min(self.timeout());
         self.intervals.push_back(interval);
         self.sum += interval;
         if self.intervals.len() > WINDOW {
-            self.sum -= self.intervals.pop_front().expect("it has more than one");
+            self.sum -= self.intervals.pop_front().expect("the window is full");
         }
-        self.last = now;
+        self.last_heartbeat = now;
     }
 
     /// The silence at which phi reaches the threshold.
-    fn longest_trusted(&self) -> Duration {
-        let nanos = u128::from(self.threshold) * self.mean_nanos() * LN_10 / 1_000;
+    fn timeout(&self) -> Duration {
+        let nanos = u128::from(self.threshold) * self.mean_nanos() * LN_10_THOUSANDTHS / 1_000;
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
@@ -73,8 +77,8 @@ impl PhiAccrual {
     /// The suspicion level, in thousandths of phi.
     #[must_use]
     pub fn phi(&self, now: LocalTime) -> u64 {
-        let silence = now.since(self.last).as_nanos();
-        (silence * 1_000_000 / (self.mean_nanos() * LN_10)) as u64
+        let silence = now.since(self.last_heartbeat).as_nanos();
+        (silence * 1_000_000 / (self.mean_nanos() * LN_10_THOUSANDTHS)) as u64
     }
 
     /// Whether phi exceeds the threshold.
@@ -98,7 +102,7 @@ mod tests {
         let mut now = 0;
         for interval in intervals.iter().cycle().take(times) {
             now += interval;
-            detector.received(at(now));
+            detector.on_heartbeat(at(now));
         }
         (detector, now)
     }
@@ -124,7 +128,7 @@ mod tests {
     #[test]
     fn one_outage_does_not_raise_the_timeout() {
         let (mut detector, now) = after(&[100], 50);
-        detector.received(at(now + 60_000));
+        detector.on_heartbeat(at(now + 60_000));
         assert!(detector.suspects(at(now + 62_500)));
     }
 
@@ -134,7 +138,7 @@ mod tests {
         assert!(detector.suspects(at(now + 2_000)));
         for _ in 0..20 {
             now += 2_000;
-            detector.received(at(now));
+            detector.on_heartbeat(at(now));
         }
         assert!(!detector.suspects(at(now + 2_000)));
     }

@@ -4,7 +4,7 @@
 //!
 //! **Rule**: Each log entry has an index, and the generation of the leader that created it. When the leader sends new entries, it
 //! adds the index and generation of the entry *before* them. A follower rejects the message if its own log does not have that
-//! previous entry, and the leader tries again with earlier entries. If an existing entry *conflicts* with a new one (same index,
+//! previous entry, and the leader retries with earlier entries. If an existing entry *conflicts* with a new one (same index,
 //! other generation), the follower truncates its log from there on. It never truncates without a conflict: a delayed message may
 //! contain only entries that the follower already has.
 //!
@@ -61,8 +61,8 @@ pub struct AcceptedEntries {
 /// The entries were rejected, because this log does not have the previous entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mismatch {
-    /// The highest index up to which the logs may match.
-    pub may_agree: LogIndex,
+    /// The highest index up to which the logs may match: the leader retries after it.
+    pub hint: LogIndex,
 }
 
 /// The log of one replica, in memory.
@@ -130,7 +130,7 @@ impl<C> ReplicatedLog<C> {
     }
 
     /// At most `count` entries from `index` on, with their indices. Deleted entries are skipped.
-    pub fn from(
+    pub fn entries_from(
         &self,
         index: LogIndex,
         count: usize,
@@ -157,16 +157,16 @@ impl<C> ReplicatedLog<C> {
             return Ok(());
         }
         let Some(generation) = self.generation_at(previous.index) else {
-            return Err(Mismatch { may_agree: self.last_index() });
+            return Err(Mismatch { hint: self.last_index() });
         };
         if generation == previous.generation {
             return Ok(());
         }
-        let mut may_agree = previous.index.previous();
-        while may_agree > self.base.index && self.generation_at(may_agree) == Some(generation) {
-            may_agree = may_agree.previous();
+        let mut hint = previous.index.previous();
+        while hint > self.base.index && self.generation_at(hint) == Some(generation) {
+            hint = hint.previous();
         }
-        Err(Mismatch { may_agree: may_agree.max(self.base.index) })
+        Err(Mismatch { hint: hint.max(self.base.index) })
     }
 
     /// Truncates the log: removes the entries from `from` on.
@@ -188,22 +188,24 @@ impl<C: Clone> ReplicatedLog<C> {
     pub fn accept(&mut self, previous: Position, entries: &[LogEntry<C>]) -> AcceptedEntries {
         let verified = LogIndex(previous.index.0 + entries.len() as u64);
         let first = previous.index.next();
-        let is_known = |nth: usize| {
-            let index = LogIndex(first.0 + nth as u64);
-            index <= self.base.index || self.generation_at(index) == Some(entries[nth].generation)
+        let is_present = |offset: usize| {
+            let index = LogIndex(first.0 + offset as u64);
+            index <= self.base.index
+                || self.generation_at(index) == Some(entries[offset].generation)
         };
-        let new = (0..entries.len()).find(|&nth| !is_known(nth)).unwrap_or(entries.len());
-        if new == entries.len() {
+        let first_new =
+            (0..entries.len()).find(|&offset| !is_present(offset)).unwrap_or(entries.len());
+        if first_new == entries.len() {
             let new_from = self.last_index().next();
             return AcceptedEntries { truncated_from: None, new_from, verified };
         }
-        let new_from = LogIndex(first.0 + new as u64);
+        let new_from = LogIndex(first.0 + first_new as u64);
         assert!(new_from <= self.last_index().next(), "accepted entries leave no gap");
         let truncated_from = (new_from <= self.last_index()).then_some(new_from);
         if let Some(from) = truncated_from {
             self.truncate_from(from);
         }
-        self.entries.extend(entries[new..].iter().cloned());
+        self.entries.extend(entries[first_new..].iter().cloned());
         AcceptedEntries { truncated_from, new_from, verified }
     }
 }
@@ -232,14 +234,14 @@ mod tests {
 
     #[test]
     fn a_gap_is_rejected() {
-        assert_eq!(log(&[1, 1]).check(at(3, 1)), Err(Mismatch { may_agree: LogIndex(2) }));
+        assert_eq!(log(&[1, 1]).check(at(3, 1)), Err(Mismatch { hint: LogIndex(2) }));
     }
 
     #[test]
     fn a_conflict_skips_the_whole_generation() {
         // Raft §5.3: the follower's entries of generation 2 are at 2, 3 and 4; the leader has 3 at index 4.
         let conflict = log(&[1, 2, 2, 2]).check(at(4, 3));
-        assert_eq!(conflict, Err(Mismatch { may_agree: LogIndex(1) }));
+        assert_eq!(conflict, Err(Mismatch { hint: LogIndex(1) }));
     }
 
     #[test]
@@ -285,7 +287,7 @@ mod tests {
         let mut log = log(&[1, 2]);
         log.discard_through(LogIndex(2));
         assert_eq!(log.last(), at(2, 2));
-        assert_eq!(log.check(at(2, 1)), Err(Mismatch { may_agree: LogIndex(2) }));
+        assert_eq!(log.check(at(2, 1)), Err(Mismatch { hint: LogIndex(2) }));
     }
 
     #[test]

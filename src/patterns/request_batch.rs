@@ -39,8 +39,8 @@ pub enum SendTime {
     Now,
     /// After this time, unless the batch fills up before: set a timer.
     After(Duration),
-    /// When the timer fires: it is already set.
-    Waiting,
+    /// When the timer fires, which an earlier request has set.
+    OnTimer,
 }
 
 /// A batch of requests.
@@ -66,7 +66,7 @@ impl<T> RequestBatch<T> {
         } else if self.items.len() == 1 {
             SendTime::After(self.limits.linger)
         } else {
-            SendTime::Waiting
+            SendTime::OnTimer
         }
     }
 
@@ -101,7 +101,7 @@ mod tests {
     fn the_first_request_sets_the_timer() {
         let mut batch = batch();
         assert_eq!(batch.add(1, Pipe::Busy), SendTime::After(LINGER));
-        assert_eq!(batch.add(2, Pipe::Busy), SendTime::Waiting);
+        assert_eq!(batch.add(2, Pipe::Busy), SendTime::OnTimer);
         assert_eq!(batch.add(3, Pipe::Busy), SendTime::Now);
         assert_eq!(batch.take(), [1, 2, 3]);
         assert!(batch.is_empty());

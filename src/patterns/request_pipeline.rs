@@ -9,8 +9,8 @@
 //! **Invariant**: `bounded-resources`: at most a window of requests is in flight. Requests are processed in order, because the
 //! receiver rejects a request after a gap.
 //!
-//! **What your code must do**: Match responses to requests by their log index, not by their order of arrival. Start again with a
-//! probe in each new generation. Send a message now and then even if the window is full, because responses may be lost.
+//! **What your code must do**: Match responses to requests by their log index, not by their order of arrival. Begin each new
+//! generation with a probe. Send a message periodically even if the window is full, because responses may be lost.
 //!
 //! **Source**: Joshi (2023), ch. 32; for Raft: Ongaro's dissertation (2014), §10.2.2.
 
@@ -57,7 +57,7 @@ impl RequestPipeline {
     }
 
     /// A request was sent, whose last entry is `last`.
-    pub fn sent(&mut self, last: LogIndex) {
+    pub fn on_sent(&mut self, last: LogIndex) {
         match &mut self.mode {
             Mode::Probing { in_flight } => *in_flight += 1,
             Mode::Streaming(in_flight) => {
@@ -68,7 +68,7 @@ impl RequestPipeline {
     }
 
     /// The receiver acknowledged the log through `through`.
-    pub fn accepted(&mut self, through: LogIndex) {
+    pub fn on_acknowledged(&mut self, through: LogIndex) {
         match &mut self.mode {
             Mode::Probing { .. } => self.mode = Mode::Streaming(VecDeque::new()),
             Mode::Streaming(in_flight) => {
@@ -80,7 +80,7 @@ impl RequestPipeline {
     }
 
     /// A request was rejected, or the receiver's state is unknown: starts probing.
-    pub fn go_back(&mut self) {
+    pub fn become_probe(&mut self) {
         self.mode = Mode::Probing { in_flight: 0 };
     }
 }
@@ -91,7 +91,7 @@ mod tests {
 
     fn streaming() -> RequestPipeline {
         let mut pipeline = RequestPipeline::new(3);
-        pipeline.accepted(LogIndex(0));
+        pipeline.on_acknowledged(LogIndex(0));
         pipeline
     }
 
@@ -99,9 +99,9 @@ mod tests {
     fn only_one_probe_is_in_flight() {
         let mut pipeline = RequestPipeline::new(3);
         assert!(pipeline.has_room());
-        pipeline.sent(LogIndex(1));
+        pipeline.on_sent(LogIndex(1));
         assert!(!pipeline.has_room());
-        pipeline.accepted(LogIndex(1));
+        pipeline.on_acknowledged(LogIndex(1));
         assert!(pipeline.is_streaming());
     }
 
@@ -110,24 +110,24 @@ mod tests {
         let mut pipeline = streaming();
         for last in [1, 5, 9] {
             assert!(pipeline.has_room());
-            pipeline.sent(LogIndex(last));
+            pipeline.on_sent(LogIndex(last));
         }
         assert!(!pipeline.has_room());
-        pipeline.accepted(LogIndex(5)); // acknowledges the first two, though the first response was lost
-        pipeline.sent(LogIndex(10));
+        pipeline.on_acknowledged(LogIndex(5)); // acknowledges the first two, though the first response was lost
+        pipeline.on_sent(LogIndex(10));
         assert!(pipeline.has_room());
-        pipeline.sent(LogIndex(11));
+        pipeline.on_sent(LogIndex(11));
         assert!(!pipeline.has_room());
     }
 
     #[test]
     fn a_rejection_returns_to_probing() {
         let mut pipeline = streaming();
-        pipeline.sent(LogIndex(1));
-        pipeline.sent(LogIndex(2));
-        pipeline.go_back();
+        pipeline.on_sent(LogIndex(1));
+        pipeline.on_sent(LogIndex(2));
+        pipeline.become_probe();
         assert!(!pipeline.is_streaming());
-        pipeline.sent(LogIndex(1));
+        pipeline.on_sent(LogIndex(1));
         assert!(!pipeline.has_room());
     }
 }

@@ -7,14 +7,14 @@
 //! log, the key is the index *and* the generation of the entry: after a change of leader, another command may be committed at the
 //! same index.
 //!
-//! **Invariant**: `durability`: no client gets a success too early. Each request is completed once, by its own entry.
+//! **Invariant**: `durability`: no request is acknowledged before it is committed. Each request is completed once, by its own
+//! entry.
 //!
 //! **What your code must do**: Answer an expired or failed request with *unknown*, not *failed*: it may still take effect.
 //!
 //! **Source**: Joshi (2023), ch. 14.
 
 use crate::kernel::sorted::{SortedMap, SortedSet};
-
 use crate::kernel::time::LocalTime;
 
 /// The pending requests, by key.

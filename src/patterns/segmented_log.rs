@@ -101,8 +101,8 @@ impl SegmentedLog {
     /// If there is no segment, or a gap between two.
     #[must_use]
     pub fn new(segments: Vec<Segment>, segment_bytes_max: u64) -> Self {
-        let is_chain = |two: &[Segment]| two[1].first() == two[0].last().next();
-        assert!(segments.windows(2).all(is_chain), "segments follow each other without gaps");
+        let is_contiguous = |pair: &[Segment]| pair[1].first() == pair[0].last().next();
+        assert!(segments.windows(2).all(is_contiguous), "segments follow each other without gaps");
         let last = segments.last().expect("a log has at least one segment");
         let tail = last.tail_at(last.last());
         Self { segments, segment_bytes_max, tail }
@@ -127,7 +127,7 @@ impl SegmentedLog {
     }
 
     /// Whether a record of `record_bytes` needs a new segment, if `pending_bytes` are still to be appended before it. A record
-    /// never spans segments; one that is too large gets a segment for itself.
+    /// never spans segments; one that is too large gets its own segment.
     #[must_use]
     pub fn must_roll(&self, pending_bytes: u64, record_bytes: u64) -> bool {
         let bytes = self.active().bytes + pending_bytes;
@@ -166,8 +166,8 @@ impl SegmentedLog {
             self.segments[0].first() <= from && from <= self.tail.index,
             "{from} is in the log"
         );
-        let kept = self.segments.partition_point(|segment| segment.first() <= from);
-        let removed = self.segments.split_off(kept).into_iter().rev().collect();
+        let retained = self.segments.partition_point(|segment| segment.first() <= from);
+        let removed = self.segments.split_off(retained).into_iter().rev().collect();
         let active = self.segments.last_mut().expect("the first segment begins before `from`");
         active.bytes = active.offset_of(from);
         active.slots.truncate((from.0 - active.first().0) as usize);
@@ -191,8 +191,9 @@ impl SegmentedLog {
         if index < before.index || index > self.tail.index {
             return None;
         }
-        let segment = self.segments.iter().rev().find(|s| s.header.previous.index < index);
-        Some(segment.map_or(before.generation, |s| s.tail_at(index).generation))
+        let segment =
+            self.segments.iter().rev().find(|segment| segment.header.previous.index < index);
+        Some(segment.map_or(before.generation, |segment| segment.tail_at(index).generation))
     }
 }
 

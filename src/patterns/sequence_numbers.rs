@@ -16,11 +16,11 @@
 //! **Source**: Reed, *Naming and Synchronization in a Decentralized Computer System*, 1978 (versions with times); O'Neil et al.,
 //! *The Log-Structured Merge-Tree*, Acta Informatica 33, 1996. `LevelDB` and `RocksDB` call it sequence number too.
 
-use crate::kernel::sorted::SortedMap;
 use std::cmp::Reverse;
 use std::ops::Bound;
 
 use crate::kernel::ids::LogIndex;
+use crate::kernel::sorted::SortedMap;
 
 /// One version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,14 +41,17 @@ impl<'a> KeyVersion<'a> {
     }
 }
 
-/// A value, or a tombstone.
-type Content = Option<Box<[u8]>>;
+/// `None` is a tombstone.
+type StoredValue = Option<Box<[u8]>>;
+
+/// The bytes that [`Memtable::bytes`] counts for each version, besides its key and value.
+const VERSION_OVERHEAD_BYTES: usize = 16;
 
 /// The memtable: the newest versions, sorted in memory, until they are flushed to a file together.
 #[derive(Clone, Debug, Default)]
 pub struct Memtable {
     /// The versions of each key, oldest first.
-    keys: SortedMap<Box<[u8]>, Vec<(LogIndex, Content)>>,
+    keys: SortedMap<Box<[u8]>, Vec<(LogIndex, StoredValue)>>,
     bytes: usize,
     newest: LogIndex,
 }
@@ -62,11 +65,11 @@ impl Memtable {
         let KeyVersion { key, sequence, value } = version;
         assert!(sequence >= self.newest, "changes are inserted in order");
         self.newest = sequence;
-        self.bytes += key.len() + value.map_or(0, <[u8]>::len) + 16;
-        let content = (sequence, value.map(Box::from));
+        self.bytes += key.len() + value.map_or(0, <[u8]>::len) + VERSION_OVERHEAD_BYTES;
+        let entry = (sequence, value.map(Box::from));
         match self.keys.get_mut(key) {
-            Some(versions) => versions.push(content),
-            None => drop(self.keys.insert(Box::from(key), vec![content])),
+            Some(versions) => versions.push(entry),
+            None => drop(self.keys.insert(Box::from(key), vec![entry])),
         }
     }
 

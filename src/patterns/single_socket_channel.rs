@@ -5,17 +5,16 @@
 //! different log from its leader's.
 //!
 //! **Rule**: The leader has one connection to each follower, and sends everything over it, heartbeats too. Its messages
-//! (*frames*) are numbered, and the receiver takes them in this order. If a frame is not acknowledged in time, the connection is
-//! broken: the sender opens another one with a higher *epoch*, finds out which log entries the receiver has, and continues from
-//! there. Frames of older epochs are rejected.
+//! (*frames*) are numbered, and the receiver delivers them in this order. If a frame is not acknowledged in time, the connection
+//! is broken: the sender opens another one with a higher *epoch*, finds out which log entries the receiver has, and continues
+//! from there. Frames of older epochs are rejected.
 //!
-//! **Invariant**: `ordered-channel`: the receiver takes frames in the order in which they were sent, without a gap. So the
-//! follower's log is a prefix of the leader's (`log-matching`), and an acknowledgement also covers everything that was sent
-//! before.
+//! **Invariant**: `ordered-channel`: the receiver delivers frames in the order of sending, without a gap. So the follower's log
+//! is a prefix of the leader's (`log-matching`), and an acknowledgement also covers everything that was sent before.
 //!
-//! **What your code must do**: Never use an epoch twice. The receiver saves a new epoch before it takes the first frame: copies
-//! of old frames may arrive after a restart. Use the first frame to find the last entry that both logs share. Send heartbeats, so
-//! that a broken connection is noticed.
+//! **What your code must do**: Never use an epoch twice. The receiver saves a new epoch before it delivers the first frame:
+//! copies of old frames may arrive after a restart. Use the first frame to find the last entry that both logs share. Send
+//! heartbeats, so that a broken connection is noticed.
 //!
 //! **Source**: Joshi (2023), ch. 30. Zab, the protocol of ZooKeeper, relies on such channels: Junqueira, Reed and Serafini
 //! (2011), section III.
@@ -28,7 +27,7 @@ use crate::kernel::time::LocalTime;
 /// One message on a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Frame<T> {
-    /// The number of the connection.
+    /// The id of the connection, higher for each new one.
     pub epoch: u64,
     /// The number of the frame on its connection: 1, 2, 3 ...
     pub sequence: u64,
@@ -53,7 +52,7 @@ impl ChannelSender {
         Self { epoch, sent: 0, acknowledged: 0, waiting_since: LocalTime::ZERO }
     }
 
-    /// The next frame.
+    /// Wraps `content` in the next frame.
     pub fn send<T>(&mut self, content: T, now: LocalTime) -> Frame<T> {
         if self.in_flight() == 0 {
             self.waiting_since = now;
@@ -62,15 +61,15 @@ impl ChannelSender {
         Frame { epoch: self.epoch, sequence: self.sent, content }
     }
 
-    /// The receiver took all frames through `sequence`. Returns whether the acknowledgement belongs to this connection.
-    pub fn acknowledged(&mut self, epoch: u64, sequence: u64, now: LocalTime) -> bool {
+    /// Records an acknowledgement of all frames through `sequence`. Returns whether it belongs to this connection.
+    pub fn on_ack(&mut self, epoch: u64, sequence: u64, now: LocalTime) -> bool {
         if epoch == self.epoch && sequence > self.acknowledged {
             (self.acknowledged, self.waiting_since) = (sequence, now);
         }
         epoch == self.epoch
     }
 
-    /// How many frames were not acknowledged yet.
+    /// The number of unacknowledged frames.
     #[must_use]
     pub const fn in_flight(&self) -> u64 {
         self.sent - self.acknowledged
@@ -87,40 +86,39 @@ impl ChannelSender {
 #[derive(Clone, Debug)]
 pub struct ChannelReceiver<T> {
     epoch: u64,
-    /// The next frame to take; `None` if the connection is from before a restart.
+    /// The next frame to deliver; `None` if the connection is from before a restart.
     next: Option<u64>,
-    /// Frames that overtook others.
-    early: SortedMap<u64, T>,
+    out_of_order: SortedMap<u64, T>,
 }
 
 impl<T> ChannelReceiver<T> {
     /// A receiver that refuses all connections through this epoch.
     #[must_use]
     pub const fn after(epoch: u64) -> Self {
-        Self { epoch, next: None, early: SortedMap::new() }
+        Self { epoch, next: None, out_of_order: SortedMap::new() }
     }
 
-    /// The newest connection.
+    /// The epoch of the newest connection.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// A frame arrived. Returns the frames that are due now, in order.
+    /// Buffers a frame, and returns those that can now be delivered, in order.
     pub fn receive(&mut self, frame: Frame<T>) -> Vec<Frame<T>> {
         if frame.epoch > self.epoch {
-            *self = Self { epoch: frame.epoch, next: Some(1), early: SortedMap::new() };
+            *self = Self { epoch: frame.epoch, next: Some(1), out_of_order: SortedMap::new() };
         }
-        let mut due = Vec::new();
-        let Some(next) = &mut self.next else { return due };
+        let mut deliverable = Vec::new();
+        let Some(next) = &mut self.next else { return deliverable };
         if frame.epoch == self.epoch && frame.sequence >= *next {
-            self.early.insert(frame.sequence, frame.content);
+            self.out_of_order.insert(frame.sequence, frame.content);
         }
-        while let Some(content) = self.early.remove(next) {
-            due.push(Frame { epoch: self.epoch, sequence: *next, content });
+        while let Some(content) = self.out_of_order.remove(next) {
+            deliverable.push(Frame { epoch: self.epoch, sequence: *next, content });
             *next += 1;
         }
-        due
+        deliverable
     }
 }
 
@@ -166,10 +164,10 @@ mod tests {
         assert!(!sender.is_broken(at(99), timeout));
         assert_eq!(sender.send('a', at(100)).sequence, 1);
         assert_eq!(sender.send('b', at(105)).sequence, 2);
-        assert!(!sender.acknowledged(2, 2, at(106)), "an answer on an older connection");
-        assert!(sender.acknowledged(3, 1, at(108)));
+        assert!(!sender.on_ack(2, 2, at(106)), "an answer on an older connection");
+        assert!(sender.on_ack(3, 1, at(108)));
         assert!(!sender.is_broken(at(118), timeout) && sender.is_broken(at(119), timeout));
-        assert!(sender.acknowledged(3, 2, at(119)));
+        assert!(sender.on_ack(3, 2, at(119)));
         assert!(!sender.is_broken(at(999), timeout));
     }
 }

@@ -13,8 +13,9 @@
 //!
 //! **Invariant**: `linearizability` and `consensus`: each update sees the result of the one before.
 //!
-//! **What your code must do**: Decide when an update begins to run, and not when it arrives. Call [`UpdateQueue::finish`] after a
-//! failure too, or nothing runs any more. Reads need not wait if they may return the state before the running update.
+//! **What your code must do**: Read the state and decide when an update begins to run, not when it arrives. Call
+//! [`UpdateQueue::finish`] after a failure too, or the queue blocks forever. Reads need not wait if they may return the state
+//! before the running update.
 //!
 //! **Source**: Joshi (2023), ch. 13. Also: actor, event loop, single-writer principle.
 

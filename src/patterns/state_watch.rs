@@ -1,27 +1,28 @@
 //! State Watch: a client is notified of each change of a state, in order, and resumes after an interruption.
 //!
-//! **Problem**: Clients must react to changes. A client that polls sees a change late, and misses changes in between: if a right
+//! **Problem**: Clients must react to changes. A client that polls sees a change late, and misses changes in between: if a lock
 //! moves from A to B and back to A, the client sees no change.
 //!
-//! **Rule**: Each change has a *revision*, one more than that of the change before. The server keeps the last changes. The client
-//! sends the last revision that it knows, and gets the changes that follow. So it can resume at any other server: one that is
-//! behind the client does not answer until it has caught up. If a server has forgotten a change that the client lacks, it reports
-//! this, and the client reads the whole state again.
+//! **Rule**: Each change has a *revision*, one more than that of the change before. The server keeps the most recent changes. The
+//! client sends the last revision that it knows, and gets the changes that follow. So it can resume at any other server: one that
+//! is behind the client does not answer until it has caught up. If a server has discarded (*compacted*) a change that the client
+//! lacks, it reports this, and the client reads the whole state again.
 //!
 //! ```text
 //!   client                     server: revisions 1 to 7, of which 4 to 7 are kept
 //!     | after 5? ------------> |
 //!     | <-------------- 6 and 7|
 //!     | after 2? ------------> |
-//!     | <------------ Forgotten|    3 is gone: read the whole state, and watch from there
+//!     | <------------ Compacted|    3 is gone: read the whole state, and watch from there
 //!     | after 9? ------------> |    this server is behind: it waits
 //! ```
 //!
 //! **Invariant**: `watch-completeness`: every change, in order, once, without a gap; or a notification that some are missing.
 //!
 //! **What your code must do**: Record changes when they are committed, as part of the replicated state: then a revision means the
-//! same change on every server. Send the changes again until the client acknowledges them. If changes were forgotten, assume that
-//! you lost every right in between, and discard your cached state. Reject a state that is older than yours: its server is behind.
+//! same change on every server. Resend the changes until the client acknowledges them. If changes were compacted, assume that you
+//! lost every lock or lease in between, and discard your cached state. Reject a state that is older than yours: its server is
+//! behind.
 //!
 //! **Source**: Joshi (2023), ch. 27; Hunt et al., *Wait-free Coordination for Internet-scale Systems* (2010), §2.1; the watch API
 //! of etcd, which resumes by revision.
@@ -35,7 +36,7 @@ pub struct ChangeHistory<C> {
     pub revision: u64,
     /// The last changes, in order.
     pub changes: VecDeque<C>,
-    kept_max: usize,
+    capacity: usize,
 }
 
 /// The answer to a client that knows the changes through some revision.
@@ -43,24 +44,24 @@ pub struct ChangeHistory<C> {
 pub enum ChangesSince<C> {
     /// These changes follow; there may be none.
     Changes(Vec<C>),
-    /// Some of the changes that follow are forgotten.
-    Forgotten,
-    /// The client knows more than this server.
+    /// Some of the changes that follow were discarded (`ErrCompacted` in etcd).
+    Compacted,
+    /// This server is behind the client.
     Behind,
 }
 
 impl<C: Clone> ChangeHistory<C> {
-    /// No changes yet; the last `kept_max` will be kept.
+    /// An empty history that keeps the last `capacity` changes.
     #[must_use]
-    pub const fn new(kept_max: usize) -> Self {
-        Self { revision: 0, changes: VecDeque::new(), kept_max }
+    pub const fn new(capacity: usize) -> Self {
+        Self { revision: 0, changes: VecDeque::new(), capacity }
     }
 
     /// Records a change of the state.
     pub fn record(&mut self, change: C) {
         self.revision += 1;
         self.changes.push_back(change);
-        if self.changes.len() > self.kept_max {
+        if self.changes.len() > self.capacity {
             self.changes.pop_front();
         }
     }
@@ -72,8 +73,10 @@ impl<C: Clone> ChangeHistory<C> {
             return ChangesSince::Behind;
         };
         match self.changes.len().checked_sub(missing as usize) {
-            Some(known) => ChangesSince::Changes(self.changes.range(known..).cloned().collect()),
-            None => ChangesSince::Forgotten,
+            Some(skipped) => {
+                ChangesSince::Changes(self.changes.range(skipped..).cloned().collect())
+            }
+            None => ChangesSince::Compacted,
         }
     }
 }
@@ -89,8 +92,8 @@ impl WatchPosition {
     /// Takes the changes that follow the revision `after`. Returns the new ones, each with its revision; `None` if changes before
     /// them are missing. Then ignore the whole message.
     pub fn advance<C>(&mut self, after: u64, changes: Vec<C>) -> Option<Vec<(u64, C)>> {
-        let known = self.through.checked_sub(after)?;
-        let new: Vec<(u64, C)> = (after + 1..).zip(changes).skip(known as usize).collect();
+        let skipped = self.through.checked_sub(after)?;
+        let new: Vec<(u64, C)> = (after + 1..).zip(changes).skip(skipped as usize).collect();
         self.through += new.len() as u64;
         Some(new)
     }
@@ -115,7 +118,7 @@ mod tests {
 
     #[test]
     fn a_gap_is_reported_and_a_server_that_is_behind_waits() {
-        assert_eq!(history().since(2), ChangesSince::Forgotten);
+        assert_eq!(history().since(2), ChangesSince::Compacted);
         assert_eq!(history().since(8), ChangesSince::Behind);
     }
 

@@ -78,7 +78,7 @@ impl Swim {
     }
 
     /// An ack from `node` arrived, directly or through another node. Returns whether it was still expected.
-    pub fn acked(&mut self, node: NodeId) -> bool {
+    pub fn on_ack(&mut self, node: NodeId) -> bool {
         let unanswered_before = self.unanswered.len();
         self.unanswered.retain(|&pinged| pinged != node);
         self.unanswered.len() < unanswered_before
@@ -94,7 +94,7 @@ impl Swim {
     pub fn suspect(&mut self, node: NodeId, incarnation: u64, now: LocalTime) {
         let peer = &mut self.peers[node.index()];
         if incarnation > peer.incarnation {
-            // The node has refuted an earlier suspicion, so its timeout starts again.
+            // The node has refuted an earlier suspicion, so its timeout restarts.
             *peer = PeerState { incarnation, suspected_since: Some(now) };
         } else if incarnation == peer.incarnation {
             peer.suspected_since.get_or_insert(now);
@@ -122,10 +122,10 @@ impl Swim {
     }
 }
 
-/// The incarnation with which a node in incarnation `own` refutes a suspicion; `None` if it is already refuted.
+/// The incarnation with which a node in `incarnation` refutes a suspicion of `suspected`; `None` if it is already refuted.
 #[must_use]
-pub fn refute(own: u64, suspected: u64) -> Option<u64> {
-    (suspected >= own).then_some(suspected + 1)
+pub fn refute(incarnation: u64, suspected: u64) -> Option<u64> {
+    (suspected >= incarnation).then_some(suspected + 1)
 }
 
 #[cfg(test)]
@@ -150,7 +150,7 @@ mod tests {
             let mut pass = Vec::new();
             for _ in 0..4 {
                 let pinged = swim.ping_next(1, &mut random)[0];
-                swim.acked(pinged);
+                swim.on_ack(pinged);
                 pass.push(pinged);
             }
             pass.sort_unstable();
@@ -162,9 +162,9 @@ mod tests {
     fn only_the_ack_of_the_pinged_node_counts() {
         let (mut swim, mut random) = (swim(), Stream::new(1, Purpose::Node, 0, 0));
         let pinged = swim.ping_next(1, &mut random)[0];
-        swim.acked(NodeId(pinged.0 % 4 + 1));
+        swim.on_ack(NodeId(pinged.0 % 4 + 1));
         assert_eq!(swim.unanswered(), [pinged]);
-        swim.acked(pinged);
+        swim.on_ack(pinged);
         assert_eq!(swim.unanswered(), []);
     }
 

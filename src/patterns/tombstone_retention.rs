@@ -37,12 +37,13 @@ impl MergedVersion<'_> {
     /// Whether the merge must keep this version.
     #[must_use]
     pub fn is_needed(&self) -> bool {
-        let sees_it = |snapshot: &LogIndex| {
+        let sees_version = |snapshot: &LogIndex| {
             self.sequence <= *snapshot && self.newer.is_none_or(|newer| *snapshot < newer)
         };
-        let is_visible = self.newer.is_none() || self.snapshots.iter().any(sees_it);
-        let all_see_it = self.snapshots.first().is_none_or(|oldest| self.sequence <= *oldest);
-        let hides_nothing = self.is_tombstone && all_see_it && !self.may_hide_older;
+        let is_visible = self.newer.is_none() || self.snapshots.iter().any(sees_version);
+        let is_in_all_snapshots =
+            self.snapshots.first().is_none_or(|oldest| self.sequence <= *oldest);
+        let hides_nothing = self.is_tombstone && is_in_all_snapshots && !self.may_hide_older;
         is_visible && !hides_nothing
     }
 }

@@ -19,27 +19,26 @@
 
 use crate::kernel::sorted::{SortedMap, SortedSet};
 
-/// The participants whose answers a coordinator still needs: in the first phase their votes, in the second phase their
-/// confirmations.
+/// Tracks the responses that a coordinator still needs: votes in the first phase, acknowledgements in the second.
 #[derive(Clone, Debug)]
 pub struct Coordinator<P> {
     missing: SortedSet<P>,
 }
 
 impl<P: Ord> Coordinator<P> {
-    /// Starts a phase, without any answers.
+    /// Starts a phase, without any responses.
     #[must_use]
     pub fn new(participants: impl IntoIterator<Item = P>) -> Self {
         Self { missing: participants.into_iter().collect() }
     }
 
-    /// A participant has answered. Returns whether all have answered: only then may the coordinator decide to commit.
-    pub fn answered(&mut self, participant: &P) -> bool {
+    /// Records a response. Returns whether all participants have responded: only then may the coordinator decide to commit.
+    pub fn on_response(&mut self, participant: &P) -> bool {
         self.missing.remove(participant);
         self.missing.is_empty()
     }
 
-    /// The participants to ask again.
+    /// The participants that have not responded, for retries.
     pub fn missing(&self) -> impl Iterator<Item = &P> {
         self.missing.iter()
     }
@@ -54,7 +53,7 @@ pub struct Participant<X, W, D> {
     /// The transactions for which it voted yes, and which it has not finished yet. Their keys are locked. Without a known
     /// decision, they are *in doubt*.
     pub prepared: SortedMap<X, W>,
-    /// The decisions to commit that were made here, until all participants have carried them out.
+    /// The decisions to commit that were made here, until all participants have applied them.
     pub decided: SortedMap<X, D>,
     /// The transactions that have ended here, or were refused.
     pub ended: SortedSet<X>,
@@ -70,14 +69,17 @@ impl<X: Default, W, D> Default for Participant<X, W, D> {
 }
 
 impl<X: Ord + Copy, W, D: Clone> Participant<X, W, D> {
-    /// Whether a transaction has already ended. Then a request to prepare it is a late copy.
-    pub fn is_over(&self, transaction: &X) -> bool {
+    /// Whether a transaction has already ended. Then a request to prepare it is a late duplicate.
+    pub fn has_ended(&self, transaction: &X) -> bool {
         *transaction < self.oldest || self.ended.contains(transaction)
     }
 
     /// Votes yes, and promises to do the work.
     pub fn prepare(&mut self, transaction: X, work: W) {
-        assert!(!self.is_over(&transaction), "a transaction that is over is not prepared again");
+        assert!(
+            !self.has_ended(&transaction),
+            "a transaction that has ended is not prepared again"
+        );
         self.prepared.insert(transaction, work);
     }
 
@@ -100,7 +102,7 @@ impl<X: Ord + Copy, W, D: Clone> Participant<X, W, D> {
         commit
     }
 
-    /// Ends a transaction that is decided. Returns the work that was promised, to be carried out if the decision is to commit.
+    /// Ends a transaction that is decided. Returns the work that was promised, to be applied if the decision is to commit.
     pub fn finish(&mut self, transaction: X) -> Option<W> {
         self.ended.insert(transaction);
         self.prepared.remove(&transaction)
@@ -111,7 +113,7 @@ impl<X: Ord + Copy, W, D: Clone> Participant<X, W, D> {
         self.decided.remove(&transaction);
     }
 
-    /// Forgets which of the transactions before this one are over: none of them can be prepared any more.
+    /// Treats all transactions before `oldest` as ended, and drops their records.
     pub fn forget_before(&mut self, oldest: X) {
         self.oldest = self.oldest.max(oldest);
         self.ended.retain(|transaction| *transaction >= self.oldest);
@@ -131,10 +133,10 @@ mod tests {
     #[test]
     fn commit_needs_a_yes_from_all_participants() {
         let mut coordinator = Coordinator::new(["a", "b"]);
-        assert!(!coordinator.answered(&"a"));
-        assert!(!coordinator.answered(&"a"), "the same answer counts once");
+        assert!(!coordinator.on_response(&"a"));
+        assert!(!coordinator.on_response(&"a"), "the same answer counts once");
         assert_eq!(coordinator.missing().collect::<Vec<_>>(), [&"b"]);
-        assert!(coordinator.answered(&"b"));
+        assert!(coordinator.on_response(&"b"));
     }
 
     #[test]
@@ -160,11 +162,11 @@ mod tests {
     fn a_transaction_that_is_over_is_not_prepared_again() {
         let mut participant = prepared();
         participant.finish(7);
-        assert!(participant.is_over(&7), "a copy of the message came late");
+        assert!(participant.has_ended(&7), "a copy of the message came late");
         participant.forget_before(8);
-        assert!(participant.ended.is_empty() && participant.is_over(&7));
+        assert!(participant.ended.is_empty() && participant.has_ended(&7));
         participant.refuse(9);
-        assert!(participant.is_over(&9), "a no stays a no, though a lock may be free by now");
-        assert!(!participant.is_over(&10));
+        assert!(participant.has_ended(&9), "a no stays a no, though a lock may be free by now");
+        assert!(!participant.has_ended(&10));
     }
 }

@@ -14,8 +14,8 @@
 //! **What your code must do**: Save a counter to disk before the value leaves the node: if a counter is used twice, a new value
 //! looks like an old one. For the same reason, a node that lost its disk needs a new id. Merge siblings without losing data.
 //!
-//! **Source**: Joshi (2023), ch. 18; DeCandia et al., *Dynamo*, 2007, section 4.4. The number that each value keeps of its own
-//! write (its *dot*): Preguiça et al., *Dotted Version Vectors*, 2012.
+//! **Source**: Joshi (2023), ch. 18; DeCandia et al., *Dynamo*, 2007, section 4.4. Each value keeps the id of its write, its
+//! *dot*: Preguiça et al., *Dotted Version Vectors*, 2012.
 
 use std::cmp::Ordering;
 
@@ -68,8 +68,8 @@ impl VersionVector {
 /// The smaller vector is the older one. Vectors without an order are concurrent.
 impl PartialOrd for VersionVector {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        let covers = |one: &Self, all: &Self| all.counters().all(|dot| one.covers(dot));
-        match (covers(self, other), covers(other, self)) {
+        let descends = |newer: &Self, older: &Self| older.counters().all(|dot| newer.covers(dot));
+        match (descends(self, other), descends(other, self)) {
             (true, true) => Some(Ordering::Equal),
             (true, false) => Some(Ordering::Greater),
             (false, true) => Some(Ordering::Less),
@@ -120,7 +120,7 @@ impl<V: Clone> Siblings<V> {
         dot
     }
 
-    /// Merges the state of another replica. A value that one replica lacks but has seen was replaced.
+    /// Merges the state of another replica. If a replica has seen a write but lacks its value, the value was replaced.
     pub fn merge(&mut self, other: &Self) {
         self.values.retain(|dot, _| other.values.contains_key(dot) || !other.seen.covers(*dot));
         for (&dot, value) in &other.values {

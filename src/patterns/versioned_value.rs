@@ -43,8 +43,8 @@ impl<K: Ord + Clone, T: Ord + Copy + Default, V> VersionedStore<K, T, V> {
         visible.next_back().and_then(|(_, value)| value.as_ref())
     }
 
-    /// Forgets the versions of a key that no read at or above the horizon can see: all versions up to it, except the newest.
-    pub fn forget(&mut self, key: &K, horizon: T) {
+    /// Deletes the versions of a key that no read at or above the horizon can see: all versions up to it, except the newest.
+    pub fn compact(&mut self, key: &K, horizon: T) {
         let (first, last) = ((key.clone(), T::default()), (key.clone(), horizon));
         let mut old: Vec<(K, T)> =
             self.versions.range(&first..=&last).map(|(version, _)| version.clone()).collect();
@@ -84,9 +84,9 @@ mod tests {
     #[test]
     fn the_last_version_before_the_horizon_is_kept() {
         let mut store = transferred();
-        store.forget(&"alice", 4);
+        store.compact(&"alice", 4);
         assert_eq!((store.get(&"alice", 4), store.get(&"alice", 5)), (Some(&10), Some(&0)));
-        store.forget(&"alice", 9);
+        store.compact(&"alice", 9);
         assert_eq!(store.versions.len(), 3);
         assert_eq!(store.get(&"alice", 9), Some(&0));
     }
@@ -95,9 +95,9 @@ mod tests {
     fn a_deletion_is_forgotten_with_all_that_it_hides() {
         let mut store = transferred();
         store.put("bob", 7, None);
-        store.forget(&"bob", 6);
+        store.compact(&"bob", 6);
         assert_eq!((store.get(&"bob", 6), store.get(&"bob", 7)), (Some(&10), None));
-        store.forget(&"bob", 7);
+        store.compact(&"bob", 7);
         assert!(store.versions.keys().all(|(name, _)| *name == "alice"));
     }
 }

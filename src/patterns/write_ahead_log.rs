@@ -26,12 +26,12 @@ mod record;
 mod tail;
 
 pub use record::{
-    HEADER_BYTES, LAG_UNKNOWN, PAYLOAD_BYTES_MAX, RecordView, framed_bytes, holds_a_record,
+    HEADER_BYTES, LAG_UNKNOWN, PAYLOAD_BYTES_MAX, RecordView, contains_record, framed_bytes,
 };
 pub use tail::LogEnd;
 
 use crate::kernel::ids::{Generation, LogIndex};
-use crate::write_ahead_log::record::WholeRecord;
+use crate::write_ahead_log::record::IntactRecord;
 
 /// The last record of a log, which the next one must follow.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -98,8 +98,8 @@ impl<'a> Iterator for Replay<'a> {
     type Item = RecordView<'a>;
 
     fn next(&mut self) -> Option<RecordView<'a>> {
-        let WholeRecord { record, previous, checksum } =
-            WholeRecord::read(&self.bytes[self.position..])?;
+        let IntactRecord { record, previous, checksum } =
+            IntactRecord::read(&self.bytes[self.position..])?;
         let follows = record.index == self.tail.index.next()
             && record.generation >= self.tail.generation
             && previous == self.tail.checksum;

@@ -110,7 +110,7 @@ impl Default for Parts {
             },
             on_table: OnTable::Ignore,
             may_serve: HeldLease::is_valid,
-            accepts_token: |fence, token, _| fence.admits(token),
+            accepts_token: |fence, token, _| fence.admit(token),
         }
     }
 }

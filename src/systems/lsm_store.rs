@@ -289,7 +289,7 @@ impl Server {
             self.pending.pop_front();
             ctx.claim(Claim::Apply { index, digest, request: Some(request) });
         }
-        while let Some((client, reply)) = self.responses.reached(durable) {
+        while let Some((client, reply)) = self.responses.pop_ready(durable) {
             ctx.reply(client, reply);
         }
         if !self.is_syncing {

@@ -83,7 +83,7 @@ impl Node for Clocked {
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         if let Ok(bytes) = ctx.disk().read_all("clock") {
             let saved = bytes.try_into().map_or(0, u64::from_le_bytes);
-            self.clock = HybridClock::restarted(HybridTime(saved));
+            self.clock = HybridClock::restore(HybridTime(saved));
         }
         ctx.set_timer((), Duration::from_millis(5));
     }
@@ -139,7 +139,7 @@ const RESTARTS: &str = r#""clock": { "offset": { "uniform": ["-50ms", "50ms"] },
 const WILD: &str = r#""faults": [{ "at": "2s", "clock": { "nodes": "n1", "step": "20s" } }]"#;
 
 fn stamps(mistake: Mistake, faults: &str, seed: u64) -> RunReport {
-    let clock = HybridClock::restarted(HybridTime(0));
+    let clock = HybridClock::restore(HybridTime(0));
     run(move || Clocked { mistake, clock, known: HybridTime(0) }, &scenario(faults), seed)
 }
 
@@ -195,7 +195,7 @@ impl Server {
     fn release(&mut self, ctx: &mut Context<'_, Self>) {
         let wall = ctx.wall_clock();
         let passed = if self.wait == Wait::UntilShown { wall.shown } else { wall.earliest };
-        while let Some((client, version, value)) = self.hidden.passed(passed) {
+        while let Some((client, version, value)) = self.hidden.pop_passed(passed) {
             match value {
                 Some(value) => ctx.send(NodeId(0), Wire::Put(client, version, value)),
                 None => ctx.reply(client, Reply::ok(Value::Nil)),
@@ -268,7 +268,7 @@ fn register(wait: Wait, seed: u64) -> RunReport {
     );
     let server = move || Server {
         wait,
-        clock: HybridClock::in_a_log(),
+        clock: HybridClock::without_reservations(),
         register: VersionedStore::default(),
         hidden: ClockBoundWait::default(),
     };

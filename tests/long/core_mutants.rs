@@ -71,7 +71,7 @@ impl Careless {
             Mistake::ReadsBeforeItFences => Parts {
                 accepts_token: |fence, token, action| match action {
                     StoreAction::Open => token >= fence.0,
-                    StoreAction::Put(..) => fence.admits(token),
+                    StoreAction::Put(..) => fence.admit(token),
                 },
                 ..Parts::default()
             },
@@ -162,7 +162,7 @@ impl Careless {
             self.heard.remove(&member);
             let informed = self.informed.borrow();
             for (partition, grant) in informed.iter().filter(|(_, grant)| grant.holder == member) {
-                let revoker = Member { node: ctx.id(), life: 0 };
+                let revoker = Member { node: ctx.id(), generation: 0 };
                 let released = Some((*partition, grant.token));
                 let report = MemberReport { member: revoker, requested_at: now, released };
                 ctx.broadcast(&Message::Forwarded(report));

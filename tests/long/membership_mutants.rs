@@ -133,9 +133,9 @@ impl Node for Teller {
         let is_early = ctx.wall_clock().shown < WallTime::from_nanos(7_800_000_000);
         let changes = is_early && ctx.random().below(10) == 0;
         let number = if changes { ctx.random().word() } else { self.records.own().state };
-        self.records.change(number);
+        self.records.update(number);
         let mut nodes: Vec<NodeId> = ctx.nodes().collect();
-        let mut records = self.records.of(&nodes);
+        let mut records = self.records.select(&nodes);
         ctx.random().shuffle(&mut nodes);
         let mut peers = nodes[..if self.detects { 2 } else { 1 }].to_vec();
         match self.mistake {
@@ -199,7 +199,7 @@ impl Greeter {
     fn install(&mut self, view: View, ctx: &mut Context<'_, Self>) {
         let leader = view.leader();
         let before = self.leader.replace(leader);
-        if let Some(before) = before.filter(|before| !view.has(*before)) {
+        if let Some(before) = before.filter(|before| !view.contains(*before)) {
             ctx.claim(Membership::Left { member: before.node });
         }
         ctx.claim(Membership::Viewed { view: view.number, leader: leader.node });
@@ -227,7 +227,7 @@ impl Greeter {
                 ctx.now().since(*at) < 4 * ROUND && view <= own
             })
         };
-        let member = |node: NodeId| Member { node, life: self.greetings[&node].1.life };
+        let member = |node: NodeId| Member { node, generation: self.greetings[&node].1.life };
         ctx.nodes().filter(is_here).map(member).collect()
     }
 
@@ -257,16 +257,16 @@ impl Greeter {
             back(member) || decision == SplitDecision::Stay && missing.contains(&member.node)
         };
         let newcomers: Vec<Member> =
-            here.iter().copied().filter(|member| !view.has(*member)).collect();
-        let mut members = view.changed(leaves, &newcomers);
+            here.iter().copied().filter(|member| !view.contains(*member)).collect();
+        let mut members = view.next_members(leaves, &newcomers);
         if self.mistake == Mistake::RejoinKeepsOldAge {
             members.sort_unstable();
         }
-        let me = Member { node: ctx.id(), life: self.life };
+        let me = Member { node: ctx.id(), generation: self.life };
         let oldest = view.members.iter().copied().find(|member| !leaves(*member));
         if members != view.members && oldest == Some(me) {
             let number = (view.number / 8 + 1) * 8 + u64::from(ctx.id().0);
-            self.install(View { number, by: me, members }, ctx);
+            self.install(View { number, publisher: me, members }, ctx);
         }
     }
 }
@@ -279,8 +279,9 @@ impl Node for Greeter {
         self.life = ctx.wall_clock().shown.as_nanos() as u64;
         self.split = SplitRule::new(ctx.nodes().collect(), STABLE_AFTER, ctx.now());
         if ctx.is_first_start() {
-            let members: Vec<Member> = ctx.nodes().map(|node| Member { node, life: 0 }).collect();
-            let view = View { number: 1, by: members[0], members };
+            let members: Vec<Member> =
+                ctx.nodes().map(|node| Member { node, generation: 0 }).collect();
+            let view = View { number: 1, publisher: members[0], members };
             for node in ctx.nodes() {
                 let greeting = Greeting { life: 0, view: Some(view.clone()) };
                 self.greetings.insert(node, (ctx.now(), greeting));
@@ -299,13 +300,13 @@ impl Node for Greeter {
     }
 
     fn on_message(&mut self, from: NodeId, greeting: Greeting, ctx: &mut Context<'_, Self>) {
-        let me = Member { node: ctx.id(), life: self.life };
+        let me = Member { node: ctx.id(), generation: self.life };
         if let Some(view) = greeting.view.clone() {
-            let follows = self.view.as_ref().map(|own| own.is_followed_by(&view));
+            let follows = self.view.as_ref().map(|own| own.accepts(&view));
             match follows {
-                Some(true) if !view.has(me) => self.go_down(ctx),
+                Some(true) if !view.contains(me) => self.go_down(ctx),
                 Some(true) => self.install(view, ctx),
-                None if view.has(me) => self.install(view, ctx),
+                None if view.contains(me) => self.install(view, ctx),
                 _ => {}
             }
         }

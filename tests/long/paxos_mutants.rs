@@ -213,7 +213,7 @@ impl Node for Racer {
                 {
                     accepted.ballot.round = self.received;
                 }
-                attempt.promises.promised(from, accepted.as_ref());
+                attempt.promises.on_promise(from, accepted.as_ref());
                 self.propose(ctx);
             }
             Letter::Accepted(slot, ballot) => {
@@ -221,7 +221,7 @@ impl Node for Racer {
                 if (attempt.slot, attempt.ballot) != (slot, ballot) {
                     return;
                 }
-                attempt.acceptances.accepted(from);
+                attempt.acceptances.on_accepted(from);
                 if let Some(value) = attempt.value.filter(|_| attempt.acceptances.is_chosen()) {
                     self.learn(slot, value, ctx);
                     self.try_next_slot(ctx);

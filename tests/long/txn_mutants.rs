@@ -159,7 +159,7 @@ impl Node for Voter {
     fn on_message(&mut self, from: NodeId, letter: Letter, ctx: &mut Ctx<'_>) {
         match letter {
             Letter::Prepare(transaction) => {
-                if !self.participant.is_over(&transaction) {
+                if !self.participant.has_ended(&transaction) {
                     let says_yes = self.vote(transaction, ctx);
                     ctx.send(from, Letter::Vote(transaction, says_yes));
                 }
@@ -170,7 +170,7 @@ impl Node for Voter {
                 *yes += 1;
                 let is_majority = 2 * *yes > NODES as usize;
                 let suffices = self.mistake == Mistake::CommitOnMajorityOfVotes && is_majority;
-                if votes.answered(&from) || suffices {
+                if votes.on_response(&from) || suffices {
                     self.decide(transaction, true, ctx);
                 }
             }

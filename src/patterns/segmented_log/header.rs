@@ -9,7 +9,7 @@ pub const HEADER_BYTES: usize = 512;
 
 const MAGIC: [u8; 8] = *b"elaraseg";
 const VERSION: u32 = 1;
-/// The size of the used part, which ends with the checksum.
+/// The size of the header without its padding. The last 4 bytes are the checksum.
 const USED_BYTES: usize = 68;
 
 /// The id of a log, random for each new log.
@@ -73,17 +73,17 @@ impl SegmentHeader {
         if !is_intact || covered[..8] != MAGIC || covered[8..12] != VERSION.to_le_bytes() {
             return None;
         }
-        let word = |offset: usize| {
+        let u64_at = |offset: usize| {
             u64::from_le_bytes(covered[offset..offset + 8].try_into().expect("8 bytes"))
         };
-        let first = LogIndex(word(36));
+        let first = LogIndex(u64_at(36));
         let previous = LogTail {
             index: first.previous(),
-            generation: Generation(word(44)),
-            checksum: word(52) as u32,
+            generation: Generation(u64_at(44)),
+            checksum: u64_at(52) as u32,
         };
-        let log = u128::from(word(12)) | u128::from(word(20)) << 64;
-        (first >= LogIndex(1)).then_some(Self { log: LogId(log), number: word(28), previous })
+        let log = u128::from(u64_at(12)) | u128::from(u64_at(20)) << 64;
+        (first >= LogIndex(1)).then_some(Self { log: LogId(log), number: u64_at(28), previous })
     }
 
     /// Checks that this segment follows `tail`, the end of `log`.

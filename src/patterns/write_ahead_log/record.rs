@@ -39,13 +39,11 @@ pub struct RecordView<'a> {
 impl RecordView<'_> {
     /// The last index that this record proves to have been durable.
     #[must_use]
-    pub const fn vouches_for(&self) -> LogIndex {
+    pub const fn durable_through(&self) -> LogIndex {
         let unsynced = if self.lag == LAG_UNKNOWN { u64::MAX } else { self.lag as u64 };
         LogIndex(self.index.previous().0.saturating_sub(unsynced))
     }
-}
 
-impl RecordView<'_> {
     /// Appends the encoded record to `out`. `previous` is the checksum of the record before it. Returns its own checksum.
     pub(super) fn encode(&self, previous: u32, out: &mut Vec<u8>) -> u32 {
         let start = out.len();
@@ -63,26 +61,26 @@ impl RecordView<'_> {
     }
 }
 
-/// The encoded size of a record with a payload of `payload` bytes.
+/// The encoded size of a record with its header and padding.
 #[must_use]
-pub const fn framed_bytes(payload: usize) -> usize {
-    (HEADER_BYTES + payload).next_multiple_of(8)
+pub const fn framed_bytes(payload_bytes: usize) -> usize {
+    (HEADER_BYTES + payload_bytes).next_multiple_of(8)
 }
 
 /// Whether `bytes` contain an intact record, at any multiple of 8.
 #[must_use]
-pub fn holds_a_record(bytes: &[u8]) -> bool {
-    (0..bytes.len()).step_by(8).any(|position| WholeRecord::read(&bytes[position..]).is_some())
+pub fn contains_record(bytes: &[u8]) -> bool {
+    (0..bytes.len()).step_by(8).any(|position| IntactRecord::read(&bytes[position..]).is_some())
 }
 
 /// An intact record, which may belong to another log.
-pub(super) struct WholeRecord<'a> {
+pub(super) struct IntactRecord<'a> {
     pub record: RecordView<'a>,
     pub previous: u32,
     pub checksum: u32,
 }
 
-impl<'a> WholeRecord<'a> {
+impl<'a> IntactRecord<'a> {
     /// Reads the record at the start of `bytes`; `None` if it is not intact.
     pub fn read(bytes: &'a [u8]) -> Option<Self> {
         let header = bytes.get(..HEADER_BYTES)?;

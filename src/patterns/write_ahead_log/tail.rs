@@ -13,7 +13,7 @@
 //! Source: Alagappan et al., *Protocol-Aware Recovery for Consensus-Based Storage*, FAST 2018.
 
 use crate::write_ahead_log::LogTail;
-use crate::write_ahead_log::record::{WholeRecord, framed_bytes};
+use crate::write_ahead_log::record::{IntactRecord, framed_bytes};
 
 /// How a log ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,16 +36,16 @@ pub(super) fn classify(rest: &[u8], tail: LogTail) -> LogEnd {
     }
     // Records after the invalid one cannot be linked to `tail`, so they only have to be intact and later. A payload that looks
     // like a record may cause a false report of damage, but never a wrong truncation.
-    let is_later = |later: &WholeRecord<'_>| {
+    let is_later = |later: &IntactRecord<'_>| {
         later.record.index > tail.index.next() && later.record.generation >= tail.generation
     };
     let (mut stranded, mut position) = (0, 0);
     while position < rest.len() {
-        let Some(later) = WholeRecord::read(&rest[position..]).filter(is_later) else {
+        let Some(later) = IntactRecord::read(&rest[position..]).filter(is_later) else {
             position += 8;
             continue;
         };
-        if later.record.vouches_for() > tail.index {
+        if later.record.durable_through() > tail.index {
             return LogEnd::Damaged;
         }
         stranded += 1;
@@ -80,9 +80,9 @@ mod tests {
             index: LogIndex(index),
             payload: b"",
         };
-        assert_eq!(record(300, 0).vouches_for(), LogIndex(299));
-        assert_eq!(record(300, 2).vouches_for(), LogIndex(297));
-        assert_eq!(record(300, LAG_UNKNOWN).vouches_for(), LogIndex(0));
+        assert_eq!(record(300, 0).durable_through(), LogIndex(299));
+        assert_eq!(record(300, 2).durable_through(), LogIndex(297));
+        assert_eq!(record(300, LAG_UNKNOWN).durable_through(), LogIndex(0));
     }
 
     #[test]

@@ -150,7 +150,7 @@ impl GroupState for CoreState {
     }
 }
 
-impl_encodable!(struct Lease { requested_at, ends });
+impl_encodable!(struct Lease { requested_at, expires_at });
 impl_encodable!(struct Grant<Member> { holder, token });
 
 /// Writes an optional value as a list with at most one item.
@@ -170,7 +170,7 @@ mod tests {
 
     fn report(node: u32, at: u64, released: Option<(u64, u64)>) -> StampedReport {
         let (member, requested_at) =
-            (Member { node: NodeId(node), life: 7 }, LocalTime::from_nanos(at));
+            (Member { node: NodeId(node), generation: 7 }, LocalTime::from_nanos(at));
         StampedReport { at: LogTime(at), report: MemberReport { member, requested_at, released } }
     }
 

@@ -49,7 +49,7 @@ impl DurableClock {
         };
         let is_lost = reserved.is_none() && !machine.is_first_start();
         let fallback = if is_lost { cluster_upper_bound(1, machine) } else { HybridTime(0) };
-        Ok(Self { clock: HybridClock::restarted(reserved.unwrap_or(fallback)), issue_timestamp })
+        Ok(Self { clock: HybridClock::restore(reserved.unwrap_or(fallback)), issue_timestamp })
     }
 
     /// A new timestamp.

@@ -62,7 +62,7 @@ pub enum StoreOutcome {
     Refused,
 }
 
-/// Whether the store executes a request with this token. The correct rule is [`Fence::admits`].
+/// Whether the store executes a request with this token. The correct rule is [`Fence::admit`].
 pub type TokenRule = fn(&mut Fence, token: u64, action: &StoreAction) -> bool;
 
 #[derive(Debug, Default)]
@@ -109,7 +109,7 @@ impl FencedStore {
             let request =
                 StoreRequest::from_bytes(&record).expect("only this store writes the journal");
             let partition = store.partitions.entry(request.partition).or_default();
-            partition.fence.admits(request.token);
+            partition.fence.admit(request.token);
             partition.execute(&request);
         }
         Ok(store)
@@ -199,7 +199,7 @@ mod tests {
     use crate::kernel::ids::NodeId;
 
     fn put(node: u32, (token, number): (u64, u64), value: i64) -> StoreRequest {
-        let owner = Member { node: NodeId(node), life: 9 };
+        let owner = Member { node: NodeId(node), generation: 9 };
         let action = StoreAction::Put(Value::Int(1), Value::Int(value));
         StoreRequest { owner, partition: 3, token, number, action }
     }
@@ -207,7 +207,7 @@ mod tests {
     /// The outcomes of these requests, after a restart.
     fn restart_and_handle(disk: &mut MemoryDisk, requests: &[StoreRequest]) -> Vec<StoreOutcome> {
         on_machine(disk, |machine| {
-            let mut store = FencedStore::open(|fence, token, _| fence.admits(token), machine)
+            let mut store = FencedStore::open(|fence, token, _| fence.admit(token), machine)
                 .expect("the disk works");
             let outcomes = requests.iter().map(|request| store.handle(request, machine));
             outcomes.collect::<Result<_, _>>().expect("the disk works")

@@ -81,7 +81,7 @@ impl LeadershipProof {
     /// for the next round.
     pub fn add_read(&mut self, index: LogIndex, read: PendingRead) -> bool {
         let is_first = self.reads.is_empty();
-        self.reads.ask(self.round, index, read);
+        self.reads.add(self.round, index, read);
         is_first
     }
 
@@ -129,7 +129,7 @@ impl LeadershipProof {
 
     /// The next read whose round is proven, with its index. Call it until it returns `None`.
     pub fn pop_ready_read(&mut self, proven: Round) -> Option<(LogIndex, PendingRead)> {
-        self.reads.confirmed(proven)
+        self.reads.pop_confirmed(proven)
     }
 
     /// Whether reads wait for a round that has not started, and no round is in progress.

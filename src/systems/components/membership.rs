@@ -135,7 +135,7 @@ impl Membership {
             MembershipMessage::Records { records, wanted } => {
                 self.merge_records(records, ctx);
                 if !wanted.is_empty() {
-                    let records = self.records.of(&wanted);
+                    let records = self.records.select(&wanted);
                     ctx.send(from, MembershipMessage::Records { records, wanted: Vec::new() });
                 }
             }
@@ -208,7 +208,7 @@ impl Membership {
 
     fn on_round_timer(&mut self, ctx: &mut Ctx<'_>) {
         if self.detector.needs_heartbeats() {
-            self.records.change(Rc::clone(&self.records.own().state));
+            self.records.update(Rc::clone(&self.records.own().state));
         }
         if self.settings.rules.spreading == Spreading::Rounds {
             for _ in 0..self.settings.fan_out {
@@ -288,7 +288,7 @@ impl Membership {
 
     fn me(&self) -> Member {
         let record = self.records.own();
-        Member { node: record.node, life: record.version.generation }
+        Member { node: record.node, generation: record.version.generation }
     }
 
     fn update_announcement<T>(
@@ -299,10 +299,10 @@ impl Membership {
         let previous = Rc::clone(self.announcement());
         let mut announcement = Announcement::clone(&previous);
         change(&mut announcement);
-        self.records.change(Rc::new(announcement));
+        self.records.update(Rc::new(announcement));
         self.update_peer(ctx.id(), ctx);
         if self.settings.rules.spreading == Spreading::Once {
-            let mut records = self.records.of(&[ctx.id()]);
+            let mut records = self.records.select(&[ctx.id()]);
             let sent = Rc::make_mut(&mut records[0].state);
             sent.values.retain(|key, value| previous.values.get(key) != Some(value));
             ctx.broadcast(&MembershipMessage::Records { records, wanted: Vec::new() });
@@ -325,9 +325,9 @@ impl Membership {
         if self.settings.rules.spreading == Spreading::Once {
             records = self.fill_in_values(records);
         }
-        let generation = self.me().life;
+        let generation = self.me().generation;
         let updated = self.records.merge(records);
-        if self.me().life != generation {
+        if self.me().generation != generation {
             // This node had a higher generation before its restart, so the others have ignored its new records.
             self.leave(ctx);
         }

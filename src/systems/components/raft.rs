@@ -218,7 +218,7 @@ impl<C: Command> Engine for Raft<C> {
     ) -> DiskResult {
         // For a leader, only responses count as contact: a follower that receives no heartbeats still sends requests for votes.
         if self.leader.is_none() || matches!(message, RaftMessage::AppendResponse(_)) {
-            self.monitor.answered(from);
+            self.monitor.stop(from);
         }
         match message {
             RaftMessage::PreVote(request) => {

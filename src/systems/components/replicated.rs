@@ -347,7 +347,7 @@ where
                 self.applied = index;
             }
             Output::ReadIndex(read, index) => self.on_read_index(read, index, ctx),
-            Output::Fresh(since) => self.reads.freshness.proven(since),
+            Output::Fresh(since) => self.reads.freshness.record(since),
             Output::Reconfigured(result) => self.on_reconfigured(result, ctx),
         }
         Ok(())

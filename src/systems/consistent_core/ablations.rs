@@ -44,7 +44,7 @@ pub const TABLE: [Replacement<Parts>; 4] = [
         },
         |parts| {
             parts.accepts_token = |fence, token, _| {
-                fence.admits(token);
+                fence.admit(token);
                 true
             };
         },

@@ -133,7 +133,7 @@ fn content(wants: Subscription, facts: &ConsistentCore<Member>) -> Option<OwnerU
         }
         Subscription::ChangesAfter(after) => match facts.changes.since(after) {
             ChangesSince::Changes(changes) => OwnerUpdate::Changes { after, changes },
-            ChangesSince::Forgotten => OwnerUpdate::Forgotten,
+            ChangesSince::Compacted => OwnerUpdate::Forgotten,
             ChangesSince::Behind => return None,
         },
     })

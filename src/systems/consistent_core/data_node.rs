@@ -72,7 +72,7 @@ impl DataNode {
         let (now, life) = (ctx.now(), ctx.random().word());
         let first = ctx.random().below(roles.core.len() as u64) as usize;
         Self {
-            me: Member { node: ctx.id(), life },
+            me: Member { node: ctx.id(), generation: life },
             lease: HeldLease::new(settings.lease),
             owners: Owners::new(),
             position: None,
@@ -125,7 +125,7 @@ impl DataNode {
     }
 
     fn on_update(&mut self, update: CoreUpdate, ctx: &mut Ctx<'_>) {
-        let watcher = self.me.life;
+        let watcher = self.me.generation;
         match (update.content, &mut self.position) {
             (OwnerUpdate::Changes { after, changes }, Some(position)) => {
                 let Some(changes) = position.advance(after, changes) else { return };
@@ -157,7 +157,7 @@ impl DataNode {
             _ => return, // a late message
         }
         if let Some(requested_at) = update.renewed {
-            self.lease.renewed(requested_at);
+            self.lease.renew(requested_at);
             self.core.1 = self.core.1.max(requested_at);
         }
         if update.has_too_many && self.released.is_none() {
@@ -169,7 +169,7 @@ impl DataNode {
     /// another owner in between.
     fn begin(&mut self, revision: u64, owners: &Owners, ctx: &mut Ctx<'_>) {
         ctx.mark("data.begins-anew");
-        let (watcher, from) = (self.me.life, revision + 1);
+        let (watcher, from) = (self.me.generation, revision + 1);
         ctx.claim(Delivery::Watches { watcher, object: OWNERS, from });
         self.position = Some(WatchPosition { through: revision });
         let open: Vec<u64> = self.open.keys().copied().collect();

@@ -34,7 +34,7 @@ impl OwnOpinion {
 
     /// Another data node sent a heartbeat.
     pub(super) fn received(&mut self, from: NodeId) {
-        self.monitor.answered(from);
+        self.monitor.stop(from);
     }
 
     /// The owners of all partitions in this node's view. Partitions are spread evenly over the live nodes.
@@ -51,7 +51,7 @@ impl OwnOpinion {
         self.live = roles.data.iter().copied().filter(lives).collect();
         let owner = |partition: u64| {
             let node = self.live[partition as usize % self.live.len()];
-            let holder = if node == me.node { me } else { Member { node, life: 0 } };
+            let holder = if node == me.node { me } else { Member { node, generation: 0 } };
             (partition, Grant { holder, token: 0 })
         };
         (0..partitions).map(owner).collect()

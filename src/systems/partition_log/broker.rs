@@ -227,7 +227,8 @@ impl Broker {
         let last = self.log.last_index();
         let mark = (self.settings.parts.visible)(self.mark.get(), last).min(last);
         let mut events = Vec::new();
-        for (index, entry) in self.log.from(from, POLL_MAX).take_while(|(index, _)| *index <= mark)
+        for (index, entry) in
+            self.log.entries_from(from, POLL_MAX).take_while(|(index, _)| *index <= mark)
         {
             let EntryContent::Command(event) = entry.command.content() else { continue };
             ctx.claim(Claim::Shown { index, digest: entry.command.digest(), mark });
@@ -250,7 +251,7 @@ impl Broker {
         let before = self.mark.get();
         let Some(mark) = advance(&mut self.mark) else { return };
         ctx.claim(Claim::Commit { index: mark });
-        for (index, entry) in self.log.from(before.next(), (mark.0 - before.0) as usize) {
+        for (index, entry) in self.log.entries_from(before.next(), (mark.0 - before.0) as usize) {
             let EntryContent::Command(event) = entry.command.content() else { continue };
             let (digest, request) = (entry.command.digest(), Some(event.request));
             ctx.claim(Claim::Apply { index, digest, request });

@@ -20,7 +20,7 @@ pub(super) fn claimed(from: NodeId, to: NodeId, frame: &Frame<Batch>) -> Channel
 /// The last entry of each generation in a log.
 pub(super) fn ends(log: &ReplicatedLog<Payload<ProducedEvent>>) -> Vec<Position> {
     let mut ends: Vec<Position> = Vec::new();
-    for (index, entry) in log.from(LogIndex(1), usize::MAX) {
+    for (index, entry) in log.entries_from(LogIndex(1), usize::MAX) {
         let generation = entry.generation;
         match ends.last_mut() {
             Some(end) if end.generation == generation => end.index = index,

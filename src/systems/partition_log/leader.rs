@@ -94,7 +94,8 @@ impl Broker {
             && follower.channel.in_flight() < window as u64
         {
             follower.next = Some(LogIndex(last.0.min(next.0 + batch_max as u64 - 1) + 1));
-            let entries = self.log.from(next, batch_max).map(|(_, entry)| entry.clone()).collect();
+            let entries =
+                self.log.entries_from(next, batch_max).map(|(_, entry)| entry.clone()).collect();
             self.send(to, Batch { ends: Vec::new(), entries, mark: self.mark.get() }, ctx);
         }
     }
@@ -128,7 +129,7 @@ impl Broker {
     ) {
         let (now, last, resume) = (ctx.now(), self.log.last_index(), self.settings.parts.resume);
         let Some(follower) = self.follower(from) else { return };
-        if !follower.channel.acknowledged(epoch, sequence, now) {
+        if !follower.channel.on_ack(epoch, sequence, now) {
             return;
         }
         follower.next.get_or_insert_with(|| resume(through, last).next());

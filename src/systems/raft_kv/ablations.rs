@@ -12,7 +12,7 @@ use crate::components::storage::{DiscardRule, WritePolicy};
 use crate::history::{Operation, functions};
 use crate::kernel::ids::{Generation, LogIndex};
 use crate::patterns::generation_clock::GenerationCheck;
-use crate::patterns::idempotent_receiver::Arrival;
+use crate::patterns::idempotent_receiver::RequestStatus;
 use crate::patterns::leader_and_followers::Role;
 use crate::patterns::majority_quorum::JointQuorum;
 use crate::patterns::replicated_log::{Mismatch, Position};
@@ -80,7 +80,7 @@ pub const TABLE: [Replacement<Parts>; 23] = [
         },
         |parts| {
             parts.raft.quorum =
-                |members, reachable| Cow::Owned(members.among(|node| reachable.contains(node)));
+                |members, reachable| Cow::Owned(members.filtered(|node| reachable.contains(node)));
         },
     ),
     (
@@ -139,8 +139,10 @@ pub const TABLE: [Replacement<Parts>; 23] = [
         },
         |parts| {
             parts.on_duplicate = |arrival| match arrival {
-                Arrival::UnknownSession => Arrival::UnknownSession,
-                Arrival::First | Arrival::Repeat(()) | Arrival::Forgotten => Arrival::First,
+                RequestStatus::UnknownSession => RequestStatus::UnknownSession,
+                RequestStatus::New | RequestStatus::Duplicate(()) | RequestStatus::Stale => {
+                    RequestStatus::New
+                }
             }
         },
     ),
@@ -232,7 +234,7 @@ pub const TABLE: [Replacement<Parts>; 23] = [
         |parts| {
             parts.raft.append_position = |_, named, last| {
                 let leaves_no_gap = named.index <= last.index;
-                if leaves_no_gap { Ok(named) } else { Err(Mismatch { may_agree: last.index }) }
+                if leaves_no_gap { Ok(named) } else { Err(Mismatch { hint: last.index }) }
             }
         },
     ),

@@ -88,7 +88,7 @@ impl TxnKv {
     /// Makes transactions visible once their time has passed on every clock, and answers their clients.
     pub(super) fn end_commit_waits(&mut self, ctx: &mut Ctx<'_>) {
         let earliest = ctx.wall_clock().earliest;
-        while let Some((id, at)) = self.hidden.passed(earliest) {
+        while let Some((id, at)) = self.hidden.pop_passed(earliest) {
             ctx.mark("txn.committed");
             let steps = self.transactions.get(&id).map(|it| it.steps.values().flatten());
             if let Some(step) = steps.filter(|_| at.time() > earliest).and_then(|mut it| it.next())

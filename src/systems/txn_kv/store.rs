@@ -91,7 +91,7 @@ impl Store {
     #[must_use]
     pub fn new(parts: Parts, ownership: Ownership) -> Self {
         let (values, transactions) = (VersionedStore::default(), Participant::default());
-        Self { parts, clock: HybridClock::in_a_log(), values, transactions, ownership }
+        Self { parts, clock: HybridClock::without_reservations(), values, transactions, ownership }
     }
 
     /// A range that was given up, and is no longer locked.
@@ -232,7 +232,7 @@ impl Store {
         if let Some(promise) = self.transactions.prepared.get(&id) {
             return CommandResult::Yes(promise.at, promise.results.clone()); // asked again
         }
-        if self.transactions.is_over(&id) {
+        if self.transactions.has_ended(&id) {
             return OVER;
         }
         let promise = self.promise((steps, participants), machine);
@@ -291,7 +291,7 @@ impl Store {
         let horizon = self.clock.last().minus(RETENTION);
         for (key, value) in promise.writes {
             self.values.put(key.clone(), at, (value != Value::Nil).then_some(value));
-            self.values.forget(&key, horizon);
+            self.values.compact(&key, horizon);
         }
     }
 }
@@ -307,7 +307,7 @@ impl Store {
     ) -> CommandResult {
         let Some(table) = &mut self.ownership.table else { return CommandResult::Done };
         let mut new = table.clone();
-        new.spread(groups);
+        new.rebalance(groups);
         if table.epoch != after && new != *table {
             return CommandResult::No(Reply::Unknown("the partitions were placed again meanwhile"));
         }
@@ -397,7 +397,7 @@ impl GroupState for Store {
     }
 
     fn restore(&mut self, reader: &mut Reader<'_>) -> Option<()> {
-        self.clock = HybridClock::in_a_log();
+        self.clock = HybridClock::without_reservations();
         self.clock.observe(Encodable::read(reader)?);
         self.values = Encodable::read(reader)?;
         self.transactions = Encodable::read(reader)?;

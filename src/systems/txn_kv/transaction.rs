@@ -107,7 +107,7 @@ impl Transaction {
     /// Takes in the results of a group. Returns whether all groups have answered.
     pub fn answered(&mut self, group: GroupId, results: Results) -> bool {
         self.results.extend(results);
-        self.coordinator.answered(&group)
+        self.coordinator.on_response(&group)
     }
 
     /// The request to a group in this phase. It may be sent twice.

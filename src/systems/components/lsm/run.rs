@@ -304,7 +304,7 @@ impl RunBuilder {
             self.end_block();
         }
         let Self { mut bytes, blocks, first_key, newest, keys, .. } = self;
-        let filter = BloomFilter::of(&keys);
+        let filter = BloomFilter::from_keys(&keys);
         let index = RunIndex { level, newest, first_key, filter, blocks };
         let encoded = index.encode();
         bytes.extend_from_slice(&encoded);

@@ -68,7 +68,7 @@ impl Detector {
     pub fn on_record(&mut self, node: NodeId, incarnation: u64, now: LocalTime) {
         match self {
             Self::FixedTimeout(monitor) => monitor.restart(node, now),
-            Self::PhiAccrual(nodes) => nodes[node.index()].received(now),
+            Self::PhiAccrual(nodes) => nodes[node.index()].on_heartbeat(now),
             Self::Swim(swim, _) => swim.alive(node, incarnation),
         }
     }
@@ -92,7 +92,7 @@ impl Detector {
 
     pub fn on_ack(&mut self, node: NodeId) {
         if let Self::Swim(swim, ping_rate) = self
-            && !swim.acked(node)
+            && !swim.on_ack(node)
         {
             ping_rate.on_late_ack();
         }

@@ -65,9 +65,9 @@ mod tests {
             "now it knows"
         );
         let one = swim.unanswered()[0];
-        assert!(swim.acked(one));
+        assert!(swim.on_ack(one));
         assert_eq!(period(&mut swim, &mut ping_rate), 1, "half of them have answered");
-        assert!(!swim.acked(one));
+        assert!(!swim.on_ack(one));
         ping_rate.on_late_ack();
         assert_eq!(period(&mut swim, &mut ping_rate), 1, "an ack comes late: the links are slow");
     }

@@ -21,25 +21,25 @@ impl Membership {
     pub(super) fn on_view(&mut self, view: &Rc<View>, ctx: &mut Ctx<'_>) {
         let me = self.me();
         let accepts = match &self.announcement().view {
-            Some(local) => local.is_followed_by(view),
-            None => view.has(me),
+            Some(local) => local.accepts(view),
+            None => view.contains(me),
         };
         if !accepts || self.settings.rules.leadership == LeaderRule::LowestAddress {
             return;
         }
-        if view.has(me) { self.install(Rc::clone(view), ctx) } else { self.leave(ctx) }
+        if view.contains(me) { self.install(Rc::clone(view), ctx) } else { self.leave(ctx) }
     }
 
     fn install(&mut self, view: Rc<View>, ctx: &mut Ctx<'_>) {
         self.peers.iter_mut().for_each(|peer| peer.member_generation = 0);
         for member in &view.members {
-            self.peers[member.node.index()].member_generation = member.life;
+            self.peers[member.node.index()].member_generation = member.generation;
         }
         let leader = view.leader();
         let old_leader = self.leader.replace(leader).filter(|&old_leader| old_leader != leader);
         if let Some(old_leader) = old_leader {
             ctx.mark("membership.leader-replaced");
-            if !view.has(old_leader) {
+            if !view.contains(old_leader) {
                 ctx.claim(Claims::Left { member: old_leader.node });
             }
         }
@@ -64,7 +64,7 @@ impl Membership {
         if self.announcement().view.as_ref().is_some_and(|view| view.leader().node == ctx.id()) {
             ctx.claim(Ownership::Disowns { range: ALL_KEYS });
         }
-        let generation = new_generation(ctx).max(self.me().life + 1);
+        let generation = new_generation(ctx).max(self.me().generation + 1);
         self.records.begin_generation(generation);
         self.peers.iter_mut().for_each(|peer| peer.member_generation = 0);
         ctx.claim(Claim::Holds { object: VIEW, digest: 0 });
@@ -76,7 +76,7 @@ impl Membership {
     pub(super) fn shares_view(&self, node: NodeId) -> bool {
         let view = |node| self.records.get(node).and_then(|record| record.state.view.as_ref());
         let (Some(remote), Some(local)) = (view(node), view(self.me().node)) else { return false };
-        remote.number == local.number || remote.is_followed_by(local)
+        remote.number == local.number || remote.accepts(local)
     }
 
     fn unreachable_nodes(&self, ctx: &Ctx<'_>) -> Vec<NodeId> {
@@ -107,7 +107,7 @@ impl Membership {
                 let is_leaving = |member: Member| {
                     let peer = &self.peers[member.node.index()];
                     if peer.is_reachable() {
-                        peer.generation != member.life
+                        peer.generation != member.generation
                     } else {
                         decision == SplitDecision::Stay
                     }
@@ -116,12 +116,12 @@ impl Membership {
                 if oldest != Some(&self.me()) {
                     return;
                 }
-                let members =
-                    view.changed(is_leaving, &self.to_members(ctx.nodes().filter(is_newcomer)));
+                let members = view
+                    .next_members(is_leaving, &self.to_members(ctx.nodes().filter(is_newcomer)));
                 if members == view.members {
                     return;
                 }
-                if members.iter().any(|member| !view.has(*member)) {
+                if members.iter().any(|member| !view.contains(*member)) {
                     ctx.mark("membership.newcomer-admitted");
                 }
                 members
@@ -157,7 +157,7 @@ impl Membership {
     }
 
     fn to_members(&self, nodes: impl Iterator<Item = NodeId>) -> Vec<Member> {
-        nodes.map(|node| Member { node, life: self.peers[node.index()].generation }).collect()
+        nodes.map(|node| Member { node, generation: self.peers[node.index()].generation }).collect()
     }
 
     /// Publishes a view. Each publisher has its own view numbers: of three nodes, n1 uses 3, 6, 9 ..., and n2 uses 4, 7, 10 ...
@@ -165,9 +165,9 @@ impl Membership {
         let highest = self.peers.iter().map(|peer| peer.view).max().unwrap_or_default();
         // A node that forms a new cluster may not know the views of an earlier one. So it starts from its generation, which comes
         // from the clock and is higher than their numbers.
-        let highest = if highest == 0 { self.me().life } else { highest };
+        let highest = if highest == 0 { self.me().generation } else { highest };
         let nodes = self.peers.len() as u64;
         let number = (highest / nodes + 1) * nodes + u64::from(ctx.id().0);
-        self.install(Rc::new(View { number, by: self.me(), members }), ctx);
+        self.install(Rc::new(View { number, publisher: self.me(), members }), ctx);
     }
 }

@@ -61,18 +61,18 @@ impl Progress {
 
     fn on_sent(&mut self, last: LogIndex) {
         self.next = last.next();
-        self.pipeline.sent(last);
+        self.pipeline.on_sent(last);
     }
 
     /// The follower has accepted everything through `through`. If that is less than expected, retransmits the rest.
     fn on_response(&mut self, round: Round, through: LogIndex) {
         self.next = self.next.max(through.next());
-        self.pipeline.accepted(through);
+        self.pipeline.on_acknowledged(through);
         let expected = self.expected.take_if(|(expected, _)| round >= *expected);
         if expected.is_some_and(|(_, slot)| through < slot) {
             self.next = through.next();
             self.previously_sent = through;
-            self.pipeline.go_back();
+            self.pipeline.become_probe();
         }
     }
 
@@ -95,7 +95,7 @@ impl<C: Command> Paxos<C> {
         let proposer = |slot: Option<LogIndex>| {
             let mut proposer = Proposer::new(ctx.cluster_size());
             for (&node, accepted) in &promises {
-                proposer.promised(node, slot.and_then(|slot| accepted.get(&slot)));
+                proposer.on_promise(node, slot.and_then(|slot| accepted.get(&slot)));
             }
             proposer
         };
@@ -260,7 +260,7 @@ impl<C: Command> Paxos<C> {
         let Some(leader) = &mut self.leader else { return };
         for (_, proposer) in leader.proposers.iter_mut().take_while(|(index, _)| **index <= through)
         {
-            proposer.accepted(node);
+            proposer.on_accepted(node);
         }
         let mut chosen = self.chosen.get();
         while leader.proposers.get(&chosen.next()).is_some_and(Proposer::is_chosen) {
@@ -315,7 +315,7 @@ impl<C: Command> Paxos<C> {
         };
         let me = self.me.id;
         let acked = |node| if node == me { proof.round() } else { proof.acked_round(node) };
-        let Some(proven) = Voters::of(ctx.nodes()).decided(acked) else { return Ok(()) };
+        let Some(proven) = Voters::of(ctx.nodes()).quorum_position(acked) else { return Ok(()) };
         let is_current = self.chosen.get() >= *last_inherited;
         let wants_round = self.me.serve_reads(proof, proven, is_current, ctx);
         if wants_round { self.send_heartbeats(ctx) } else { Ok(()) }

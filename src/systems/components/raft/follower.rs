@@ -31,7 +31,7 @@ impl<C: Command> Raft<C> {
         let check = self.log.check(previous);
         let append_after = match (self.rules.append_position)(check, previous, self.log.last()) {
             Ok(append_after) => append_after,
-            Err(Mismatch { may_agree }) => {
+            Err(Mismatch { hint: may_agree }) => {
                 let result = AppendResult::Mismatched { previous: previous.index, may_agree };
                 self.respond(from, request.round, result, ctx);
                 return Ok(());

@@ -52,7 +52,7 @@ impl<C: Command> Raft<C> {
         ctx.mark("raft.elected");
         ctx.cancel_timer(EngineTimer::Election);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
-        self.monitor.clear_expectations();
+        self.monitor.stop_all();
         self.send_heartbeats(ctx)?;
         if appends_no_op { self.append([EntryContent::NoOp], ctx) } else { Ok(()) }
     }

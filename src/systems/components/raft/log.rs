@@ -114,7 +114,7 @@ impl<C: Command> LogStore<C> {
 
     fn write_from(&mut self, from: LogIndex, machine: &mut Machine<'_>) -> DiskResult {
         let mut records = Vec::new();
-        for (index, entry) in self.log.from(from, usize::MAX) {
+        for (index, entry) in self.log.entries_from(from, usize::MAX) {
             let (generation, payload) = (entry.generation, Rc::clone(entry.command.bytes()));
             machine.claim(Claim::Append { index, generation, digest: entry.command.digest() });
             records.push(LogRecord { kind: ENTRY, generation, index, payload });

@@ -57,7 +57,7 @@ impl Progress {
     fn on_match(&mut self, through: LogIndex) {
         self.matched = self.matched.max(through);
         self.next = self.next.max(through.next());
-        self.pipeline.accepted(through);
+        self.pipeline.on_acknowledged(through);
         if self.pending_snapshot.is_some_and(|(index, _)| index <= through) {
             self.pending_snapshot = None;
         }
@@ -71,7 +71,7 @@ impl Progress {
         if is_stale || self.pending_snapshot.is_some() {
             return;
         }
-        self.pipeline.go_back();
+        self.pipeline.become_probe();
         self.next = may_agree.min(previous.previous()).max(self.matched).next();
     }
 
@@ -79,7 +79,7 @@ impl Progress {
     fn reset(&mut self) {
         self.matched = LogIndex(0);
         self.pending_snapshot = None;
-        self.pipeline.go_back();
+        self.pipeline.become_probe();
     }
 }
 

@@ -36,7 +36,7 @@ impl<C: Command> Raft<C> {
     /// it was sent.
     fn proven_round(&self, ctx: &Ctx<'_, C>) -> Option<Round> {
         let leader = self.leader.as_ref()?;
-        self.quorum(ctx).decided(|node| {
+        self.quorum(ctx).quorum_position(|node| {
             if node == self.me.id {
                 return leader.proof.round();
             }

@@ -181,7 +181,7 @@ fn recover_configurations<C: Command>(cluster: &ClusterState, log: &LogStore<C>)
     let (configured_at, committed) = cluster.members.clone();
     let mut members = Configurations::new(configured_at, committed);
     let from = configured_at.next().max(log.base().index.next());
-    for (index, entry) in log.from(from, usize::MAX) {
+    for (index, entry) in log.entries_from(from, usize::MAX) {
         if let EntryContent::Members(configuration) = entry.command.content() {
             members.add(index, configuration.clone());
         }
@@ -198,7 +198,7 @@ impl<C: Command> Raft<C> {
             ctx.claim(Claim::Snapshot { index: *index, generation: *generation, state });
         }
         let from = self.delivered.next();
-        for (index, entry) in self.log.from(from, usize::MAX) {
+        for (index, entry) in self.log.entries_from(from, usize::MAX) {
             let (generation, digest) = (entry.generation, entry.command.digest());
             ctx.claim(Claim::Append { index, generation, digest });
         }

@@ -106,7 +106,7 @@ impl<C: Command> Raft<C> {
             return Rc::clone(entries);
         }
         let entries =
-            self.log.from(next, self.me.options.batch_max).map(|(_, entry)| entry.clone());
+            self.log.entries_from(next, self.me.options.batch_max).map(|(_, entry)| entry.clone());
         let entries: Rc<[_]> = entries.collect();
         *shared = Some((next, Rc::clone(&entries)));
         entries
@@ -126,7 +126,7 @@ impl<C: Command> Raft<C> {
         let previous = self.log.position(progress.next.previous()).unwrap_or(self.log.base());
         if !entries.is_empty() {
             let last = LogIndex(previous.index.0 + entries.len() as u64);
-            progress.pipeline.sent(last);
+            progress.pipeline.on_sent(last);
             if progress.pipeline.is_streaming() {
                 progress.next = last.next();
             }
@@ -157,7 +157,7 @@ impl<C: Command> Raft<C> {
         let Some(leader) = &mut self.leader else { return };
         for progress in leader.progress.values_mut() {
             if !progress.pipeline.is_streaming() {
-                progress.pipeline.go_back();
+                progress.pipeline.become_probe();
             }
             progress
                 .pending_snapshot
@@ -210,7 +210,7 @@ impl<C: Command> Raft<C> {
             }
             leader.progress.get(&node).map_or(LogIndex(0), Progress::voting_match_index)
         };
-        let Some(quorum_index) = self.quorum(ctx).decided(matched) else { return Ok(()) };
+        let Some(quorum_index) = self.quorum(ctx).quorum_position(matched) else { return Ok(()) };
         let quorum_index = quorum_index.min(self.log.last_index());
         let Some(generation) = self.log.generation_at(quorum_index) else { return Ok(()) };
         if !(self.rules.commits)(generation, self.generation.current()) {

@@ -78,7 +78,7 @@ impl<C: Command> Raft<C> {
         let Some(leader) = &mut self.leader else { return };
         let Some(progress) = leader.progress.get_mut(&to) else { return };
         let position = Position { generation: snapshot.generation, index: snapshot.index };
-        progress.pipeline.go_back();
+        progress.pipeline.become_probe();
         progress.pending_snapshot = Some((position.index, ctx.now()));
         let (round, body) = (leader.proof.round(), Rc::clone(&snapshot.body));
         self.monitor.expect(to, ctx.now());

@@ -97,7 +97,7 @@ where
 
     pub(super) fn read_bounded(&mut self, request: Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         let read = self.client_read(request, ctx);
-        if self.reads.freshness.within(self.options.staleness_bound, ctx.now()) {
+        if self.reads.freshness.is_within(self.options.staleness_bound, ctx.now()) {
             return self.serve(&read, ctx);
         }
         ctx.mark("reads.too-stale");
@@ -122,7 +122,7 @@ where
     }
 
     pub(super) fn serve_reads(&mut self, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
-        while let Some(read) = self.reads.awaiting_apply.reached(self.applied) {
+        while let Some(read) = self.reads.awaiting_apply.pop_ready(self.applied) {
             self.serve(&read, ctx)?;
         }
         Ok(())

@@ -19,7 +19,7 @@ use crate::kernel::time::{LocalTime, nanos};
 use crate::node::context::Machine;
 use crate::node::disk::DiskError;
 use crate::node::{Reply, Request};
-use crate::patterns::idempotent_receiver::{Arrival, LogTime, Session, SessionTable};
+use crate::patterns::idempotent_receiver::{LogTime, RequestStatus, Session, SessionTable};
 
 /// A command of a session.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -75,7 +75,7 @@ fn to_reply(outcome: Outcome) -> Reply {
 }
 
 /// Decides whether to execute a request, given the result of the duplicate check. Only an ablation changes the result.
-pub type DuplicateRule = fn(Arrival<()>) -> Arrival<()>;
+pub type DuplicateRule = fn(RequestStatus<()>) -> RequestStatus<()>;
 
 /// A state machine with sessions.
 #[derive(Clone)]
@@ -105,12 +105,12 @@ impl<S: StateMachine> Sessions<S> {
     }
 
     /// Checks for a duplicate, and returns the saved outcome if there is one.
-    fn deduplicate(&self, request: RequestId) -> (Arrival<()>, Option<Outcome>) {
-        let (arrival, outcome) = match self.table.arrival(request) {
-            Arrival::Repeat(outcome) => (Arrival::Repeat(()), Some(outcome)),
-            Arrival::First => (Arrival::First, None),
-            Arrival::Forgotten => (Arrival::Forgotten, None),
-            Arrival::UnknownSession => (Arrival::UnknownSession, None),
+    fn deduplicate(&self, request: RequestId) -> (RequestStatus<()>, Option<Outcome>) {
+        let (arrival, outcome) = match self.table.status(request) {
+            RequestStatus::Duplicate(outcome) => (RequestStatus::Duplicate(()), Some(outcome)),
+            RequestStatus::New => (RequestStatus::New, None),
+            RequestStatus::Stale => (RequestStatus::Stale, None),
+            RequestStatus::UnknownSession => (RequestStatus::UnknownSession, None),
         };
         ((self.on_duplicate)(arrival), outcome)
     }
@@ -162,7 +162,7 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
 
     fn saved_reply(&self, request: RequestId) -> Option<Reply> {
         match self.deduplicate(request) {
-            (Arrival::Repeat(()), Some(outcome)) => Some(to_reply(outcome)),
+            (RequestStatus::Duplicate(()), Some(outcome)) => Some(to_reply(outcome)),
             _ => None,
         }
     }
@@ -181,8 +181,8 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
             return Ok(Reply::Ok { value: Value::Nil, version: index.0 }.into());
         };
         let applied = match self.deduplicate(request) {
-            (Arrival::First, _) => self.execute(index, request, command, machine)?,
-            (Arrival::UnknownSession, _) => Reply::SessionExpired.into(),
+            (RequestStatus::New, _) => self.execute(index, request, command, machine)?,
+            (RequestStatus::UnknownSession, _) => Reply::SessionExpired.into(),
             (_, outcome) => {
                 machine.mark("client.duplicate-suppressed");
                 outcome.map_or(Reply::Unknown("the result is forgotten"), to_reply).into()

@@ -72,7 +72,7 @@ where
                 ctx.set_timer(ServiceTimer::Linger, linger);
                 Ok(())
             }
-            SendTime::Waiting => Ok(()),
+            SendTime::OnTimer => Ok(()),
         }
     }
 

@@ -109,7 +109,7 @@ impl Storage {
     ) -> Result<(), DiskError> {
         snapshots::publish(disk, &self.options.directory, snapshot.index)?;
         self.snapshot = Boundary { index: snapshot.index, generation: snapshot.generation };
-        self.low_water_mark.snapshot_is_durable(snapshot.index);
+        self.low_water_mark.advance(snapshot.index);
         Ok(())
     }
 
@@ -141,7 +141,7 @@ impl Storage {
             DiscardRule::LowWaterMark => {
                 let requested =
                     self.log().closed_last_indices().take_while(|&last| last <= through);
-                self.low_water_mark.removable(requested)
+                self.low_water_mark.removable_segments(requested)
             }
             DiscardRule::Rotation => 0, // `append` rotates the log
         };
@@ -194,7 +194,7 @@ impl Storage {
         let layout = LogLayout { directory, segment_bytes: self.options.segment_bytes };
         self.log = Some(SegmentFiles::create(disk, layout, superblock.log, superblock.origin)?);
         self.low_water_mark = LowWaterMark::default();
-        self.low_water_mark.snapshot_is_durable(superblock.origin.index);
+        self.low_water_mark.advance(superblock.origin.index);
         self.superblock_mut().mark_log_created(disk)
     }
 }

@@ -203,7 +203,7 @@ impl SegmentFile {
     /// Whether the creation of this segment was interrupted before any record was appended.
     fn is_unfinished(&self) -> bool {
         let body = self.bytes.get(segmented_log::HEADER_BYTES..).unwrap_or(&[]);
-        self.header.is_none() && !write_ahead_log::holds_a_record(body)
+        self.header.is_none() && !write_ahead_log::contains_record(body)
     }
 }
 
@@ -285,7 +285,7 @@ impl SegmentChain {
             let (offset, tail) = (segment.bytes, replay.tail());
             let (generation, checksum) = (tail.generation, tail.checksum);
             segment.slots.push(RecordSlot { offset, generation, checksum });
-            self.known_durable = self.known_durable.max(record.vouches_for());
+            self.known_durable = self.known_durable.max(record.durable_through());
             self.records.push(LogRecord {
                 kind: record.kind,
                 generation: record.generation,
@@ -369,7 +369,7 @@ fn install_chain(
         storage.begin_log(disk, snapshot)?;
         return Ok(Vec::new());
     }
-    storage.low_water_mark.snapshot_is_durable(snapshot.index);
+    storage.low_water_mark.advance(snapshot.index);
     let last_index = storage.last_index();
     let superblock = storage.superblock_mut();
     superblock.current.durable = last_index;
