@@ -25,7 +25,7 @@ use crate::{Checker, Verdict, Violation};
 /// fn never_twice() -> impl Checker {
 ///     let mut seen = BTreeSet::new();
 ///     Rule::new("never-twice", "ticket", move |node, number, _| {
-///         if seen.insert(number) { Ok(()) } else { Err(format!("{node} issues {number} twice")) }
+///         if seen.insert(number) { Ok(()) } else { Err(format!("{node} gives out {number} once more")) }
 ///     })
 /// }
 /// ```

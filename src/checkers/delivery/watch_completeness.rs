@@ -75,6 +75,9 @@ impl Changes {
     }
 }
 
+/// A watcher and an object.
+type WatchKey = (u64, u64);
+
 /// The progress of one watcher on one object.
 #[derive(Debug)]
 struct WatchedObject {
@@ -102,8 +105,7 @@ impl WatchedObject {
 #[derive(Debug, Default)]
 struct WatchCompleteness {
     changes: SortedMap<u64, Changes>,
-    /// By watcher and object.
-    watches: SortedMap<(u64, u64), WatchedObject>,
+    watches: SortedMap<WatchKey, WatchedObject>,
     has_notified: bool,
 }
 
@@ -116,10 +118,10 @@ impl WatchCompleteness {
                 Ok(())
             }
             Delivery::Watches { watcher, object, from } => {
-                self.on_watch(event, node, watcher, object, from)
+                self.on_watch(event, node, (watcher, object), from)
             }
             Delivery::Notified { watcher, object, revision } => {
-                self.on_notified(event, watcher, object, revision)
+                self.on_notified(event, (watcher, object), revision)
             }
             Delivery::WatchEnded { watcher } => {
                 for ((other, _), watch) in &mut self.watches {
@@ -137,8 +139,7 @@ impl WatchCompleteness {
         &mut self,
         event: &Event,
         node: NodeId,
-        watcher: u64,
-        object: u64,
+        (watcher, object): WatchKey,
         from: u64,
     ) -> Result<(), Violation> {
         let through = from.saturating_sub(1);
@@ -174,8 +175,7 @@ impl WatchCompleteness {
     fn on_notified(
         &mut self,
         event: &Event,
-        watcher: u64,
-        object: u64,
+        (watcher, object): WatchKey,
         revision: u64,
     ) -> Result<(), Violation> {
         let Some(watch) = self.watches.get_mut(&(watcher, object)).filter(|watch| !watch.has_ended)

@@ -41,6 +41,16 @@ struct CommittedEntry {
     at: Moment,
 }
 
+impl CommittedEntry {
+    fn evidence(&self, index: LogIndex) -> Evidence {
+        let Self { entry: LogEntry { generation, digest }, leader, leader_generation, at } = *self;
+        let text = format_args!(
+            "commits {index} of {generation} ({digest:016x}) as leader of {leader_generation}"
+        );
+        Evidence::new(at, leader, text)
+    }
+}
+
 #[derive(Debug, Default)]
 struct LeaderCompleteness {
     committed: IndexWindow<CommittedEntry>,
@@ -106,7 +116,8 @@ impl LeaderCompleteness {
                 "{leader} commits another entry at {index} ({}, {:016x}) than was committed before",
                 entry.generation, entry.digest
             );
-            return Err(conflict(at, leader, index, first, log, message));
+            let found = log_evidence(at, leader, index, log);
+            return Err(Violation::new(at, message).because_both(first.evidence(index), found));
         }
         self.committed.set(index, new, log.floor);
         for (node, node_log) in log.nodes() {
@@ -116,34 +127,22 @@ impl LeaderCompleteness {
             {
                 let message =
                     format!("{node} leads {generation} without {index}, which is now committed");
-                return Err(conflict(at, node, index, &new, log, message));
+                let found = log_evidence(at, node, index, log);
+                return Err(Violation::new(at, message).because_both(new.evidence(index), found));
             }
         }
         Ok(())
     }
 }
 
-/// The violation of a node whose log lacks the committed entry at `index`.
-fn conflict(
-    now: Moment,
-    node: NodeId,
-    index: LogIndex,
-    committed: &CommittedEntry,
-    log: &ReplicatedLog,
-    message: String,
-) -> Violation {
-    let CommittedEntry { entry: LogEntry { generation, digest }, leader, leader_generation, at } =
-        committed;
+/// What a node's log has at `index`.
+fn log_evidence(now: Moment, node: NodeId, index: LogIndex, log: &ReplicatedLog) -> Evidence {
     let claimed = &log.node(node).log;
-    let found = claimed.get(index).map_or_else(
-        || format!("has a log that ends at {}", claimed.last()),
-        |entry| format!("has {} ({:016x}) at {index}", entry.generation, entry.digest),
-    );
-    let text = format_args!(
-        "commits {index} of {generation} ({digest:016x}) as leader of {leader_generation}"
-    );
-    let commits = Evidence::new(*at, *leader, text);
-    Violation::new(now, message).because_both(commits, Evidence::new(now, node, found))
+    let text = match claimed.get(index) {
+        Some(entry) => format!("has {} ({:016x}) at {index}", entry.generation, entry.digest),
+        None => format!("has a log that ends at {}", claimed.last()),
+    };
+    Evidence::new(now, node, text)
 }
 
 /// At the commit, the entry must be durable on a majority.
@@ -190,7 +189,9 @@ impl BuiltInChecker for LeaderCompleteness {
                 };
                 let message =
                     format!("{node} leads {generation} without the committed entry at {index}");
-                Err(conflict(event.moment(), node, index, committed, log, message))
+                let found = log_evidence(event.moment(), node, index, log);
+                Err(Violation::new(event.at, message)
+                    .because_both(committed.evidence(index), found))
             }
             Some((node, &Claim::Commit { index })) => self.on_commit(event, node, index, run),
             _ => Ok(()),

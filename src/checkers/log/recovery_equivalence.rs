@@ -60,30 +60,6 @@ impl RecoveryEquivalence {
         }
     }
 
-    fn on_recovered(
-        &mut self,
-        event: &Event,
-        node: NodeId,
-        last: LogIndex,
-        applied: LogIndex,
-        state: u64,
-        log: &ReplicatedLog,
-    ) -> Result<(), Violation> {
-        let node_log = log.node(node);
-        let (empty, found) = (ClaimedLog::default(), &node_log.log);
-        let before = node_log.before_restart.as_ref().unwrap_or(&empty);
-        self.has_recovered |= before.durable > LogIndex(0);
-        let problem = missing_entry(node, before, found)
-            .or_else(|| self.invented_entry(node, before, found))
-            .or_else(|| (found.last() != last).then(|| wrong_end(node, found, last)))
-            .or_else(|| different_state(node, applied, state, log));
-        if let Some((message, evidence)) = problem {
-            return Err(Violation::new(event.at, message).because_both(evidence, event));
-        }
-        found.entries().for_each(|(index, entry)| self.record_append(index, *entry, log.floor));
-        Ok(())
-    }
-
     /// The first recovered entry that no node ever appended.
     fn invented_entry(
         &self,
@@ -171,7 +147,20 @@ impl BuiltInChecker for RecoveryEquivalence {
         let (Some((node, claim)), log) = (event.claim(), run.log()) else { return Ok(()) };
         match *claim {
             Claim::Recovered { last, applied, state } if !log.node(node).has_suspect_disk => {
-                self.on_recovered(event, node, last, applied, state, log)?;
+                let node_log = log.node(node);
+                let (empty, found) = (ClaimedLog::default(), &node_log.log);
+                let before = node_log.before_restart.as_ref().unwrap_or(&empty);
+                self.has_recovered |= before.durable > LogIndex(0);
+                let problem = missing_entry(node, before, found)
+                    .or_else(|| self.invented_entry(node, before, found))
+                    .or_else(|| (found.last() != last).then(|| wrong_end(node, found, last)))
+                    .or_else(|| different_state(node, applied, state, log));
+                if let Some((message, evidence)) = problem {
+                    return Err(Violation::new(event.at, message).because_both(evidence, event));
+                }
+                found
+                    .entries()
+                    .for_each(|(index, entry)| self.record_append(index, *entry, log.floor));
             }
             Claim::Append { index, generation, digest } if !log.node(node).is_recovering() => {
                 self.record_append(index, LogEntry { generation, digest }, log.floor);

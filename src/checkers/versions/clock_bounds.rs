@@ -51,15 +51,15 @@ fn exceeds_bound(reading: WallTime, at: Instant, bound: Duration) -> bool {
     error.unsigned_abs() > bound.as_nanos()
 }
 
-impl ClockBounds {
-    fn on_stamp(
-        &mut self,
-        event: &Event,
-        node: NodeId,
-        stamp: Stamp,
-        clock: WallTime,
-        bound: Duration,
-    ) -> Result<(), Violation> {
+impl BuiltInChecker for ClockBounds {
+    fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
+        let Some((node, &Claim::Stamped { stamp, clock, .. })) = event.claim() else {
+            return Ok(());
+        };
+        if stamp.wall == WallTime::ZERO && clock == WallTime::ZERO {
+            return Ok(()); // a purely logical clock
+        }
+        let bound = run.options.bounds.clock;
         let previous = self.last_stamps.insert(node, (stamp, event.moment()));
         if let Some((last, at)) = previous.filter(|(last, _)| *last >= stamp) {
             let message = format!("the hybrid clock of {node} goes back from {last} to {stamp}");
@@ -89,19 +89,6 @@ impl ClockBounds {
         Err(Violation::new(event.at, message)
             .because(format!("{} the wall clock of {node} shows {}ns", event.at, clock.as_nanos()))
             .because(event))
-    }
-}
-
-impl BuiltInChecker for ClockBounds {
-    fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
-        match event.claim() {
-            Some((node, &Claim::Stamped { stamp, clock, .. }))
-                if stamp.wall != WallTime::ZERO || clock != WallTime::ZERO =>
-            {
-                self.on_stamp(event, node, stamp, clock, run.options.bounds.clock)
-            }
-            _ => Ok(()),
-        }
     }
 
     fn finish(&mut self, _: Instant, run: &RunState) -> Verdict {

@@ -106,19 +106,15 @@ struct Convergence {
 }
 
 impl Convergence {
-    fn on_state(
-        &mut self,
-        id: u64,
-        node: NodeId,
-        digest: u64,
-        now: Moment,
-        run: &RunState,
-    ) -> Result<(), Violation> {
-        let at = now.at;
+    fn on_claim(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
+        let Some((node, &Claim::Holds { object: id, digest })) = event.claim() else {
+            return Ok(());
+        };
+        let at = event.at;
         let object = self.objects.entry(id).or_default();
         let quiet = &run.quiet;
         let differed = if quiet.has_begun() { object.differs(quiet) } else { None };
-        object.set_state(node, digest, now, quiet);
+        object.set_state(node, digest, event.moment(), quiet);
         let differs = differed.and_then(|_| object.differs(quiet));
         let may_be_written = self.pending_updates > 0 || object.became_equal <= self.last_update;
         if (differed, differs) == (Some(false), Some(true)) && may_be_written {
@@ -142,9 +138,7 @@ impl Convergence {
 impl BuiltInChecker for Convergence {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         match (&event.fact, event.node) {
-            (&Fact::Claimed(Claim::Holds { object, digest }), Some(node)) => {
-                self.on_state(object, node, digest, event.moment(), run)
-            }
+            (Fact::Claimed(_), _) => self.on_claim(event, run),
             (Fact::History(history), _) if !history.operation.function.starts_with(READ) => {
                 self.pending_updates = match history.phase {
                     Phase::Invoke => self.pending_updates + 1,

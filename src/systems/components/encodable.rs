@@ -119,7 +119,7 @@ impl_encodable!(struct GroupId { 0 });
 impl_encodable!(struct NodeId { 0 });
 impl_encodable!(struct LogIndex { 0 });
 impl_encodable!(struct LogTime { 0 });
-impl_encodable!(struct Member { node, generation: life });
+impl_encodable!(struct Member { node, generation });
 impl_encodable!(struct RequestId { session, sequence });
 
 impl<T: Encodable> Encodable for Option<T> {

@@ -31,8 +31,8 @@ impl<C: Command> Raft<C> {
         let check = self.log.check(previous);
         let append_after = match (self.rules.append_position)(check, previous, self.log.last()) {
             Ok(append_after) => append_after,
-            Err(Mismatch { hint: may_agree }) => {
-                let result = AppendResult::Mismatched { previous: previous.index, may_agree };
+            Err(Mismatch { hint }) => {
+                let result = AppendResult::Mismatched { previous: previous.index, hint };
                 self.respond(from, request.round, result, ctx);
                 return Ok(());
             }

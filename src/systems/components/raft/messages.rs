@@ -137,7 +137,7 @@ pub enum AppendResult {
         /// The index of that entry.
         previous: LogIndex,
         /// The highest index up to which the logs may match.
-        may_agree: LogIndex,
+        hint: LogIndex,
     },
     /// The leader has an older generation.
     Stale,

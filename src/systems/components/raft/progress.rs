@@ -46,8 +46,8 @@ impl Progress {
         self.voting = response.voting;
         match response.result {
             AppendResult::Matched(through) => self.on_match(through),
-            AppendResult::Mismatched { previous, may_agree } => {
-                self.on_mismatch(previous, may_agree);
+            AppendResult::Mismatched { previous, hint } => {
+                self.on_mismatch(previous, hint);
             }
             AppendResult::Stale => {}
         }
@@ -64,7 +64,7 @@ impl Progress {
     }
 
     /// Moves `next` back, unless the response is stale.
-    fn on_mismatch(&mut self, previous: LogIndex, may_agree: LogIndex) {
+    fn on_mismatch(&mut self, previous: LogIndex, hint: LogIndex) {
         let is_stale = previous <= self.matched
             || previous >= self.next
             || (!self.pipeline.is_streaming() && previous.next() != self.next);
@@ -72,7 +72,7 @@ impl Progress {
             return;
         }
         self.pipeline.become_probe();
-        self.next = may_agree.min(previous.previous()).max(self.matched).next();
+        self.next = hint.min(previous.previous()).max(self.matched).next();
     }
 
     /// The follower lost its disk: its earlier acknowledgements are void.
@@ -106,7 +106,7 @@ mod tests {
         let mut progress = at_20();
         progress.on_response(response(AppendResult::Matched(LogIndex(3)), Voting::Voter));
         assert_eq!((progress.matched, progress.next), (LogIndex(20), LogIndex(21)));
-        let late = AppendResult::Mismatched { previous: LogIndex(15), may_agree: LogIndex(2) };
+        let late = AppendResult::Mismatched { previous: LogIndex(15), hint: LogIndex(2) };
         progress.on_response(response(late, Voting::Voter));
         assert_eq!(progress.next, LogIndex(21));
     }
@@ -115,7 +115,7 @@ mod tests {
     fn a_mismatch_never_moves_below_the_match_index() {
         let mut progress = at_20();
         progress.next = LogIndex(31);
-        let refused = AppendResult::Mismatched { previous: LogIndex(25), may_agree: LogIndex(10) };
+        let refused = AppendResult::Mismatched { previous: LogIndex(25), hint: LogIndex(10) };
         progress.on_response(response(refused, Voting::Voter));
         assert_eq!(progress.next, LogIndex(21));
         assert!(!progress.pipeline.is_streaming());
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn a_follower_that_lost_its_disk_starts_over_without_a_vote() {
         let mut progress = at_20();
-        let lost = AppendResult::Mismatched { previous: LogIndex(20), may_agree: LogIndex(0) };
+        let lost = AppendResult::Mismatched { previous: LogIndex(20), hint: LogIndex(0) };
         progress.on_response(response(lost, Voting::NonVoter { incarnation: 9 }));
         assert_eq!((progress.matched, progress.next), (LogIndex(0), LogIndex(1)));
         progress.on_response(response(

@@ -212,8 +212,8 @@ fn s5_3_a_rejection_after_a_gap_reports_where_the_logs_may_match() {
     let mut bench = follower();
     bench.receive(1, append(1, at(0, 0), &[7], 0));
     let effects = bench.receive(1, append(1, at(1, 5), &[9], 0));
-    let (previous, may_agree) = (LogIndex(5), LogIndex(1));
-    assert_eq!(results(&effects), [AppendResult::Mismatched { previous, may_agree }]);
+    let (previous, hint) = (LogIndex(5), LogIndex(1));
+    assert_eq!(results(&effects), [AppendResult::Mismatched { previous, hint }]);
 }
 
 #[test]

@@ -106,13 +106,13 @@ impl<S: StateMachine> Sessions<S> {
 
     /// Checks for a duplicate, and returns the saved outcome if there is one.
     fn deduplicate(&self, request: RequestId) -> (RequestStatus<()>, Option<Outcome>) {
-        let (arrival, outcome) = match self.table.status(request) {
+        let (status, outcome) = match self.table.status(request) {
             RequestStatus::Duplicate(outcome) => (RequestStatus::Duplicate(()), Some(outcome)),
             RequestStatus::New => (RequestStatus::New, None),
             RequestStatus::Stale => (RequestStatus::Stale, None),
             RequestStatus::UnknownSession => (RequestStatus::UnknownSession, None),
         };
-        ((self.on_duplicate)(arrival), outcome)
+        ((self.on_duplicate)(status), outcome)
     }
 
     fn execute(
