@@ -5,7 +5,7 @@
 
 #![allow(
     clippy::format_push_string,
-    reason = "what is printed is small, and `write!` to a text cannot fail"
+    reason = "the output is small, and `write!` to a `String` cannot fail"
 )]
 
 mod ablate;
@@ -20,13 +20,13 @@ mod interrupt;
 mod merge;
 mod new;
 mod node;
-mod other;
+mod other_program;
 mod program;
 pub mod patterns;
 mod progress;
-pub mod registry;
-mod remember;
+mod registry;
 mod run;
+mod seed_file;
 mod shard;
 pub mod shipped;
 mod shrink;
@@ -44,6 +44,7 @@ use crate::cli::arguments::{Arguments, Command};
 use crate::cli::program::Program;
 use crate::cli::terminal::Terminal;
 use crate::report::Exit;
+use crate::run::RunError;
 use crate::run::systems::System;
 use crate::scenario::ScenarioError;
 
@@ -75,18 +76,18 @@ use crate::scenario::ScenarioError;
 /// If two systems have the same name, because scenarios refer to systems by name.
 #[must_use]
 pub fn main(systems: &[&dyn System]) -> ExitCode {
-    let (name, names) = (program::program_name(), program::descriptions(systems));
-    for (index, system) in names.iter().enumerate() {
-        assert!(!names[..index].contains(system), "two systems are called {system:?}");
+    let (name, descriptions) = (program::program_name(), program::descriptions(systems));
+    for (index, system) in descriptions.iter().enumerate() {
+        assert!(!descriptions[..index].contains(system), "two systems are called {system:?}");
     }
-    let exit = match parse(program::command(name, &names), std::env::args_os()) {
-        Ok(Arguments { command: None, .. }) => help(program::command(name, &names)),
+    let exit = match parse(program::command(name, &descriptions), std::env::args_os()) {
+        Ok(Arguments { command: None, .. }) => print_help(program::command(name, &descriptions)),
         Ok(Arguments { command: Some(mut command), color }) => {
             let program = Program { name, systems, terminal: Terminal::new(color) };
-            for pattern in command.patterns().into_iter().flatten() {
-                *pattern = program.pattern(pattern);
+            for pattern in command.pattern_names().into_iter().flatten() {
+                *pattern = program.resolve_pattern(pattern);
             }
-            let page = command.page();
+            let page = command.page_to_open();
             match execute(command, &program) {
                 Ok(exit) => {
                     if let Some((page, when)) = page {
@@ -105,13 +106,19 @@ pub fn main(systems: &[&dyn System]) -> ExitCode {
     ExitCode::from(exit as u8)
 }
 
-/// The reason why a command failed.
+/// The error of a command.
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// A scenario is invalid.
     Scenario(Box<ScenarioError>),
     /// Anything else, with a message that says what to do.
     Other(String),
+}
+
+impl Failure {
+    fn cannot_run(name: &str, error: &RunError) -> Self {
+        Self::Other(format!("cannot run {name}: {error}"))
+    }
 }
 
 impl fmt::Display for Failure {
@@ -142,7 +149,7 @@ fn parse(
     })
 }
 
-fn help(mut command: clap::Command) -> Exit {
+fn print_help(mut command: clap::Command) -> Exit {
     let _ = command.print_help();
     Exit::AsExpected
 }

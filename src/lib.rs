@@ -1,7 +1,6 @@
 //! elara: a deterministic simulator of distributed systems.
 //!
-//! One thread runs a whole cluster: its nodes, the network between them, their disks, their clocks and their power. One
-//! seed decides everything, so every run can be run again.
+//! It runs a whole cluster (network, disks, clocks, power) in one thread. The same seed always gives the same run.
 //!
 //! # The data flow, which is also the reading order
 //!
@@ -13,24 +12,24 @@
 //! explore = many runs: sweep, shrink
 //! ```
 //!
-//! - A [`scenario`] says what the cluster is, what the clients do and what goes wrong.
+//! - A [`scenario`] describes the cluster, the workload and the faults.
 //! - The [`kernel`] has time, the event queue and random numbers. The [`node`] interface and the [`world`] (network, disks,
 //!   clocks, faults) use it.
 //! - [`client`]s send operations, and write a [`history`]. Nodes report what they do as [`claim`]s, such as "leads generation 3".
 //!   The [`trace`] has all events of a run.
-//! - The [`simulation`] is the event loop. It only sequences.
-//! - [`checkers`] judge trace and history; they know no system.
+//! - The [`simulation`] is the event loop. It orders events, and leaves their effects to the world and the nodes.
+//! - [`checkers`] check the trace and the history. They do not depend on any system.
 //! - [`patterns`] are the parts that [`systems`] are built from. Everything else knows a system only by its description
 //!   ([`system`]).
-//! - [`run`](mod@run) makes a report of a scenario; [`explore`] makes many runs: it looks for failures and cuts them down.
-//! - [`story`] explains how a run came to a violation.
-//! - [`report`] shows what was found; [`cli`] is the command line.
+//! - [`run`](mod@run) runs a scenario once and returns a report. [`explore`] runs many seeds, and shrinks the failures.
+//! - [`story`] explains what led to a violation.
+//! - [`report`] renders the results; [`cli`] is the command line.
 //!
 //! # A node of your own
 //!
-//! Implement [`node::Node`], claim for the checkers what your nodes do, and start with
+//! Implement [`node::Node`], report claims for the checkers, and start with
 //! [`Simulation::builder`](simulation::Simulation::builder). `docs/examples/own_node.rs` is a complete example. [`prelude`] has
-//! the names that this takes, and `cli::main` makes a program of it, with the whole command line.
+//! the imports that you need, and `cli::main` gives your program the whole command line.
 
 #[doc(inline)]
 pub use elara_checkers as checkers;

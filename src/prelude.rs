@@ -1,8 +1,6 @@
-//! Everything that a node, its checker, its description and its scenarios are written with, in one line:
-//! `use elara::prelude::*;`.
+//! The imports for writing a node, its checker, its description and its scenarios: `use elara::prelude::*;`.
 //!
-//! No name here means something else in other Rust programs: true virtual time, which is `Instant` everywhere else in
-//! elara, is [`VirtualInstant`] here.
+//! elara's `Instant` (true virtual time) is exported as [`VirtualInstant`], so that it does not clash with the one in `std`.
 
 pub use std::process::ExitCode;
 pub use std::time::Duration;

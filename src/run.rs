@@ -24,7 +24,7 @@ use crate::run::overview::RunContext;
 use crate::run::report::RunReport;
 use crate::run::systems::System;
 use crate::scenario::expectations::Expectation;
-use crate::scenario::{Scenario, ScenarioError, cure};
+use crate::scenario::{Scenario, ScenarioError, name_hint};
 use crate::simulation::Simulation;
 use crate::simulation::options::{RecordingLevel, SimulationOptions};
 use crate::world::assumptions::{Assumptions, Budget};
@@ -56,7 +56,7 @@ impl RunError {
     }
 
     fn unknown_checker<'a>(name: &str, checkers: impl IntoIterator<Item = &'a str>) -> Self {
-        Self::new(format!("there is no checker `{name}`; {}", cure(name, checkers)))
+        Self::new(format!("there is no checker `{name}`; {}", name_hint(name, checkers)))
     }
 }
 

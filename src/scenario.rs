@@ -10,20 +10,19 @@
 //! lists the keys of its object.
 
 mod cluster;
+mod codec;
 mod comment;
 mod distribution;
-mod disturbance;
 mod entries;
 mod error;
 pub mod fault;
 mod fault_kind;
-mod forms;
+mod fault_objects;
 mod json;
 pub mod expectations;
 mod keys;
 mod machine;
 mod messages;
-mod misplaced;
 mod named;
 pub mod nemesis;
 mod network;
@@ -31,16 +30,17 @@ mod overrides;
 mod partition;
 pub mod schema;
 mod script;
-pub mod seed;
+pub(crate) mod seed;
 mod suggest;
 mod syntax;
 pub mod systems;
 mod target;
 mod trigger;
 mod units;
+mod unknown_key;
 mod validate;
 mod values;
-pub mod workload;
+pub(crate) mod workload;
 mod write;
 
 use std::time::Duration;
@@ -50,16 +50,15 @@ use serde_json::Value;
 use crate::checkers::ServiceLevel;
 use crate::client::workload::Workload;
 use crate::kernel::time::Instant;
-use crate::scenario::error::{Decoded, Document, Problem, text_of};
-use crate::scenario::expectations::{CHECKS, EXPECTATION};
+use crate::scenario::codec::{
+    Codec, DURATION, POSITIVE_DURATION, TEXT, number, object, objects, word,
+};
+use crate::scenario::error::{Decoded, Document, Problem, decode_text};
 use crate::scenario::expectations::{
-    Checks, Expectation, PairedRun, RecordedFailure, WatchedMinority,
+    CHECKS, Checks, EXPECTATION, Expectation, PairedRun, RecordedFailure, WatchedMinority,
 };
 use crate::scenario::fault::TIMELINE;
-use crate::scenario::forms::{
-    DURATION, POSITIVE_DURATION, TEXT, ValueForm, number, object, objects, word,
-};
-use crate::scenario::json::{Ids, Json, JsonContent};
+use crate::scenario::json::{IdAllocator, Json};
 use crate::scenario::keys::{Context, Keys};
 use crate::scenario::nemesis::NEMESIS;
 use crate::scenario::seed::SEED;
@@ -74,30 +73,28 @@ use crate::world::nemesis::{FaultWindow, HealScope, Nemesis};
 use crate::world::options::{ClockOptions, CpuOptions, DiskOptions, NetworkOptions};
 
 pub use crate::scenario::error::{ErrorLocation, ScenarioError, SourceExcerpt, too_large};
-pub use crate::scenario::suggest::{KnownName, cure, did_you_mean, one_of};
-pub use crate::scenario::values::{duration_text, span_of};
+pub use crate::scenario::suggest::{KnownName, did_you_mean, name_hint, one_of};
+pub use crate::scenario::values::{duration_text, parse_duration};
 
 /// The version of the format, the value of the key `elara`.
-pub const FORMAT: u64 = 1;
+const FORMAT_VERSION: u64 = 1;
 
 /// The maximal size of a scenario file, in bytes: enough for a recorded failure with a hundred thousand faults.
 pub const SIZE_MAX: u64 = 16 << 20;
 
 /// The seed if neither the scenario nor the command line has one.
 const SEED_DEFAULT: u64 = 1;
-
-/// The default length of the quiet phase.
-pub const QUIET_DEFAULT: Duration = Duration::from_secs(10);
+const QUIET_DEFAULT: Duration = Duration::from_secs(10);
 
 /// The duration that [`Scenario::new`] sets. A file must state its own.
-pub const DURATION_DEFAULT: Duration = Duration::from_secs(10);
+const DURATION_DEFAULT: Duration = Duration::from_secs(10);
 
-/// An experiment, as plain data.
+/// A test as plain data: the system, the cluster, the workload, the faults and the checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// Its name.
+    /// The name in reports.
     pub name: String,
-    /// Its description.
+    /// A description for readers.
     pub about: String,
     /// The seed, unless the command line gives another.
     pub seed: u64,
@@ -117,17 +114,17 @@ pub struct Scenario {
     pub workload: Workload,
     /// The faults at stated times, in the file's order.
     pub faults: Vec<ScheduledFault>,
-    /// The faults that the seed draws.
+    /// The random faults.
     pub nemesis: Nemesis,
     /// The time without random faults at the beginning.
     pub calm: Duration,
-    /// The limits for the faults that the seed draws.
+    /// The limits on random faults.
     pub budget: Budget,
     /// The time in which faults happen. Then all faults are healed, and the quiet phase begins.
     pub duration: Duration,
-    /// The length of the quiet phase, without faults. Clients go on, which shows whether the system makes progress again.
+    /// The length of the quiet phase, without faults. Clients continue, which shows whether the system makes progress again.
     pub quiet: Duration,
-    /// The nodes that the quiet phase heals; `None`: all, or as a swarm draws.
+    /// The nodes that the quiet phase heals; `None` means all, unless a swarm chooses.
     pub tail: Option<HealScope>,
     /// The patterns that are off.
     pub without: Vec<String>,
@@ -137,7 +134,7 @@ pub struct Scenario {
     pub watch: Option<WatchedMinority>,
     /// The required latency and throughput.
     pub service_level: Option<ServiceLevel>,
-    /// The coverage marks that a run must reach, or else it is *unknown*.
+    /// The coverage marks that a run must reach, or its verdict is *unknown*.
     pub coverage: Vec<String>,
     /// The expected verdict.
     pub expect: Expectation,
@@ -201,8 +198,8 @@ impl Scenario {
         }
     }
 
-    /// Reads a scenario of one of elara's systems from the bytes of a file, and applies the overrides (`PATH=VALUE`). Errors call
-    /// the file `file`.
+    /// Reads a scenario of one of elara's systems from the bytes of a file, and applies the overrides (`PATH=VALUE`). `file` is
+    /// the name in error messages.
     ///
     /// # Errors
     /// The first problem, with its location and the fix.
@@ -220,9 +217,9 @@ impl Scenario {
         bytes: &[u8],
         overrides: &[String],
     ) -> Result<Self, ScenarioError> {
-        let text = text_of(file, bytes)?;
+        let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };
-        let mut tree = tree(&document)?;
+        let mut tree = parse_tree(&document)?;
         let mut scenario = comment::remove(&mut tree)
             .and_then(|()| read(&tree, systems))
             .map_err(|problem| document.error(&tree, problem))?;
@@ -233,8 +230,7 @@ impl Scenario {
         Ok(scenario)
     }
 
-    /// Adds a location to `problem`, a warning about the scenario in these bytes: the first of `paths` that the file sets, or
-    /// else the whole scenario.
+    /// Finds the location for the warning `problem`: the first of `paths` that the file sets, or else the whole scenario.
     ///
     /// # Errors
     /// If the bytes are not a scenario.
@@ -244,24 +240,24 @@ impl Scenario {
         overrides: &[String],
         (paths, problem): (&[String], &str),
     ) -> Result<ScenarioError, ScenarioError> {
-        let text = text_of(file, bytes)?;
+        let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };
-        let tree = tree(&document)?;
-        let set = paths.iter().find_map(|path| overrides::value_at(&tree, path));
-        Ok(document.error(&tree, Problem::at(set.unwrap_or(&tree), problem)))
+        let tree = parse_tree(&document)?;
+        let value = paths.iter().find_map(|path| overrides::value_at(&tree, path));
+        Ok(document.error(&tree, Problem::at(value.unwrap_or(&tree), problem)))
     }
 
     /// Writes the scenario, with all defaults spelled out. Reading it gives the same scenario.
     #[must_use]
     pub fn to_json(&self) -> String {
-        write::pretty(&value(self))
+        write::pretty(&to_value(self))
     }
 
-    /// The patterns that the scenario switches off, and these.
+    /// The patterns that the scenario switches off, followed by those in `extra`.
     #[must_use]
-    pub fn without_also(&self, more: &[String]) -> Vec<String> {
+    pub fn without_also(&self, extra: &[String]) -> Vec<String> {
         let mut without = self.without.clone();
-        without.extend(more.iter().filter(|name| !self.without.contains(name)).cloned());
+        without.extend(extra.iter().filter(|name| !self.without.contains(name)).cloned());
         without
     }
 
@@ -283,34 +279,33 @@ fn calm_default(duration: Duration) -> Duration {
     (duration / 10).min(Duration::from_secs(1))
 }
 
-/// The content of a file, changed by the overrides.
-fn tree(document: &Document<'_>) -> Result<Json, ScenarioError> {
-    let mut ids = Ids::default();
+/// Parses the file and applies the overrides.
+fn parse_tree(document: &Document<'_>) -> Result<Json, ScenarioError> {
+    let mut ids = IdAllocator::default();
     let mut tree =
         Json::parse(document.text, &mut ids).map_err(|error| document.syntax_error(&error))?;
-    for option in document.overrides.iter().map(String::as_str).enumerate() {
-        overrides::apply(&mut tree, option, &mut ids)?;
+    for (index, option) in document.overrides.iter().enumerate() {
+        overrides::apply(&mut tree, index, option, &mut ids)?;
     }
     Ok(tree)
 }
 
 fn read(json: &Json, systems: &[&'static Description]) -> Decoded<Scenario> {
     // A file of another version may be invalid in this one, so the version is checked first.
-    let version = json.member("elara");
-    if version.id != json.id {
-        format_version(version)?;
+    if let Some(version) = json.get("elara") {
+        read_version(version)?;
     }
     let mut scenario = blank();
     Keys::read(json, &Context::new(systems), |keys| scenario.keys(keys))?;
     Ok(scenario)
 }
 
-fn value(scenario: &Scenario) -> Value {
+fn to_value(scenario: &Scenario) -> Value {
     Keys::write(&scenario.cluster, |keys| scenario.clone().keys(keys))
 }
 
-fn schema_of_all() -> Value {
-    schema::of(|keys| blank().keys(keys))
+fn root_schema() -> Value {
+    schema::of_keys(|keys| blank().keys(keys))
 }
 
 fn blank() -> Scenario {
@@ -318,57 +313,61 @@ fn blank() -> Scenario {
 }
 
 impl Scenario {
-    /// Lists the keys. A key that others are checked against comes before them.
+    /// Lists the keys. Order matters: a key can only be validated against earlier ones.
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the scenario", "A scenario of elara.");
         keys.key("$schema", "the schema, for editors; it has no effect").optional(&mut None, TEXT);
-        keys.key("elara", "the version of the format: 1").required(&mut { FORMAT }, VERSION);
+        keys.key("elara", "the version of the format: 1")
+            .required(&mut { FORMAT_VERSION }, VERSION);
         keys.key("name", "the scenario's name").required(&mut self.name, NAME);
-        keys.key("about", "its description").also(&["description"]).given(&mut self.about, TEXT);
-        keys.key("seed", "a number or a git commit hash; default 1").given(&mut self.seed, SEED);
+        keys.key("about", "its description")
+            .synonyms(&["description"])
+            .defaulted(&mut self.about, TEXT);
+        keys.key("seed", "a number or a git commit hash; default 1")
+            .defaulted(&mut self.seed, SEED);
         keys.key("cluster", "the nodes and their regions").required(&mut self.cluster, object());
         keys.key("duration", "how long faults happen, until the quiet phase")
-            .also(&["time", "time-limit", "length"])
+            .synonyms(&["time", "time-limit", "length"])
             .required(&mut self.duration, POSITIVE_DURATION);
         keys.key("quiet", "the time without faults at the end; default 10s")
-            .given(&mut self.quiet, DURATION);
-        keys.learn(|context| {
+            .defaulted(&mut self.quiet, DURATION);
+        keys.publish(|context| {
             context.whole_cluster.set(self.cluster.clone()).expect("a scenario has one cluster");
             context.duration.set(self.duration);
             context.end.set(Instant::ZERO + self.length());
             self.calm = calm_default(self.duration);
         });
         keys.key("system", "the system under test").required(&mut self.system, SYSTEM);
-        keys.key("workload", "what the clients do").given(&mut self.workload, object());
-        keys.key("network", "the network").given(&mut self.network, object());
-        keys.key("disk", "each node's disk").given(&mut self.disk, object());
-        keys.key("clock", "each node's clock").given(&mut self.clock, object());
-        keys.key("cpu", "each node's processor").given(&mut self.cpu, object());
+        keys.key("workload", "what the clients do").defaulted(&mut self.workload, object());
+        keys.key("network", "the network").defaulted(&mut self.network, object());
+        keys.key("disk", "each node's disk").defaulted(&mut self.disk, object());
+        keys.key("clock", "each node's clock").defaulted(&mut self.clock, object());
+        keys.key("cpu", "each node's processor").defaulted(&mut self.cpu, object());
         self.fault_keys(keys);
         self.expectation_keys(keys);
     }
 
     fn fault_keys(&mut self, keys: &mut Keys<'_>) {
-        keys.key("faults", "the faults at stated times").given(&mut self.faults, TIMELINE);
-        keys.key("nemesis", "the faults that the seed draws").given(&mut self.nemesis, NEMESIS);
+        keys.key("faults", "the faults at stated times").defaulted(&mut self.faults, TIMELINE);
+        keys.key("nemesis", "the faults that the seed draws").defaulted(&mut self.nemesis, NEMESIS);
         keys.key(
             "calm",
             "no random faults before this; default a tenth of the duration, 1s at most",
         )
-        .given(&mut self.calm, CALM);
+        .defaulted(&mut self.calm, CALM);
         keys.key(
             "budget",
             "whether random faults respect the system's `assumptions` (default) or are `unlimited`",
         )
-        .given(&mut self.budget, word());
+        .defaulted(&mut self.budget, word());
         keys.key("tail", "the nodes that the quiet phase heals: `all`, or a majority (`core`); default: all, or drawn by a swarm")
             .optional(&mut self.tail, word());
     }
 
     fn expectation_keys(&mut self, keys: &mut Keys<'_>) {
-        keys.key("without", "the patterns that are off").given(&mut self.without, PATTERNS);
+        keys.key("without", "the patterns that are off").defaulted(&mut self.without, PATTERNS);
         keys.key("checks", "the checkers; default: those that fit the system")
-            .given(&mut self.checks, CHECKS);
+            .defaulted(&mut self.checks, CHECKS);
         keys.key(
             "watch",
             "the partitioned nodes and the period for `quiet-minority` and `stability`",
@@ -376,38 +375,36 @@ impl Scenario {
         .optional(&mut self.watch, object());
         keys.key("service-level", "how fast clients must be answered")
             .optional(&mut self.service_level, object());
-        keys.key("coverage", "the marks that must be reached").given(&mut self.coverage, MARKS);
+        keys.key("coverage", "the marks that must be reached").defaulted(&mut self.coverage, MARKS);
         keys.key("expect", "the expected verdict; default \"ok\"")
-            .given(&mut self.expect, EXPECTATION);
+            .defaulted(&mut self.expect, EXPECTATION);
         keys.key("ablations", "what breaks without a pattern, for `elara ablate`")
-            .given(&mut self.ablations, objects());
+            .defaulted(&mut self.ablations, objects());
         keys.key("failure", "in a recorded failure: what was found")
             .optional(&mut self.failure, object());
     }
 }
 
-const VERSION: ValueForm<u64> =
-    ValueForm { read: |json, _| format_version(json), ..number::<FORMAT, FORMAT>() };
-const NAME: ValueForm<String> = ValueForm { read: |json, _| name(json), ..TEXT };
-const CALM: ValueForm<Duration> = ValueForm {
+const VERSION: Codec<u64> =
+    Codec { read: |json, _| read_version(json), ..number::<FORMAT_VERSION, FORMAT_VERSION>() };
+const NAME: Codec<String> = Codec { read: |json, _| read_name(json), ..TEXT };
+const CALM: Codec<Duration> = Codec {
     read: |json, context| duration_within(Duration::ZERO, context.duration.get())(json),
     ..DURATION
 };
 
-fn format_version(json: &Json) -> Decoded<u64> {
-    match &json.content {
-        JsonContent::Number(number) if *number == FORMAT.to_string() => Ok(FORMAT),
-        _ => {
-            let problem = format!("unknown version of the format: {}", json.described());
-            Err(Problem::at(json, problem).cure(format!("this elara reads version {FORMAT}")))
-        }
+fn read_version(json: &Json) -> Decoded<u64> {
+    if json.as_number() == Some(&FORMAT_VERSION.to_string()) {
+        return Ok(FORMAT_VERSION);
     }
+    let problem = format!("unknown version of the format: {}", json.describe());
+    Err(Problem::at(json, problem).hint(format!("this elara reads version {FORMAT_VERSION}")))
 }
 
-fn name(json: &Json) -> Decoded<String> {
+fn read_name(json: &Json) -> Decoded<String> {
     let name = text(json)?;
     if name.trim().is_empty() || name.chars().any(char::is_control) || name.chars().count() > 200 {
-        let problem = format!("expected a name of 1 to 200 characters, found {}", json.described());
+        let problem = format!("expected a name of 1 to 200 characters, found {}", json.describe());
         return Err(Problem::at(json, problem));
     }
     Ok(name.to_owned())

@@ -114,7 +114,7 @@ fn a_file_that_is_no_scenario_is_refused() {
     }
 }
 
-/// Systems convert counts to 32 bits, so a larger one would be truncated. Limits keep all 64 bits.
+/// A system may cast a count to 32 bits, which would truncate a larger one. Limits keep all 64 bits.
 #[test]
 fn a_count_that_does_not_fit_32_bits_is_refused() {
     let set = |option: &str| error_of(BASE.as_bytes(), &[&format!("system.options.{option}")]);

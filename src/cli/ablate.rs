@@ -28,17 +28,17 @@ struct Job<'a> {
     name: String,
     system: &'a dyn System,
     scenario: Scenario,
-    /// Whether the scenario names no paired runs. Then every pattern of the system is switched off, to find those that it needs.
+    /// Set if the scenario has no paired runs. Each pattern of the system is then switched off in turn, to find the needed ones.
     is_search: bool,
 }
 
 /// Makes paired runs, and prints them in the order of the patterns.
 pub fn ablate(arguments: &AblateArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    let jobs = jobs(&arguments.names, &arguments.set, program)?;
+    let jobs = select_jobs(&arguments.names, &arguments.set, program)?;
     interrupt::catch_interrupts();
-    let begin = WallClock::now();
-    let mut report = perform(&jobs, arguments, program)?;
-    report.wall_ns = nanos(begin.elapsed());
+    let start = WallClock::now();
+    let mut report = run_jobs(&jobs, arguments, program)?;
+    report.wall_ns = nanos(start.elapsed());
     let style = program.terminal.style(arguments.verbosity.detail());
     Terminal::print(&match arguments.format {
         Format::Text => report::ablate::render(&report, style),
@@ -48,7 +48,7 @@ pub fn ablate(arguments: &AblateArguments, program: &Program<'_>) -> Result<Exit
     Ok(Exit::of_ablation(&report))
 }
 
-fn perform(
+fn run_jobs(
     jobs: &[Job<'_>],
     arguments: &AblateArguments,
     program: &Program<'_>,
@@ -58,28 +58,28 @@ fn perform(
     let bar = RefCell::new(SweepBar::new("ablate", None));
     let mut rows = Vec::new();
     for job in jobs {
-        let failure = |error| Failure::Other(format!("cannot run {}: {error}", job.name));
         let options = AblateOptions {
             seeds,
             pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
             command: program.run_command(&job.name, &[], &arguments.set),
             stop: &interrupt::is_interrupted,
-            ended: &|| bar.borrow_mut().ended(runs, false),
+            ended: &|| bar.borrow_mut().record_run(runs, false),
         };
-        let mut found = run_pairs(job.system, &job.scenario, &options).map_err(failure)?;
+        let mut job_rows = run_pairs(job.system, &job.scenario, &options)
+            .map_err(|error| Failure::cannot_run(&job.name, &error))?;
         if job.is_search {
             let is_needed = |row: &AblationRow| row.off_result.is_some();
-            let others: Vec<&str> =
-                found.iter().filter(|row| !is_needed(row)).map(|row| &*row.pattern).collect();
-            if !others.is_empty() {
-                let names = others.join(", ");
+            let unneeded: Vec<&str> =
+                job_rows.iter().filter(|row| !is_needed(row)).map(|row| &*row.pattern).collect();
+            if !unneeded.is_empty() {
+                let names = unneeded.join(", ");
                 let notice =
                     format!("{}: found no violation that these prevent: {names}", job.name);
                 program.terminal.notice(&notice);
             }
-            found.retain(is_needed);
+            job_rows.retain(is_needed);
         }
-        rows.extend(found);
+        rows.extend(job_rows);
     }
     bar.borrow().clear();
     let position = |name: &str| PATTERNS.iter().position(|pattern| pattern.name == name);
@@ -95,14 +95,14 @@ fn perform(
 }
 
 /// The scenarios that these names refer to; without any name, all shipped ones.
-fn jobs<'a>(
+fn select_jobs<'a>(
     names: &[String],
     set: &[String],
     program: &Program<'a>,
 ) -> Result<Vec<Job<'a>>, Failure> {
     let (files, names): (Vec<&String>, Vec<&String>) =
         names.iter().partition(|name| Path::new(name).is_file());
-    let mut found = vec![false; names.len()];
+    let mut matched = vec![false; names.len()];
     let mut jobs = Vec::new();
     if files.is_empty() || !names.is_empty() {
         let shipped = program.shipped();
@@ -112,31 +112,34 @@ fn jobs<'a>(
         for (shipped, mut scenario) in shipped {
             let system = scenario.system.name();
             let mut is_wanted = |pair: &PairedRun| {
-                let is_it = |name: &&String| {
+                let matches = |name: &&String| {
                     **name == shipped || name.as_str() == system || pair.off.contains(name)
                 };
-                names.iter().zip(&mut found).for_each(|(name, found)| *found |= is_it(name));
-                names.is_empty() || names.iter().any(is_it)
+                names
+                    .iter()
+                    .zip(&mut matched)
+                    .for_each(|(name, matched)| *matched |= matches(name));
+                names.is_empty() || names.iter().any(matches)
             };
             scenario.ablations.retain(&mut is_wanted);
             if !set.is_empty() && !scenario.ablations.is_empty() {
-                (scenario, _) = program.scenario(&shipped, set)?;
+                (scenario, _) = program.load_scenario(&shipped, set)?;
                 scenario.ablations.retain(is_wanted);
             }
             let system = program.system_of(&scenario);
             jobs.push(Job { name: shipped, system, scenario, is_search: false });
         }
     }
-    if let Some((name, _)) = names.iter().zip(&found).find(|(_, found)| !**found) {
-        return Err(Failure::Other(unknown(name, program)));
+    if let Some((name, _)) = names.iter().zip(&matched).find(|(_, matched)| !**matched) {
+        return Err(Failure::Other(unknown_name_message(name, program)));
     }
     for file in files {
-        let (mut scenario, system) = program.scenario(file, set)?;
+        let (mut scenario, system) = program.load_scenario(file, set)?;
         let is_search = scenario.ablations.is_empty();
         if is_search {
             let all = scenario.system.description.ablations.iter();
-            scenario.ablations = all.map(PairedRun::of).collect();
-            // In the runs with every pattern, really none is off.
+            scenario.ablations = all.map(PairedRun::for_pattern).collect();
+            // The baseline runs must have every pattern on.
             scenario.without.clear();
         }
         if scenario.ablations.is_empty() {
@@ -149,15 +152,15 @@ fn jobs<'a>(
     Ok(jobs)
 }
 
-fn unknown(name: &str, program: &Program<'_>) -> String {
+fn unknown_name_message(name: &str, program: &Program<'_>) -> String {
     let entries = entries(program);
-    let can_be_named = [EntryKind::Patterns, EntryKind::Systems, EntryKind::Scenarios];
-    let known = entries.iter().filter(|entry| can_be_named.contains(&entry.kind));
-    let known: Vec<KnownName<'_>> = known.map(ListEntry::known).collect();
+    let accepted_kinds = [EntryKind::Patterns, EntryKind::Systems, EntryKind::Scenarios];
+    let known = entries.iter().filter(|entry| accepted_kinds.contains(&entry.kind));
+    let known: Vec<KnownName<'_>> = known.map(ListEntry::known_name).collect();
     if known.iter().any(|known| known.name == name) {
         return format!("no shipped scenario has a paired run of `{name}`");
     }
     let missing = format!("there is no file, pattern, system or shipped scenario `{name}`");
-    let cure = did_you_mean(name, known);
-    format!("{missing}; {}", cure.unwrap_or_else(|| "`elara list` shows every name".into()))
+    let hint = did_you_mean(name, known);
+    format!("{missing}; {}", hint.unwrap_or_else(|| "`elara list` shows every name".into()))
 }

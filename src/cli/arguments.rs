@@ -24,8 +24,8 @@ use crate::kernel::time::Instant;
 use crate::report::text::Detail;
 use crate::report::{perfetto, shiviz, trace};
 use crate::run::report::RunReport;
+use crate::scenario::parse_duration;
 use crate::scenario::seed;
-use crate::scenario::span_of;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -74,7 +74,6 @@ Examples:
 #[derive(Debug, Parser)]
 #[command(name = "elara", version, before_help = EXAMPLES, disable_help_subcommand = true)]
 pub struct Arguments {
-    /// The command.
     #[command(subcommand)]
     pub command: Option<Command>,
     /// Whether to use colours
@@ -82,7 +81,6 @@ pub struct Arguments {
     pub color: ColorChoice,
 }
 
-/// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run scenarios, once each
@@ -116,35 +114,34 @@ pub enum Command {
 }
 
 impl Command {
-    /// The names of patterns among the arguments.
-    pub fn patterns(&mut self) -> Option<&mut Vec<String>> {
+    /// The arguments that may name patterns.
+    pub fn pattern_names(&mut self) -> Option<&mut Vec<String>> {
         match self {
-            Self::Run(it) => Some(&mut it.without),
-            Self::Sweep(it) => Some(&mut it.without),
-            Self::Shrink(it) => Some(&mut it.without),
-            Self::Compare(it) => Some(&mut it.without),
-            Self::Ablate(it) => Some(&mut it.names),
+            Self::Run(args) => Some(&mut args.without),
+            Self::Sweep(args) => Some(&mut args.without),
+            Self::Shrink(args) => Some(&mut args.without),
+            Self::Compare(args) => Some(&mut args.without),
+            Self::Ablate(args) => Some(&mut args.names),
             _ => None,
         }
     }
 
-    /// The page that is written, if it is to be opened. `watch` leaves that to `run`.
-    pub fn page(&self) -> Option<(PathBuf, Open)> {
+    /// `watch` returns `None`, because its `run` subprocess opens the page.
+    pub fn page_to_open(&self) -> Option<(PathBuf, Open)> {
         let (page, browser) = match self {
-            Self::Run(it) => (&it.output.report, it.output.browser),
-            Self::Replay(it) => (&it.output.report, it.output.browser),
-            Self::Sweep(it) => (&it.output.report, it.output.browser),
-            Self::Merge(it) => (&it.output.report, it.output.browser),
-            Self::Shrink(it) => (&it.report, it.browser),
-            Self::Compare(it) => (&it.report, it.browser),
-            Self::Check(it) => (&it.report, it.browser),
+            Self::Run(args) => (&args.output.report, args.output.browser),
+            Self::Replay(args) => (&args.output.report, args.output.browser),
+            Self::Sweep(args) => (&args.output.report, args.output.browser),
+            Self::Merge(args) => (&args.output.report, args.output.browser),
+            Self::Shrink(args) => (&args.report, args.browser),
+            Self::Compare(args) => (&args.report, args.browser),
+            Self::Check(args) => (&args.report, args.browser),
             _ => return None,
         };
         Some((page.clone()?, browser.open?))
     }
 }
 
-/// When to use colours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ColorChoice {
     /// On a terminal, unless `NO_COLOR` is set.
@@ -155,7 +152,6 @@ pub enum ColorChoice {
     Never,
 }
 
-/// The forms of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// For people.
@@ -166,7 +162,6 @@ pub enum Format {
     Junit,
 }
 
-/// The arguments of `run`.
 #[derive(Args, Debug)]
 #[command(before_help = RUN_EXAMPLES)]
 pub struct RunArguments {
@@ -183,7 +178,7 @@ pub struct RunArguments {
     #[arg(long, value_name = "N", default_value_t = 5, requires = "node")]
     pub nodes: u32,
     /// The seed: a number, or a git commit hash
-    #[arg(long, value_name = "N", value_parser = seed_of, allow_negative_numbers = true)]
+    #[arg(long, value_name = "N", value_parser = parse_seed, allow_negative_numbers = true)]
     pub seed: Option<u64>,
     /// Switch a pattern off (repeatable)
     #[arg(long, value_name = "PATTERN")]
@@ -194,12 +189,10 @@ pub struct RunArguments {
     /// Write the scenario to this file, with the kinds of faults that a swarm drew for this seed
     #[arg(long, value_name = "FILE")]
     pub drawn: Option<PathBuf>,
-    /// The output.
     #[command(flatten)]
     pub output: OutputArguments,
 }
 
-/// The arguments of `replay`.
 #[derive(Args, Debug)]
 #[command(before_help = REPLAY_EXAMPLES)]
 pub struct ReplayArguments {
@@ -209,67 +202,59 @@ pub struct ReplayArguments {
     /// Also run it with another program, such as an older version (a path), and show where the runs differ
     #[arg(long, value_name = "PROGRAM")]
     pub on: Option<PathBuf>,
-    /// The output.
     #[command(flatten)]
     pub output: OutputArguments,
 }
 
-/// The output of a run.
 #[derive(Args, Debug)]
 pub struct OutputArguments {
     /// The form of the report
     #[arg(long, value_enum, default_value_t = Format::Text)]
     pub format: Format,
     /// Write every event to this file: as JSON lines (.jsonl), for `ShiViz` (.shiviz) or for Perfetto (.perfetto.json)
-    #[arg(long, value_name = "FILE", value_parser = trace_file)]
+    #[arg(long, value_name = "FILE", value_parser = parse_trace_file)]
     pub trace: Option<TraceFile>,
     /// Write the operations of clients to this file, as JSON lines, or as EDN if the name ends in .edn
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
     /// Draw a diagram of the violation, or else of the first fault, as SVG
-    #[arg(long, value_name = "FILE", value_parser = picture_file)]
+    #[arg(long, value_name = "FILE", value_parser = parse_svg_path)]
     pub diagram: Option<PathBuf>,
     /// Write a page that shows the run, as one self-contained HTML file, or only its data if the name ends in .json
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Whether to open the page.
     #[command(flatten)]
     pub browser: BrowserArguments,
     /// Show all events around this moment in the page, instead of those around the failure or the first fault
-    #[arg(long, value_name = "TIME", requires = "report", value_parser = moment)]
+    #[arg(long, value_name = "TIME", requires = "report", value_parser = parse_instant)]
     pub at: Option<Instant>,
     /// Run twice and compare
     #[arg(long)]
     pub check_determinism: bool,
-    /// The level of detail.
     #[command(flatten)]
     pub verbosity: Verbosity,
 }
 
-/// A moment of a run, such as `22s`.
-fn moment(text: &str) -> Result<Instant, String> {
-    let at = span_of(text).map(|since| Instant::ZERO + since);
+fn parse_instant(text: &str) -> Result<Instant, String> {
+    let at = parse_duration(text).map(|since| Instant::ZERO + since);
     at.ok_or_else(|| "expected a time with a unit, such as `22s` or `1.5s`".to_owned())
 }
 
-type TraceFormat = fn(&RunReport) -> String;
+type RenderTrace = fn(&RunReport) -> String;
 
-/// The formats of a trace, by the ending of the file's name. A name without an ending, such as a pipe, has the first one.
-const TRACES: [(&str, TraceFormat); 3] = [
+/// The formats of a trace, by file extension. A name without an extension, such as a pipe, gets the first one.
+const TRACE_FORMATS: [(&str, RenderTrace); 3] = [
     (".jsonl", trace::json_lines),
     (".shiviz", shiviz::render),
     (".perfetto.json", perfetto::render),
 ];
 
-/// A file for a trace.
 #[derive(Clone, Debug)]
 pub struct TraceFile {
     pub path: PathBuf,
-    /// The function that writes the trace in this format.
-    pub render: TraceFormat,
+    pub render: RenderTrace,
 }
 
-/// The level of detail.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct Verbosity {
     /// Print only the verdict
@@ -290,27 +275,25 @@ impl Verbosity {
     }
 }
 
-/// The arguments of `list`.
 #[derive(Args, Debug)]
 pub struct ListArguments {
     /// The kind of things to list; everything if left out
     #[arg(value_enum, value_name = "KIND")]
     pub kind: Option<EntryKind>,
     /// The form of the list
-    #[arg(long, value_enum, default_value_t = ListFormat::Text)]
-    pub format: ListFormat,
+    #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
+    pub format: TextOrJson,
 }
 
-/// The forms of a list.
+/// The format of a command that has no `JUnit` output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ListFormat {
+pub enum TextOrJson {
     /// For people.
     Text,
     /// One JSON document.
     Json,
 }
 
-/// The arguments of `explain`.
 #[derive(Args, Debug)]
 #[command(before_help = EXPLAIN_EXAMPLES, arg_required_else_help = true)]
 pub struct ExplainArguments {
@@ -319,12 +302,12 @@ pub struct ExplainArguments {
     pub names: Vec<String>,
 }
 
-fn trace_file(name: &str) -> Result<TraceFile, String> {
+fn parse_trace_file(name: &str) -> Result<TraceFile, String> {
     let path = PathBuf::from(name);
-    let known = TRACES.iter().find(|(ending, _)| name.ends_with(ending));
-    let form = known.or_else(|| path.extension().is_none().then_some(&TRACES[0]));
-    let Some(&(_, render)) = form else {
-        let endings = TRACES.map(|(ending, _)| ending).join(", ");
+    let known = TRACE_FORMATS.iter().find(|(ending, _)| name.ends_with(ending));
+    let format = known.or_else(|| path.extension().is_none().then_some(&TRACE_FORMATS[0]));
+    let Some(&(_, render)) = format else {
+        let endings = TRACE_FORMATS.map(|(ending, _)| ending).join(", ");
         return Err(format!(
             "the ending of the name selects the format; expected one of {endings}"
         ));
@@ -332,8 +315,8 @@ fn trace_file(name: &str) -> Result<TraceFile, String> {
     Ok(TraceFile { path, render })
 }
 
-/// A name without an ending is valid, because it may be a pipe.
-fn picture_file(name: &str) -> Result<PathBuf, String> {
+/// A name without an extension is valid, because it may be a pipe.
+fn parse_svg_path(name: &str) -> Result<PathBuf, String> {
     let path = PathBuf::from(name);
     match path.extension() {
         Some(ending) if !ending.eq_ignore_ascii_case("svg") => {
@@ -343,6 +326,6 @@ fn picture_file(name: &str) -> Result<PathBuf, String> {
     }
 }
 
-fn seed_of(text: &str) -> Result<u64, String> {
+fn parse_seed(text: &str) -> Result<u64, String> {
     seed::parse(text).ok_or_else(|| format!("expected {}", seed::EXPECTED))
 }

@@ -10,7 +10,6 @@ use clap::{Args, ValueEnum};
 
 use crate::cli::terminal::Terminal;
 
-/// When to open a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Open {
     /// On a terminal, and not in CI.
@@ -38,25 +37,27 @@ const OPENER: (&str, &[&str]) = if cfg!(target_os = "macos") {
     ("xdg-open", &[])
 };
 
-/// How often, and how many times, the opener is asked whether it failed. Some openers run as long as the browser.
-const PATIENCE: (Duration, u32) = (Duration::from_millis(50), 40);
+/// The opener is polled for an early failure, but not awaited: some openers run as long as the browser.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLLS_MAX: u32 = 40;
 
 /// Opens a page that was written. If that fails, a notice names the file.
 pub fn open(page: &Path, when: Open, terminal: &Terminal) {
     let path = page.canonicalize().unwrap_or_else(|_| page.to_owned());
-    let shown = path.display();
-    let obstacle = if is_ci() {
+    let path_text = path.display();
+    let reason_to_skip = if is_ci() {
         Some("this is CI")
     } else {
         (!Terminal::is_interactive()).then_some("the output is not a terminal")
     };
-    if let Some(why) = obstacle.filter(|_| when == Open::Auto) {
-        let cure = "use `--open=always` to open it anyway";
-        return terminal.notice(&format!("{shown} is not opened, because {why}; {cure}"));
+    if let Some(reason) = reason_to_skip.filter(|_| when == Open::Auto) {
+        let hint = "use `--open=always` to open it anyway";
+        return terminal.notice(&format!("{path_text} is not opened, because {reason}; {hint}"));
     }
-    if let Err(why) = start(&path) {
-        terminal
-            .notice(&format!("cannot open a browser ({why}); open this page yourself: {shown}"));
+    if let Err(reason) = spawn_opener(&path) {
+        terminal.notice(&format!(
+            "cannot open a browser ({reason}); open this page yourself: {path_text}"
+        ));
     }
 }
 
@@ -64,7 +65,7 @@ fn is_ci() -> bool {
     env::var_os("CI").is_some_and(|value| !value.is_empty() && value != "false")
 }
 
-fn start(path: &Path) -> Result<(), String> {
+fn spawn_opener(path: &Path) -> Result<(), String> {
     let (opener, arguments) = OPENER;
     let mut command = Command::new(opener);
     command.args(arguments).arg(path);
@@ -73,19 +74,17 @@ fn start(path: &Path) -> Result<(), String> {
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
     let mut child = command.spawn().map_err(|error| format!("{opener}: {error}"))?;
-    match failure(&mut child) {
+    match early_failure(&mut child) {
         Some(status) => Err(format!("{opener}: {status}")),
         None => Ok(()),
     }
 }
 
-/// The status of an opener that fails soon.
-fn failure(child: &mut Child) -> Option<String> {
-    let (pause, tries) = PATIENCE;
-    for _ in 0..tries {
+fn early_failure(child: &mut Child) -> Option<String> {
+    for _ in 0..POLLS_MAX {
         match child.try_wait() {
             Ok(Some(status)) => return (!status.success()).then(|| status.to_string()),
-            Ok(None) => sleep(pause),
+            Ok(None) => sleep(POLL_INTERVAL),
             Err(error) => return Some(error.to_string()),
         }
     }

@@ -4,7 +4,8 @@
 
 use std::time::{Duration, Instant as WallClock};
 
-use crate::cli::arguments::check::{CheckArguments, CheckFormat};
+use crate::cli::arguments::TextOrJson;
+use crate::cli::arguments::check::CheckArguments;
 use crate::cli::program::Program;
 use crate::cli::run::write_page;
 use crate::cli::terminal::Terminal;
@@ -16,7 +17,7 @@ use crate::report::text::Detail;
 use crate::report::{self, Exit};
 use crate::run::check::{self, CheckReport, Level, Model, Recording};
 
-/// The first budget, if only the time is limited.
+/// The steps of the first attempt, if `--for` limits the time instead of the steps.
 const FIRST_BUDGET: u64 = 1 << 20;
 
 impl From<RecordedError> for Failure {
@@ -32,7 +33,7 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
         return Err(Failure::Other(message.into()));
     }
     if let Some(path) = &arguments.report {
-        files::expect_writable(path)?;
+        files::check_writable(path)?;
     }
     let model = arguments.model.as_deref().map(Model::named).transpose();
     let model = model.map_err(Failure::Other)?;
@@ -44,16 +45,16 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
             None => Level::default_for(&model),
             Some(level) => Level::named(level, &model).map_err(Failure::Other)?,
         };
-        let begin = WallClock::now();
+        let start = WallClock::now();
         let input = files::open_history(name)?;
         let recording = check::read(name, input, (model, arguments.objects.into()))?;
         let recording = recording.with_initial(arguments.initial.clone());
-        let mut report = judge(&recording, &level, arguments)?;
-        report.wall_ns = nanos(begin.elapsed());
+        let mut report = check_within_budget(&recording, &level, arguments)?;
+        report.wall_ns = nanos(start.elapsed());
         if let Some(path) = &arguments.report {
             write_page(path, &CheckPage::of(&report, &recording.operations()))?;
         }
-        if arguments.format == CheckFormat::Text {
+        if arguments.format == TextOrJson::Text {
             Terminal::print(&report::check::render(
                 &report,
                 program.terminal.style(Detail::Normal),
@@ -62,7 +63,7 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
         exit = exit.more_severe(Exit::of_check(&report));
         reports.push(report);
     }
-    if arguments.format == CheckFormat::Json {
+    if arguments.format == TextOrJson::Json {
         Terminal::print(&report::json::render_checks(&reports))?;
     }
     Ok(exit)
@@ -74,7 +75,7 @@ fn missing_model(name: &str) -> Result<Failure, Failure> {
 }
 
 /// Checks with the given budget of steps, or with growing budgets while there is time.
-fn judge(
+fn check_within_budget(
     recording: &Recording,
     level: &Level,
     arguments: &CheckArguments,
@@ -82,12 +83,12 @@ fn judge(
     let Some(time) = arguments.time else {
         return Ok(recording.check(level, arguments.budget)?);
     };
-    let begin = WallClock::now();
+    let start = WallClock::now();
     let mut steps = FIRST_BUDGET;
     loop {
         let round = WallClock::now();
         let report = recording.check(level, steps)?;
-        let remaining = time.saturating_sub(begin.elapsed());
+        let remaining = time.saturating_sub(start.elapsed());
         match next_budget(steps, round.elapsed(), remaining) {
             Some(next) if report.spent => steps = next,
             _ => return Ok(report),
@@ -97,8 +98,8 @@ fn judge(
 
 /// A larger budget that fits into the remaining time, if it is large enough to change the result.
 fn next_budget(steps: u64, elapsed: Duration, remaining: Duration) -> Option<u64> {
-    let fitting = u128::from(steps) * remaining.as_nanos() / elapsed.as_nanos().max(1);
-    let next = fitting.min(u128::from(steps.saturating_mul(4))) as u64;
+    let affordable = u128::from(steps) * remaining.as_nanos() / elapsed.as_nanos().max(1);
+    let next = affordable.min(u128::from(steps.saturating_mul(4))) as u64;
     (next > steps / 2 * 3).then_some(next)
 }
 

@@ -1,6 +1,6 @@
 //! `elara compare`: shows where two runs diverge, and what happened in each of them.
 
-use crate::cli::arguments::ListFormat;
+use crate::cli::arguments::TextOrJson;
 use crate::cli::arguments::compare::CompareArguments;
 use crate::cli::program::Program;
 use crate::cli::run::write_page;
@@ -19,11 +19,12 @@ use crate::scenario::Scenario;
 use crate::story::side_by_side;
 
 /// One of the two runs to make.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone)]
 struct Variant {
-    /// Its name in the comparison.
+    /// The name of the run in the comparison.
     label: String,
-    scenario: String,
+    /// The name of the scenario, as the user gave it.
+    name: String,
     /// The content of the file, which is read once, because it may be standard input.
     text: Vec<u8>,
     seed: Option<u64>,
@@ -34,24 +35,24 @@ struct Variant {
 /// Makes both runs, and shows where they diverge.
 pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     if let Some(page) = &arguments.report {
-        files::expect_writable(page)?;
+        files::check_writable(page)?;
     }
-    let variants = variants(arguments, program)?;
-    let [(one, first), (other, second)] =
-        [perform(&variants[0], program)?, perform(&variants[1], program)?];
-    let stories = side_by_side([(&one, &first), (&other, &second)]);
+    let variants = select_variants(arguments, program)?;
+    let [(first_scenario, first), (second_scenario, second)] =
+        [run_variant(&variants[0], program)?, run_variant(&variants[1], program)?];
+    let stories = side_by_side([(&first_scenario, &first), (&second_scenario, &second)]);
     let runs = [&first, &second];
-    let compared = |side: usize| {
+    let compared_run = |side: usize| {
         let label = &variants[side].label;
         ComparedRun { label, run: runs[side], story: &stories[side] }
     };
-    let comparison = Comparison::of([compared(0), compared(1)]);
+    let comparison = Comparison::of([compared_run(0), compared_run(1)]);
     if let Some(page) = &arguments.report {
         let scenes = [0, 1].map(|side| Scene {
             title: variants[side].label.clone(),
             ..Scene::of(runs[side], Some(&stories[side]))
         });
-        let texts = [one.to_json(), other.to_json()];
+        let texts = [first_scenario.to_json(), second_scenario.to_json()];
         let divergence = comparison.divergence.as_ref().map(|divergence| divergence.at_ns);
         let run = |side: usize| {
             let (run, scene, scenario) = (runs[side], &scenes[side], &*texts[side]);
@@ -63,48 +64,53 @@ pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Ex
     }
     let detail = if arguments.quiet { Detail::Quiet } else { Detail::Normal };
     Terminal::print(&match arguments.format {
-        ListFormat::Text => text::render(&comparison, program.terminal.style(detail)),
-        ListFormat::Json => json::render_comparison(&comparison),
+        TextOrJson::Text => text::render(&comparison, program.terminal.style(detail)),
+        TextOrJson::Json => json::render_comparison(&comparison),
     })?;
     Ok(Exit::AsExpected)
 }
 
-/// The two runs. Only the first option that can make them differ does so; the others apply to both.
-fn variants(arguments: &CompareArguments, program: &Program<'_>) -> Result<[Variant; 2], Failure> {
+/// The two runs. They differ in the first option that applies; all other options apply to both.
+fn select_variants(
+    arguments: &CompareArguments,
+    program: &Program<'_>,
+) -> Result<[Variant; 2], Failure> {
     let CompareArguments { first, second, seeds, without, set, .. } = arguments;
     if seeds.len() > 2 {
         return Err(Failure::Other("two runs have at most two seeds".into()));
     }
-    let known = program.descriptions();
-    let text = files::read_scenario(first, &known)?;
-    let (scenario, _) = program.read(first, &text, set)?;
-    let both = Variant {
+    let systems = program.descriptions();
+    let text = files::read_scenario(first, &systems)?;
+    let (scenario, _) = program.parse_scenario(first, &text, set)?;
+    let base = Variant {
         label: String::new(),
-        scenario: first.clone(),
+        name: first.clone(),
         text,
         seed: seeds.first().copied(),
         without: without.clone(),
         set: set.clone(),
     };
-    let (mut one, mut other) = (both.clone(), both);
+    let (mut one, mut other) = (base.clone(), base);
     other.seed = seeds.last().copied();
     if let Some(second) = second {
         // Standard input can be read once.
         if second != first {
-            other.text = files::read_scenario(second, &known)?;
-            program.read(second, &other.text, set)?;
+            other.text = files::read_scenario(second, &systems)?;
+            program.parse_scenario(second, &other.text, set)?;
         }
-        other.scenario.clone_from(second);
+        other.name.clone_from(second);
         (one.label, other.label) = (first.clone(), second.clone());
     } else if let [one_seed, other_seed] = seeds[..] {
         (one.label, other.label) = (format!("seed {one_seed}"), format!("seed {other_seed}"));
-    } else if let Some(off) = [without, &scenario.without].into_iter().find(|it| !it.is_empty()) {
+    } else if !without.is_empty() || !scenario.without.is_empty() {
+        let off = if without.is_empty() { &scenario.without } else { without };
         one.without.clear();
-        let rest: Vec<&String> = scenario.without.iter().filter(|it| !off.contains(it)).collect();
-        if rest.len() < scenario.without.len() {
+        let still_off: Vec<&String> =
+            scenario.without.iter().filter(|name| !off.contains(name)).collect();
+        if still_off.len() < scenario.without.len() {
             // The recorded violation is not expected with the patterns on.
-            let others = format!("without={}", serde_json::json!(rest));
-            one.set.extend([others, "expect=ok".to_owned()]);
+            let set_without = format!("without={}", serde_json::json!(still_off));
+            one.set.extend([set_without, "expect=ok".to_owned()]);
         }
         let names = off.join(", ");
         (one.label, other.label) = (format!("with {names}"), format!("without {names}"));
@@ -125,8 +131,8 @@ fn variants(arguments: &CompareArguments, program: &Program<'_>) -> Result<[Vari
 }
 
 /// Runs a variant with its trace.
-fn perform(variant: &Variant, program: &Program<'_>) -> Result<(Scenario, RunReport), Failure> {
-    let Variant { scenario: name, text, seed, without, set, .. } = variant;
+fn run_variant(variant: &Variant, program: &Program<'_>) -> Result<(Scenario, RunReport), Failure> {
+    let Variant { name, text, seed, without, set, .. } = variant;
     let scenario = Scenario::parse_with(&program.descriptions(), name, text, set)?;
     let system = program.system_of(&scenario);
     let options = RunOptions {
@@ -135,10 +141,10 @@ fn perform(variant: &Variant, program: &Program<'_>) -> Result<(Scenario, RunRep
         keep_trace: true,
         ..RunOptions::default()
     };
-    let result = progress::watch(&scenario.name, scenario.length(), &options.progress, || {
+    let result = progress::with_bar(&scenario.name, scenario.length(), &options.progress, || {
         run_on(system, &scenario, &options)
     });
-    let report = result.map_err(|error| Failure::Other(format!("cannot run {name}: {error}")))?;
+    let report = result.map_err(|error| Failure::cannot_run(name, &error))?;
     let seed = seed.unwrap_or(scenario.seed);
     let replay = format!("{} --seed {seed}", program.run_command(name, without, set));
     Ok((scenario, RunReport { replay, ..report }))

@@ -15,7 +15,6 @@ Examples:
   elara completions fish > ~/.config/fish/completions/elara.fish
 ";
 
-/// The arguments of `completions`.
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES)]
 pub struct CompletionsArguments {
@@ -24,7 +23,6 @@ pub struct CompletionsArguments {
     pub shell: Shell,
 }
 
-/// Prints the script for a shell.
 pub fn completions(
     arguments: &CompletionsArguments,
     program: &Program<'_>,

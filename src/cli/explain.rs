@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::cli::Failure;
-use crate::cli::arguments::{ListArguments, ListFormat};
-use crate::cli::patterns::{self, explained};
+use crate::cli::arguments::{ListArguments, TextOrJson};
+use crate::cli::patterns;
 use crate::cli::program::Program;
 use crate::cli::registry::{EntryKind, ListEntry, entries};
 use crate::cli::terminal::Terminal;
@@ -15,40 +15,37 @@ use crate::run::programs::programs;
 use crate::scenario::{Scenario, did_you_mean};
 use crate::system::Ablation;
 
-/// The heading of the workloads for a program of the user.
-const YOUR_PROGRAM: &str =
+const PROGRAM_WORKLOADS_HEADING: &str =
     "workloads for a program of your own: `elara run --node COMMAND --workload NAME`";
 
-/// The heading of the patterns that have a chapter.
-const THE_BOOK: &str = "by chapter of Joshi, Patterns of Distributed Systems (2023)";
+const BOOK_HEADING: &str = "by chapter of Joshi, Patterns of Distributed Systems (2023)";
 
 /// Lists everything that has a name, or one kind of it.
 pub fn list(arguments: &ListArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let mut entries = entries(program);
     entries.retain(|entry| arguments.kind.is_none_or(|kind| kind == entry.kind));
     let text = match arguments.format {
-        ListFormat::Text => table(&entries, program.terminal.colors),
-        ListFormat::Json => document(&entries, program),
+        TextOrJson::Text => table(&entries, program.terminal.colors),
+        TextOrJson::Json => render_json(&entries, program),
     };
     Terminal::print(&text)?;
     Ok(Exit::AsExpected)
 }
 
-fn document(entries: &[ListEntry], program: &Program<'_>) -> String {
+fn render_json(entries: &[ListEntry], program: &Program<'_>) -> String {
     let scenarios = program.shipped();
-    let all: Value = entries.iter().map(|entry| record(entry, program, &scenarios)).collect();
+    let all: Value = entries.iter().map(|entry| entry_json(entry, program, &scenarios)).collect();
     format!("{all:#}\n")
 }
 
-/// An entry for other programs. A system also has the patterns that can be switched off, with their naive replacements, because a
-/// program that offers switches for them needs both. A pattern also has its title and its story.
-fn record(entry: &ListEntry, program: &Program<'_>, scenarios: &[(String, Scenario)]) -> Value {
+/// A system includes its ablations, so that a UI can offer a switch for each. A pattern includes its title and its story.
+fn entry_json(entry: &ListEntry, program: &Program<'_>, scenarios: &[(String, Scenario)]) -> Value {
     let mut record =
         json!({ "kind": entry.kind.singular(), "name": entry.name, "about": entry.about });
     if !entry.synonyms.is_empty() {
         record["synonyms"] = json!(entry.synonyms);
     }
-    if let Some(pattern) = pattern(entry) {
+    if let Some(pattern) = pattern_of(entry) {
         match pattern.origin {
             PatternOrigin::Chapter(chapter) => record["chapter"] = chapter.into(),
             PatternOrigin::Publication(name) => record["publication"] = name.into(),
@@ -57,7 +54,8 @@ fn record(entry: &ListEntry, program: &Program<'_>, scenarios: &[(String, Scenar
         record["story"] = patterns::story(pattern, scenarios).into();
     }
     if entry.kind == EntryKind::Systems {
-        let ablation = |one: &Ablation| json!({ "pattern": one.name, "about": one.about });
+        let ablation =
+            |ablation: &Ablation| json!({ "pattern": ablation.name, "about": ablation.about });
         let systems = program.descriptions();
         let system = systems.iter().find(|system| system.name == entry.name);
         let ablations = system.into_iter().flat_map(|system| system.ablations);
@@ -77,11 +75,11 @@ fn table_of_one_kind(entries: &[ListEntry], colors: ColorMode) -> String {
     let mut text = format!("{}\n", colors.paint(TextColor::Bold, entries[0].kind.plural()));
     let mut section = "";
     for entry in entries {
-        let origin = pattern(entry).map(|pattern| pattern.origin);
+        let origin = pattern_of(entry).map(|pattern| pattern.origin);
         let title = match origin {
-            Some(PatternOrigin::Chapter(_)) => THE_BOOK,
+            Some(PatternOrigin::Chapter(_)) => BOOK_HEADING,
             Some(PatternOrigin::Publication(_)) => "from other publications",
-            None if is_workload(entry) => YOUR_PROGRAM,
+            None if is_workload(entry) => PROGRAM_WORKLOADS_HEADING,
             None => section,
         };
         if title != section {
@@ -112,43 +110,46 @@ fn is_workload(entry: &ListEntry) -> bool {
 }
 
 /// The pattern that an entry is about, if it is one that comes with elara.
-fn pattern(entry: &ListEntry) -> Option<&'static Pattern> {
+fn pattern_of(entry: &ListEntry) -> Option<&'static Pattern> {
     PATTERNS.iter().find(|pattern| entry.kind == EntryKind::Patterns && pattern.name == entry.name)
 }
 
 /// Explains everything that has one of these names. Several words may also be a single name: `elara explain split brain`.
 pub fn explain(names: &[String], program: &Program<'_>) -> Result<Exit, Failure> {
     let entries = entries(program);
-    let mut found = called(&names.join("-"), &entries);
+    let mut found = find_entries(&names.join("-"), &entries);
     if found.is_empty() {
-        let each = names.iter().map(|name| named(name, &entries));
+        let each = names.iter().map(|name| require_entries(name, &entries));
         found = each.collect::<Result<Vec<_>, _>>()?.concat();
     }
-    let pages: Vec<String> = found.into_iter().map(|entry| page(entry, program)).collect();
+    let pages: Vec<String> = found.into_iter().map(|entry| render_entry(entry, program)).collect();
     Terminal::print(&pages.join("\n"))?;
     Ok(Exit::AsExpected)
 }
 
-/// The entries with exactly this name; or else those that are also called so.
-fn called<'a>(name: &str, entries: &'a [ListEntry]) -> Vec<&'a ListEntry> {
+/// The entries with exactly this name; or else those that have it as a synonym.
+fn find_entries<'a>(name: &str, entries: &'a [ListEntry]) -> Vec<&'a ListEntry> {
     let exact: Vec<&ListEntry> = entries.iter().filter(|entry| entry.name == name).collect();
     if !exact.is_empty() {
         return exact;
     }
-    entries.iter().filter(|entry| entry.known().is_called(name)).collect()
+    entries.iter().filter(|entry| entry.known_name().matches(name)).collect()
 }
 
-fn named<'a>(name: &str, entries: &'a [ListEntry]) -> Result<Vec<&'a ListEntry>, Failure> {
-    let found = called(name, entries);
+fn require_entries<'a>(
+    name: &str,
+    entries: &'a [ListEntry],
+) -> Result<Vec<&'a ListEntry>, Failure> {
+    let found = find_entries(name, entries);
     if found.is_empty() {
-        let cure = did_you_mean(name, entries.iter().map(ListEntry::known));
-        let cure = cure.unwrap_or_else(|| "`elara list` shows every name".into());
-        return Err(Failure::Other(format!("unknown name `{name}`; {cure}")));
+        let hint = did_you_mean(name, entries.iter().map(ListEntry::known_name));
+        let hint = hint.unwrap_or_else(|| "`elara list` shows every name".into());
+        return Err(Failure::Other(format!("unknown name `{name}`; {hint}")));
     }
     Ok(found)
 }
 
-fn page(entry: &ListEntry, program: &Program<'_>) -> String {
+fn render_entry(entry: &ListEntry, program: &Program<'_>) -> String {
     let terminal = &program.terminal;
     let width = terminal.width;
     let mut text = format!(
@@ -156,8 +157,8 @@ fn page(entry: &ListEntry, program: &Program<'_>) -> String {
         terminal.colors.paint(TextColor::Bold, &entry.name),
         entry.kind.singular()
     );
-    let details =
-        pattern(entry).map_or_else(|| entry.text.clone(), |pattern| explained(pattern, program));
+    let details = pattern_of(entry)
+        .map_or_else(|| entry.text.clone(), |pattern| patterns::terminal_text(pattern, program));
     let words = match entry.synonyms {
         [] => String::new(),
         words => format!("\n\nOther search terms: {}", words.join(", ")),
@@ -171,12 +172,12 @@ fn page(entry: &ListEntry, program: &Program<'_>) -> String {
         text.push('\n');
     }
     for line in details.lines() {
-        let shown = match line.as_bytes().first() {
+        let wrapped_line = match line.as_bytes().first() {
             Some(b' ') => line.to_owned(),
             Some(b'-') => wrapped(line, width - 2).join("\n  "),
             _ => wrapped(line, width).join("\n"),
         };
-        text += &format!("{shown}\n");
+        text += &format!("{wrapped_line}\n");
     }
     text
 }

@@ -1,7 +1,8 @@
 //! Reads files up to a maximal size, and writes files atomically.
 
+use std::fmt::Display;
 use std::fs::{self, File};
-use std::io::{Read, Write, stdin};
+use std::io::{self, Read, Write, stdin};
 use std::path::{Path, PathBuf};
 
 use crate::cli::{Failure, shipped};
@@ -20,10 +21,10 @@ pub fn read_scenario(name: &str, systems: &[&'static Description]) -> Result<Vec
     if !path.exists() {
         return shipped::text(name, systems)
             .map(|text| text.as_bytes().to_vec())
-            .ok_or_else(|| Failure::Other(missing(name, systems)));
+            .ok_or_else(|| Failure::Other(not_found_message(name, systems)));
     }
-    let problem = |error| Failure::Other(format!("cannot read {name}: {error}"));
-    let metadata = fs::metadata(path).map_err(problem)?;
+    let to_failure = |error| cannot_read(name, &error);
+    let metadata = fs::metadata(path).map_err(to_failure)?;
     if metadata.is_dir() {
         return Err(Failure::Other(format!(
             "{name} is a directory; name the scenario files in it"
@@ -32,14 +33,13 @@ pub fn read_scenario(name: &str, systems: &[&'static Description]) -> Result<Vec
     if metadata.len() > SIZE_MAX {
         return Err(too_large(name).into());
     }
-    read_within_limit(name, File::open(path).map_err(problem)?)
+    read_within_limit(name, File::open(path).map_err(to_failure)?)
 }
 
 /// The size of a pipe or a device is unknown, so reading stops at the limit.
 fn read_within_limit(name: &str, source: impl Read) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
-    let read = source.take(SIZE_MAX + 1).read_to_end(&mut bytes);
-    read.map_err(|error| Failure::Other(format!("cannot read {name}: {error}")))?;
+    source.take(SIZE_MAX + 1).read_to_end(&mut bytes).map_err(|error| cannot_read(name, &error))?;
     if bytes.len() as u64 > SIZE_MAX { Err(too_large(name).into()) } else { Ok(bytes) }
 }
 
@@ -48,9 +48,9 @@ pub fn open_history(name: &str) -> Result<Box<dyn Read>, Failure> {
     if name == STANDARD_INPUT {
         return Ok(Box::new(stdin().lock()));
     }
-    let problem = |error| Failure::Other(format!("cannot read {name}: {error}"));
-    let file = File::open(name).map_err(problem)?;
-    if file.metadata().map_err(problem)?.is_dir() {
+    let to_failure = |error| cannot_read(name, &error);
+    let file = File::open(name).map_err(to_failure)?;
+    if file.metadata().map_err(to_failure)?.is_dir() {
         let message = format!("{name} is a directory; name a history file in it");
         return Err(Failure::Other(message));
     }
@@ -59,11 +59,14 @@ pub fn open_history(name: &str) -> Result<Box<dyn Read>, Failure> {
 
 /// Reads a text file that elara wrote.
 pub fn read_text(path: &Path) -> Result<String, Failure> {
-    fs::read_to_string(path)
-        .map_err(|error| Failure::Other(format!("cannot read {}: {error}", path.display())))
+    fs::read_to_string(path).map_err(|error| cannot_read(path.display(), &error))
 }
 
-fn missing(name: &str, systems: &[&'static Description]) -> String {
+fn cannot_read(name: impl Display, error: &io::Error) -> Failure {
+    Failure::Other(format!("cannot read {name}: {error}"))
+}
+
+fn not_found_message(name: &str, systems: &[&'static Description]) -> String {
     let with_ending = format!("{name}.json");
     if Path::new(&with_ending).exists() {
         return format!("there is no file `{name}`; did you mean `{with_ending}`?");
@@ -73,18 +76,18 @@ fn missing(name: &str, systems: &[&'static Description]) -> String {
         return format!("there is no file `{name}`");
     }
     let question = did_you_mean(name, known.iter().map(|(name, _)| name.as_str()));
-    let cure = question.unwrap_or_else(|| "`elara list scenarios` shows the shipped ones".into());
-    format!("there is no file and no shipped scenario `{name}`; {cure}")
+    let hint = question.unwrap_or_else(|| "`elara list scenarios` shows the shipped ones".into());
+    format!("there is no file and no shipped scenario `{name}`; {hint}")
 }
 
 /// Writes a file atomically: a reader sees either the old content or the new one, even if writing fails.
 pub fn write_atomically(path: &Path, content: &str) -> Result<(), Failure> {
-    let problem = |error| Failure::Other(format!("cannot write {}: {error}", path.display()));
+    let to_failure = |error| Failure::Other(format!("cannot write {}: {error}", path.display()));
     // If the path is a link, its target is replaced.
     let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     // A device such as /dev/stdout cannot be replaced, and need not be.
     if path.exists() && !path.is_file() {
-        return fs::write(path, content).map_err(problem);
+        return fs::write(path, content).map_err(to_failure);
     }
     let temporary = temporary_path(path);
     let written = File::create(&temporary)
@@ -93,31 +96,37 @@ pub fn write_atomically(path: &Path, content: &str) -> Result<(), Failure> {
     written.map_err(|error| {
         // The first error is the important one.
         let _ = fs::remove_file(&temporary);
-        problem(error)
+        to_failure(error)
     })
 }
 
 /// Checks that [`write_atomically`] will be able to write a file.
-pub fn expect_writable(path: &Path) -> Result<(), Failure> {
+pub fn check_writable(path: &Path) -> Result<(), Failure> {
     if path.exists() && !path.is_file() && !path.is_dir() {
         return Ok(());
     }
     let temporary = temporary_path(path);
-    let problem = |error| Failure::Other(format!("cannot write {}: {error}", path.display()));
+    let to_failure = |error| Failure::Other(format!("cannot write {}: {error}", path.display()));
     if path.is_dir() {
         return Err(Failure::Other(format!("cannot write {}: it is a directory", path.display())));
     }
-    File::create(&temporary).and_then(|_| fs::remove_file(&temporary)).map_err(problem)
+    File::create(&temporary).and_then(|_| fs::remove_file(&temporary)).map_err(to_failure)
 }
 
 /// Checks that nothing exists at the path of a new file or folder.
-pub fn expect_missing(path: &Path) -> Result<(), Failure> {
+pub fn check_absent(path: &Path) -> Result<(), Failure> {
     if path.symlink_metadata().is_err() {
         return Ok(());
     }
-    let shown = path.display();
-    let message = format!("{shown} exists already; choose another name, or remove it first");
+    let path_text = path.display();
+    let message = format!("{path_text} exists already; choose another name, or remove it first");
     Err(Failure::Other(message))
+}
+
+pub fn create_folder(path: &Path) -> Result<(), Failure> {
+    fs::create_dir_all(path).map_err(|error| {
+        Failure::Other(format!("cannot make the folder {}: {error}", path.display()))
+    })
 }
 
 /// A path in the same directory, because a rename cannot cross file systems.

@@ -4,24 +4,24 @@ use std::io::{Write, stderr};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The exit code that a shell expects after Ctrl-C.
-const EXIT: i32 = 130;
+const EXIT_CODE: i32 = 130;
 
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// From now on, the first interruption is only recorded, and the second one ends the program.
 pub fn catch_interrupts() {
-    catch("stopping after the current runs; press Ctrl-C again to stop immediately");
+    install_handler("stopping after the current runs; press Ctrl-C again to stop immediately");
 }
 
-/// The same for a command that stops at once.
+/// Like [`catch_interrupts`], without the message, for a command that stops at once.
 pub fn catch_interrupts_quietly() {
-    catch("");
+    install_handler("");
 }
 
-fn catch(message: &'static str) {
+fn install_handler(message: &'static str) {
     let handler = move || {
         if INTERRUPTED.swap(true, Ordering::Relaxed) {
-            std::process::exit(EXIT);
+            std::process::exit(EXIT_CODE);
         }
         // The terminal may be gone.
         let _ = writeln!(stderr(), "{message}");

@@ -15,8 +15,8 @@ use crate::report::Exit;
 pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let files: Vec<Vec<ShardReport>> =
         arguments.files.iter().map(|path| read(path)).collect::<Result<_, _>>()?;
-    let documents = files[0].len();
-    if let Some(other) = files.iter().position(|parts| parts.len() != documents) {
+    let scenario_count = files[0].len();
+    if let Some(other) = files.iter().position(|shards| shards.len() != scenario_count) {
         let [one, other] = [0, other].map(|index| arguments.files[index].display());
         let message = format!(
             "{one} and {other} have different numbers of scenarios; merge the shards of one sweep"
@@ -24,41 +24,41 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
         return Err(Failure::Other(message));
     }
     let mut merged = Vec::new();
-    for index in 0..documents {
-        let parts: Vec<ShardReport> = files.iter().map(|parts| parts[index].clone()).collect();
-        let whole = merge::merge(&parts).map_err(Failure::Other)?;
-        sweep::print_text(&whole, &arguments.output, program)?;
-        merged.push(whole);
+    for index in 0..scenario_count {
+        let shards: Vec<ShardReport> = files.iter().map(|shards| shards[index].clone()).collect();
+        let report = merge::merge(&shards).map_err(Failure::Other)?;
+        sweep::print_text(&report, &arguments.output, program)?;
+        merged.push(report);
     }
     sweep::finish(&merged, None, &arguments.output)
 }
 
 fn read(path: &Path) -> Result<Vec<ShardReport>, Failure> {
     let file = path.display().to_string();
-    let wrong = |problem: String| {
-        let cure = "name a file that `elara sweep --out FILE` wrote";
-        Failure::Other(format!("{file} is not the result of a sweep: {problem}; {cure}"))
+    let invalid = |problem: String| {
+        let hint = "name a file that `elara sweep --out FILE` wrote";
+        Failure::Other(format!("{file} is not the result of a sweep: {problem}; {hint}"))
     };
     let text = files::read_text(path)?;
-    let value: Value = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
+    let value: Value = serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
     let documents = match value {
         Value::Array(documents) => documents,
-        one => vec![one],
+        document => vec![document],
     };
     if documents.is_empty() {
-        return Err(wrong("the list is empty".into()));
+        return Err(invalid("the list is empty".into()));
     }
-    let part = |document: Value| {
+    let parse_shard = |document: Value| {
         // Another version may use the same names for other data.
-        let this = env!("CARGO_PKG_VERSION");
+        let own_version = env!("CARGO_PKG_VERSION");
         match document.get("elara").and_then(Value::as_str) {
-            Some(version) if version != this => Err(Failure::Other(format!(
-                "{file} was written by elara {version}, this is {this}; merge it with that version"
+            Some(version) if version != own_version => Err(Failure::Other(format!(
+                "{file} was written by elara {version}, this is {own_version}; merge it with that version"
             ))),
             _ => serde_json::from_value::<SweepReport>(document)
                 .map(|report| ShardReport { file: file.clone(), report })
-                .map_err(|error| wrong(error.to_string())),
+                .map_err(|error| invalid(error.to_string())),
         }
     };
-    documents.into_iter().map(part).collect()
+    documents.into_iter().map(parse_shard).collect()
 }

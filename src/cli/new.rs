@@ -25,16 +25,15 @@ Examples:
                                 write ids.py, a program that is a node
 ";
 
-/// The scenario, with its comments.
+/// The template, with comments for the user.
 const STARTING_POINT: &str = include_str!("starting_point.json");
 
-/// The scenario for a program without the system of [`STARTING_POINT`].
-const OWN: &str = include_str!("node/first.json");
+/// The template for a program that does not have the system of [`STARTING_POINT`].
+const CUSTOM_STARTING_POINT: &str = include_str!("node/first.json");
 
 /// The schema beside a new scenario, for editors. Its name is hidden, so that `*.json` does not match it.
-const SCHEMA: &str = ".elara.schema.json";
+const SCHEMA_FILE: &str = ".elara.schema.json";
 
-/// The arguments of `new`.
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES)]
 pub struct NewArguments {
@@ -56,29 +55,28 @@ pub fn new(arguments: &NewArguments, program: &Program<'_>) -> Result<Exit, Fail
         None if arguments.node => return new_node(&arguments.name),
         None => {}
     }
-    let path = with_ending(&arguments.name);
-    let shown = path.display().to_string();
-    files::expect_missing(&path)?;
+    let path = with_json_extension(&arguments.name);
+    let file = path.display().to_string();
+    files::check_absent(&path)?;
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let systems = program.descriptions();
     let text = starting_point(&name, &systems);
-    let scenario = Scenario::parse_with(&systems, &shown, text.as_bytes(), &[])?;
+    let scenario = Scenario::parse_with(&systems, &file, text.as_bytes(), &[])?;
     files::write_atomically(&path, &text)?;
-    files::write_atomically(&path.with_file_name(SCHEMA), &program.schema())?;
-    let run = program.run_command(&shown, &[], &[]);
+    files::write_atomically(&path.with_file_name(SCHEMA_FILE), &program.schema())?;
+    let run = program.run_command(&file, &[], &[]);
     let mut next = vec![run.clone(), format!("{run} --seed 7")];
     let off = scenario.ablations.first().map(|pair| &pair.off);
-    next.extend(off.map(|off| program.run_command(&shown, off, &[])));
-    next.push(format!("{} sweep {} --seeds 1000", program.name, quoted(&shown)));
+    next.extend(off.map(|off| program.run_command(&file, off, &[])));
+    next.push(format!("{} sweep {} --seeds 1000", program.name, quoted(&file)));
     let next = next.join("\n  ");
     Terminal::print(&format!(
-        "Wrote {shown}. Its comments explain each part, and editors check it with {SCHEMA}. Try:\n\n  {next}\n"
+        "Wrote {file}. Its comments explain each part, and editors check it with {SCHEMA_FILE}. Try:\n\n  {next}\n"
     ))?;
     Ok(Exit::AsExpected)
 }
 
-/// Adds the ending `.json` if it is missing.
-fn with_ending(name: &Path) -> PathBuf {
+fn with_json_extension(name: &Path) -> PathBuf {
     let mut path = name.as_os_str().to_owned();
     if name.extension().is_none_or(|ending| ending != "json") {
         path.push(".json");
@@ -88,18 +86,19 @@ fn with_ending(name: &Path) -> PathBuf {
 
 /// A scenario for the first of these systems, with its schema.
 fn starting_point(name: &str, systems: &[&'static Description]) -> String {
-    // Editors take a path for one relative to the file only if it begins with a dot.
-    let schema = format!("{{\n  \"$schema\": \"./{SCHEMA}\",\n");
-    scenario(name, systems).replacen("{\n", &schema, 1)
+    // Editors resolve the path relative to the file only if it begins with a dot.
+    let schema = format!("{{\n  \"$schema\": \"./{SCHEMA_FILE}\",\n");
+    scenario_text(name, systems).replacen("{\n", &schema, 1)
 }
 
-fn scenario(name: &str, systems: &[&'static Description]) -> String {
+fn scenario_text(name: &str, systems: &[&'static Description]) -> String {
     let name = Value::from(name);
     if Scenario::parse_with(systems, "", STARTING_POINT.as_bytes(), &[]).is_ok() {
         return STARTING_POINT.replacen("\"NAME\"", &name.to_string(), 1);
     }
     let system = systems[0];
-    let mut scenario: Value = serde_json::from_str(OWN).expect("the tests read it");
+    let mut scenario: Value =
+        serde_json::from_str(CUSTOM_STARTING_POINT).expect("the template is valid JSON");
     scenario["name"] = name;
     // Only the author of the nodes knows whether they need ordered connections.
     scenario["network"]["ordered"] = false.into();
@@ -110,7 +109,8 @@ fn scenario(name: &str, systems: &[&'static Description]) -> String {
     let functions = if system.functions.is_empty() { &["write", "read"] } else { system.functions };
     scenario["workload"]["operations"] =
         functions.iter().map(|name| ((*name).to_owned(), json!(1))).collect();
-    let pair = |one: &Ablation| json!({ "off": [one.name], "violates": one.violates });
+    let pair =
+        |ablation: &Ablation| json!({ "off": [ablation.name], "violates": ablation.violates });
     scenario["ablations"] = system.ablations.iter().map(pair).collect();
     if !system.survives.is_empty() {
         scenario["about"] =
@@ -154,7 +154,7 @@ mod tests {
                 let report = run::run(&scenario, &options).expect("it can be run");
                 report.violations.iter().any(|found| ablation.violates.contains(&found.checker))
             });
-            assert!(caught, "nothing objects without {:?}", ablation.off);
+            assert!(caught, "no violation without {:?}", ablation.off);
         }
     }
 
@@ -176,8 +176,8 @@ mod tests {
     #[test]
     fn the_ending_may_be_left_out() {
         for name in ["a/first", "a/first.json"] {
-            assert_eq!(with_ending(Path::new(name)), Path::new("a/first.json"));
+            assert_eq!(with_json_extension(Path::new(name)), Path::new("a/first.json"));
         }
-        assert_eq!(with_ending(Path::new("v1.2")), Path::new("v1.2.json"));
+        assert_eq!(with_json_extension(Path::new("v1.2")), Path::new("v1.2.json"));
     }
 }

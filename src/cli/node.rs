@@ -4,7 +4,6 @@
 
 pub mod program;
 
-use std::fs;
 use std::path::Path;
 
 use crate::cli::terminal::Terminal;
@@ -21,39 +20,38 @@ const FILES: [(&str, &str); 4] = [
 ];
 
 /// The name of the crate and of its system in these files.
-const NAME: &str = "\"tickets\"";
+const TEMPLATE_NAME: &str = "\"tickets\"";
 
-/// The dependency in these files.
-const ELARA: &str = "elara = \"*\"";
+const TEMPLATE_DEPENDENCY: &str = "elara = \"*\"";
 
-/// The end of the manifest if the crate is inside elara's own folder. Without it, cargo would take the crate for a part of
+/// The end of the manifest if the crate is inside elara's own folder. Without it, cargo would treat the crate as a member of
 /// elara's workspace.
 const WORKSPACE: &str =
     "\n# This crate is in elara's folder, but not in its workspace.\n[workspace]\n";
 
 /// Writes the crate, and prints what to do next.
 pub fn new_node(folder: &Path) -> Result<Exit, Failure> {
-    let (shown, name) = (folder.display(), folder.file_name().unwrap_or_default());
-    let name = name.to_str().filter(|name| is_name(name)).ok_or_else(|| {
-        let cure = "write lower-case letters, digits and dashes, as in `elara new --node my-node`";
-        Failure::Other(format!("`{shown}` cannot name a crate; {cure}"))
+    let (path_text, name) = (folder.display(), folder.file_name().unwrap_or_default());
+    let name = name.to_str().filter(|name| is_valid_name(name)).ok_or_else(|| {
+        let hint = "write lower-case letters, digits and dashes, as in `elara new --node my-node`";
+        Failure::Other(format!("`{path_text}` cannot name a crate; {hint}"))
     })?;
-    files::expect_missing(folder)?;
+    files::check_absent(folder)?;
     for (path, text) in FILES {
         let path = folder.join(path);
         let parent = path.parent().expect("it is in the crate");
-        fs::create_dir_all(parent).map_err(|error| {
-            Failure::Other(format!("cannot make the folder {}: {error}", parent.display()))
-        })?;
-        let mut text = text.replace(NAME, &format!("\"{name}\"")).replace(ELARA, &dependency());
+        files::create_folder(parent)?;
+        let mut text = text
+            .replace(TEMPLATE_NAME, &format!("\"{name}\""))
+            .replace(TEMPLATE_DEPENDENCY, &dependency());
         if path.ends_with("Cargo.toml") && is_in_workspace(folder) {
             text += WORKSPACE;
         }
         files::write_atomically(&path, &text)?;
     }
-    let folder = quoted(&shown.to_string());
+    let folder = quoted(&path_text.to_string());
     Terminal::print(&format!(
-        "Wrote {shown}: nodes that give out numbers, a checker, a scenario and a test. Try:\n\n  \
+        "Wrote {path_text}: nodes that give out numbers, a checker, a scenario and a test. Try:\n\n  \
          cd {folder}\n  \
          cargo test                                                     # 100 seeds are ok\n  \
          cargo run -- run scenarios/first.json                          # one of them\n  \
@@ -66,14 +64,14 @@ pub fn new_node(folder: &Path) -> Result<Exit, Failure> {
 }
 
 /// elara itself, and names that cargo does not allow for a program.
-const NOT_ALLOWED: [&str; 6] = ["elara", "build", "deps", "examples", "incremental", "test"];
+const RESERVED_NAMES: [&str; 6] = ["elara", "build", "deps", "examples", "incremental", "test"];
 
 /// Whether the name is valid for a system, and for a crate that depends on elara.
-fn is_name(name: &str) -> bool {
-    let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+fn is_valid_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     name.starts_with(|first: char| first.is_ascii_lowercase())
-        && name.bytes().all(plain)
-        && !NOT_ALLOWED.contains(&name)
+        && name.bytes().all(is_allowed)
+        && !RESERVED_NAMES.contains(&name)
 }
 
 /// Whether a folder is inside the sources of elara.
@@ -87,8 +85,8 @@ fn is_in_workspace(folder: &Path) -> bool {
 /// unpacked them from a registry.
 fn dependency() -> String {
     let sources = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let is_there = |file| sources.join(file).is_file();
-    if is_there("Cargo.toml") && !is_there("Cargo.toml.orig") {
+    let has_file = |file| sources.join(file).is_file();
+    if has_file("Cargo.toml") && !has_file("Cargo.toml.orig") {
         // JSON strings are valid in TOML.
         let path = serde_json::Value::from(env!("CARGO_MANIFEST_DIR"));
         return format!("elara = {{ path = {path} }}");
@@ -103,10 +101,10 @@ mod tests {
     #[test]
     fn names_are_valid_for_crates_and_systems() {
         for name in ["a", "my-node", "paxos2"] {
-            assert!(is_name(name), "{name}");
+            assert!(is_valid_name(name), "{name}");
         }
         for name in ["", "My", "my_node", "2pc", "-a", "a b", "elara"] {
-            assert!(!is_name(name), "{name}");
+            assert!(!is_valid_name(name), "{name}");
         }
     }
 
@@ -116,8 +114,8 @@ mod tests {
         {
             let (_, text) =
                 FILES.iter().find(|(name, _)| *name == path).expect("it is one of them");
-            assert_eq!(text.matches(NAME).count(), expected, "{path}");
+            assert_eq!(text.matches(TEMPLATE_NAME).count(), expected, "{path}");
         }
-        assert!(FILES[0].1.contains(ELARA));
+        assert!(FILES[0].1.contains(TEMPLATE_DEPENDENCY));
     }
 }

@@ -3,11 +3,10 @@
 //! It is generated, so that it is always up to date: from the header of each pattern's file, the descriptions of the systems, the
 //! paired runs of the shipped scenarios, and a small run that fails without the pattern.
 
-use crate::kernel::sorted::SortedMap;
-
 use crate::cli::program::{Program, descriptions, with_program_name};
 use crate::command_line;
 use crate::explore::shrink::explained::explain;
+use crate::kernel::sorted::SortedMap;
 use crate::patterns::{PATTERNS, Pattern, PatternOrigin};
 use crate::report::diagram;
 use crate::report::markdown::plain;
@@ -20,7 +19,7 @@ use crate::scenario::Scenario;
 pub const WITHOUT: &str = "without";
 
 /// The folder in `scenarios/` with a scenario for each pattern.
-const LESSONS: &str = "patterns/";
+const PATTERN_SCENARIOS: &str = "patterns/";
 
 const INTRODUCTION: &str = "\
 # Patterns
@@ -40,7 +39,7 @@ elara ablate majority-quorum                               # every scenario that
 This page is generated, with its runs: `ELARA_WRITE_PATTERNS=1 cargo test --release --test long patterns::` writes it.
 ";
 
-const OTHERS: &str = "
+const OTHER_PUBLICATIONS: &str = "
 # Patterns from other publications
 
 They are not in the book. Some are rules of a protocol, and have no file of their own.
@@ -56,7 +55,6 @@ pub struct Page {
 }
 
 /// All patterns. `scenarios` are the shipped ones, with their names.
-#[inline]
 #[must_use]
 pub fn page(scenarios: &[(String, Scenario)]) -> Page {
     let systems = systems::all();
@@ -65,7 +63,7 @@ pub fn page(scenarios: &[(String, Scenario)]) -> Page {
     let first_other = PATTERNS.iter().find(is_other).map(|pattern| pattern.name);
     for pattern in PATTERNS {
         if first_other == Some(pattern.name) {
-            page.text += OTHERS;
+            page.text += OTHER_PUBLICATIONS;
         }
         let (section, picture) = section(pattern, &systems, scenarios);
         page.text += &format!("\n{section}");
@@ -75,7 +73,7 @@ pub fn page(scenarios: &[(String, Scenario)]) -> Page {
 }
 
 /// The section about a pattern, for a terminal.
-pub(super) fn explained(pattern: &Pattern, program: &Program<'_>) -> String {
+pub(super) fn terminal_text(pattern: &Pattern, program: &Program<'_>) -> String {
     let (text, _) = section(pattern, program.systems, &program.shipped());
     plain(&with_program_name(program.name, &text))
 }
@@ -95,38 +93,40 @@ fn section(
         PatternOrigin::Chapter(chapter) => format!("{chapter}. {}", title(pattern)),
         PatternOrigin::Publication(_) => title(pattern),
     };
-    let (mut parts, mut sources): (Vec<&str>, Vec<&str>) =
-        header.split("\n\n").skip(1).partition(|part| !part.starts_with("**Source**"));
+    let (mut paragraphs, mut sources): (Vec<&str>, Vec<&str>) =
+        header.split("\n\n").skip(1).partition(|paragraph| !paragraph.starts_with("**Source**"));
     if sources.is_empty() {
         sources.push(&source);
     }
     let facts = facts(pattern, systems, scenarios);
-    let (without, picture) = without(pattern, systems, scenarios);
-    parts.splice(0..0, [pattern.about, story(pattern, scenarios)]);
-    parts.push(&facts);
-    parts.extend(without.iter().map(String::as_str));
-    parts.extend(sources);
-    parts.retain(|part| !part.is_empty());
-    (format!("## {title}\n\n{}\n", parts.join("\n\n")), picture)
+    let (ablations, picture) = ablation_paragraphs(pattern, systems, scenarios);
+    paragraphs.splice(0..0, [pattern.about, story(pattern, scenarios)]);
+    paragraphs.push(&facts);
+    paragraphs.extend(ablations.iter().map(String::as_str));
+    paragraphs.extend(sources);
+    paragraphs.retain(|paragraph| !paragraph.is_empty());
+    (format!("## {title}\n\n{}\n", paragraphs.join("\n\n")), picture)
 }
 
 /// The name of a pattern as a title: `singular-update-queue` is Singular Update Queue. A rule of a protocol keeps its name.
 pub(super) fn title(pattern: &Pattern) -> String {
     match (header(pattern).split_once(": "), pattern.origin) {
         (Some((title, _)), _) => title.to_owned(),
-        (None, PatternOrigin::Chapter(_)) => capitalised(pattern.name),
+        (None, PatternOrigin::Chapter(_)) => title_case(pattern.name),
         (None, PatternOrigin::Publication(_)) => pattern.name.to_owned(),
     }
 }
 
 /// The story of a pattern: the description of the scenario that was written for it; empty if there is none.
 pub(super) fn story<'a>(pattern: &Pattern, scenarios: &'a [(String, Scenario)]) -> &'a str {
-    let is_off = |scenario: &Scenario| scenario.ablations.iter().any(|it| it.off == [pattern.name]);
-    let own = scenarios.iter().filter(|(_, scenario)| is_off(scenario));
-    own.min_by_key(|(name, _)| !name.starts_with(LESSONS)).map_or("", |(_, it)| &it.about)
+    let is_off =
+        |scenario: &Scenario| scenario.ablations.iter().any(|pair| pair.off == [pattern.name]);
+    let candidates = scenarios.iter().filter(|(_, scenario)| is_off(scenario));
+    let best = candidates.min_by_key(|(name, _)| !name.starts_with(PATTERN_SCENARIOS));
+    best.map_or("", |(_, scenario)| &scenario.about)
 }
 
-fn capitalised(name: &str) -> String {
+fn title_case(name: &str) -> String {
     let words = name.split('-').map(|word| word[..1].to_uppercase() + &word[1..]);
     words.collect::<Vec<_>>().join(" ")
 }
@@ -170,35 +170,35 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
 }
 
 /// The bug of each system without the pattern, and a small run that shows it, with its picture.
-fn without(
+fn ablation_paragraphs(
     pattern: &Pattern,
     systems: &[&dyn System],
     scenarios: &[(String, Scenario)],
 ) -> (Vec<String>, Option<String>) {
-    let (mut parts, mut picture) = (Vec::new(), None);
+    let (mut paragraphs, mut picture) = (Vec::new(), None);
     for system in descriptions(systems) {
         let ablation = system.ablations.iter().find(|ablation| ablation.name == pattern.name);
         if let Some(ablation) = ablation {
-            parts.push(format!("**Without it**, in `{}`: {}", system.name, ablation.about));
+            paragraphs.push(format!("**Without it**, in `{}`: {}", system.name, ablation.about));
         }
     }
     let name = format!("{WITHOUT}/{}", pattern.name);
     let record = scenarios.iter().find(|(known, _)| *known == name).map(|(_, record)| record);
-    let Some((record, failure)) = record.and_then(|it| Some((it, it.failure.as_ref()?))) else {
-        return (parts, picture);
+    let Some(record @ Scenario { failure: Some(failure), .. }) = record else {
+        return (paragraphs, picture);
     };
     let mut systems = systems.iter();
     let system = systems.find(|system| system.description() == record.system.description);
     if let Some(run) = system.and_then(|system| explain(*system, record, &failure.checker).ok()) {
         let replay = format!("elara replay {}", command_line::quoted(&name));
-        let (story, found) = (story_text(&run.story.lines(), 78), &failure.command);
+        let (story, origin) = (story_text(&run.story.lines(), 78), &failure.command);
         let name = pattern.name;
-        parts.push(format!("![A run without {name}, as a diagram](pictures/{name}.svg)"));
-        parts.push(format!("```text\n{story}```"));
-        parts.push(format!("- This run: `{replay}`\n- In the full scenario: `{found}`"));
+        paragraphs.push(format!("![A run without {name}, as a diagram](pictures/{name}.svg)"));
+        paragraphs.push(format!("```text\n{story}```"));
+        paragraphs.push(format!("- This run: `{replay}`\n- In the full scenario: `{origin}`"));
         picture = Some(diagram::render(&Scene::of(&run.report, Some(&run.story))));
     }
-    (parts, picture)
+    (paragraphs, picture)
 }
 
 #[cfg(test)]

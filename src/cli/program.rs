@@ -47,17 +47,17 @@ impl<'a> Program<'a> {
     }
 
     /// Reads a scenario, applies the overrides, and finds its system.
-    pub fn scenario(
+    pub fn load_scenario(
         &self,
         name: &str,
         set: &[String],
     ) -> Result<(Scenario, &'a dyn System), Failure> {
         let text = files::read_scenario(name, &self.descriptions())?;
-        self.read(name, &text, set)
+        self.parse_scenario(name, &text, set)
     }
 
-    /// The same for the text of a scenario. Warns about settings that defeat its purpose.
-    pub fn read(
+    /// Like [`load_scenario`](Self::load_scenario), for a text that was read already. Prints the warnings about the scenario.
+    pub fn parse_scenario(
         &self,
         name: &str,
         text: &[u8],
@@ -71,12 +71,12 @@ impl<'a> Program<'a> {
         Ok((scenario, system))
     }
 
-    /// The pattern with this name or synonym. A system's own pattern of this name comes first.
-    pub fn pattern(&self, name: &str) -> String {
+    /// Maps a synonym to the name of its pattern, unless a system has a pattern with exactly this name.
+    pub fn resolve_pattern(&self, name: &str) -> String {
         let descriptions = self.descriptions();
         let mut ablations = descriptions.iter().flat_map(|system| system.ablations);
-        let meant = PATTERNS.iter().find(|pattern| known(pattern).is_called(name));
-        match meant.filter(|_| ablations.all(|ablation| ablation.name != name)) {
+        let found = PATTERNS.iter().find(|pattern| known_name(pattern).matches(name));
+        match found.filter(|_| ablations.all(|ablation| ablation.name != name)) {
             Some(pattern) => pattern.name.to_owned(),
             None => name.to_owned(),
         }
@@ -91,11 +91,11 @@ impl<'a> Program<'a> {
 
     /// The command that runs a scenario in this way, without its seed.
     pub fn run_command(&self, scenario: &str, without: &[String], set: &[String]) -> String {
-        self.run_line(&quoted(scenario), without, set)
+        self.run_command_for(&quoted(scenario), without, set)
     }
 
-    /// The same for another target of `run`, which is already quoted for a shell.
-    pub fn run_line(&self, target: &str, without: &[String], set: &[String]) -> String {
+    /// Like [`run_command`](Self::run_command), for arguments that are already quoted for a shell.
+    pub fn run_command_for(&self, target: &str, without: &[String], set: &[String]) -> String {
         let mut command = format!("{} run {target}", self.name);
         for pattern in without {
             command += &format!(" --without {pattern}");
@@ -113,7 +113,7 @@ impl<'a> Program<'a> {
 }
 
 /// A pattern's name, with its synonyms.
-pub const fn known(pattern: &Pattern) -> KnownName<'static> {
+pub const fn known_name(pattern: &Pattern) -> KnownName<'static> {
     KnownName { name: pattern.name, synonyms: pattern.synonyms }
 }
 
@@ -140,15 +140,16 @@ pub fn command(name: &'static str, systems: &[&'static Description]) -> Command 
     let mut all_names: Vec<&str> = PATTERNS.iter().map(|pattern| pattern.name).collect();
     all_names.extend(shipped::SHIPPED.iter().map(|(name, _)| *name));
     let is_known = |name: &&str| {
-        let off = |system: &&Description| system.ablations.iter().any(|one| one.name == *name);
-        shipped::text(name, systems).is_some() || systems.iter().any(off)
+        let has_ablation =
+            |system: &&Description| system.ablations.iter().any(|ablation| ablation.name == *name);
+        shipped::text(name, systems).is_some() || systems.iter().any(has_ablation)
     };
     let text = |command: &Command| command.get_before_help().map(ToString::to_string);
-    let examples = |command: Command| {
+    let adapt_examples = |command: Command| {
         let Some(text) = text(&command) else { return command };
         let can_run = |line: &&str| {
-            let named = |word| all_names.contains(&word) && !is_known(&word);
-            !line.split(' ').any(named)
+            let is_unavailable = |word| all_names.contains(&word) && !is_known(&word);
+            !line.split(' ').any(is_unavailable)
         };
         let lines: Vec<String> =
             text.lines().filter(can_run).map(|line| line.replace(ELARA, name)).collect();
@@ -159,7 +160,7 @@ pub fn command(name: &'static str, systems: &[&'static Description]) -> Command 
         // The program's own version is unknown here.
         command = command.version(concat!("on elara ", env!("CARGO_PKG_VERSION")));
     }
-    examples(command).mut_subcommands(examples)
+    adapt_examples(command).mut_subcommands(adapt_examples)
 }
 
 #[cfg(test)]

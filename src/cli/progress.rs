@@ -14,22 +14,27 @@ use crate::kernel::time::nanos;
 use crate::run::options::Progress;
 
 /// A run that ends earlier shows no progress.
-const PATIENCE: Duration = Duration::from_secs(1);
-const REFRESH: Duration = Duration::from_millis(100);
+const BAR_DELAY: Duration = Duration::from_secs(1);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Does the work. If it takes long, shows how much of `length` in virtual time is done.
-pub fn watch<T>(name: &str, length: Duration, progress: &Progress, work: impl FnOnce() -> T) -> T {
+pub fn with_bar<T>(
+    name: &str,
+    length: Duration,
+    progress: &Progress,
+    work: impl FnOnce() -> T,
+) -> T {
     if !stderr().is_terminal() {
         return work();
     }
     let (end, ended) = channel::<()>();
     thread::scope(|scope| {
         scope.spawn(move || {
-            if ended.recv_timeout(PATIENCE) != Err(RecvTimeoutError::Timeout) {
+            if ended.recv_timeout(BAR_DELAY) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
-            let bar = bar(name, length);
-            while ended.recv_timeout(REFRESH) == Err(RecvTimeoutError::Timeout) {
+            let bar = run_bar(name, length);
+            while ended.recv_timeout(REFRESH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 bar.set_position(progress.at().as_nanos());
             }
             bar.finish_and_clear();
@@ -40,17 +45,16 @@ pub fn watch<T>(name: &str, length: Duration, progress: &Progress, work: impl Fn
     })
 }
 
-fn bar(name: &str, length: Duration) -> ProgressBar {
+fn run_bar(name: &str, length: Duration) -> ProgressBar {
     let style =
         ProgressStyle::with_template("{msg} [{bar:40}] {percent}% of virtual time, {elapsed}")
             .expect("the template is well formed");
     ProgressBar::new(nanos(length)).with_style(style).with_message(name.to_owned())
 }
 
-/// The progress of a sweep.
 pub struct SweepBar {
     bar: ProgressBar,
-    begin: WallClock,
+    start: WallClock,
     /// The time limit of the sweep.
     limit: Option<Duration>,
     runs: u64,
@@ -62,26 +66,26 @@ impl SweepBar {
         let bar = if stderr().is_terminal() {
             let style = ProgressStyle::with_template("{prefix} [{bar:30}] {msg}")
                 .expect("the template is well formed");
-            ProgressBar::new(PARTS).with_style(style).with_prefix(name.to_owned())
+            ProgressBar::new(BAR_LENGTH).with_style(style).with_prefix(name.to_owned())
         } else {
             ProgressBar::hidden()
         };
-        Self { bar, begin: WallClock::now(), limit, runs: 0, failures: 0 }
+        Self { bar, start: WallClock::now(), limit, runs: 0, failures: 0 }
     }
 
-    /// Counts one of `of` runs.
-    pub fn ended(&mut self, of: u64, failed: bool) {
+    /// Counts one of `total` runs as finished.
+    pub fn record_run(&mut self, total: u64, failed: bool) {
         self.runs += 1;
         self.failures += u64::from(failed);
         if self.bar.is_hidden() {
             return;
         }
-        let elapsed = self.begin.elapsed();
-        let done = done(self.runs, of).max(
-            self.limit
-                .map_or(1, |limit| done(elapsed.as_millis() as u64, limit.as_millis() as u64)),
-        );
-        let remaining = elapsed.mul_f64((PARTS - done) as f64 / done as f64);
+        let elapsed = self.start.elapsed();
+        let by_time = self
+            .limit
+            .map_or(1, |limit| position(elapsed.as_millis() as u64, limit.as_millis() as u64));
+        let done = position(self.runs, total).max(by_time);
+        let remaining = elapsed.mul_f64((BAR_LENGTH - done) as f64 / done as f64);
         let rate = self.runs as f64 / elapsed.as_secs_f64();
         let (runs, failures, remaining) = (self.runs, self.failures, HumanDuration(remaining));
         self.bar.set_position(done);
@@ -119,13 +123,12 @@ impl ShrinkBar {
     }
 }
 
-/// The number of parts of a bar.
-const PARTS: u64 = 1_000_000;
+const BAR_LENGTH: u64 = 1_000_000;
 
-/// The number of finished parts: at least one, because the remaining time is computed from it.
-fn done(done: u64, of: u64) -> u64 {
-    let parts = u128::from(done) * u128::from(PARTS) / u128::from(of.max(1));
-    parts.clamp(1, PARTS.into()) as u64
+/// Scales `done / total` to the length of the bar. The result is at least 1, because the time estimate divides by it.
+fn position(done: u64, total: u64) -> u64 {
+    let parts = u128::from(done) * u128::from(BAR_LENGTH) / u128::from(total.max(1));
+    parts.clamp(1, BAR_LENGTH.into()) as u64
 }
 
 #[cfg(test)]
@@ -134,6 +137,9 @@ mod tests {
 
     #[test]
     fn at_least_one_part_and_at_most_all_parts_are_done() {
-        assert_eq!([done(1, 4), done(0, 4), done(9, 4), done(0, 0)], [250_000, 1, PARTS, 1]);
+        assert_eq!(
+            [position(1, 4), position(0, 4), position(9, 4), position(0, 0)],
+            [250_000, 1, BAR_LENGTH, 1]
+        );
     }
 }

@@ -11,13 +11,12 @@ use crate::kernel::sorted::SortedMap;
 use crate::patterns::{PATTERNS, Pattern};
 use crate::report::text::wrapped;
 use crate::run::check::{Level, Model, models};
-use crate::scenario::fault::{FAULTS, FaultForm, Timing};
+use crate::scenario::fault::{FAULTS, FaultSpec, Timing};
 use crate::scenario::systems::default_value;
 use crate::scenario::workload::FUNCTIONS;
 use crate::scenario::{KnownName, Scenario};
 use crate::system::Description;
 
-/// The kinds of entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum EntryKind {
     /// Systems that can be run.
@@ -46,8 +45,8 @@ pub enum EntryKind {
     Words,
 }
 
-/// The words that a report uses in a sense of its own, and other words for them.
-const WORDS: &[(&str, &str, &[&str])] = &[
+/// The glossary of reports: each term, its definition and its synonyms.
+const GLOSSARY: &[(&str, &str, &[&str])] = &[
     ("calm", "The first phase of a run, before the first fault.", &[]),
     ("chaos", "The phase of a run in which faults happen.", &[]),
     ("quiet", "The phase after all faults are healed: the system must answer again.", &[]),
@@ -85,8 +84,6 @@ const WORDS: &[(&str, &str, &[&str])] = &[
 ];
 
 impl EntryKind {
-    /// The kind as a heading.
-    #[must_use]
     pub const fn plural(self) -> &'static str {
         match self {
             Self::Systems => "systems",
@@ -100,8 +97,6 @@ impl EntryKind {
         }
     }
 
-    /// One of the kind.
-    #[must_use]
     pub const fn singular(self) -> &'static str {
         match self {
             Self::Systems => "system",
@@ -119,11 +114,8 @@ impl EntryKind {
 /// An entry of `elara list`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListEntry {
-    /// The kind.
     pub kind: EntryKind,
-    /// Its name.
     pub name: String,
-    /// Other words for it.
     pub synonyms: &'static [&'static str],
     /// The purpose, in a sentence.
     pub about: String,
@@ -138,7 +130,7 @@ impl ListEntry {
         Self { kind, name, synonyms: &[], about, text: String::new() }
     }
 
-    const fn also(mut self, synonyms: &'static [&'static str]) -> Self {
+    const fn synonyms(mut self, synonyms: &'static [&'static str]) -> Self {
         self.synonyms = synonyms;
         self
     }
@@ -148,20 +140,17 @@ impl ListEntry {
         self
     }
 
-    /// The name with the other words.
-    #[must_use]
-    pub fn known(&self) -> KnownName<'_> {
+    pub fn known_name(&self) -> KnownName<'_> {
         KnownName { name: &self.name, synonyms: self.synonyms }
     }
 }
 
 /// All entries, sorted by kind.
-#[must_use]
-pub(super) fn entries(program: &Program<'_>) -> Vec<ListEntry> {
+pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
     let systems = program.descriptions();
-    let mut entries: Vec<ListEntry> = systems.iter().copied().map(system).collect();
-    entries.extend(patterns(&systems));
-    entries.extend(checkers::checkers().map(checker));
+    let mut entries: Vec<ListEntry> = systems.iter().copied().map(system_entry).collect();
+    entries.extend(pattern_entries(&systems));
+    entries.extend(checkers::checkers().map(checker_entry));
     let mut custom: SortedMap<&str, Vec<&str>> = SortedMap::new();
     for system in program.systems {
         for checker in system.checkers() {
@@ -172,35 +161,39 @@ pub(super) fn entries(program: &Program<'_>) -> Vec<ListEntry> {
         let about = format!("Checks each run of {}.", systems.join(", "));
         ListEntry::new(EntryKind::Checkers, name, &about)
     }));
-    entries.extend(models().iter().map(|it| model(it, program)));
-    entries.extend(FAULTS.iter().map(|form| fault(form, program.terminal.width)));
+    entries.extend(models().iter().map(|model| model_entry(model, program)));
+    entries.extend(FAULTS.iter().map(|spec| fault_entry(spec, program.terminal.width)));
     entries.extend(FUNCTIONS.iter().map(|(name, about, synonyms)| {
-        ListEntry::new(EntryKind::Workloads, name, about).also(synonyms)
+        ListEntry::new(EntryKind::Workloads, name, about).synonyms(synonyms)
     }));
     for system in &systems {
         let about = format!("A function of {}.", system.name);
         let functions = system.functions.iter();
         entries.extend(functions.map(|name| ListEntry::new(EntryKind::Workloads, name, &about)));
     }
-    entries.extend(program.shipped().iter().map(|(name, it)| scenario(name, it, program)));
-    entries.extend(WORDS.iter().map(|(name, about, synonyms)| {
-        ListEntry::new(EntryKind::Words, name, about).also(synonyms)
+    entries.extend(
+        program.shipped().iter().map(|(name, scenario)| scenario_entry(name, scenario, program)),
+    );
+    entries.extend(GLOSSARY.iter().map(|(name, about, synonyms)| {
+        ListEntry::new(EntryKind::Words, name, about).synonyms(synonyms)
     }));
     entries
 }
 
 /// The patterns that these systems have, and everything else that they can switch off.
-fn patterns(systems: &[&'static Description]) -> Vec<ListEntry> {
-    let can_be_off = |name: &str| {
+fn pattern_entries(systems: &[&'static Description]) -> Vec<ListEntry> {
+    let has_ablation = |name: &str| {
         let mut ablations = systems.iter().flat_map(|system| system.ablations);
         ablations.any(|ablation| ablation.name == name)
     };
-    let is_used = |it: &&Pattern| {
-        can_be_off(it.name) || systems.iter().any(|system| system.patterns.contains(&it.name))
+    let is_used = |pattern: &&Pattern| {
+        has_ablation(pattern.name)
+            || systems.iter().any(|system| system.patterns.contains(&pattern.name))
     };
-    let pattern =
-        |it: &Pattern| ListEntry::new(EntryKind::Patterns, it.name, it.about).also(it.synonyms);
-    let mut entries: Vec<ListEntry> = PATTERNS.iter().filter(is_used).map(pattern).collect();
+    let entry = |pattern: &Pattern| {
+        ListEntry::new(EntryKind::Patterns, pattern.name, pattern.about).synonyms(pattern.synonyms)
+    };
+    let mut entries: Vec<ListEntry> = PATTERNS.iter().filter(is_used).map(entry).collect();
     for system in systems {
         for ablation in system.ablations {
             if entries.iter().all(|known| known.name != ablation.name) {
@@ -212,7 +205,7 @@ fn patterns(systems: &[&'static Description]) -> Vec<ListEntry> {
     entries
 }
 
-fn system(system: &Description) -> ListEntry {
+fn system_entry(system: &Description) -> ListEntry {
     let mut text = system.text.to_owned();
     if !system.options.is_empty() {
         text += "\n\nOptions, with their defaults:\n";
@@ -228,11 +221,12 @@ fn system(system: &Description) -> ListEntry {
         let off: Vec<&str> = system.ablations.iter().map(|ablation| ablation.name).collect();
         text += &format!("\nCan be switched off: {}.", off.join(", "));
     }
-    let entry = ListEntry::new(EntryKind::Systems, system.name, system.about).also(system.synonyms);
+    let entry =
+        ListEntry::new(EntryKind::Systems, system.name, system.about).synonyms(system.synonyms);
     entry.with_text(text.trim_start().to_owned())
 }
 
-fn checker(entry: &CheckerEntry) -> ListEntry {
+fn checker_entry(entry: &CheckerEntry) -> ListEntry {
     let kind = match entry.kind {
         checkers::PropertyKind::Safety => "Safety: nothing bad happens.",
         checkers::PropertyKind::Liveness => "Liveness: something good happens in time.",
@@ -242,7 +236,7 @@ fn checker(entry: &CheckerEntry) -> ListEntry {
     ListEntry::new(EntryKind::Checkers, entry.name, entry.about).with_text(text)
 }
 
-fn model(model: &Model, program: &Program<'_>) -> ListEntry {
+fn model_entry(model: &Model, program: &Program<'_>) -> ListEntry {
     let mut text = "Functions, with the value of the invocation:\n".to_owned();
     for (name, values) in model.functions {
         text += &format!("  {name:<12} {values}\n");
@@ -254,24 +248,25 @@ fn model(model: &Model, program: &Program<'_>) -> ListEntry {
     for (name, about) in levels {
         text += &format!("  {name:<34} {about}\n");
     }
-    let (check, name) = (program.name, model.name);
-    text += &format!("\nCheck a history with\n\n  {check} check HISTORY --model {name}");
+    let (binary, name) = (program.name, model.name);
+    text += &format!("\nCheck a history with\n\n  {binary} check HISTORY --model {name}");
     ListEntry::new(EntryKind::Models, model.name, model.about).with_text(text)
 }
 
-fn fault(form: &FaultForm, width: usize) -> ListEntry {
-    let mut text = format!("  {}\n\nKeys:\n", form.example);
-    for (name, about, _, value) in form.schema(Timing::Scheduled).keys {
-        text += &line(&format!("  {name}"), about, width);
-        text += &inside(&value, 4, width);
+fn fault_entry(spec: &FaultSpec, width: usize) -> ListEntry {
+    let mut text = format!("  {}\n\nKeys:\n", spec.example);
+    for key in spec.schema(Timing::Scheduled).keys {
+        text += &format_row(&format!("  {}", key.name), key.about, width);
+        text += &describe_value(&key.value_schema, 4, width);
     }
-    ListEntry::new(EntryKind::Faults, form.name, form.about).also(form.synonyms).with_text(text)
+    ListEntry::new(EntryKind::Faults, spec.name, spec.about).synonyms(spec.synonyms).with_text(text)
 }
 
 /// The keys and the words that are valid in a value, with their descriptions from the schema.
-fn inside(value: &Value, depth: usize, width: usize) -> String {
+fn describe_value(value: &Value, indent: usize, width: usize) -> String {
     let mut text = String::new();
-    let description = |of: &Value| of["description"].as_str().unwrap_or_default().to_owned();
+    let description =
+        |schema: &Value| schema["description"].as_str().unwrap_or_default().to_owned();
     let forms = value["anyOf"].as_array();
     for form in forms.map_or(slice::from_ref(value), Vec::as_slice) {
         // If there are several forms, each has its own description. A single form was described with its key.
@@ -282,31 +277,31 @@ fn inside(value: &Value, depth: usize, width: usize) -> String {
             words = "[...]".into();
         }
         if !words.is_empty() {
-            text += &line(&format!("{:depth$}{words}", ""), &about, width);
+            text += &format_row(&format!("{:indent$}{words}", ""), &about, width);
         }
         let keys = form["properties"].as_object().into_iter().flatten();
         for (name, inner) in keys.filter(|(name, _)| *name != "$comment") {
             let about = if about.is_empty() { description(inner) } else { about.clone() };
-            text += &line(&format!("{:depth$}{name}", ""), &about, width);
-            text += &inside(inner, depth + 2, width);
+            text += &format_row(&format!("{:indent$}{name}", ""), &about, width);
+            text += &describe_value(inner, indent + 2, width);
         }
     }
     text
 }
 
 /// A name and its description, wrapped into as many lines as it needs.
-fn line(name: &str, about: &str, width: usize) -> String {
-    const ABOUT: usize = 27;
-    let mut about = wrapped(about, width - ABOUT);
-    if name.len() >= ABOUT || about.is_empty() {
+fn format_row(name: &str, about: &str, width: usize) -> String {
+    const ABOUT_COLUMN: usize = 27;
+    let mut about = wrapped(about, width - ABOUT_COLUMN);
+    if name.len() >= ABOUT_COLUMN || about.is_empty() {
         about.insert(0, String::new());
     }
     let names = iter::once(name).chain(iter::repeat(""));
-    let lines = names.zip(about).map(|(name, about)| format!("{name:<ABOUT$}{about}"));
+    let lines = names.zip(about).map(|(name, about)| format!("{name:<ABOUT_COLUMN$}{about}"));
     lines.map(|line| line.trim_end().to_owned() + "\n").collect()
 }
 
-fn scenario(name: &str, scenario: &Scenario, program: &Program<'_>) -> ListEntry {
+fn scenario_entry(name: &str, scenario: &Scenario, program: &Program<'_>) -> ListEntry {
     let about = &scenario.about;
     let sentence = about.split_inclusive(". ").next().unwrap_or("").trim_end().to_owned();
     let text = format!("{about}\n\nRun it with\n\n  {} run {name}", program.name);

@@ -10,12 +10,12 @@ use serde::Serialize;
 use crate::cli::arguments::{Format, OutputArguments, ReplayArguments, RunArguments, TraceFile};
 use crate::cli::program::Program;
 use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files, other, progress};
+use crate::cli::{Failure, files, other_program, progress};
 use crate::command_line::quoted;
 use crate::kernel::time::nanos;
 use crate::report::page::RunPage;
 use crate::report::scene::Scene;
-use crate::report::{self, Exit};
+use crate::report::{self, Exit, history, page};
 use crate::run::options::RunOptions;
 use crate::run::report::RunReport;
 use crate::run::systems::System;
@@ -33,25 +33,25 @@ struct Job<'a> {
     /// The command that repeats the run.
     command: String,
     /// Whether to run twice and compare.
-    twice: bool,
+    check_determinism: bool,
 }
 
 /// Runs scenarios. All of them are read before the first one runs.
 pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    single_file(arguments)?;
-    expect_writable(&arguments.output, arguments.drawn.as_deref())?;
+    check_single_run(arguments)?;
+    check_writable(&arguments.output, arguments.drawn.as_deref())?;
     let jobs: Vec<Job<'_>> = if let Some(command) = &arguments.node {
-        vec![job_of_program(command, arguments, program)?]
+        vec![program_job(command, arguments, program)?]
     } else {
-        let jobs = arguments.scenarios.iter().map(|name| job(name, arguments, program));
+        let jobs = arguments.scenarios.iter().map(|name| scenario_job(name, arguments, program));
         jobs.collect::<Result<_, _>>()?
     };
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
     for job in &jobs {
         write_drawn(job, arguments)?;
-        let (report, its_exit) = finish(job, &arguments.output, program)?;
-        exit = exit.more_severe(its_exit);
+        let (report, job_exit) = run_and_report(job, &arguments.output, program)?;
+        exit = exit.more_severe(job_exit);
         reports.push(report);
     }
     print_document(&reports, &arguments.output)?;
@@ -61,39 +61,40 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
 /// Replays a recorded failure, and checks that it is the same run.
 pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let name = &arguments.file;
-    expect_writable(&arguments.output, None)?;
-    let (scenario, system) = program.scenario(name, &[])?;
+    check_writable(&arguments.output, None)?;
+    let (scenario, system) = program.load_scenario(name, &[])?;
     let Some(recorded) = scenario.failure.clone() else {
         let message = format!("{name} is not a recorded failure; `elara run {name}` runs it");
         return Err(Failure::Other(message));
     };
-    let options = options(&arguments.output);
+    let options = run_options(&arguments.output);
     let command = program.replay_command(name);
-    let twice = arguments.output.check_determinism;
-    let job = Job { name: name.clone(), system, scenario, options, command, twice };
-    let (report, exit) = finish(&job, &arguments.output, program)?;
+    let check_determinism = arguments.output.check_determinism;
+    let job = Job { name: name.clone(), system, scenario, options, command, check_determinism };
+    let (report, exit) = run_and_report(&job, &arguments.output, program)?;
     print_document(std::slice::from_ref(&report), &arguments.output)?;
-    if let Some(other_program) = &arguments.on {
-        let run = perform(&job, &with_trace(&job))?;
-        let difference =
-            other::difference(other_program, &job.scenario, &run).map_err(Failure::Other)?;
+    if let Some(binary) = &arguments.on {
+        let run = run_job(&job, &traced_options(&job))?;
+        let difference = other_program::describe_difference(binary, &job.scenario, &run)
+            .map_err(Failure::Other)?;
         program.terminal.notice(&difference);
     }
     if report.digest == recorded.digest {
         return Ok(exit);
     }
-    let why =
-        repeat::explain_replay_mismatch(&report, &recorded, || perform(&job, &with_trace(&job)))?;
-    program.terminal.notice(&format!("this is not the run that {name} records: {why}"));
+    let reason = repeat::explain_replay_mismatch(&report, &recorded, || {
+        run_job(&job, &traced_options(&job))
+    })?;
+    program.terminal.notice(&format!("this is not the run that {name} records: {reason}"));
     Ok(Exit::NotDeterministic)
 }
 
-/// Checks the output files before the run, because its result would be lost otherwise.
-fn expect_writable(output: &OutputArguments, drawn: Option<&Path>) -> Result<(), Failure> {
+/// Checks the output files before the run, so that its result is not lost.
+fn check_writable(output: &OutputArguments, drawn: Option<&Path>) -> Result<(), Failure> {
     let trace = output.trace.as_ref().map(|trace| &trace.path);
     let files = [trace, output.history.as_ref(), output.diagram.as_ref(), output.report.as_ref()];
     let mut files = files.into_iter().flatten().map(PathBuf::as_path).chain(drawn);
-    files.try_for_each(files::expect_writable)
+    files.try_for_each(files::check_writable)
 }
 
 /// Writes the scenario with the random choices of its seed, and with the patterns that are off.
@@ -110,7 +111,7 @@ fn write_drawn(job: &Job<'_>, arguments: &RunArguments) -> Result<(), Failure> {
     files::write_atomically(path, &scenario.to_json())
 }
 
-fn single_file(arguments: &RunArguments) -> Result<(), Failure> {
+fn check_single_run(arguments: &RunArguments) -> Result<(), Failure> {
     let output = &arguments.output;
     let files = [&output.history, &output.diagram, &output.report, &arguments.drawn];
     let writes_files = output.trace.is_some() || files.iter().any(|file| file.is_some());
@@ -122,33 +123,33 @@ fn single_file(arguments: &RunArguments) -> Result<(), Failure> {
 }
 
 /// The job that runs a program on each node.
-fn job_of_program<'a>(
+fn program_job<'a>(
     node: &str,
     arguments: &RunArguments,
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
     let RunArguments { workload, nodes, without, set, .. } = arguments;
     let text = programs::scenario(node, workload, *nodes).map_err(Failure::Other)?.to_string();
-    let found = program.read(workload, text.as_bytes(), set)?;
+    let loaded = program.parse_scenario(workload, text.as_bytes(), set)?;
     let target = format!("--node {} --workload {workload} --nodes {nodes}", quoted(node));
-    let command = program.run_line(&target, without, set);
-    let job = job_of(workload, found, &command, arguments);
+    let command = program.run_command_for(&target, without, set);
+    let job = new_job(workload, loaded, &command, arguments);
     // A program that is tried for the first time may not be deterministic, so it runs twice.
-    Ok(Job { twice: job.twice || arguments.seed.is_none(), ..job })
+    Ok(Job { check_determinism: job.check_determinism || arguments.seed.is_none(), ..job })
 }
 
-fn job<'a>(
+fn scenario_job<'a>(
     name: &str,
     arguments: &RunArguments,
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
-    let found = program.scenario(name, &arguments.set)?;
+    let loaded = program.load_scenario(name, &arguments.set)?;
     let command = program.run_command(name, &arguments.without, &arguments.set);
-    Ok(job_of(name, found, &command, arguments))
+    Ok(new_job(name, loaded, &command, arguments))
 }
 
 /// The job for a scenario. `command` runs it without its seed.
-fn job_of<'a>(
+fn new_job<'a>(
     name: &str,
     (scenario, system): (Scenario, &'a dyn System),
     command: &str,
@@ -157,12 +158,12 @@ fn job_of<'a>(
     let seed = arguments.seed;
     let command = format!("{command} --seed {}", seed.unwrap_or(scenario.seed));
     let without = arguments.without.clone();
-    let options = RunOptions { seed, without, ..options(&arguments.output) };
-    let twice = arguments.output.check_determinism;
-    Job { name: name.to_owned(), system, scenario, options, command, twice }
+    let options = RunOptions { seed, without, ..run_options(&arguments.output) };
+    let check_determinism = arguments.output.check_determinism;
+    Job { name: name.to_owned(), system, scenario, options, command, check_determinism }
 }
 
-fn options(output: &OutputArguments) -> RunOptions {
+fn run_options(output: &OutputArguments) -> RunOptions {
     RunOptions {
         keep_trace: output.trace.is_some() || output.diagram.is_some() || output.report.is_some(),
         keep_history: output.history.is_some(),
@@ -171,35 +172,34 @@ fn options(output: &OutputArguments) -> RunOptions {
 }
 
 /// Runs a job, writes its files, and prints its report if the format is text.
-fn finish(
+fn run_and_report(
     job: &Job<'_>,
     output: &OutputArguments,
     program: &Program<'_>,
 ) -> Result<(RunReport, Exit), Failure> {
-    let mut report = perform(job, &job.options)?;
+    let mut report = run_job(job, &job.options)?;
     report.replay.clone_from(&job.command);
-    let story = story(job, &mut report)?;
+    let story = build_story(job, &mut report)?;
     write_files(job, &report, story.as_ref(), output)?;
     if output.format == Format::Text {
         let style = program.terminal.style(output.verbosity.detail());
         Terminal::print(&report::text::render(&report, story.as_ref(), style))?;
     }
     let mut exit = Exit::of(&report);
-    if job.twice {
+    if job.check_determinism {
         exit = exit.more_severe(check_determinism(job, &report, program)?);
     }
     Ok((report, exit))
 }
 
-fn perform(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
-    let begin = WallClock::now();
+fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
+    let start = WallClock::now();
     let length = job.scenario.length();
-    let result = progress::watch(&job.scenario.name, length, &options.progress, || {
+    let result = progress::with_bar(&job.scenario.name, length, &options.progress, || {
         run_on(job.system, &job.scenario, options)
     });
-    let mut report =
-        result.map_err(|error| Failure::Other(format!("cannot run {}: {error}", job.name)))?;
-    report.wall_ns = nanos(begin.elapsed());
+    let mut report = result.map_err(|error| Failure::cannot_run(&job.name, &error))?;
+    report.wall_ns = nanos(start.elapsed());
     Ok(report)
 }
 
@@ -209,13 +209,13 @@ fn check_determinism(
     first: &RunReport,
     program: &Program<'_>,
 ) -> Result<Exit, Failure> {
-    let second = perform(job, &job.options)?;
+    let second = run_job(job, &job.options)?;
     if second.digest == first.digest {
         program.terminal.notice(&format!("2 runs, identical: digest {}", first.digest));
         return Ok(Exit::AsExpected);
     }
     let digests = [&*first.digest, &*second.digest];
-    let difference = repeat::difference(&digests, || perform(job, &with_trace(job)))?;
+    let difference = repeat::difference(&digests, || run_job(job, &traced_options(job)))?;
     let difference = difference.expect("two digests differ");
     program
         .terminal
@@ -223,20 +223,20 @@ fn check_determinism(
     Ok(Exit::NotDeterministic)
 }
 
-fn with_trace(job: &Job<'_>) -> RunOptions {
+fn traced_options(job: &Job<'_>) -> RunOptions {
     RunOptions { keep_trace: true, ..job.options.clone() }
 }
 
 /// The story of the first violation, or of one that a broken assumption explains. It needs the trace, so the run is repeated if
 /// it has none.
-fn story(job: &Job<'_>, report: &mut RunReport) -> Result<Option<Story>, Failure> {
+fn build_story(job: &Job<'_>, report: &mut RunReport) -> Result<Option<Story>, Failure> {
     if report.violations.is_empty() {
         return Ok(None);
     }
     if report.recording.trace.is_empty() {
-        // A trace gives events other numbers, so the violations must be those of the run with the trace.
+        // Events are numbered differently in a traced run, so the whole report is replaced.
         let (replay, wall_ns) = (std::mem::take(&mut report.replay), report.wall_ns);
-        *report = RunReport { wall_ns, replay, ..perform(job, &with_trace(job))? };
+        *report = RunReport { wall_ns, replay, ..run_job(job, &traced_options(job))? };
     }
     let first = Story::of_first(&job.scenario, report);
     Ok(first.or_else(|| Story::of_excused(&job.scenario, report)))
@@ -248,21 +248,19 @@ fn write_files(
     story: Option<&Story>,
     output: &OutputArguments,
 ) -> Result<(), Failure> {
-    draw(job, report, story, output)?;
+    write_pictures(job, report, story, output)?;
     if let Some(TraceFile { path, render }) = &output.trace {
         files::write_atomically(path, &render(report))?;
     }
     if let Some(path) = &output.history {
-        let history = &report.recording.history;
-        let render =
-            if ends_in(path, "edn") { report::history::edn } else { report::history::json_lines };
-        files::write_atomically(path, &render(history))?;
+        let render = if has_extension(path, "edn") { history::edn } else { history::json_lines };
+        files::write_atomically(path, &render(&report.recording.history))?;
     }
     Ok(())
 }
 
 /// Writes the diagram and the page of a run.
-fn draw(
+fn write_pictures(
     job: &Job<'_>,
     report: &RunReport,
     story: Option<&Story>,
@@ -283,9 +281,9 @@ fn draw(
 }
 
 /// Writes a page, or only its data if the name of the file ends in `.json`.
-pub fn write_page(path: &Path, page: &impl Serialize) -> Result<(), Failure> {
-    let render = if ends_in(path, "json") { report::page::data } else { report::page::render };
-    files::write_atomically(path, &render(page))
+pub fn write_page(path: &Path, content: &impl Serialize) -> Result<(), Failure> {
+    let render = if has_extension(path, "json") { page::data } else { page::render };
+    files::write_atomically(path, &render(content))
 }
 
 /// The scene of a run, which must have its trace.
@@ -293,9 +291,8 @@ pub fn scene(scenario: &Scenario, report: &RunReport) -> Scene {
     Scene::of(report, Story::of_first(scenario, report).as_ref())
 }
 
-/// Whether a file has this ending.
-fn ends_in(path: &Path, ending: &str) -> bool {
-    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(ending))
+fn has_extension(path: &Path, expected: &str) -> bool {
+    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(expected))
 }
 
 /// Prints the JSON or XML document.

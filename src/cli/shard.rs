@@ -9,10 +9,9 @@ use std::num::NonZeroU64;
 use crate::cli::Failure;
 use crate::explore::seeds::Shard;
 
-/// The shard to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShardChoice {
-    /// This one.
+    /// The one that the user names.
     Fixed(Shard),
     /// The one that the environment defines, with the number of shards if the user sets it.
     Auto(Option<NonZeroU64>),
@@ -24,10 +23,10 @@ impl ShardChoice {
         match text.strip_prefix("auto") {
             None => Shard::parse(text).map(Self::Fixed),
             Some("") => Ok(Self::Auto(None)),
-            Some(rest) => {
-                let of = rest.strip_prefix('/').and_then(|of| of.parse().ok());
-                of.map(|of| Self::Auto(Some(of))).ok_or_else(|| "expected auto or auto/N".into())
-            }
+            Some(rest) => match rest.strip_prefix('/').and_then(|total| total.parse().ok()) {
+                Some(total) => Ok(Self::Auto(Some(total))),
+                None => Err("expected auto or auto/N".into()),
+            },
         }
     }
 
@@ -35,12 +34,12 @@ impl ShardChoice {
     pub fn shard(self) -> Result<Shard, Failure> {
         match self {
             Self::Fixed(shard) => Ok(shard),
-            Self::Auto(of) => {
+            Self::Auto(total) => {
                 let variable = |name: &str| {
                     let value = std::env::var_os(name)?;
                     Some(value.to_string_lossy().into_owned())
                 };
-                automatic(of, &variable).map_err(Failure::Other)
+                detect_shard(total, &variable).map_err(Failure::Other)
             }
         }
     }
@@ -51,14 +50,14 @@ struct Scheduler {
     /// The number of this task.
     index: &'static str,
     /// The number of the first task.
-    first: First,
+    first: FirstIndex,
     /// The step from one number to the next, if it is not always 1.
     step: Option<&'static str>,
     /// The number of tasks, if the scheduler knows it.
     count: Option<&'static str>,
 }
 
-enum First {
+enum FirstIndex {
     Number(u64),
     Variable(&'static str),
 }
@@ -67,28 +66,33 @@ enum First {
 const SCHEDULERS: &[Scheduler] = &[
     Scheduler {
         index: "SLURM_ARRAY_TASK_ID",
-        first: First::Variable("SLURM_ARRAY_TASK_MIN"),
+        first: FirstIndex::Variable("SLURM_ARRAY_TASK_MIN"),
         step: Some("SLURM_ARRAY_TASK_STEP"),
         count: Some("SLURM_ARRAY_TASK_COUNT"),
     },
     Scheduler {
         index: "CI_NODE_INDEX",
-        first: First::Number(1),
+        first: FirstIndex::Number(1),
         step: None,
         count: Some("CI_NODE_TOTAL"),
     },
-    Scheduler { index: "JOB_COMPLETION_INDEX", first: First::Number(0), step: None, count: None },
+    Scheduler {
+        index: "JOB_COMPLETION_INDEX",
+        first: FirstIndex::Number(0),
+        step: None,
+        count: None,
+    },
     Scheduler {
         index: "AWS_BATCH_JOB_ARRAY_INDEX",
-        first: First::Number(0),
+        first: FirstIndex::Number(0),
         step: None,
         count: Some("AWS_BATCH_JOB_ARRAY_SIZE"),
     },
 ];
 
 /// The shard that the first scheduler in the environment defines.
-fn automatic(
-    of: Option<NonZeroU64>,
+fn detect_shard(
+    total: Option<NonZeroU64>,
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Shard, String> {
     let found = SCHEDULERS.iter().find(|scheduler| variable(scheduler.index).is_some());
@@ -106,28 +110,28 @@ fn automatic(
             }
         },
     };
-    let index = number(scheduler.index)?.expect("it is there");
+    let index = number(scheduler.index)?.expect("the scheduler was found by this variable");
     let first = match scheduler.first {
-        First::Number(first) => first,
-        First::Variable(name) => number(name)?.unwrap_or(1),
+        FirstIndex::Number(first) => first,
+        FirstIndex::Variable(name) => number(name)?.unwrap_or(1),
     };
     let step = scheduler.step.map(number).transpose()?.flatten().unwrap_or(1).max(1);
     let count = scheduler.count.map(number).transpose()?.flatten().and_then(NonZeroU64::new);
     let name = scheduler.index;
-    let of = match (of, count) {
-        (Some(of), Some(count)) if of != count => {
+    let total = match (total, count) {
+        (Some(total), Some(count)) if total != count => {
             return Err(format!(
-                "--shard auto/{of}, but {name} is one of {count}; write --shard auto"
+                "--shard auto/{total}, but {name} is one of {count}; write --shard auto"
             ));
         }
-        (of, count) => of.or(count).ok_or_else(|| {
+        (total, count) => total.or(count).ok_or_else(|| {
             format!("{name} has the index of this shard, but the number of shards is unknown; write --shard auto/N")
         })?,
     };
     let number = index.checked_sub(first).map(|distance| distance / step + 1);
-    number.and_then(|number| Shard::new(number, of)).ok_or_else(|| {
+    number.and_then(|number| Shard::new(number, total)).ok_or_else(|| {
         format!(
-            "--shard auto: {name} is {index}, which is not one of {of} indices from {first} on; write --shard I/N"
+            "--shard auto: {name} is {index}, which is not one of {total} indices from {first} on; write --shard I/N"
         )
     })
 }
@@ -141,7 +145,7 @@ mod tests {
             let found = variables.iter().find(|(known, _)| *known == name);
             found.map(|(_, value)| (*value).to_owned())
         };
-        automatic(of.and_then(NonZeroU64::new), &variable).map(|shard| (shard.index, shard.of))
+        detect_shard(of.and_then(NonZeroU64::new), &variable).map(|shard| (shard.index, shard.of))
     }
 
     #[test]

@@ -8,13 +8,13 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
 
-use crate::cli::arguments::ListFormat;
+use crate::cli::arguments::TextOrJson;
 use crate::cli::arguments::shrink::ShrinkArguments;
 use crate::cli::program::Program;
 use crate::cli::progress::ShrinkBar;
 use crate::cli::run::{scene, write_page};
 use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files, interrupt, other};
+use crate::cli::{Failure, files, interrupt, other_program};
 use crate::explore::pool::Pool;
 use crate::explore::shrink::{OtherProgram, ShrinkOptions, Shrunk, shrink as shrink_failure};
 use crate::kernel::time::nanos;
@@ -31,74 +31,80 @@ use crate::scenario::Scenario;
 /// Shrinks a failure, writes it to a file, and prints its story.
 pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let name = &arguments.file;
-    let (mut scenario, system) = program.scenario(name, &arguments.set)?;
+    let (mut scenario, system) = program.load_scenario(name, &arguments.set)?;
     scenario.seed = arguments.seed.unwrap_or(scenario.seed);
     scenario.without = scenario.without_also(&arguments.without);
     for file in [&arguments.output, &arguments.report].into_iter().flatten() {
-        files::expect_writable(file)?;
+        files::check_writable(file)?;
     }
-    let (shrunk, wall) = timed(arguments, (system, &scenario), program)?;
+    let (shrunk, elapsed) = timed_shrink(arguments, system, &scenario, program)?;
     let file = arguments.output.clone().unwrap_or_else(|| PathBuf::from(shrunk.file_name()));
     files::write_atomically(&file, &shrunk.scenario.to_json())?;
-    let shown = file.display().to_string();
-    let replay = program.replay_command(&shown);
+    let path_text = file.display().to_string();
+    let replay = program.replay_command(&path_text);
     if let Some(page) = &arguments.report {
-        draw(system, &shrunk.scenario, &replay, page)?;
+        write_failure_page(system, &shrunk.scenario, &replay, page)?;
     }
-    let saved = SavedRecord { file: shown, replay, wall_ns: nanos(wall) };
+    let saved = SavedRecord { file: path_text, replay, wall_ns: nanos(elapsed) };
     let detail = if arguments.quiet { Detail::Quiet } else { Detail::Normal };
     Terminal::print(&match arguments.format {
-        ListFormat::Text => text(&shrunk, &saved, program.terminal.style(detail)),
-        ListFormat::Json => json(&shrunk, &saved),
+        TextOrJson::Text => text(&shrunk, &saved, program.terminal.style(detail)),
+        TextOrJson::Json => json(&shrunk, &saved),
     })?;
     Ok(Exit::AsExpected)
 }
 
 /// Runs the shorter failure again, with its trace, and writes its page.
-fn draw(
+fn write_failure_page(
     system: &dyn System,
     scenario: &Scenario,
     replay: &str,
     page: &Path,
 ) -> Result<(), Failure> {
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let failure = |error| Failure::Other(format!("cannot run {}: {error}", scenario.name));
-    let report = run_on(system, scenario, &options).map_err(failure)?;
+    let report = run_on(system, scenario, &options)
+        .map_err(|error| Failure::cannot_run(&scenario.name, &error))?;
     let run = &RunReport { replay: replay.to_owned(), ..report };
     let (scene, scenario) = (&scene(scenario, run), &scenario.to_json());
     write_page(page, &RunPage { run, scene, scenario })
 }
 
-fn timed(
+fn timed_shrink(
     arguments: &ShrinkArguments,
-    (system, scenario): (&dyn System, &Scenario),
+    system: &dyn System,
+    scenario: &Scenario,
     program: &Program<'_>,
 ) -> Result<(Shrunk, Duration), Failure> {
     let name = &arguments.file;
-    let failure = |why: String| Failure::Other(format!("cannot shrink {name}: {why}"));
     interrupt::catch_interrupts();
-    let begin = WallClock::now();
+    let start = WallClock::now();
     let bar = ShrinkBar::new(&scenario.name);
-    let is_late = || arguments.time.is_some_and(|time| begin.elapsed() >= time);
+    let is_out_of_time = || arguments.time.is_some_and(|time| start.elapsed() >= time);
     let against = arguments.against.as_ref().map(|program| {
-        move |scenario: &Scenario, checker: &str| other::fails(program, scenario, checker)
+        move |scenario: &Scenario, checker: &str| other_program::fails(program, scenario, checker)
     });
     let options = ShrinkOptions {
         against: against.as_ref().map(|fails| fails as &OtherProgram<'_>),
         checker: arguments.checker.clone(),
         runs_max: arguments.runs,
         pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
-        command: command(arguments, scenario, program),
-        stop: &|| interrupt::is_interrupted() || is_late(),
+        command: original_command(arguments, scenario, program),
+        stop: &|| interrupt::is_interrupted() || is_out_of_time(),
         watch: &|step| bar.show(step),
     };
     let result = shrink_failure(system, scenario, &options);
     bar.clear();
-    Ok((result.map_err(|error| failure(error.to_string()))?, begin.elapsed()))
+    let shrunk =
+        result.map_err(|error| Failure::Other(format!("cannot shrink {name}: {error}")))?;
+    Ok((shrunk, start.elapsed()))
 }
 
 /// The command that found the failure.
-fn command(arguments: &ShrinkArguments, scenario: &Scenario, program: &Program<'_>) -> String {
+fn original_command(
+    arguments: &ShrinkArguments,
+    scenario: &Scenario,
+    program: &Program<'_>,
+) -> String {
     let ShrinkArguments { file, without, set, .. } = arguments;
     match &scenario.failure {
         Some(failure) => failure.command.clone(),

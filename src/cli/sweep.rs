@@ -2,7 +2,6 @@
 
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
-use crate::kernel::sorted::SortedSet;
 use std::path::Path;
 use std::time::{Duration, Instant as WallClock};
 
@@ -10,8 +9,9 @@ use crate::cli::arguments::Format;
 use crate::cli::arguments::sweep::{SweepArguments, SweepOutput};
 use crate::cli::program::Program;
 use crate::cli::progress::SweepBar;
-use crate::cli::remember::SeedFile;
 use crate::cli::run::{scene, write_page};
+use crate::cli::seed_file::SeedFile;
+use crate::cli::shard::ShardChoice;
 use crate::cli::terminal::Terminal;
 use crate::cli::{Failure, files, interrupt};
 use crate::explore;
@@ -21,21 +21,22 @@ use crate::explore::pool::Pool;
 use crate::explore::seeds::Seeds;
 use crate::explore::summary::{Stopped, SweepReport};
 use crate::explore::sweep::{EndedRun, SweepObserver, SweepOptions, sweep_with_observer};
+use crate::kernel::sorted::SortedSet;
 use crate::kernel::time::nanos;
 use crate::report::page::{RunPage, SweepPage};
 use crate::report::scene::Scene;
 use crate::report::{self, Exit};
 use crate::run::options::RunOptions;
 use crate::run::report::RunReport;
+use crate::run::run_on;
 use crate::run::systems::System;
-use crate::run::{RunError, run_on};
 use crate::scenario::Scenario;
 
 /// The seeds if only the time is limited: more than a sweep can run in a month.
-const SEEDS_WITHOUT_END: Seeds = Seeds { from: 1, to: 1_000_000_000 };
+const UNLIMITED_SEEDS: Seeds = Seeds { from: 1, to: 1_000_000_000 };
 
 /// The maximal number of causes of a scenario that are printed as notices.
-const NAMED_MAX: usize = 3;
+const NOTICES_MAX: usize = 3;
 
 /// A scenario, and how to sweep it.
 struct Job<'a> {
@@ -50,66 +51,67 @@ struct Job<'a> {
 
 /// Sweeps over scenarios, one after the other. All of them are read before the first one runs.
 pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    let jobs = arguments.scenarios.iter().map(|name| job(name, arguments, program));
+    let jobs = arguments.scenarios.iter().map(|name| new_job(name, arguments, program));
     let jobs: Vec<Job<'_>> = jobs.collect::<Result<_, _>>()?;
-    prepare(&jobs, arguments)?;
+    prepare_outputs(&jobs, arguments)?;
     interrupt::catch_interrupts();
-    let begin = WallClock::now();
+    let start = WallClock::now();
     let mut reports = Vec::new();
     for (index, job) in jobs.iter().enumerate() {
         // The remaining scenarios share the remaining time.
-        let remaining = arguments.time.map(|time| time.saturating_sub(begin.elapsed()));
+        let remaining = arguments.time.map(|time| time.saturating_sub(start.elapsed()));
         let time = remaining.map(|remaining| remaining / (jobs.len() - index) as u32);
-        let report = perform(job, time, arguments.keep.as_deref(), program)?;
+        let report = run_job(job, time, arguments.keep.as_deref(), program)?;
         if let Some(Err(failure)) = job.seed_file.as_ref().map(|seed_file| seed_file.add(&report)) {
             program.terminal.notice(&format!("the failing seeds were not saved: {failure}"));
         }
         print_text(&report, &arguments.output, program)?;
         if arguments.output.format != Format::Text {
-            name_failures(&report, program);
+            print_cause_notices(&report, program);
         }
         reports.push(report);
     }
-    let worst = jobs.iter().zip(&reports).find_map(|(job, it)| Some((job, it.causes.first()?)));
+    let worst =
+        jobs.iter().zip(&reports).find_map(|(job, report)| Some((job, report.causes.first()?)));
     let first = match worst.filter(|_| arguments.output.report.is_some()) {
-        Some((job, cause)) => Some((job.scenario.to_json(), traced(job, &cause.example)?)),
+        Some((job, cause)) => Some(trace_failure(job, &cause.example)?),
         None => None,
     };
     finish(&reports, first.as_ref(), &arguments.output)
 }
 
 /// Runs a failure again, with its trace.
-fn traced(
+fn trace_failure(
     job: &Job<'_>,
     failure: &explore::failure::Failure,
-) -> Result<(RunReport, Scene), Failure> {
+) -> Result<TracedFailure, Failure> {
     let (seed, without) = (Some(failure.seed), job.options.without.clone());
     let options = RunOptions { seed, without, keep_trace: true, ..RunOptions::default() };
     let run = run_on(job.system, &job.scenario, &options);
-    let run = run.map_err(|error| cannot_run(&job.name, &error))?;
+    let run = run.map_err(|error| Failure::cannot_run(&job.name, &error))?;
     let run = RunReport { replay: failure.replay.clone(), ..run };
     let scene = scene(&job.scenario, &run);
-    Ok((run, scene))
+    Ok(TracedFailure { scenario_json: job.scenario.to_json(), run, scene })
 }
 
-fn job<'a>(
+fn new_job<'a>(
     name: &str,
     arguments: &SweepArguments,
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
-    let (scenario, system) = program.scenario(name, &arguments.set)?;
+    let (scenario, system) = program.load_scenario(name, &arguments.set)?;
     // With other options, other seeds may fail.
     let is_unchanged = arguments.without.is_empty() && arguments.set.is_empty();
     let seed_file =
         if is_unchanged && !arguments.no_remember { SeedFile::beside(name) } else { None };
     let seeds = match (arguments.seeds, arguments.time) {
         (Some(seeds), _) => seeds,
-        (None, Some(_)) => SEEDS_WITHOUT_END,
+        (None, Some(_)) => UNLIMITED_SEEDS,
         (None, None) => Seeds::default(),
     };
     let options = SweepOptions {
         seeds,
-        shard: arguments.shard.map(super::shard::ShardChoice::shard).transpose()?,
+        shard: arguments.shard.map(ShardChoice::shard).transpose()?,
         pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
         without: arguments.without.clone(),
         failures_max: arguments.max_failures,
@@ -123,18 +125,14 @@ fn job<'a>(
         events_max: Some(1),
         ..RunOptions::default()
     };
-    run_on(system, &scenario, &one_event).map_err(|error| cannot_run(name, &error))?;
+    run_on(system, &scenario, &one_event).map_err(|error| Failure::cannot_run(name, &error))?;
     Ok(Job { name: name.to_owned(), system, scenario, options, seed_file })
 }
 
-fn cannot_run(name: &str, error: &RunError) -> Failure {
-    Failure::Other(format!("cannot run {name}: {error}"))
-}
-
-/// Checks the output files before the sweep, because hours of work would be lost otherwise.
-fn prepare(jobs: &[Job<'_>], arguments: &SweepArguments) -> Result<(), Failure> {
+/// Checks the output files before the sweep, so that hours of work are not lost.
+fn prepare_outputs(jobs: &[Job<'_>], arguments: &SweepArguments) -> Result<(), Failure> {
     for path in [&arguments.output.out, &arguments.output.report].into_iter().flatten() {
-        files::expect_writable(path)?;
+        files::check_writable(path)?;
     }
     let Some(folder) = &arguments.keep else { return Ok(()) };
     let names: SortedSet<String> =
@@ -144,46 +142,44 @@ fn prepare(jobs: &[Job<'_>], arguments: &SweepArguments) -> Result<(), Failure> 
             "--keep names files after scenarios, and two have the same name; sweep them one by one";
         return Err(Failure::Other(message.into()));
     }
-    std::fs::create_dir_all(folder).map_err(|error| {
-        Failure::Other(format!("cannot make the folder {}: {error}", folder.display()))
-    })
+    files::create_folder(folder)
 }
 
-fn perform(
+fn run_job(
     job: &Job<'_>,
     time: Option<Duration>,
     keep: Option<&Path>,
     program: &Program<'_>,
 ) -> Result<SweepReport, Failure> {
-    let begin = WallClock::now();
+    let start = WallClock::now();
     let stop = || match time {
         _ if interrupt::is_interrupted() => Some(Stopped::Interrupted),
-        Some(time) if begin.elapsed() >= time => Some(Stopped::Time),
+        Some(time) if start.elapsed() >= time => Some(Stopped::Time),
         _ => None,
     };
     let mut bar = SweepBar::new(&job.scenario.name, time);
-    let mut not_kept = SortedSet::new();
+    let mut write_errors = SortedSet::new();
     let mut ended = |ended: EndedRun<'_>| {
-        bar.ended(ended.runs, ended.failure.is_some());
+        bar.record_run(ended.runs, ended.failure.is_some());
         if let (Some(failure), Some(folder)) = (ended.failure, keep) {
             match record_failure(&job.scenario, ended.run, folder) {
                 Ok(file) => {
                     failure.replay = program.replay_command(&file);
                     failure.file = Some(file);
                 }
-                Err(failure) => drop(not_kept.insert(failure.to_string())),
+                Err(error) => drop(write_errors.insert(error.to_string())),
             }
         }
     };
-    let mut watch = SweepObserver { stop: &stop, ended: &mut ended };
-    let result = sweep_with_observer(job.system, &job.scenario, &job.options, &mut watch);
+    let mut observer = SweepObserver { stop: &stop, ended: &mut ended };
+    let result = sweep_with_observer(job.system, &job.scenario, &job.options, &mut observer);
     bar.clear();
-    let mut report = result.map_err(|error| cannot_run(&job.name, &error))?;
-    // A failure without a file is only a notice: the failure matters more, and can be run again without a file.
-    for why in not_kept {
-        program.terminal.notice(&format!("a failure was not written to a file: {why}"));
+    let mut report = result.map_err(|error| Failure::cannot_run(&job.name, &error))?;
+    // A write error is only a notice, because the failure can be reproduced from its seed.
+    for error in write_errors {
+        program.terminal.notice(&format!("a failure was not written to a file: {error}"));
     }
-    report.wall_ns = nanos(begin.elapsed());
+    report.wall_ns = nanos(start.elapsed());
     Ok(report)
 }
 
@@ -208,30 +204,38 @@ pub fn print_text(
     Terminal::print(&report::sweep::render(report, style))
 }
 
-/// Prints the worst causes as notices, because a document mostly goes to a file.
-fn name_failures(report: &SweepReport, program: &Program<'_>) {
+/// Prints the worst causes as notices, because JSON and XML output usually goes to a file.
+fn print_cause_notices(report: &SweepReport, program: &Program<'_>) {
     let scenario = &report.scenario;
-    for CauseReport { example, .. } in report.causes.iter().take(NAMED_MAX) {
+    for CauseReport { example, .. } in report.causes.iter().take(NOTICES_MAX) {
         let (seed, headline, replay) = (example.seed, example.headline(), &example.replay);
         program.terminal.notice(&format!("{scenario} seed {seed}: {headline}\n  {replay}"));
     }
-    let more = report.causes.len().saturating_sub(NAMED_MAX);
+    let more = report.causes.len().saturating_sub(NOTICES_MAX);
     if more > 0 {
         program.terminal.notice(&format!("{more} more causes of failures in {scenario}"));
     }
 }
 
-/// The scenario of the clearest failure, its run and its scene.
-type FirstFailure = (String, (RunReport, Scene));
+/// The failure that the page of a sweep shows.
+pub struct TracedFailure {
+    scenario_json: String,
+    run: RunReport,
+    scene: Scene,
+}
 
 /// Writes the page, writes and prints the documents, and returns the exit code.
 pub fn finish(
     reports: &[SweepReport],
-    first: Option<&FirstFailure>,
+    first: Option<&TracedFailure>,
     output: &SweepOutput,
 ) -> Result<Exit, Failure> {
     if let Some(path) = &output.report {
-        let first = first.map(|(scenario, (run, scene))| RunPage { run, scene, scenario });
+        let first = first.map(|TracedFailure { scenario_json, run, scene }| RunPage {
+            run,
+            scene,
+            scenario: scenario_json,
+        });
         write_page(path, &SweepPage { sweep: reports, first })?;
     }
     if let Some(path) = &output.out {

@@ -8,10 +8,10 @@ use crate::cli::program::with_program_name;
 use crate::report::text::{ColorMode, Detail, Style, TextColor, WIDTH};
 use crate::scenario::{ScenarioError, SourceExcerpt};
 
-/// The minimal and the maximal width of reports. Longer lines are hard to read.
-const WIDTHS: (usize, usize) = (60, 160);
+const WIDTH_MIN: usize = 60;
+/// Longer lines are hard to read.
+const WIDTH_MAX: usize = 160;
 
-/// The output streams of the program.
 #[derive(Debug)]
 pub struct Terminal {
     /// For standard output.
@@ -24,9 +24,9 @@ pub struct Terminal {
 
 impl Terminal {
     pub fn new(color: ColorChoice) -> Self {
-        let colors = |terminal: bool| match color {
+        let colors = |is_terminal: bool| match color {
             ColorChoice::Always => ColorMode::Ansi,
-            ColorChoice::Auto if terminal && colours_wanted() => ColorMode::Ansi,
+            ColorChoice::Auto if is_terminal && colors_wanted() => ColorMode::Ansi,
             ColorChoice::Auto | ColorChoice::Never => ColorMode::Plain,
         };
         // For standard output only. `terminal_size_of` would be clearer, but WebAssembly does not have it.
@@ -34,7 +34,7 @@ impl Terminal {
         let width = size.map_or(WIDTH, |(width, _)| usize::from(width.0));
         Self {
             colors: colors(stdout().is_terminal()),
-            width: width.clamp(WIDTHS.0, WIDTHS.1),
+            width: width.clamp(WIDTH_MIN, WIDTH_MAX),
             error_colors: colors(stderr().is_terminal()),
         }
     }
@@ -56,8 +56,8 @@ impl Terminal {
 
     /// Prints a message that is not part of the result.
     pub fn notice(&self, text: &str) {
-        let head = self.error_colors.paint(TextColor::Yellow, "notice:");
-        print_to_stderr(&format!("{head} {text}\n"));
+        let label = self.error_colors.paint(TextColor::Yellow, "notice:");
+        print_to_stderr(&format!("{label} {text}\n"));
     }
 
     /// Whether a user sees the result immediately.
@@ -65,7 +65,7 @@ impl Terminal {
         stdout().is_terminal()
     }
 
-    /// Clears the screen, if there is one. What was printed before stays in its history.
+    /// Clears the screen, if there is one. What was printed before stays in the scrollback.
     pub fn clear() {
         if Self::is_interactive() {
             // The terminal may be gone.
@@ -80,25 +80,30 @@ impl Terminal {
             Failure::Scenario(error) => error.excerpt.as_deref(),
             Failure::Other(_) => None,
         };
-        self.print_problem((TextColor::Red, "error:"), &text, excerpt);
+        self.print_problem(TextColor::Red, "error:", &text, excerpt);
     }
 
-    /// Prints a problem of a scenario that can be run all the same.
+    /// Prints a problem of a scenario that can still run.
     pub fn warn(&self, problem: &ScenarioError) {
-        let head = (TextColor::Yellow, "warning:");
-        self.print_problem(head, &problem.to_string(), problem.excerpt.as_deref());
+        self.print_problem(
+            TextColor::Yellow,
+            "warning:",
+            &problem.to_string(),
+            problem.excerpt.as_deref(),
+        );
     }
 
     fn print_problem(
         &self,
-        (colour, head): (TextColor, &str),
+        color: TextColor,
+        label: &str,
         text: &str,
         excerpt: Option<&SourceExcerpt>,
     ) {
-        let mut text = format!("{} {text}\n", self.error_colors.paint(colour, head));
+        let mut text = format!("{} {text}\n", self.error_colors.paint(color, label));
         if let Some(SourceExcerpt { line, column }) = excerpt {
-            let (mark, indent) = (self.error_colors.paint(colour, "^"), column - 1);
-            text += &format!("  | {line}\n  | {:indent$}{mark}\n", "");
+            let (caret, indent) = (self.error_colors.paint(color, "^"), column - 1);
+            text += &format!("  | {line}\n  | {:indent$}{caret}\n", "");
         }
         print_to_stderr(&text);
     }
@@ -110,8 +115,8 @@ fn print_to_stderr(text: &str) {
 }
 
 /// Follows <https://no-color.org>. Some terminals do not support colours.
-fn colours_wanted() -> bool {
-    let set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-    !set("NO_COLOR") && !dumb
+fn colors_wanted() -> bool {
+    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
+    !is_set("NO_COLOR") && !is_dumb
 }

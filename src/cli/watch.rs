@@ -29,13 +29,11 @@ Examples:
 ";
 
 /// The interval between two checks of the files. After a change, they must stay the same for this time.
-const PAUSE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The arguments of `watch`.
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES)]
 pub struct WatchArguments {
-    /// Those of each run.
     #[command(flatten)]
     pub run: RunArguments,
 }
@@ -45,53 +43,58 @@ pub fn watch(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fa
     if arguments.scenarios.iter().any(|name| name == files::STANDARD_INPUT) {
         return Err(Failure::Other("standard input does not change; name a file".into()));
     }
-    let problem = |error| Failure::Other(format!("cannot run {} again: {error}", program.name));
-    // After a new build, the system only knows that this file was deleted.
-    let binary = env::current_exe().map_err(problem)?;
+    let to_failure = |error| Failure::Other(format!("cannot run {} again: {error}", program.name));
+    // The path is read once: after a rebuild, the operating system reports the executable as deleted.
+    let binary = env::current_exe().map_err(to_failure)?;
     let mut command_line: Vec<OsString> = env::args_os().skip(1).collect();
     let name = command_line.iter_mut().find(|word| *word == "watch");
     *name.expect("it is the name of this command") = "run".into();
     interrupt::catch_interrupts_quietly();
     while !interrupt::is_interrupted() {
-        let watched = watched(arguments, &binary, program);
+        let watched = watched_files(arguments, &binary, program);
         let before = versions(&watched);
         Terminal::clear();
         let mut run = Command::new(&binary);
-        let mut run = run.args(&command_line).stdin(Stdio::null()).spawn().map_err(problem)?;
-        let mut is_over = false;
+        let mut run = run.args(&command_line).stdin(Stdio::null()).spawn().map_err(to_failure)?;
+        let mut has_exited = false;
         while versions(&watched) == before && !interrupt::is_interrupted() {
-            if !is_over && let Some(status) = run.try_wait().map_err(problem)? {
-                is_over = true;
-                // One page is enough: the browser can load it again. A scenario with an error has none yet.
+            if !has_exited && let Some(status) = run.try_wait().map_err(to_failure)? {
+                has_exited = true;
+                // Open the page only once; the user can reload it. An invalid scenario has not written a page yet.
                 if status.code() != Some(Exit::BadInput as i32) {
                     command_line.retain(|word| !word.to_string_lossy().starts_with("--open"));
                 }
-                program.terminal.notice(&format!("waiting for a change of {}", names(&watched)));
+                program
+                    .terminal
+                    .notice(&format!("waiting for a change of {}", join_paths(&watched)));
             }
-            sleep(PAUSE);
+            sleep(POLL_INTERVAL);
         }
-        end(&mut run);
-        wait_for_calm(&watched);
+        kill(&mut run);
+        wait_until_unchanged(&watched);
     }
     Ok(Exit::AsExpected)
 }
 
-/// Ends a run, unless it is over.
-fn end(run: &mut Child) {
-    // An error means that it has just ended.
+fn kill(run: &mut Child) {
+    // An error means that the process has already exited.
     let _ = run.kill();
     let _ = run.wait();
 }
 
 /// The files that a run depends on: this program, the scenarios, and the programs that they start.
-fn watched(arguments: &RunArguments, binary: &Path, program: &Program<'_>) -> Vec<PathBuf> {
-    let known = program.descriptions();
+fn watched_files(arguments: &RunArguments, binary: &Path, program: &Program<'_>) -> Vec<PathBuf> {
+    let systems = program.descriptions();
     // A scenario with an error names no program that could be started.
     let scenario = |name: &String| {
-        let text = files::read_scenario(name, &known).ok()?;
-        Scenario::parse_with(&known, name, &text, &arguments.set).ok()
+        let text = files::read_scenario(name, &systems).ok()?;
+        Scenario::parse_with(&systems, name, &text, &arguments.set).ok()
     };
-    let options = arguments.scenarios.iter().filter_map(scenario).flat_map(|it| it.system.options);
+    let options = arguments
+        .scenarios
+        .iter()
+        .filter_map(scenario)
+        .flat_map(|scenario| scenario.system.options);
     let commands = options.filter_map(|(_, value)| match value {
         OptionValue::Text(command) => Some(command),
         _ => None,
@@ -106,7 +109,7 @@ fn watched(arguments: &RunArguments, binary: &Path, program: &Program<'_>) -> Ve
     watched
 }
 
-/// The time and the size of each file; `None` if it is missing.
+/// The modification time and the size of each file; `None` if it is missing.
 fn versions(files: &[PathBuf]) -> Vec<Option<(SystemTime, u64)>> {
     let version = |path: &PathBuf| {
         let metadata = fs::metadata(path).ok()?;
@@ -116,18 +119,18 @@ fn versions(files: &[PathBuf]) -> Vec<Option<(SystemTime, u64)>> {
 }
 
 /// Waits until nothing changes any more, because editors and linkers write in several steps.
-fn wait_for_calm(files: &[PathBuf]) {
+fn wait_until_unchanged(files: &[PathBuf]) {
     let binary = files.last().expect("this program is one of them");
     loop {
         let before = versions(files);
-        sleep(PAUSE);
+        sleep(POLL_INTERVAL);
         if interrupt::is_interrupted() || (versions(files) == before && binary.is_file()) {
             return;
         }
     }
 }
 
-fn names(files: &[PathBuf]) -> String {
+fn join_paths(files: &[PathBuf]) -> String {
     let names: Vec<String> = files.iter().map(|path| path.display().to_string()).collect();
     names.join(", ")
 }

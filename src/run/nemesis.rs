@@ -67,7 +67,7 @@ pub(super) fn swarm_lines(scenario: &Scenario, seed: u64) -> Vec<String> {
     let Nemesis::Generators(generators) = &resolved.nemesis else { return Vec::new() };
     let mut lines: Vec<String> = generators
         .iter()
-        .map(|generator| scenario::nemesis::line(generator, &resolved.cluster))
+        .map(|generator| scenario::nemesis::format_generator(generator, &resolved.cluster))
         .collect();
     if resolved.tail == Some(HealScope::Core) {
         lines.push("\"tail\": \"core\"".into());

@@ -18,7 +18,9 @@ pub fn remove(json: &mut Json) -> Decoded<()> {
             }
             if let Some(second) = comments.next() {
                 let problem = format!("the key `{KEY}` appears twice");
-                return Err(Problem::of(second.id, problem).cure("write one, as a list of texts"));
+                return Err(
+                    Problem::at_id(second.id, problem).hint("write one, as a list of texts")
+                );
             }
             entries.retain(|entry| entry.key != KEY);
             entries.iter_mut().try_for_each(|entry| remove(&mut entry.value))
@@ -28,10 +30,9 @@ pub fn remove(json: &mut Json) -> Decoded<()> {
 }
 
 fn check(json: &Json) -> Decoded<()> {
-    let is_text = |json: &Json| matches!(json.content, JsonContent::Text(_));
     match &json.content {
         JsonContent::Text(_) => Ok(()),
-        JsonContent::List(items) if items.iter().all(is_text) => Ok(()),
+        JsonContent::List(items) if items.iter().all(|item| item.as_str().is_some()) => Ok(()),
         _ => Err(Problem::expected(json, "a comment: a text or a list of texts")),
     }
 }

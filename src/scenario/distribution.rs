@@ -5,26 +5,26 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::kernel::distribution::Distribution;
+use crate::scenario::codec::{Codec, DURATION, decimal};
 use crate::scenario::entries::{Variant, variant};
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::forms::{DURATION, ValueForm, decimal};
 use crate::scenario::json::{Json, JsonContent};
 use crate::scenario::keys::{Context, Keys};
 use crate::scenario::schema::{self, reference};
 use crate::scenario::values::{duration, duration_text, duration_within, range};
 use crate::world::cluster::Cluster;
 
-/// The maximal mean, median or minimum of a distribution with a tail. Even its rarest sample fits the kernel's nanoseconds.
-pub const TAIL_MAX: Duration = Duration::from_secs(3_600);
+/// The maximal mean, median or minimum of a distribution with a tail. Its largest sample still fits 64-bit nanoseconds.
+const TAIL_MAX: Duration = Duration::from_secs(3_600);
 
-/// The maximal `sigma` of a log-normal distribution, in thousandths. The rarest sample is e^(4.9 sigma) medians, about 2.4
-/// million.
-pub const SIGMA_MAX: u32 = 3_000;
+/// The maximal `sigma` of a log-normal distribution, in thousandths. The largest sample is e^(4.9 sigma) times the median,
+/// which is 2.4 million times at this limit.
+const SIGMA_MAX: u32 = 3_000;
 
 /// The maximal `alpha` of a Pareto distribution, in thousandths.
-pub const ALPHA_MAX: u32 = 100_000;
+const ALPHA_MAX: u32 = 100_000;
 
-const WHAT: &str = "the distribution";
+const OBJECT_NAME: &str = "the distribution";
 const UNIFORM: Variant = Variant::new(
     "uniform",
     || schema::pair(&reference("duration")),
@@ -37,78 +37,80 @@ const EXPONENTIAL: Variant = Variant::new(
     "the mean, at most 1h",
     "The gaps between events that happen at random.",
 )
-.also(&["mean", "poisson"]);
+.synonyms(&["mean", "poisson"]);
 const LOG_NORMAL: Variant = Variant::new(
     "log-normal",
-    || schema::of(|keys| log_normal_keys(&mut Duration::default(), &mut 0, keys)),
+    || schema::of_keys(|keys| log_normal_keys(&mut Duration::default(), &mut 0, keys)),
     "median and spread",
     "Most values are near the median, and some are much greater.",
 )
-.also(&["normal", "gaussian", "lognormal"]);
+.synonyms(&["normal", "gaussian", "lognormal"]);
 const PARETO: Variant = Variant::new(
     "pareto",
-    || schema::of(|keys| pareto_keys(&mut Duration::default(), &mut 0, keys)),
+    || schema::of_keys(|keys| pareto_keys(&mut Duration::default(), &mut 0, keys)),
     "minimum and weight of the tail",
     "Few values are very great: a heavy tail, cut at 1000 times the minimum.",
 );
 
 fn log_normal_keys(median: &mut Duration, sigma: &mut u32, keys: &mut Keys<'_>) {
     keys.object("the log-normal distribution", "Median and spread.");
-    keys.key("median", "half of the values are smaller; at most 1h").required(median, TAIL);
+    keys.key("median", "half of the values are smaller; at most 1h").required(median, TAIL_SCALE);
     keys.key("sigma", "the standard deviation of the natural logarithm")
         .required(sigma, decimal::<0, SIGMA_MAX>());
 }
 
 fn pareto_keys(minimum: &mut Duration, alpha: &mut u32, keys: &mut Keys<'_>) {
     keys.object("the Pareto distribution", "Minimum and weight of the tail.");
-    keys.key("minimum", "no value is smaller; at most 1h").required(minimum, TAIL);
+    keys.key("minimum", "no value is smaller; at most 1h").required(minimum, TAIL_SCALE);
     keys.key("alpha", "the exponent: the smaller, the heavier the tail")
         .required(alpha, decimal::<1, ALPHA_MAX>());
 }
 
-const TAIL: ValueForm<Duration> =
-    ValueForm { read: |json, _| duration_within(Duration::ZERO, TAIL_MAX)(json), ..DURATION };
+const TAIL_SCALE: Codec<Duration> =
+    Codec { read: |json, _| duration_within(Duration::ZERO, TAIL_MAX)(json), ..DURATION };
 
 /// The distributions that are not constant.
 pub const DISTRIBUTIONS: [Variant; 4] = [UNIFORM, EXPONENTIAL, LOG_NORMAL, PARETO];
 
 /// A duration, or an object with the name of a distribution.
-pub const DISTRIBUTION: ValueForm<Distribution> =
-    ValueForm::new(|| reference("distribution"), read, write);
+pub const DISTRIBUTION: Codec<Distribution> = Codec::new(|| reference("distribution"), read, write);
 
 fn read(json: &Json, context: &Context<'_>) -> Decoded<Distribution> {
-    let ends = ["min", "max", "minimum", "maximum", "low", "high", "from", "to", "between"];
+    let range_keys = ["min", "max", "minimum", "maximum", "low", "high", "from", "to", "between"];
     let is_range = match &json.content {
         JsonContent::Text(text) => {
             text.contains("..") || text.trim_start_matches('-').contains('-')
         }
-        JsonContent::Object(entries) => entries.iter().any(|entry| ends.contains(&&*entry.key)),
+        JsonContent::Object(entries) => {
+            entries.iter().any(|entry| range_keys.contains(&&*entry.key))
+        }
         other => matches!(other, JsonContent::List(_)),
     };
     if is_range {
         return Err(Problem::expected(json, "a time span or a distribution")
-            .cure("write a range as { \"uniform\": [\"1ms\", \"2ms\"] }"));
+            .hint("write a range as { \"uniform\": [\"1ms\", \"2ms\"] }"));
     }
     if !matches!(json.content, JsonContent::Object(_)) {
         return duration(json).map(Distribution::Constant);
     }
-    let (name, value) = variant(json, WHAT, &DISTRIBUTIONS)?;
-    let (mut span, mut number) = (Duration::ZERO, 0);
+    let (name, value) = variant(json, OBJECT_NAME, &DISTRIBUTIONS)?;
     Ok(match name {
         "uniform" => {
             let (low, high) = range(duration)(value)?;
             Distribution::Uniform(low, high)
         }
-        "exponential" => Distribution::Exponential((TAIL.read)(value, context)?),
+        "exponential" => Distribution::Exponential((TAIL_SCALE.read)(value, context)?),
         "log-normal" => {
-            Keys::read(value, context, |keys| log_normal_keys(&mut span, &mut number, keys))?;
-            Distribution::LogNormal { median: span, sigma: number }
+            let (mut median, mut sigma) = (Duration::ZERO, 0);
+            Keys::read(value, context, |keys| log_normal_keys(&mut median, &mut sigma, keys))?;
+            Distribution::LogNormal { median, sigma }
         }
         "pareto" => {
-            Keys::read(value, context, |keys| pareto_keys(&mut span, &mut number, keys))?;
-            Distribution::Pareto { minimum: span, alpha: number }
+            let (mut minimum, mut alpha) = (Duration::ZERO, 0);
+            Keys::read(value, context, |keys| pareto_keys(&mut minimum, &mut alpha, keys))?;
+            Distribution::Pareto { minimum, alpha }
         }
-        other => unreachable!("{other} is no distribution"),
+        other => unreachable!("{other} is not a distribution"),
     })
 }
 
@@ -138,7 +140,7 @@ pub fn value_or_range(
         if !matches!(json.content, JsonContent::Object(_)) {
             return decode(json).map(|value| (value, value));
         }
-        let (_, value) = variant(json, WHAT, &[UNIFORM])?;
+        let (_, value) = variant(json, OBJECT_NAME, &[UNIFORM])?;
         range(&decode)(value)
     }
 }

@@ -3,35 +3,31 @@
 use serde_json::Value;
 
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent, JsonEntry, shortened};
+use crate::scenario::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::scenario::suggest::{self, KnownName};
 
 /// An object whose only key selects one of several variants.
 #[derive(Clone, Copy)]
 pub struct Variant {
     pub key: &'static str,
-    /// The schema of the value.
-    pub schema: fn() -> Value,
-    /// A description of the value.
+    pub value_schema: fn() -> Value,
     pub value_about: &'static str,
-    /// A description of the object.
     pub about: &'static str,
-    /// Other words that people write for the key.
+    /// Not accepted, but the error for one of them suggests the key.
     pub synonyms: &'static [&'static str],
 }
 
 impl Variant {
     pub const fn new(
         key: &'static str,
-        schema: fn() -> Value,
+        value_schema: fn() -> Value,
         value_about: &'static str,
         about: &'static str,
     ) -> Self {
-        Self { key, schema, value_about, about, synonyms: &[] }
+        Self { key, value_schema, value_about, about, synonyms: &[] }
     }
 
-    /// Adds other words that people write for the key. The parser then suggests the key.
-    pub const fn also(self, synonyms: &'static [&'static str]) -> Self {
+    pub const fn synonyms(self, synonyms: &'static [&'static str]) -> Self {
         Self { synonyms, ..self }
     }
 }
@@ -42,42 +38,43 @@ pub enum Presence {
     Optional,
 }
 
-pub fn entries<'a>(json: &'a Json, what: &str) -> Decoded<&'a [JsonEntry]> {
+pub fn entries<'a>(json: &'a Json, object_name: &str) -> Decoded<&'a [JsonEntry]> {
     match &json.content {
         JsonContent::Object(entries) => Ok(entries),
-        _ => Err(Problem::expected(json, format!("an object ({what})"))),
+        _ => Err(Problem::expected(json, format!("an object ({object_name})"))),
     }
 }
 
-pub fn reject_duplicate(before: &[JsonEntry], entry: &JsonEntry) -> Decoded<()> {
-    if before.iter().any(|earlier| earlier.key == entry.key) {
-        let problem = format!("the key `{}` appears twice", shortened(&entry.key));
-        return Err(Problem::of(entry.id, problem).cure("keep one of them"));
+pub fn reject_duplicate(earlier_entries: &[JsonEntry], entry: &JsonEntry) -> Decoded<()> {
+    if earlier_entries.iter().any(|earlier| earlier.key == entry.key) {
+        let problem = format!("the key `{}` appears twice", shorten(&entry.key));
+        return Err(Problem::at_id(entry.id, problem).hint("keep one of them"));
     }
     Ok(())
 }
 
-/// The key of an object with exactly one key, out of several possible ones, and its value.
+/// Reads an object whose only key is one of `variants`. Returns the key and its value.
 pub fn variant<'a>(
     json: &'a Json,
-    what: &str,
+    object_name: &str,
     variants: &[Variant],
 ) -> Decoded<(&'static str, &'a Json)> {
     let names = || variants.iter().map(|variant| variant.key);
-    let entries = entries(json, what)?;
+    let entries = entries(json, object_name)?;
     let Some(entry) = entries.first() else {
-        let cure = format!("expected {}", suggest::one_of(&names().collect::<Vec<_>>()));
-        return Err(Problem::at(json, format!("{what} is empty")).cure(cure));
+        let hint = format!("expected {}", suggest::one_of(&names().collect::<Vec<_>>()));
+        return Err(Problem::at(json, format!("{object_name} is empty")).hint(hint));
     };
     let Some(name) = names().find(|name| *name == entry.key) else {
-        let problem = format!("unknown key `{}` in {what}", shortened(&entry.key));
-        let known = variants.iter().map(|it| KnownName { name: it.key, synonyms: it.synonyms });
-        return Err(Problem::of(entry.id, problem).cure(suggest::cure(&entry.key, known)));
+        let problem = format!("unknown key `{}` in {object_name}", shorten(&entry.key));
+        let known =
+            variants.iter().map(|&Variant { key, synonyms, .. }| KnownName { name: key, synonyms });
+        return Err(Problem::at_id(entry.id, problem).hint(suggest::name_hint(&entry.key, known)));
     };
     if let Some(second) = entries.get(1) {
         reject_duplicate(&entries[..1], second)?;
-        let problem = format!("{what} has one key, and `{name}` is there already");
-        return Err(Problem::of(second.id, problem).cure("keep one of them"));
+        let problem = format!("{object_name} has one key, and `{name}` is there already");
+        return Err(Problem::at_id(second.id, problem).hint("keep one of them"));
     }
     Ok((name, &entry.value))
 }

@@ -4,24 +4,24 @@ use std::fmt;
 
 use crate::scenario::SIZE_MAX;
 use crate::scenario::json::{Json, Origin};
-use crate::scenario::syntax::{self, Mistake};
+use crate::scenario::syntax::{self, Diagnosis};
 
 /// A scenario that cannot be used. Its text is one line: location, path, problem, fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScenarioError {
-    /// The location.
+    /// Where the problem is.
     pub location: ErrorLocation,
     /// The path to the value, such as `faults[0].for`; empty for the whole scenario.
     pub path: String,
-    /// The problem.
+    /// A description of the problem.
     pub problem: String,
-    /// The fix; empty if there is no obvious one.
-    pub cure: String,
+    /// How to fix it; empty if there is no obvious way.
+    pub hint: String,
     /// The line of the file, if the error is about one.
     pub excerpt: Option<Box<SourceExcerpt>>,
 }
 
-/// A line of a file, cut to a width that a terminal can show.
+/// A line of a file, truncated to a width that a terminal can show.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourceExcerpt {
     /// The part of the line that is shown.
@@ -68,45 +68,53 @@ impl fmt::Display for ScenarioError {
             write!(f, "{}: ", self.path)?;
         }
         f.write_str(&self.problem)?;
-        if self.cure.is_empty() { Ok(()) } else { write!(f, "; {}", self.cure) }
+        if self.hint.is_empty() { Ok(()) } else { write!(f, "; {}", self.hint) }
     }
 }
 
 impl std::error::Error for ScenarioError {}
+
+impl ScenarioError {
+    /// An error without a path or an excerpt.
+    pub(super) fn new(location: ErrorLocation, problem: &str, hint: &str) -> Self {
+        let (problem, hint) = (problem.to_owned(), hint.to_owned());
+        Self { location, path: String::new(), problem, hint, excerpt: None }
+    }
+}
 
 pub type Decoded<T> = Result<T, Problem>;
 
 /// The problem of a value or key. [`Document::error`] adds its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
+    /// The id of the JSON value or key.
     pub id: u32,
-    pub what: String,
-    pub cure: String,
+    pub message: String,
+    pub hint: String,
 }
 
 impl Problem {
-    pub fn at(json: &Json, problem: impl Into<String>) -> Self {
-        Self::of(json.id, problem)
+    pub fn at(json: &Json, message: impl Into<String>) -> Self {
+        Self::at_id(json.id, message)
     }
 
-    pub fn of(id: u32, problem: impl Into<String>) -> Self {
-        Self { id, what: problem.into(), cure: String::new() }
+    pub fn at_id(id: u32, message: impl Into<String>) -> Self {
+        Self { id, message: message.into(), hint: String::new() }
     }
 
     /// A value of the wrong kind.
-    pub fn expected(json: &Json, what: impl fmt::Display) -> Self {
-        Self::at(json, format!("expected {what}, found {}", json.described()))
+    pub fn expected(json: &Json, expected: impl fmt::Display) -> Self {
+        Self::at(json, format!("expected {expected}, found {}", json.describe()))
     }
 
-    /// Adds the fix.
     #[must_use]
-    pub fn cure(mut self, cure: impl Into<String>) -> Self {
-        self.cure = cure.into();
+    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+        self.hint = hint.into();
         self
     }
 }
 
-/// The sources of a scenario.
+/// The input from which a scenario is read.
 pub struct Document<'a> {
     /// The file's name, as the user gave it.
     pub file: &'a str,
@@ -121,11 +129,11 @@ impl Document<'_> {
             tree.locate(problem.id).expect("a problem is about a value or key of its document");
         let (location, excerpt) = match origin {
             Origin::Text(offset) => self.line_at(offset),
-            Origin::Override(number) => {
-                (ErrorLocation::Override(self.overrides[number].clone()), None)
+            Origin::Override(index) => {
+                (ErrorLocation::Override(self.overrides[index].clone()), None)
             }
         };
-        ScenarioError { location, path, problem: problem.what, cure: problem.cure, excerpt }
+        ScenarioError { location, path, problem: problem.message, hint: problem.hint, excerpt }
     }
 
     pub fn syntax_error(&self, error: &serde_json::Error) -> ScenarioError {
@@ -138,38 +146,33 @@ impl Document<'_> {
             .map(str::len)
             .sum();
         let offset = (line_start + error.column().saturating_sub(1)).min(self.text.len());
-        let Mistake { offset, problem, cure } =
-            syntax::explain(self.text, self.boundary(offset), message);
+        let Diagnosis { offset, problem, hint } =
+            syntax::explain(self.text, self.floor_char_boundary(offset), message);
         let (location, excerpt) = self.line_at(offset);
         let problem = format!("not JSON: {problem}");
-        ScenarioError { location, path: String::new(), problem, cure, excerpt }
+        ScenarioError { location, path: String::new(), problem, hint, excerpt }
     }
 
-    /// The last boundary of a character up to an offset.
-    fn boundary(&self, offset: usize) -> usize {
+    fn floor_char_boundary(&self, offset: usize) -> usize {
         (0..=offset).rev().find(|&at| self.text.is_char_boundary(at)).unwrap_or(0)
     }
 
     fn line_at(&self, offset: usize) -> (ErrorLocation, Option<Box<SourceExcerpt>>) {
-        let offset = self.boundary(offset);
+        let offset = self.floor_char_boundary(offset);
         let before = &self.text[..offset];
         let start = before.rfind('\n').map_or(0, |newline| newline + 1);
         let line = before.matches('\n').count() + 1;
         let column = self.text[start..offset].chars().count() + 1;
-        let whole = self.text[start..].lines().next().unwrap_or("");
+        let full_line = self.text[start..].lines().next().unwrap_or("");
         let location = ErrorLocation::Line { file: self.file.to_owned(), line, column };
-        (location, Some(Box::new(excerpt(whole, column))))
+        (location, Some(Box::new(excerpt(full_line, column))))
     }
 }
 
 /// Checks the size and the encoding of a file.
-pub fn text_of<'a>(file: &str, bytes: &'a [u8]) -> Result<&'a str, ScenarioError> {
-    let error = |problem: &str, cure: &str| ScenarioError {
-        location: ErrorLocation::File(file.to_owned()),
-        path: String::new(),
-        problem: problem.to_owned(),
-        cure: cure.to_owned(),
-        excerpt: None,
+pub fn decode_text<'a>(file: &str, bytes: &'a [u8]) -> Result<&'a str, ScenarioError> {
+    let error = |problem: &str, hint: &str| {
+        ScenarioError::new(ErrorLocation::File(file.to_owned()), problem, hint)
     };
     if bytes.len() as u64 > SIZE_MAX {
         return Err(too_large(file));
@@ -191,13 +194,12 @@ pub fn text_of<'a>(file: &str, bytes: &'a [u8]) -> Result<&'a str, ScenarioError
 /// The error for a file that is larger than [`SIZE_MAX`].
 #[must_use]
 pub fn too_large(file: &str) -> ScenarioError {
-    ScenarioError {
-        location: ErrorLocation::File(file.to_owned()),
-        path: String::new(),
-        problem: format!("the file is larger than {} MiB", SIZE_MAX >> 20),
-        cure: "a scenario is a JSON file of a few KiB".into(),
-        excerpt: None,
-    }
+    let problem = format!("the file is larger than {} MiB", SIZE_MAX >> 20);
+    ScenarioError::new(
+        ErrorLocation::File(file.to_owned()),
+        &problem,
+        "a scenario is a JSON file of a few KiB",
+    )
 }
 
 /// At most 100 characters of a line, around a column.
@@ -205,7 +207,7 @@ fn excerpt(line: &str, column: usize) -> SourceExcerpt {
     const WIDTH: usize = 100;
     let is_long = line.chars().count() > WIDTH;
     let skipped = if is_long { column.saturating_sub(WIDTH / 2) } else { 0 };
-    let shown = line.chars().skip(skipped).take(WIDTH);
-    let line = shown.map(|c| if c.is_control() { ' ' } else { c }).collect();
+    let visible = line.chars().skip(skipped).take(WIDTH);
+    let line = visible.map(|c| if c.is_control() { ' ' } else { c }).collect();
     SourceExcerpt { line, column: column - skipped }
 }

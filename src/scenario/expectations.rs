@@ -7,17 +7,15 @@ use serde_json::json;
 use crate::checkers::{ServiceLevel, registry};
 use crate::kernel::random::Probability;
 use crate::kernel::time::Instant;
+use crate::scenario::codec::{Codec, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number};
 use crate::scenario::entries::{Variant, variant};
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::forms::{
-    NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, ValueForm, number,
-};
 use crate::scenario::json::{Json, JsonContent};
 use crate::scenario::keys::{Context, Keys, Object};
 use crate::scenario::schema::{self, reference};
 use crate::scenario::systems::{is_built_in, read_pattern};
 use crate::scenario::target::TARGET;
-use crate::scenario::values::{duration_text, list_of, one_of, some_of, text};
+use crate::scenario::values::{duration_text, list_of, non_empty_list_of, one_of, text};
 use crate::system::Ablation;
 use crate::world::fault::Target;
 
@@ -29,9 +27,9 @@ pub enum Checks {
     Default,
     /// The default checkers without those of liveness.
     Safety,
-    /// These, and the system's own.
+    /// Only the listed checkers, and the system's own.
     Only(Vec<String>),
-    /// The default checkers and the system's own, except these.
+    /// The default checkers and the system's own, except the listed ones.
     AllBut(Vec<String>),
 }
 
@@ -63,7 +61,7 @@ pub enum Expectation {
 pub struct PairedRun {
     /// The patterns that are off.
     pub off: Vec<String>,
-    /// The checkers of which one must find a violation.
+    /// At least one of these checkers must find a violation.
     pub violates: Vec<String>,
     /// The maximal number of seeds to try.
     pub within_seeds: u64,
@@ -72,7 +70,7 @@ pub struct PairedRun {
 impl PairedRun {
     /// The paired run of one pattern.
     #[must_use]
-    pub fn of(pattern: &Ablation) -> Self {
+    pub fn for_pattern(pattern: &Ablation) -> Self {
         let violates = pattern.violates.iter().map(|&checker| checker.to_owned()).collect();
         Self { off: vec![pattern.name.to_owned()], violates, ..Self::blank() }
     }
@@ -91,7 +89,7 @@ pub struct RecordedFailure {
     pub command: String,
 }
 
-pub(super) const CHECKS: ValueForm<Checks> = ValueForm::new(
+pub(super) const CHECKS: Codec<Checks> = Codec::new(
     || {
         schema::any_of([
             schema::one_of(&["default", "safety"]),
@@ -102,19 +100,19 @@ pub(super) const CHECKS: ValueForm<Checks> = ValueForm::new(
     |json, context| match &json.content {
         JsonContent::Text(text) if text == "default" => Ok(Checks::Default),
         JsonContent::Text(text) if text == "safety" => Ok(Checks::Safety),
-        JsonContent::List(_) => list_of(checker(context))(json).map(Checks::Only),
+        JsonContent::List(_) => list_of(read_checker(context))(json).map(Checks::Only),
         JsonContent::Object(_) => {
             let (_, value) = variant(json, "the checkers", &[ALL_BUT])?;
-            some_of(checker(context))(value).map(Checks::AllBut)
+            non_empty_list_of(read_checker(context))(value).map(Checks::AllBut)
         }
         _ => {
-            let is_checker = matches!(&json.content, JsonContent::Text(name) if registry::names().contains(&&**name));
-            let cure = if is_checker {
+            let is_checker = json.as_str().is_some_and(|name| registry::names().contains(&name));
+            let hint = if is_checker {
                 format!("write [{}]", json.sketch())
             } else {
                 "\"default\" means all that fit the system".to_owned()
             };
-            Err(Problem::expected(json, "\"default\", \"safety\" or a list of checkers").cure(cure))
+            Err(Problem::expected(json, "\"default\", \"safety\" or a list of checkers").hint(hint))
         }
     },
     |checks, _| match checks {
@@ -127,27 +125,25 @@ pub(super) const CHECKS: ValueForm<Checks> = ValueForm::new(
 
 const ALL_BUT: Variant = Variant::new(
     "all-but",
-    || schema::some(&reference("checker")),
+    || schema::non_empty_list(&reference("checker")),
     "the checkers that are left out",
     "All checkers that fit the system, and its own checkers, except these.",
 );
 
-pub(super) const EXPECTATION: ValueForm<Expectation> = ValueForm::new(
+pub(super) const EXPECTATION: Codec<Expectation> = Codec::new(
     || schema::any_of([schema::one_of(&["ok"]), schema::variant(VIOLATION)]),
     |json, context| match &json.content {
         JsonContent::Text(text) if text == "ok" => Ok(Expectation::Ok),
         JsonContent::Object(_) => {
             let (_, value) = variant(json, "the expected verdict", &[VIOLATION])?;
-            checker(context)(value).map(Expectation::Violation)
+            read_checker(context)(value).map(Expectation::Violation)
         }
         _ => {
-            let name = match &json.content {
-                JsonContent::Text(name) if registry::names().contains(&&**name) => name,
-                _ => "linearizability",
-            };
-            let cure =
+            let name = json.as_str().filter(|name| registry::names().contains(name));
+            let name = name.unwrap_or("linearizability");
+            let hint =
                 format!("name the checker that finds it, as in {{ \"violation\": \"{name}\" }}");
-            Err(Problem::expected(json, "\"ok\" or {\"violation\": CHECKER}").cure(cure))
+            Err(Problem::expected(json, "\"ok\" or {\"violation\": CHECKER}").hint(hint))
         }
     },
     |expect, _| match expect {
@@ -163,8 +159,8 @@ const VIOLATION: Variant = Variant::new(
     "A violation is expected.",
 );
 
-/// Any name is valid for a system that is built in code, because it may have its own checkers.
-fn checker(context: &Context<'_>) -> impl Fn(&Json) -> Decoded<String> {
+/// Accepts any name if the system is not built in, because it may have its own checkers.
+fn read_checker(context: &Context<'_>) -> impl Fn(&Json) -> Decoded<String> {
     let is_built_in = is_built_in(context.system.get());
     move |json| {
         if is_built_in { one_of("checker", registry::names())(json) } else { text(json) }
@@ -196,8 +192,8 @@ impl Object for WatchedMinority {
                 return Ok(());
             }
             let problem = "the watched window is empty or ends after the run";
-            let cure = format!("`from` < `to` <= {}", duration_text(end.since(Instant::ZERO)));
-            Err(Problem::at(json, problem).cure(cure))
+            let hint = format!("`from` < `to` <= {}", duration_text(end.since(Instant::ZERO)));
+            Err(Problem::at(json, problem).hint(hint))
         });
     }
 }
@@ -216,22 +212,22 @@ impl Object for ServiceLevel {
         keys.key("within", "how long an operation may take")
             .required(&mut self.within, POSITIVE_DURATION);
         keys.key("share", "the share of operations that must be answered in time; default 0.99")
-            .given(&mut self.share, PROBABILITY);
+            .defaulted(&mut self.share, PROBABILITY);
         keys.key("per-second", "how many operations must be answered in a second; default 0")
-            .given(&mut self.per_second, NUMBER);
+            .defaulted(&mut self.per_second, NUMBER);
         keys.key("outage", "the longest time in which no client is answered; default: no limit")
             .optional(&mut self.outage, POSITIVE_DURATION);
     }
 }
 
-const MINORITY: ValueForm<Target> = ValueForm {
+const MINORITY: Codec<Target> = Codec {
     read: |json, context| {
         let minority = (TARGET.read)(json, context)?;
         if minority.nodes(context.cluster()).is_some() {
             return Ok(minority);
         }
         let problem = "a role cannot be watched: it moves between nodes";
-        Err(Problem::at(json, problem).cure("name nodes or regions"))
+        Err(Problem::at(json, problem).hint("name nodes or regions"))
     },
     ..TARGET
 };
@@ -243,22 +239,22 @@ impl Object for PairedRun {
 
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the ablation", "The same seed and the same faults, with some patterns off.");
-        keys.key("off", "the patterns that are off").required(&mut self.off, SOME_PATTERNS);
+        keys.key("off", "the patterns that are off").required(&mut self.off, PATTERN_LIST);
         keys.key("violates", "the checkers of which one must find a violation")
-            .required(&mut self.violates, SOME_CHECKERS);
+            .required(&mut self.violates, CHECKER_LIST);
         keys.key("within-seeds", "how many seeds to try at most; default 10")
-            .given(&mut self.within_seeds, number::<1, { 1 << 32 }>());
+            .defaulted(&mut self.within_seeds, number::<1, { 1 << 32 }>());
     }
 }
 
-const SOME_PATTERNS: ValueForm<Vec<String>> = ValueForm::new(
-    || schema::some(&reference("pattern")),
-    |json, context| some_of(read_pattern(context.system.get()))(json),
+const PATTERN_LIST: Codec<Vec<String>> = Codec::new(
+    || schema::non_empty_list(&reference("pattern")),
+    |json, context| non_empty_list_of(read_pattern(context.system.get()))(json),
     |names, _| json!(names),
 );
-const SOME_CHECKERS: ValueForm<Vec<String>> = ValueForm::new(
-    || schema::some(&reference("checker")),
-    |json, context| some_of(checker(context))(json),
+const CHECKER_LIST: Codec<Vec<String>> = Codec::new(
+    || schema::non_empty_list(&reference("checker")),
+    |json, context| non_empty_list_of(read_checker(context))(json),
     |names, _| json!(names),
 );
 
@@ -269,7 +265,7 @@ impl Object for RecordedFailure {
 
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the failure", "The failure that this file records.");
-        let name = ValueForm { schema: || reference("name"), ..TEXT };
+        let name = Codec { schema: || reference("name"), ..TEXT };
         keys.key("checker", "the checker that found it").required(&mut self.checker, name);
         keys.key("digest", "the digest of the run").required(&mut self.digest, TEXT);
         keys.key("elara", "the version of elara that found it").required(&mut self.elara, TEXT);

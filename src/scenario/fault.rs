@@ -1,21 +1,21 @@
-//! The faults of a scenario: the table of their forms, and the timeline.
+//! The faults of a scenario: the table of their kinds, and the timeline.
 //!
 //! A fault is an object. One key names the kind of fault; others give its properties and its time: `at` and `for` in the
-//! timeline, `every` and a random `for` in the nemesis. The table [`FAULTS`] is the only list of the forms: the parser, the
+//! timeline, `every` and a random `for` in the nemesis. The table [`FAULTS`] is the only list of the kinds: the parser, the
 //! schema, `elara list faults` and `elara explain` read it.
 
 use std::time::Duration;
 
 use crate::kernel::distribution::Distribution;
 use crate::kernel::time::Instant;
-use crate::scenario::distribution::DISTRIBUTION;
-use crate::scenario::disturbance::{
-    clock_keys, cpu_keys, disk_keys, drop_keys, link_keys, point_keys,
+use crate::scenario::codec::{
+    Codec, DURATION, FLAG, NUMBER, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME, word,
 };
+use crate::scenario::distribution::DISTRIBUTION;
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::fault_kind::form;
-use crate::scenario::forms::{
-    DURATION, FLAG, NUMBER, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME, ValueForm, word,
+use crate::scenario::fault_kind::find_spec;
+use crate::scenario::fault_objects::{
+    clock_keys, cpu_keys, disk_keys, drop_keys, link_keys, point_keys,
 };
 use crate::scenario::json::{Json, JsonContent};
 use crate::scenario::keys::{Keys, ObjectSchema};
@@ -25,7 +25,7 @@ use crate::scenario::partition;
 use crate::scenario::schema::{self, reference};
 use crate::scenario::suggest::KnownName;
 use crate::scenario::systems::distinct_nodes;
-use crate::scenario::target::{AIMED, value as target_value};
+use crate::scenario::target::{self, FAULT_TARGET};
 use crate::scenario::trigger::{self, TRIGGER};
 use crate::scenario::values::{duration, duration_text, list_of, one_of};
 use crate::world::cluster::Cluster;
@@ -36,7 +36,7 @@ use crate::world::fault::{
 
 /// A kind of fault: its syntax and its effect.
 #[derive(Clone, Copy, Debug)]
-pub struct FaultForm {
+pub struct FaultSpec {
     /// Its name, which is also its key.
     pub name: &'static str,
     /// Other words that people use for it, such as the names of nemeses in Jepsen.
@@ -45,33 +45,24 @@ pub struct FaultForm {
     pub about: &'static str,
     /// An example of a timeline entry.
     pub example: &'static str,
-    /// Whether it can last for a stated time.
-    pub lasts: FaultDuration,
+    /// Whether it takes the key `for`. Other faults happen at one moment.
+    pub has_duration: bool,
     /// The fault before its keys are read.
     pub(super) default_fault: fn() -> Fault,
 }
 
-/// Whether a fault can last for a stated time.
+/// Whether a fault is in the timeline or in the nemesis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FaultDuration {
-    /// It lasts for a while, and takes `for`.
-    Lasting,
-    /// It happens at one moment.
-    Momentary,
-}
-
-/// When faults of a form happen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Timing {
+pub(crate) enum Timing {
     /// Once, at a stated time.
     Scheduled,
-    /// Again and again, at times that the seed draws.
+    /// Repeatedly, at random times.
     Generated,
 }
 
-/// All kinds of faults. `restart` comes after the faults that have a key of this name, because the first match counts.
-pub const FAULTS: [FaultForm; 15] = [
-    FaultForm {
+/// All kinds of faults. The first match wins, so `restart` must come after the faults that have a `restart` key.
+pub const FAULTS: [FaultSpec; 15] = [
+    FaultSpec {
         name: "partition",
         synonyms: &[
             "split",
@@ -89,7 +80,7 @@ pub const FAULTS: [FaultForm; 15] = [
         ],
         about: "Groups of nodes cannot reach each other: links are cut, stalled or slowed.",
         example: r#"{ "at": "10s", "partition": ["east", "west"], "for": "60s" }"#,
-        lasts: FaultDuration::Lasting,
+        has_duration: true,
         default_fault: || {
             Fault::Partition(Partition {
                 shape: Split::RandomSides,
@@ -99,7 +90,7 @@ pub const FAULTS: [FaultForm; 15] = [
             })
         },
     },
-    FaultForm {
+    FaultSpec {
         name: "link",
         synonyms: &[
             "packet",
@@ -113,32 +104,32 @@ pub const FAULTS: [FaultForm; 15] = [
         ],
         about: "Some links get another delay, loss, duplication, corruption or bandwidth.",
         example: r#"{ "at": "9s", "link": { "from": "n1", "to": "n2", "loss": 1.0 }, "for": "2s" }"#,
-        lasts: FaultDuration::Lasting,
+        has_duration: true,
         default_fault: || {
             let (from, to, change) = (Target::All, Target::All, LinkChange::default());
             Fault::Link(LinkFault { from, to, both_ways: false, change })
         },
     },
-    FaultForm {
+    FaultSpec {
         name: "drop-message",
         synonyms: &["drop", "lose-message"],
         about: "The n-th message of a type after the start of the fault is lost.",
         example: r#"{ "at": "4s", "drop-message": { "from": "n1", "to": "n2", "kind": "append", "nth": 3 } }"#,
-        lasts: FaultDuration::Momentary,
+        has_duration: false,
         default_fault: || {
             let (from, to) = (Target::All, Target::All);
             Fault::DropMessage(DropMessage { from, to, kind: None, nth: 1 })
         },
     },
-    FaultForm {
+    FaultSpec {
         name: "crash",
         synonyms: &["kill", "stop", "sigkill", "terminate", "node-start-stopper"],
         about: "The process dies; what it wrote survives in the operating system's page cache.",
         example: r#"{ "at": "5s", "crash": "leader", "restart": "2s" }"#,
-        lasts: FaultDuration::Momentary,
+        has_duration: false,
         default_fault: || Fault::Crash { target: Target::All, restart: None },
     },
-    FaultForm {
+    FaultSpec {
         name: "power-failure",
         synonyms: &[
             "power",
@@ -151,22 +142,22 @@ pub const FAULTS: [FaultForm; 15] = [
         ],
         about: "Machines lose power: each unsynced sector survives or not, and one may be torn.",
         example: r#"{ "at": "20s", "power-failure": "all", "within": "5ms", "restart": { "uniform": ["0s", "30s"] } }"#,
-        lasts: FaultDuration::Momentary,
+        has_duration: false,
         default_fault: || {
-            let all = PowerFailure::of(Target::All, Duration::ZERO);
+            let base = PowerFailure::of(Target::All, Duration::ZERO);
             let again_within = Duration::from_secs(1);
-            Fault::PowerFailure(PowerFailure { restart: None, again_within, ..all })
+            Fault::PowerFailure(PowerFailure { restart: None, again_within, ..base })
         },
     },
-    FaultForm {
+    FaultSpec {
         name: "wipe",
         synonyms: &["amnesia", "replace-disk", "delete-data"],
         about: "The disk is replaced by an empty one; a node that runs loses power first.",
         example: r#"{ "at": "9s", "wipe": "n3", "restart": "1s" }"#,
-        lasts: FaultDuration::Momentary,
+        has_duration: false,
         default_fault: || Fault::Wipe { target: Target::All, restart: None },
     },
-    FaultForm {
+    FaultSpec {
         name: "pause",
         synonyms: &[
             "sigstop",
@@ -179,34 +170,34 @@ pub const FAULTS: [FaultForm; 15] = [
         ],
         about: "No code runs on the node, as in a long garbage collection; its clock goes on.",
         example: r#"{ "at": "7s", "pause": "n1", "for": "3s" }"#,
-        lasts: FaultDuration::Lasting,
+        has_duration: true,
         default_fault: || MachineFault::Pause.on(Target::All),
     },
-    FaultForm {
+    FaultSpec {
         name: "swizzle",
         synonyms: &["swizzle-clog", "clog"],
         about: "A random half of the nodes fails, one after the other, and recovers in another order.",
         example: r#"{ "at": "7s", "swizzle": "cut", "for": "6s" }"#,
-        lasts: FaultDuration::Lasting,
+        has_duration: true,
         default_fault: || Fault::Swizzle { away: Swizzle::Cut },
     },
-    FaultForm {
+    FaultSpec {
         name: "slow-cpu",
         synonyms: &["cpu", "slow", "slow-node"],
         about: "Each handler of the node takes this much processor time.",
         example: r#"{ "at": "7s", "slow-cpu": { "nodes": "leader", "handler": "5ms" }, "for": "3s" }"#,
-        lasts: FaultDuration::Lasting,
+        has_duration: true,
         default_fault: || MachineFault::SlowCpu(Duration::ZERO).on(Target::All),
     },
-    FaultForm {
+    FaultSpec {
         name: "fault-point",
         synonyms: &["failpoint", "fail-point", "buggify"],
         about: "A fault point fails: a place in the code of the nodes that the system has named.",
         example: r#"{ "at": "7s", "fault-point": { "nodes": "leader", "name": "flush-fails" }, "for": "3s" }"#,
-        lasts: FaultDuration::Lasting,
+        has_duration: true,
         default_fault: || MachineFault::Point("").on(Target::All),
     },
-    FaultForm {
+    FaultSpec {
         name: "disk",
         synonyms: &[
             "bitflip",
@@ -221,10 +212,10 @@ pub const FAULTS: [FaultForm; 15] = [
         ],
         about: "A disk fails, lies about syncs, fills up, stalls or loses data.",
         example: r#"{ "at": "8s", "disk": { "nodes": "n2", "sync-failure": 1.0 }, "for": "1s" }"#,
-        lasts: FaultDuration::Lasting,
+        has_duration: true,
         default_fault: || MachineFault::Disk(DiskFault::default()).on(Target::All),
     },
-    FaultForm {
+    FaultSpec {
         name: "clock",
         synonyms: &[
             "clock-skew",
@@ -238,37 +229,37 @@ pub const FAULTS: [FaultForm; 15] = [
         ],
         about: "A clock jumps, runs fast or slow, or states another error bound.",
         example: r#"{ "at": "9s", "clock": { "nodes": "n1", "step": "-5s" } }"#,
-        lasts: FaultDuration::Lasting,
+        has_duration: true,
         default_fault: || MachineFault::Clock(ClockFault::default()).on(Target::All),
     },
-    FaultForm {
+    FaultSpec {
         name: "reconfigure",
         synonyms: &["membership", "members", "join", "leave", "add-node", "remove-node"],
         about: "The administrator asks the system to change its members to this set.",
         example: r#"{ "at": "12s", "reconfigure": ["n1", "n2", "n4"] }"#,
-        lasts: FaultDuration::Momentary,
+        has_duration: false,
         default_fault: || Fault::Reconfigure { members: Target::All },
     },
-    FaultForm {
+    FaultSpec {
         name: "restart",
         synonyms: &[],
         about: "A node that is down starts.",
         example: r#"{ "at": "25s", "restart": "n1" }"#,
-        lasts: FaultDuration::Momentary,
+        has_duration: false,
         default_fault: || Fault::Restart { target: Target::All },
     },
-    FaultForm {
+    FaultSpec {
         name: "heal",
         synonyms: &["recover", "repair", "reset"],
         about: "All current faults on the target end, and nodes that are down start.",
         example: r#"{ "at": "30s", "heal": "all" }"#,
-        lasts: FaultDuration::Momentary,
+        has_duration: false,
         default_fault: || Fault::Heal { target: Target::All },
     },
 ];
 
 impl Named for Swizzle {
-    const WHAT: &'static str = "kind of swizzle";
+    const TYPE_NAME: &'static str = "kind of swizzle";
     const NAMES: &'static [(&'static str, Self)] =
         &[("cut", Self::Cut), ("pause", Self::Pause), ("crash", Self::Crash)];
 }
@@ -285,17 +276,19 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
             keys.key(name, "which message").nested(|keys| drop_keys(drop, keys));
         }
         Fault::Crash { target, restart } => {
-            keys.key(name, "the nodes whose process dies").required(target, AIMED);
+            keys.key(name, "the nodes whose process dies").required(target, FAULT_TARGET);
             restart_key(restart, keys);
         }
         Fault::PowerFailure(failure) => power_keys(failure, keys),
         Fault::Wipe { target, restart } => {
-            keys.key(name, "the nodes whose disk is replaced").required(target, AIMED);
+            keys.key(name, "the nodes whose disk is replaced").required(target, FAULT_TARGET);
             restart_key(restart, keys);
         }
         Fault::Swizzle { away } => keys.key(name, "how the nodes fail").required(away, word()),
         Fault::Machine { target, effect } => match effect {
-            MachineFault::Pause => keys.key(name, "the nodes to pause").required(target, AIMED),
+            MachineFault::Pause => {
+                keys.key(name, "the nodes to pause").required(target, FAULT_TARGET);
+            }
             MachineFault::SlowCpu(handler) => keys
                 .key(name, "the nodes, and how slow they are")
                 .nested(|keys| cpu_keys(target, handler, keys)),
@@ -312,28 +305,32 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
         Fault::Reconfigure { members } => keys
             .key(name, "the new members, or random ones: a majority of the nodes, or most of them")
             .required(members, MEMBERS),
-        Fault::Restart { target } => keys.key(name, "the nodes to start").required(target, AIMED),
+        Fault::Restart { target } => {
+            keys.key(name, "the nodes to start").required(target, FAULT_TARGET);
+        }
         Fault::Heal { target } => {
-            keys.key(name, "the nodes to heal; `all` heals everything").required(target, AIMED);
+            keys.key(name, "the nodes to heal; `all` heals everything")
+                .required(target, FAULT_TARGET);
         }
     }
 }
 
 fn restart_key(restart: &mut Option<Distribution>, keys: &mut Keys<'_>) {
     keys.key("restart", "the time until the node starts again; it stays down if left out")
-        .also(&["for", "duration", "restart-after"])
+        .synonyms(&["for", "duration", "restart-after"])
         .optional(restart, DISTRIBUTION);
 }
 
 fn power_keys(failure: &mut PowerFailure, keys: &mut Keys<'_>) {
-    keys.key("power-failure", "the nodes that lose power").required(&mut failure.target, AIMED);
+    keys.key("power-failure", "the nodes that lose power")
+        .required(&mut failure.target, FAULT_TARGET);
     keys.key("within", "each node loses power at a random time within this span; default 0s")
-        .given(&mut failure.within, DURATION);
+        .defaulted(&mut failure.within, DURATION);
     restart_key(&mut failure.restart, keys);
     keys.key("again", "the chance that power fails again, three times at most; default 0")
-        .given(&mut failure.again, PROBABILITY);
+        .defaulted(&mut failure.again, PROBABILITY);
     keys.key("again-within", "how soon after a restart power may fail again; default 1s")
-        .given(&mut failure.again_within, DURATION);
+        .defaulted(&mut failure.again_within, DURATION);
     keys.key(
         "again-after-operations",
         "power first fails again after exactly this many disk operations of the restarted node",
@@ -341,19 +338,17 @@ fn power_keys(failure: &mut PowerFailure, keys: &mut Keys<'_>) {
     .optional(&mut failure.again_after_operations, ORDINAL);
 }
 
-const MEMBERS: ValueForm<Target> = ValueForm::new(
-    || schema::any_of([schema::some(&reference("name")), schema::one_of(&random_members())]),
+const MEMBERS: Codec<Target> = Codec::new(
+    || schema::any_of([schema::non_empty_list(&reference("name")), schema::one_of(&MEMBER_SETS)]),
     |json, context| read_members(json, context.cluster()),
-    target_value,
+    target::write,
 );
 
-fn random_members() -> Vec<&'static str> {
-    vec!["all", "majority", "most"]
-}
+const MEMBER_SETS: [&str; 3] = ["all", "majority", "most"];
 
 fn read_members(json: &Json, cluster: &Cluster) -> Decoded<Target> {
     if let JsonContent::Text(_) = json.content {
-        return Ok(match one_of("set of members", random_members())(json)? {
+        return Ok(match one_of("set of members", MEMBER_SETS.to_vec())(json)? {
             "all" => Target::All,
             "majority" => Target::Majority,
             _ => Target::Most,
@@ -363,30 +358,32 @@ fn read_members(json: &Json, cluster: &Cluster) -> Decoded<Target> {
     Ok(Target::List(members.into_iter().map(Target::Node).collect()))
 }
 
-impl FaultForm {
-    pub(crate) const fn known(&self) -> KnownName<'static> {
+impl FaultSpec {
+    pub(crate) const fn known_name(&self) -> KnownName<'static> {
         KnownName { name: self.name, synonyms: self.synonyms }
     }
 
     pub(crate) fn schema(&self, timing: Timing) -> ObjectSchema {
         match timing {
-            Timing::Scheduled => Keys::describe(|keys| scheduled_keys(&mut self.scheduled(), keys)),
+            Timing::Scheduled => {
+                Keys::describe(|keys| scheduled_keys(&mut self.default_scheduled(), keys))
+            }
             Timing::Generated => Keys::describe(|keys| {
                 nemesis::generator_keys(&mut nemesis::default_generator(self), keys);
             }),
         }
     }
 
-    fn scheduled(&self) -> ScheduledFault {
+    fn default_scheduled(&self) -> ScheduledFault {
         ScheduledFault::new(Instant::ZERO, (self.default_fault)())
     }
 }
 
-pub(super) const TIMELINE: ValueForm<Vec<ScheduledFault>> = ValueForm::new(
+pub(super) const TIMELINE: Codec<Vec<ScheduledFault>> = Codec::new(
     || schema::list(&reference("fault")),
     |json, context| {
         list_of(|json| {
-            let mut scheduled = form(json, Timing::Scheduled)?.scheduled();
+            let mut scheduled = find_spec(json, Timing::Scheduled)?.default_scheduled();
             Keys::read(json, context, |keys| scheduled_keys(&mut scheduled, keys))?;
             Ok(scheduled)
         })(json)
@@ -401,39 +398,39 @@ pub(super) const TIMELINE: ValueForm<Vec<ScheduledFault>> = ValueForm::new(
 
 fn scheduled_keys(scheduled: &mut ScheduledFault, keys: &mut Keys<'_>) {
     let ScheduledFault { at, lasts, fault, trigger, stream_id, can_be_held_back } = scheduled;
-    let form = form_of(fault);
-    keys.object(form.name, form.about);
+    let spec = spec_of(fault);
+    keys.object(spec.name, spec.about);
     keys.key("at", "when it begins, or begins to wait for its trigger")
-        .also(&["time", "after", "start"])
+        .synonyms(&["time", "after", "start"])
         .required(at, AT);
     fault_keys(fault, keys);
-    if form.lasts == FaultDuration::Lasting || lasts.is_some() {
+    if spec.has_duration || lasts.is_some() {
         keys.key("for", "how long it lasts; until it is healed if left out")
-            .also(&["duration", "lasts"])
+            .synonyms(&["duration", "lasts"])
             .optional(lasts, POSITIVE_DURATION);
     }
     keys.key("upon", "the event that triggers it").optional(trigger, TRIGGER);
     keys.key("draws", "the number of its random stream; default: its index in the list")
         .optional(stream_id, NUMBER);
     keys.key("yields", "whether it is held back if it would break the system's assumptions")
-        .sparse(can_be_held_back, FLAG);
+        .omit_default(can_be_held_back, FLAG);
     keys.check(|json, _| trigger::check(json, fault, *trigger));
 }
 
-const AT: ValueForm<Instant> = ValueForm {
+const AT: Codec<Instant> = Codec {
     read: |json, context| {
         let (at, end) = (duration(json)?, context.duration.get());
         if at > end {
             let problem = format!("the fault begins at {}", duration_text(at));
-            let cure = format!("faults must begin by {} (`duration`)", duration_text(end));
-            return Err(Problem::at(json, problem).cure(cure));
+            let hint = format!("faults must begin by {} (`duration`)", duration_text(end));
+            return Err(Problem::at(json, problem).hint(hint));
         }
         Ok(Instant::ZERO + at)
     },
     ..TIME
 };
 
-pub(super) fn form_of(fault: &Fault) -> &'static FaultForm {
-    let form = FAULTS.iter().find(|form| form.name == fault.kind());
-    form.expect("every kind of fault is in the table")
+pub(super) fn spec_of(fault: &Fault) -> &'static FaultSpec {
+    let spec = FAULTS.iter().find(|spec| spec.name == fault.kind());
+    spec.expect("every kind of fault is in the table")
 }

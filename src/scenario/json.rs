@@ -43,11 +43,11 @@ pub struct JsonEntry {
     pub value: Json,
 }
 
-/// Hands out the ids of the values and keys of one document.
+/// Allocates the ids of the values and keys of one document.
 #[derive(Debug, Default)]
-pub struct Ids(u32);
+pub struct IdAllocator(u32);
 
-impl Ids {
+impl IdAllocator {
     pub const fn next(&mut self) -> u32 {
         self.0 += 1;
         self.0
@@ -56,46 +56,55 @@ impl Ids {
 
 impl Json {
     /// Fails if the text is not JSON, or nested too deeply.
-    pub fn parse(text: &str, ids: &mut Ids) -> Result<Self, serde_json::Error> {
+    pub fn parse(text: &str, ids: &mut IdAllocator) -> Result<Self, serde_json::Error> {
         serde_json::from_str::<serde_json::Value>(text)?;
-        Ok(Parser { text, at: 0, ids, fixed: None }.value())
+        Ok(Parser { text, offset: 0, ids, override_origin: None }.value())
     }
 
     /// Reads the value of a `--set` option: JSON, or else a bare text.
-    pub fn parse_override(text: &str, index: usize, ids: &mut Ids) -> Self {
-        let fixed = Some(Origin::Override(index));
+    pub fn parse_override(text: &str, index: usize, ids: &mut IdAllocator) -> Self {
+        let override_origin = Some(Origin::Override(index));
         if serde_json::from_str::<serde_json::Value>(text).is_ok() {
-            return Parser { text, at: 0, ids, fixed }.value();
+            return Parser { text, offset: 0, ids, override_origin }.value();
         }
         let content = JsonContent::Text(text.to_owned());
         Self { id: ids.next(), origin: Origin::Override(index), content }
     }
 
-    /// The value of a key; the object itself if it lacks the key.
-    pub fn member(&self, key: &str) -> &Self {
-        let JsonContent::Object(entries) = &self.content else { return self };
-        entries.iter().find(|entry| entry.key == key).map_or(self, |entry| &entry.value)
+    pub fn as_str(&self) -> Option<&str> {
+        if let JsonContent::Text(text) = &self.content { Some(text) } else { None }
+    }
+
+    /// The number as it is spelled in the file.
+    pub fn as_number(&self) -> Option<&str> {
+        if let JsonContent::Number(text) = &self.content { Some(text) } else { None }
+    }
+
+    /// The value of a key, if this is an object that has it.
+    pub fn get(&self, key: &str) -> Option<&Self> {
+        let JsonContent::Object(entries) = &self.content else { return None };
+        entries.iter().find(|entry| entry.key == key).map(|entry| &entry.value)
     }
 
     /// Describes the value for an error message.
-    pub fn described(&self) -> String {
+    pub fn describe(&self) -> String {
         match &self.content {
             JsonContent::Null => "`null`".into(),
             JsonContent::Bool(value) => format!("`{value}`"),
-            JsonContent::Number(text) => format!("the number {}", shortened(text)),
-            JsonContent::Text(text) => format!("the text \"{}\"", shortened(text)),
+            JsonContent::Number(text) => format!("the number {}", shorten(text)),
+            JsonContent::Text(text) => format!("the text \"{}\"", shorten(text)),
             JsonContent::List(_) => "a list".into(),
             JsonContent::Object(_) => "an object".into(),
         }
     }
 
-    /// The value as in a file, for a fix that contains it. Lists and objects are only outlined.
+    /// The value in JSON syntax, to quote in a hint. The content of lists and objects is elided.
     pub fn sketch(&self) -> String {
         match &self.content {
             JsonContent::Null => "null".into(),
             JsonContent::Bool(value) => value.to_string(),
-            JsonContent::Number(text) => shortened(text),
-            JsonContent::Text(text) => format!("\"{}\"", shortened(text)),
+            JsonContent::Number(text) => shorten(text),
+            JsonContent::Text(text) => format!("\"{}\"", shorten(text)),
             JsonContent::List(_) => "[...]".into(),
             JsonContent::Object(_) => "{ ... }".into(),
         }
@@ -141,7 +150,7 @@ impl Json {
 }
 
 /// Shortens a user's text for a message, and escapes control characters.
-pub fn shortened(text: &str) -> String {
+pub fn shorten(text: &str) -> String {
     const LENGTH_MAX: usize = 40;
     let mut short: String = text.chars().take(LENGTH_MAX).flat_map(char::escape_debug).collect();
     if text.chars().nth(LENGTH_MAX).is_some() {
@@ -151,36 +160,37 @@ pub fn shortened(text: &str) -> String {
 }
 
 fn push_key(path: &mut String, key: &str) {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_$".contains(&byte);
-    if key.is_empty() || !key.bytes().all(plain) {
-        write!(path, "[\"{}\"]", shortened(key)).expect("writing to a string cannot fail");
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_$".contains(&byte);
+    if key.is_empty() || !key.bytes().all(is_allowed) {
+        write!(path, "[\"{}\"]", shorten(key)).expect("writing to a string cannot fail");
         return;
     }
     if !path.is_empty() {
         path.push('.');
     }
-    path.push_str(&shortened(key));
+    path.push_str(&shorten(key));
 }
 
 /// Parses a text that is known to be valid JSON.
 struct Parser<'a> {
     text: &'a str,
-    at: usize,
-    ids: &'a mut Ids,
+    offset: usize,
+    ids: &'a mut IdAllocator,
     /// The origin of all values of a `--set` option.
-    fixed: Option<Origin>,
+    override_origin: Option<Origin>,
 }
 
 impl Parser<'_> {
     fn origin(&self) -> Origin {
-        self.fixed.unwrap_or(Origin::Text(self.at))
+        self.override_origin.unwrap_or(Origin::Text(self.offset))
     }
 
-    /// Skips blanks and returns the next byte.
+    /// Skips whitespace and returns the next byte without consuming it.
     fn peek(&mut self) -> u8 {
-        let blanks = self.text[self.at..].bytes().take_while(u8::is_ascii_whitespace).count();
-        self.at += blanks;
-        self.text.as_bytes()[self.at]
+        let whitespace =
+            self.text[self.offset..].bytes().take_while(u8::is_ascii_whitespace).count();
+        self.offset += whitespace;
+        self.text.as_bytes()[self.offset]
     }
 
     fn value(&mut self) -> Json {
@@ -190,9 +200,9 @@ impl Parser<'_> {
             b'{' => JsonContent::Object(self.entries()),
             b'[' => JsonContent::List(self.items()),
             b'"' => JsonContent::Text(self.string()),
-            b't' => self.word(JsonContent::Bool(true), "true"),
-            b'f' => self.word(JsonContent::Bool(false), "false"),
-            b'n' => self.word(JsonContent::Null, "null"),
+            b't' => self.literal(JsonContent::Bool(true), "true"),
+            b'f' => self.literal(JsonContent::Bool(false), "false"),
+            b'n' => self.literal(JsonContent::Null, "null"),
             _ => self.number(),
         };
         Json { id, origin, content }
@@ -200,57 +210,57 @@ impl Parser<'_> {
 
     fn entries(&mut self) -> Vec<JsonEntry> {
         let mut entries = Vec::new();
-        self.at += 1;
+        self.offset += 1;
         while self.peek() != b'}' {
             if self.peek() == b',' {
-                self.at += 1;
+                self.offset += 1;
                 self.peek();
             }
             let (id, origin) = (self.ids.next(), self.origin());
             let key = self.string();
             assert_eq!(self.peek(), b':', "a key is followed by its value");
-            self.at += 1;
+            self.offset += 1;
             entries.push(JsonEntry { id, origin, key, value: self.value() });
         }
-        self.at += 1;
+        self.offset += 1;
         entries
     }
 
     fn items(&mut self) -> Vec<Json> {
         let mut items = Vec::new();
-        self.at += 1;
+        self.offset += 1;
         while self.peek() != b']' {
             if self.peek() == b',' {
-                self.at += 1;
+                self.offset += 1;
             }
             items.push(self.value());
         }
-        self.at += 1;
+        self.offset += 1;
         items
     }
 
     fn string(&mut self) -> String {
         let bytes = self.text.as_bytes();
-        let start = self.at;
-        self.at += 1;
-        while bytes[self.at] != b'"' {
-            self.at += if bytes[self.at] == b'\\' { 2 } else { 1 };
+        let start = self.offset;
+        self.offset += 1;
+        while bytes[self.offset] != b'"' {
+            self.offset += if bytes[self.offset] == b'\\' { 2 } else { 1 };
         }
-        self.at += 1;
-        serde_json::from_str(&self.text[start..self.at]).expect("the syntax was checked before")
+        self.offset += 1;
+        serde_json::from_str(&self.text[start..self.offset]).expect("the syntax was checked before")
     }
 
-    fn word(&mut self, content: JsonContent, word: &str) -> JsonContent {
-        self.at += word.len();
+    fn literal(&mut self, content: JsonContent, spelling: &str) -> JsonContent {
+        self.offset += spelling.len();
         content
     }
 
     fn number(&mut self) -> JsonContent {
-        let rest = &self.text[self.at..];
+        let rest = &self.text[self.offset..];
         let length =
             rest.bytes().take_while(|b| b.is_ascii_digit() || b"+-.eE".contains(b)).count();
         assert!(length > 0, "any other value is a number");
-        self.at += length;
+        self.offset += length;
         JsonContent::Number(rest[..length].to_owned())
     }
 }
@@ -260,7 +270,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Json {
-        Json::parse(text, &mut Ids::default()).expect("it is JSON")
+        Json::parse(text, &mut IdAllocator::default()).expect("it is JSON")
     }
 
     #[test]
@@ -270,10 +280,10 @@ mod tests {
         let JsonContent::Object(entries) = &tree.content else { panic!("it is an object") };
         let JsonContent::List(items) = &entries[0].value.content else { panic!("it is a list") };
         let JsonContent::Object(inner) = &items[1].content else { panic!("it is an object") };
-        let at = text.find(r#""x"#).expect("it is in the text");
+        let offset = text.find(r#""x"#).expect("it is in the text");
         assert_eq!(
             tree.locate(inner[0].value.id),
-            Some((r#"a[1]["b c"]"#.into(), Origin::Text(at)))
+            Some((r#"a[1]["b c"]"#.into(), Origin::Text(offset)))
         );
         assert_eq!(tree.locate(entries[1].value.id).expect("it is there").0, "d");
         assert_eq!(tree.locate(9_999), None);

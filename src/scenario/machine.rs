@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
+use crate::scenario::codec::{Codec, DURATION, FLAG, NANOS, PROBABILITY, SIZE};
 use crate::scenario::distribution::{DISTRIBUTION, value_or_range};
-use crate::scenario::forms::{DURATION, FLAG, NANOS, PROBABILITY, SIZE, ValueForm};
 use crate::scenario::keys::{Keys, Object};
 use crate::scenario::schema::{self, reference};
 use crate::scenario::values::{integer, signed_duration, signed_duration_text};
@@ -12,13 +12,13 @@ use crate::world::options::{ClockOptions, CpuOptions, DiskOptions};
 /// The maximal drift, in parts per million: a clock that runs at one and a half times the true speed.
 pub const DRIFT_MAX: i64 = 500_000;
 
-const OFFSETS: ValueForm<(i64, i64)> = ValueForm::new(
+const OFFSET_RANGE: Codec<(i64, i64)> = Codec::new(
     || schema::value_or_range(reference("signed-duration")),
     |json, _| value_or_range(signed_duration)(json),
     |(low, high), _| json!({ "uniform": [signed_duration_text(*low), signed_duration_text(*high)] }),
 );
 
-const DRIFTS: ValueForm<(i64, i64)> = ValueForm::new(
+const DRIFT_RANGE: Codec<(i64, i64)> = Codec::new(
     || schema::value_or_range(schema::number("integer", -DRIFT_MAX, DRIFT_MAX)),
     |json, _| value_or_range(integer(-DRIFT_MAX..=DRIFT_MAX))(json),
     |(low, high), _| json!({ "uniform": [low, high] }),
@@ -32,21 +32,23 @@ impl Object for DiskOptions {
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the disk", "How long operations take, and what a power failure leaves.");
         keys.key("access", "how long a read or a write takes; default 0s")
-            .given(&mut self.access, DISTRIBUTION);
-        keys.key("sync", "how long a sync takes; default 0s").given(&mut self.sync, DISTRIBUTION);
-        keys.key("per-kib", "additional time for each KiB").given(&mut self.nanos_per_kib, NANOS);
+            .defaulted(&mut self.access, DISTRIBUTION);
+        keys.key("sync", "how long a sync takes; default 0s")
+            .defaulted(&mut self.sync, DISTRIBUTION);
+        keys.key("per-kib", "additional time for each KiB")
+            .defaulted(&mut self.nanos_per_kib, NANOS);
         keys.key("capacity", "bytes on the disk; no limit if left out")
             .optional(&mut self.capacity, SIZE);
         keys.key(
             "survival",
             "the chance that an unsynced sector survives a power failure; default 0.5",
         )
-        .given(&mut self.survival, PROBABILITY);
+        .defaulted(&mut self.survival, PROBABILITY);
         keys.key(
             "tearing",
             "the chance that a power failure tears one of the unsynced sectors; default 0.5",
         )
-        .given(&mut self.tearing, PROBABILITY);
+        .defaulted(&mut self.tearing, PROBABILITY);
     }
 }
 
@@ -61,13 +63,13 @@ impl Object for ClockOptions {
             "The errors of the clocks; each node draws its own. Default: none.",
         );
         keys.key("offset", "the error of a wall clock at the start")
-            .given(&mut self.offset, OFFSETS);
+            .defaulted(&mut self.offset, OFFSET_RANGE);
         keys.key("drift-ppm", "the drift of a clock, in parts per million")
-            .given(&mut self.drift_ppm, DRIFTS);
+            .defaulted(&mut self.drift_ppm, DRIFT_RANGE);
         keys.key("bound", "the error bound that a clock states; a correct one if left out")
             .optional(&mut self.bound, DURATION);
         keys.key("reset-on-boot", "whether each boot draws a new offset; default false")
-            .given(&mut self.reset_on_boot, FLAG);
+            .defaulted(&mut self.reset_on_boot, FLAG);
     }
 }
 
@@ -79,6 +81,6 @@ impl Object for CpuOptions {
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the processor", "How long a node computes. Default: no time at all.");
         keys.key("handler", "how long each handler keeps its node busy")
-            .given(&mut self.handler, DURATION);
+            .defaulted(&mut self.handler, DURATION);
     }
 }

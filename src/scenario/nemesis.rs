@@ -1,62 +1,66 @@
-//! The nemesis of a scenario: generators of random faults, or a swarm, for which the seed draws the generators too.
+//! The nemesis of a scenario: generators of random faults, or a swarm, in which the generators are random too.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::kernel::distribution::Distribution;
+use crate::scenario::codec::Codec;
 use crate::scenario::distribution::DISTRIBUTION;
 use crate::scenario::entries::{Variant, variant};
 use crate::scenario::error::Problem;
-use crate::scenario::fault::{FAULTS, FaultDuration, FaultForm, Timing, fault_keys, form_of};
-use crate::scenario::fault_kind::form;
-use crate::scenario::forms::ValueForm;
+use crate::scenario::fault::{FAULTS, FaultSpec, Timing, fault_keys, spec_of};
+use crate::scenario::fault_kind::find_spec;
 use crate::scenario::json::JsonContent;
 use crate::scenario::keys::Keys;
 use crate::scenario::named::Named;
 use crate::scenario::schema::{self, reference};
 use crate::scenario::suggest::KnownName;
 use crate::scenario::trigger::{self, TRIGGER};
-use crate::scenario::values::{list_of, one_of, some_of};
+use crate::scenario::values::{list_of, non_empty_list_of, one_of};
 use crate::scenario::write::one_line;
 use crate::world::assumptions::Budget;
 use crate::world::cluster::Cluster;
 use crate::world::nemesis::{Generator, HealScope, Nemesis, swarm};
 
-pub(super) const NEMESIS: ValueForm<Nemesis> = ValueForm::new(
+pub(super) const NEMESIS: Codec<Nemesis> = Codec::new(
     || {
-        let some = schema::variant(SWARM);
-        schema::any_of([schema::list(&reference("generator")), schema::one_of(&["swarm"]), some])
+        let restricted = schema::variant(SWARM);
+        schema::any_of([
+            schema::list(&reference("generator")),
+            schema::one_of(&["swarm"]),
+            restricted,
+        ])
     },
     |json, context| match &json.content {
         JsonContent::Text(text) if text == "swarm" => Ok(Nemesis::Swarm(Vec::new())),
         JsonContent::Object(_) => {
             let (_, kinds) = variant(json, "the nemesis", &[SWARM])?;
-            let known = |name| match FAULTS.iter().find(|form| form.name == name) {
-                Some(form) => form.known(),
+            let known = |name| match FAULTS.iter().find(|spec| spec.name == name) {
+                Some(spec) => spec.known_name(),
                 None => KnownName::from(name),
             };
             let kind = one_of("kind of fault", swarm_kinds().into_iter().map(known).collect());
-            some_of(|json| kind(json).map(str::to_owned))(kinds).map(Nemesis::Swarm)
+            non_empty_list_of(|json| kind(json).map(str::to_owned))(kinds).map(Nemesis::Swarm)
         }
         JsonContent::List(_) => {
             let generator = |json| {
-                let mut generator = default_generator(form(json, Timing::Generated)?);
+                let mut generator = default_generator(find_spec(json, Timing::Generated)?);
                 Keys::read(json, context, |keys| generator_keys(&mut generator, keys))?;
                 Ok(generator)
             };
             list_of(generator)(json).map(Nemesis::Generators)
         }
         _ => {
-            let what = "a list of generators of faults, \"swarm\", or {\"swarm\": KINDS}";
-            let cure =
+            let expected = "a list of generators of faults, \"swarm\", or {\"swarm\": KINDS}";
+            let hint =
                 "write { \"swarm\": [\"crash\", \"partition\"] } for random faults of some kinds";
-            Err(Problem::expected(json, what).cure(cure))
+            Err(Problem::expected(json, expected).hint(hint))
         }
     },
     |nemesis, cluster| match nemesis {
         Nemesis::Generators(generators) => {
-            generators.iter().map(|generator| value(generator, cluster)).collect()
+            generators.iter().map(|generator| write_generator(generator, cluster)).collect()
         }
         Nemesis::Swarm(kinds) if kinds.is_empty() => json!("swarm"),
         Nemesis::Swarm(kinds) => json!({ "swarm": kinds }),
@@ -65,7 +69,7 @@ pub(super) const NEMESIS: ValueForm<Nemesis> = ValueForm::new(
 
 const SWARM: Variant = Variant::new(
     "swarm",
-    || schema::some(&schema::one_of(&swarm_kinds())),
+    || schema::non_empty_list(&schema::one_of(&swarm_kinds())),
     "kinds of faults",
     "Each seed draws a subset of these kinds of faults, and their intensities.",
 );
@@ -73,69 +77,69 @@ const SWARM: Variant = Variant::new(
 /// The kinds that a swarm can be limited to: faults, and effects of faults.
 fn swarm_kinds() -> Vec<&'static str> {
     let faults =
-        FAULTS.iter().map(|form| form.name).filter(|name| !["restart", "heal"].contains(name));
+        FAULTS.iter().map(|spec| spec.name).filter(|name| !["restart", "heal"].contains(name));
     let mut kinds: Vec<&str> = faults.chain(swarm::kinds()).collect();
     kinds.sort_unstable();
     kinds.dedup();
     kinds
 }
 
-const EVERY: ValueForm<Distribution> = ValueForm {
+const EVERY: Codec<Distribution> = Codec {
     read: |json, context| {
         let every = (DISTRIBUTION.read)(json, context)?;
         if every.upper() > Duration::ZERO {
             return Ok(every);
         }
         let problem = "a fault every 0s would stop the virtual time";
-        Err(Problem::at(json, problem).cure("write a longer time span, such as \"5s\""))
+        Err(Problem::at(json, problem).hint("write a longer time span, such as \"5s\""))
     },
     ..DISTRIBUTION
 };
 
 /// A generator before its keys are read.
-pub(super) fn default_generator(form: &FaultForm) -> Generator {
+pub(super) fn default_generator(spec: &FaultSpec) -> Generator {
     Generator {
         every: Distribution::default(),
         lasts: None,
-        fault: (form.default_fault)(),
+        fault: (spec.default_fault)(),
         trigger: None,
     }
 }
 
 pub(super) fn generator_keys(generator: &mut Generator, keys: &mut Keys<'_>) {
     let Generator { every, lasts, fault, trigger } = generator;
-    let form = form_of(fault);
-    keys.object(form.name, form.about);
+    let spec = spec_of(fault);
+    keys.object(spec.name, spec.about);
     keys.key("every", "the time from one fault to the next")
-        .also(&["interval", "period"])
+        .synonyms(&["interval", "period"])
         .required(every, EVERY);
     fault_keys(fault, keys);
-    if form.lasts == FaultDuration::Lasting || lasts.is_some() {
+    if spec.has_duration || lasts.is_some() {
         keys.key("for", "how long it lasts; until it is healed if left out")
-            .also(&["duration", "lasts"])
+            .synonyms(&["duration", "lasts"])
             .optional(lasts, DISTRIBUTION);
     }
     keys.key("upon", "the event that triggers it").optional(trigger, TRIGGER);
     keys.check(|json, _| trigger::check(json, fault, *trigger));
 }
 
-fn value(generator: &Generator, cluster: &Cluster) -> Value {
+fn write_generator(generator: &Generator, cluster: &Cluster) -> Value {
     Keys::write(cluster, |keys| generator_keys(&mut generator.clone(), keys))
 }
 
 /// A generator on one line, in the syntax of scenarios.
 #[must_use]
-pub fn line(generator: &Generator, cluster: &Cluster) -> String {
-    one_line(&value(generator, cluster))
+pub fn format_generator(generator: &Generator, cluster: &Cluster) -> String {
+    one_line(&write_generator(generator, cluster))
 }
 
 impl Named for Budget {
-    const WHAT: &'static str = "budget";
+    const TYPE_NAME: &'static str = "budget";
     const NAMES: &'static [(&'static str, Self)] =
         &[("assumptions", Self::Assumptions), ("unlimited", Self::Unlimited)];
 }
 
 impl Named for HealScope {
-    const WHAT: &'static str = "tail";
+    const TYPE_NAME: &'static str = "tail";
     const NAMES: &'static [(&'static str, Self)] = &[("all", Self::All), ("core", Self::Core)];
 }

@@ -1,8 +1,8 @@
 //! The behaviour of the network in a scenario.
 
+use crate::scenario::codec::{Codec, FLAG, PROBABILITY, SIZE};
 use crate::scenario::distribution::DISTRIBUTION;
 use crate::scenario::error::Problem;
-use crate::scenario::forms::{FLAG, PROBABILITY, SIZE, ValueForm};
 use crate::scenario::keys::{Keys, Object};
 use crate::scenario::messages::FATES;
 use crate::scenario::schema::{self, reference};
@@ -31,21 +31,21 @@ impl Object for NetworkOptions {
         keys.key("queue", "the size of the queue, in bytes; when it is full, messages are dropped; default: no limit")
             .optional(&mut self.link.queue_bytes, SIZE);
         keys.key("ordered", "whether nodes use connections, which keep messages in order")
-            .sparse(&mut self.ordered, FLAG);
+            .omit_default(&mut self.ordered, FLAG);
         keys.key("links", "overrides for links between regions; later entries win")
-            .sparse(&mut self.regions, REGION_LINKS);
+            .omit_default(&mut self.regions, REGION_LINKS);
         keys.key("messages", "rules for single messages: drop, delay or duplicate them")
-            .sparse(&mut self.fates, FATES);
+            .omit_default(&mut self.fates, FATES);
     }
 }
 
 /// The properties that the network, the links between regions and the link faults share.
 pub fn change_keys(change: &mut LinkChange, keys: &mut Keys<'_>) {
     keys.key("delay", "how long a message takes")
-        .also(&["latency"])
+        .synonyms(&["latency"])
         .optional(&mut change.delay, DISTRIBUTION);
     keys.key("loss", "the share of messages that are lost")
-        .also(&["drop", "packet-loss"])
+        .synonyms(&["drop", "packet-loss"])
         .optional(&mut change.loss, PROBABILITY);
     keys.key("duplication", "the share of messages that arrive twice")
         .optional(&mut change.duplication, PROBABILITY);
@@ -55,19 +55,19 @@ pub fn change_keys(change: &mut LinkChange, keys: &mut Keys<'_>) {
         .optional(&mut change.bandwidth, BANDWIDTH);
 }
 
-const BANDWIDTH: ValueForm<u64> = ValueForm::new(
+const BANDWIDTH: Codec<u64> = Codec::new(
     || reference("size"),
     |json, _| match size(json)? {
         0 => Err(Problem::at(json, "a bandwidth of zero lets nothing pass")
-            .cure("leave it out for no limit; use a partition to cut a link")),
+            .hint("leave it out for no limit; use a partition to cut a link")),
         bytes => Ok(bytes),
     },
     |bytes, _| size_value(*bytes),
 );
 
-/// The links between regions. An entry for both ways becomes two.
-const REGION_LINKS: ValueForm<Vec<RegionLink>> = ValueForm::new(
-    || schema::list(&schema::of(|keys| link_keys(&mut Vec::new(), keys))),
+/// The links between regions. An entry with `between` becomes one link for each direction.
+const REGION_LINKS: Codec<Vec<RegionLink>> = Codec::new(
+    || schema::list(&schema::of_keys(|keys| link_keys(&mut Vec::new(), keys))),
     |json, context| {
         let links = list_of(|json| {
             let mut links = Vec::new();
@@ -81,7 +81,7 @@ const REGION_LINKS: ValueForm<Vec<RegionLink>> = ValueForm::new(
     },
 );
 
-const REGIONS: ValueForm<Vec<usize>> = ValueForm::new(
+const REGION_PAIR: Codec<Vec<usize>> = Codec::new(
     || schema::pair(&reference("name")),
     |json, context| list_of(|json| (REGION.read)(json, context))(json),
     |regions, cluster| regions.iter().map(|&region| region_value(region, cluster)).collect(),
@@ -96,18 +96,18 @@ fn link_keys(links: &mut Vec<RegionLink>, keys: &mut Keys<'_>) {
         "between",
         "two regions, in both directions; the same region twice for the links inside it",
     )
-    .optional(&mut between, REGIONS);
+    .optional(&mut between, REGION_PAIR);
     keys.key("from", "the region of the senders").optional(&mut from, REGION);
     keys.key("to", "the region of the receivers").optional(&mut to, REGION);
     change_keys(&mut change, keys);
     keys.check(|json, _| {
         if change == LinkChange::default() {
             return Err(Problem::at(json, "the link changes nothing")
-                .cure("add `delay`, `loss`, `duplication`, `corruption` or `bandwidth`"));
+                .hint("add `delay`, `loss`, `duplication`, `corruption` or `bandwidth`"));
         }
-        let (from, to, both_ways) = ends(between, from, to).ok_or_else(|| {
+        let (from, to, both_ways) = link_ends(between, from, to).ok_or_else(|| {
             Problem::at(json, "the entry does not name its two regions")
-                .cure("write `between` with two regions, or `from` and `to`")
+                .hint("write `between` with two regions, or `from` and `to`")
         })?;
         links.push(RegionLink { from, to, change });
         if both_ways && from != to {
@@ -117,8 +117,12 @@ fn link_keys(links: &mut Vec<RegionLink>, keys: &mut Keys<'_>) {
     });
 }
 
-/// The ends of a link, and whether an entry is for both ways. `None` if `between`, `from` and `to` do not fit together.
-pub fn ends<T>(between: Option<Vec<T>>, from: Option<T>, to: Option<T>) -> Option<(T, T, bool)> {
+/// Returns `(from, to, both_ways)`. `None` unless the entry has either `between` with two ends, or `from` and `to`.
+pub fn link_ends<T>(
+    between: Option<Vec<T>>,
+    from: Option<T>,
+    to: Option<T>,
+) -> Option<(T, T, bool)> {
     match (between.map(<[T; 2]>::try_from), from, to) {
         (Some(Ok([a, b])), None, None) => Some((a, b, true)),
         (None, Some(from), Some(to)) => Some((from, to, false)),

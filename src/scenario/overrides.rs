@@ -1,32 +1,32 @@
 //! `--set PATH=VALUE`: changes the JSON tree before it is decoded.
 //!
-//! Options and files go through the same decoders, so both are checked as strictly. An error names the option instead of a line.
+//! Options and files go through the same decoders, so both get the same validation. An error names the option instead of a line.
 
 use crate::scenario::error::{ErrorLocation, ScenarioError};
-use crate::scenario::json::{Ids, Json, JsonContent, JsonEntry, Origin};
+use crate::scenario::json::{IdAllocator, Json, JsonContent, JsonEntry, Origin};
 
-/// One step of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
     Key(String),
     Index(usize),
 }
 
-/// Applies a `--set` option, given by its index and its text.
-pub fn apply(root: &mut Json, option: (usize, &str), ids: &mut Ids) -> Result<(), ScenarioError> {
-    let (option_index, text) = option;
-    let error = |path: &str, problem: String, cure: &str| ScenarioError {
-        location: ErrorLocation::Override(text.to_owned()),
+/// Applies one `--set` option.
+pub fn apply(
+    root: &mut Json,
+    option_index: usize,
+    text: &str,
+    ids: &mut IdAllocator,
+) -> Result<(), ScenarioError> {
+    let error = |path: &str, problem: String, hint: &str| ScenarioError {
         path: path.to_owned(),
-        problem,
-        cure: cure.to_owned(),
-        excerpt: None,
+        ..ScenarioError::new(ErrorLocation::Override(text.to_owned()), &problem, hint)
     };
     let example = "write a path and a value, such as network.loss=0.01 or faults[0].for=30s";
     let Some((path, value)) = text.split_once('=') else {
         return Err(error("", "expected PATH=VALUE".into(), example));
     };
-    let Some(steps) = steps(path) else {
+    let Some(steps) = parse_path(path) else {
         return Err(error("", format!("`{path}` is not a path"), example));
     };
     let mut editor = Editor { option_index, ids };
@@ -37,17 +37,15 @@ pub fn apply(root: &mut Json, option: (usize, &str), ids: &mut Ids) -> Result<()
 
 /// The value at a path, if there is one.
 pub fn value_at<'j>(root: &'j Json, path: &str) -> Option<&'j Json> {
-    steps(path)?.iter().try_fold(root, |json, step| match (step, &json.content) {
-        (Step::Key(key), JsonContent::Object(entries)) => {
-            entries.iter().find(|entry| entry.key == *key).map(|entry| &entry.value)
-        }
+    parse_path(path)?.iter().try_fold(root, |json, step| match (step, &json.content) {
+        (Step::Key(key), _) => json.get(key),
         (Step::Index(index), JsonContent::List(items)) => items.get(*index),
         _ => None,
     })
 }
 
 /// Splits `a.b[0].c` into steps.
-fn steps(path: &str) -> Option<Vec<Step>> {
+fn parse_path(path: &str) -> Option<Vec<Step>> {
     let mut steps = Vec::new();
     for part in path.split('.') {
         let (key, indices) = part.split_at(part.find('[').unwrap_or(part.len()));
@@ -67,7 +65,7 @@ fn steps(path: &str) -> Option<Vec<Step>> {
 
 struct Editor<'a> {
     option_index: usize,
-    ids: &'a mut Ids,
+    ids: &'a mut IdAllocator,
 }
 
 impl Editor<'_> {
@@ -81,14 +79,14 @@ impl Editor<'_> {
         for step in steps {
             json = match step {
                 Step::Key(key) => {
-                    let next = self.entry(json, key).ok_or_else(|| no_object(&path))?;
+                    let next = self.entry(json, key).ok_or_else(|| not_an_object(&path))?;
                     path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
                     next
                 }
                 Step::Index(index) => {
-                    let next = self.item(json, *index).map_err(|length| {
-                        format!("there is no {path}[{index}]: {}", list_of_length(length))
-                    })?;
+                    let next = self
+                        .item(json, *index)
+                        .map_err(|reason| format!("there is no {path}[{index}]: {reason}"))?;
                     path = format!("{path}[{index}]");
                     next
                 }
@@ -102,46 +100,36 @@ impl Editor<'_> {
         let JsonContent::Object(entries) = &mut json.content else { return None };
         let index = entries.iter().position(|entry| entry.key == key).unwrap_or_else(|| {
             let (id, origin) = (self.ids.next(), Origin::Override(self.option_index));
-            entries.push(JsonEntry { id, origin, key: key.to_owned(), value: self.empty() });
+            entries.push(JsonEntry { id, origin, key: key.to_owned(), value: self.empty_object() });
             entries.len() - 1
         });
         Some(&mut entries[index].value)
     }
 
-    /// The item at an index; the index after the last item creates one. The error is the length, or `None` if `json` is not a
-    /// list.
-    fn item<'j>(
-        &mut self,
-        json: &'j mut Json,
-        index: usize,
-    ) -> Result<&'j mut Json, Option<usize>> {
-        let JsonContent::List(items) = &mut json.content else { return Err(None) };
+    /// The item at an index. The index after the last item appends one.
+    fn item<'j>(&mut self, json: &'j mut Json, index: usize) -> Result<&'j mut Json, String> {
+        let JsonContent::List(items) = &mut json.content else {
+            return Err("it is not a list".into());
+        };
         let length = items.len();
         if index == length {
-            items.push(self.empty());
+            items.push(self.empty_object());
         }
-        items.get_mut(index).ok_or(Some(length))
+        let noun = if length == 1 { "entry" } else { "entries" };
+        items.get_mut(index).ok_or_else(|| format!("the list has {length} {noun}"))
     }
 
-    fn empty(&mut self) -> Json {
+    fn empty_object(&mut self) -> Json {
         let origin = Origin::Override(self.option_index);
         Json { id: self.ids.next(), origin, content: JsonContent::Object(Vec::new()) }
     }
 }
 
-fn no_object(path: &str) -> String {
+fn not_an_object(path: &str) -> String {
     if path.is_empty() {
         "the scenario is not an object".into()
     } else {
         format!("{path} is not an object")
-    }
-}
-
-fn list_of_length(length: Option<usize>) -> String {
-    match length {
-        None => "it is not a list".into(),
-        Some(1) => "the list has 1 entry".into(),
-        Some(length) => format!("the list has {length} entries"),
     }
 }
 
@@ -152,10 +140,10 @@ mod tests {
     #[test]
     fn a_path_has_keys_and_indices() {
         let expected = vec![Step::Key("faults".into()), Step::Index(0), Step::Key("for".into())];
-        assert_eq!(steps("faults[0].for"), Some(expected));
-        assert_eq!(steps("a[1][2]").map(|steps| steps.len()), Some(3));
+        assert_eq!(parse_path("faults[0].for"), Some(expected));
+        assert_eq!(parse_path("a[1][2]").map(|steps| steps.len()), Some(3));
         for bad in ["", ".a", "a..b", "a[", "a[x]", "a[0]b", "[0]"] {
-            assert_eq!(steps(bad), None, "{bad}");
+            assert_eq!(parse_path(bad), None, "{bad}");
         }
     }
 }

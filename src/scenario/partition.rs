@@ -3,56 +3,56 @@
 use serde_json::{Value, json};
 
 use crate::kernel::ids::NodeId;
+use crate::scenario::codec::{Codec, POSITIVE_DURATION};
 use crate::scenario::distribution::DISTRIBUTION;
 use crate::scenario::entries::{Variant, variant};
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::forms::{POSITIVE_DURATION, ValueForm};
 use crate::scenario::json::{Json, JsonContent};
 use crate::scenario::keys::{Context, Keys};
-use crate::scenario::named::{Named, name, named, names};
+use crate::scenario::named::{Named, names, read_named, write_named};
 use crate::scenario::schema::{self, reference};
 use crate::scenario::target::{self, TARGET};
-use crate::scenario::values::{one_of, some_of};
+use crate::scenario::values::{non_empty_list_of, one_of};
 use crate::world::cluster::Cluster;
 use crate::world::fault::{Partition, PartitionMode, Split, Target};
 
 pub fn keys(partition: &mut Partition, keys: &mut Keys<'_>) {
     keys.key("partition", "the sides that cannot reach each other, or another form")
-        .required(&mut partition.shape, FORM);
+        .required(&mut partition.shape, SHAPE);
     keys.key(
         "mode",
         "messages are lost (`cut`, the default), held until the end (`stalled`) or slowed",
     )
-    .given(&mut partition.mode, MODE);
+    .defaulted(&mut partition.mode, MODE);
     keys.key("flapping", "it is on for this time, then off for the same time, and so on")
         .optional(&mut partition.flapping, POSITIVE_DURATION);
     keys.key("in-flight", "whether messages in flight when it begins are lost too; default `lost`")
-        .given(&mut partition.keeps_in_flight, IN_FLIGHT);
+        .defaulted(&mut partition.keeps_in_flight, IN_FLIGHT);
 }
 
-const FORM: ValueForm<Split> = ValueForm::new(
+const SHAPE: Codec<Split> = Codec::new(
     || {
         schema::any_of([
-            schema::described(schema::list(&reference("target")), SIDES),
-            schema::described(schema::one_of(&names::<Split>()), RANDOM),
+            schema::with_description(schema::list(&reference("target")), SIDES_ABOUT),
+            schema::with_description(schema::one_of(&names::<Split>()), RANDOM_ABOUT),
             schema::variant(ISOLATE),
             schema::variant(ONE_WAY),
             schema::variant(BRIDGE),
             schema::variant(PAIRS),
         ])
     },
-    read_form,
-    form_value,
+    read_shape,
+    write_shape,
 );
-const MODE: ValueForm<PartitionMode> = ValueForm::new(
+const MODE: Codec<PartitionMode> = Codec::new(
     || schema::any_of([schema::one_of(&names::<PartitionMode>()), schema::variant(SLOWED)]),
     read_mode,
     |mode, cluster| match mode {
-        PartitionMode::Slowed(by) => json!({ "slowed": (DISTRIBUTION.write)(by, cluster) }),
-        mode => name(mode),
+        PartitionMode::Slowed(delay) => json!({ "slowed": (DISTRIBUTION.write)(delay, cluster) }),
+        mode => write_named(mode),
     },
 );
-const IN_FLIGHT: ValueForm<bool> = ValueForm::new(
+const IN_FLIGHT: Codec<bool> = Codec::new(
     || schema::one_of(&["lost", "kept"]),
     |json, _| {
         let fate = one_of("fate of messages in flight", vec!["lost", "kept"])(json)?;
@@ -61,9 +61,9 @@ const IN_FLIGHT: ValueForm<bool> = ValueForm::new(
     |kept, _| json!(if *kept { "kept" } else { "lost" }),
 );
 
-const SIDES: &str = "The sides. A list of nodes contains no clients: they still reach every side. \
+const SIDES_ABOUT: &str = "The sides. A list of nodes contains no clients: they still reach every side. \
     A region contains the clients near it.";
-const RANDOM: &str = "Two random sides; or each node reaches a different majority.";
+const RANDOM_ABOUT: &str = "Two random sides; or each node reaches a different majority.";
 const ISOLATE: Variant = Variant::new(
     "isolate",
     || reference("target"),
@@ -75,7 +75,7 @@ const ONE_WAY: Variant = Variant::new(
     "one-way",
     || {
         let [mut from, mut to] = [Target::All, Target::All];
-        schema::of(|keys| direction_keys(&mut from, &mut to, keys))
+        schema::of_keys(|keys| direction_keys(&mut from, &mut to, keys))
     },
     "the direction that is cut",
     "No message passes from the first to the second; the opposite direction works.",
@@ -88,7 +88,7 @@ const BRIDGE: Variant = Variant::new(
 );
 const PAIRS: Variant = Variant::new(
     "pairs",
-    || schema::some(&schema::pair(&reference("name"))),
+    || schema::non_empty_list(&schema::pair(&reference("name"))),
     "the pairs of nodes",
     "These pairs only, both ways.",
 );
@@ -103,19 +103,19 @@ fn direction_keys(from: &mut Target, to: &mut Target, keys: &mut Keys<'_>) {
     keys.object("the direction", "The senders and the receivers.");
     keys.key("from", "the senders").required(from, TARGET);
     keys.key("to", "the receivers").required(to, TARGET);
-    keys.check(|json, context| reject_overlap(json, (from, to), context.cluster()));
+    keys.check(|json, context| reject_overlap(json, from, to, context.cluster()));
 }
 
-/// Forms without further values.
+/// The shapes without parameters.
 impl Named for Split {
-    const WHAT: &'static str = "form of a partition";
+    const TYPE_NAME: &'static str = "form of a partition";
     const NAMES: &'static [(&'static str, Self)] =
         &[("random-sides", Self::RandomSides), ("ring-majority", Self::RingMajority)];
 }
 
-/// Modes without further values.
+/// The modes without parameters.
 impl Named for PartitionMode {
-    const WHAT: &'static str = "mode of a partition";
+    const TYPE_NAME: &'static str = "mode of a partition";
     const NAMES: &'static [(&'static str, Self)] =
         &[("cut", Self::Cut), ("stalled", Self::Stalled)];
 }
@@ -125,18 +125,18 @@ fn read_mode(json: &Json, context: &Context<'_>) -> Decoded<PartitionMode> {
         let (_, value) = variant(json, "the mode", &[SLOWED])?;
         return (DISTRIBUTION.read)(value, context).map(PartitionMode::Slowed);
     }
-    named(json)
+    read_named(json)
 }
 
-fn read_form(json: &Json, context: &Context<'_>) -> Decoded<Split> {
+fn read_shape(json: &Json, context: &Context<'_>) -> Decoded<Split> {
     let cluster = context.cluster();
     match &json.content {
-        JsonContent::List(items) => sides(json, items, cluster),
-        JsonContent::Text(name) => named(json).map_err(|problem| {
-            // A single target is a side without another one.
+        JsonContent::List(items) => read_sides(json, items, cluster),
+        JsonContent::Text(name) => read_named(json).map_err(|problem| {
+            // The user may have named a single side.
             let is_target = target::read(cluster)(json).is_ok();
-            let cure = format!("write {{ \"isolate\": \"{name}\" }} to cut it off from the others");
-            if is_target { problem.cure(cure) } else { problem }
+            let hint = format!("write {{ \"isolate\": \"{name}\" }} to cut it off from the others");
+            if is_target { problem.hint(hint) } else { problem }
         }),
         JsonContent::Object(_) => read_variant(json, context),
         _ => Err(Problem::expected(json, "the sides of the partition, or another form")),
@@ -149,48 +149,48 @@ fn read_variant(json: &Json, context: &Context<'_>) -> Decoded<Split> {
     match name {
         "isolate" => target::read(cluster)(value).map(Split::Isolate),
         "bridge" => target::read(cluster)(value).map(Split::Bridge),
-        "pairs" => some_of(|json| pair(json, cluster))(value).map(Split::Pairs),
+        "pairs" => non_empty_list_of(|json| read_pair(json, cluster))(value).map(Split::Pairs),
         "one-way" => {
             let [mut from, mut to] = [Target::All, Target::All];
             Keys::read(value, context, |keys| direction_keys(&mut from, &mut to, keys))?;
             Ok(Split::OneWay(from, to))
         }
-        other => unreachable!("{other} is no form of a partition"),
+        other => unreachable!("{other} is not a shape of a partition"),
     }
 }
 
-fn sides(json: &Json, items: &[Json], cluster: &Cluster) -> Decoded<Split> {
+fn read_sides(json: &Json, items: &[Json], cluster: &Cluster) -> Decoded<Split> {
     let sides: Vec<Target> = items.iter().map(target::read(cluster)).collect::<Decoded<_>>()?;
     if sides.len() < 2 {
         let problem = format!("a partition has at least two sides, found {}", sides.len());
-        let cure = "add a side, or write {\"isolate\": ...} to cut one off from everybody";
-        return Err(Problem::at(json, problem).cure(cure));
+        let hint = "add a side, or write {\"isolate\": ...} to cut one off from everybody";
+        return Err(Problem::at(json, problem).hint(hint));
     }
     for (index, side) in sides.iter().enumerate() {
         for earlier in &sides[..index] {
-            reject_overlap(&items[index], (earlier, side), cluster)?;
+            reject_overlap(&items[index], earlier, side, cluster)?;
         }
     }
     Ok(Split::Sides(sides))
 }
 
-fn reject_overlap(json: &Json, sides: (&Target, &Target), cluster: &Cluster) -> Decoded<()> {
-    match target::shared(sides.0, sides.1, cluster) {
+fn reject_overlap(json: &Json, first: &Target, second: &Target, cluster: &Cluster) -> Decoded<()> {
+    match target::common_node(first, second, cluster) {
         None => Ok(()),
         Some(node) => {
             let problem = format!("the node `{}` would be cut from itself", cluster.name(node));
-            Err(Problem::at(json, problem).cure("name each node on one side only"))
+            Err(Problem::at(json, problem).hint("name each node on one side only"))
         }
     }
 }
 
-fn pair(json: &Json, cluster: &Cluster) -> Decoded<(NodeId, NodeId)> {
-    let nodes = some_of(target::node(cluster))(json)?;
+fn read_pair(json: &Json, cluster: &Cluster) -> Decoded<(NodeId, NodeId)> {
+    let nodes = non_empty_list_of(target::read_node(cluster))(json)?;
     match nodes.as_slice() {
         &[a, b] if a != b => Ok((a, b)),
         &[a, _] => {
             let problem = format!("the node `{}` would be cut from itself", cluster.name(a));
-            Err(Problem::at(json, problem).cure("a pair is two nodes"))
+            Err(Problem::at(json, problem).hint("a pair is two nodes"))
         }
         other => {
             let problem = format!("expected a pair of nodes, found {}", other.len());
@@ -199,18 +199,18 @@ fn pair(json: &Json, cluster: &Cluster) -> Decoded<(NodeId, NodeId)> {
     }
 }
 
-fn form_value(form: &Split, cluster: &Cluster) -> Value {
-    let target = |target: &Target| target::value(target, cluster);
-    match form {
+fn write_shape(shape: &Split, cluster: &Cluster) -> Value {
+    let target = |target: &Target| target::write(target, cluster);
+    match shape {
         Split::Sides(sides) => sides.iter().map(target).collect(),
-        Split::Isolate(who) => json!({ "isolate": target(who) }),
+        Split::Isolate(nodes) => json!({ "isolate": target(nodes) }),
         Split::OneWay(from, to) => {
             let (mut from, mut to) = (from.clone(), to.clone());
             let keys = |keys: &mut Keys<'_>| direction_keys(&mut from, &mut to, keys);
             json!({ "one-way": Keys::write(cluster, keys) })
         }
-        Split::Bridge(who) => json!({ "bridge": target(who) }),
-        random @ (Split::RandomSides | Split::RingMajority) => name(random),
+        Split::Bridge(nodes) => json!({ "bridge": target(nodes) }),
+        random @ (Split::RandomSides | Split::RingMajority) => write_named(random),
         Split::Pairs(pairs) => {
             let pair = |&(a, b): &(NodeId, NodeId)| {
                 json!([target::node_value(a, cluster), target::node_value(b, cluster)])

@@ -1,18 +1,17 @@
 //! The JSON Schema (draft 2020-12) of scenario files, made from the same keys as the parser.
 
-use crate::kernel::sorted::SortedSet;
-
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::checkers::registry;
+use crate::kernel::sorted::SortedSet;
 use crate::scenario;
+use crate::scenario::codec::schema_of;
 use crate::scenario::comment;
 use crate::scenario::distribution::DISTRIBUTIONS;
 use crate::scenario::entries::{Presence, Variant};
 use crate::scenario::fault::{FAULTS, Timing};
-use crate::scenario::forms::schema_of;
-use crate::scenario::keys::{Keys, ObjectSchema};
+use crate::scenario::keys::{KeySchema, Keys, ObjectSchema};
 use crate::scenario::systems::{SystemChoice, default_value, is_built_in};
 use crate::scenario::target::{ONE_OF, ROLES};
 use crate::scenario::workload::{WEIGHT_MAX, functions_with};
@@ -29,14 +28,14 @@ pub fn schema(systems: &[&'static Description], checkers: &[&'static str]) -> Va
     let mut root = Map::new();
     root.insert("$schema".into(), json!("https://json-schema.org/draft/2020-12/schema"));
     root.insert("title".into(), json!("elara scenario"));
-    let Value::Object(object) = scenario::schema_of_all() else {
-        unreachable!("an object is described as one")
+    let Value::Object(object) = scenario::root_schema() else {
+        unreachable!("the schema of an object is an object")
     };
     root.extend(object);
     let Value::Object(mut definitions) = definitions() else {
-        unreachable!("it is written as one")
+        unreachable!("the definitions are an object")
     };
-    definitions.extend(names(systems, checkers));
+    definitions.extend(system_definitions(systems, checkers));
     root.insert("$defs".into(), definitions.into());
     Value::Object(root)
 }
@@ -46,7 +45,7 @@ fn definitions() -> Value {
     let distributions = std::iter::once(json!({ "$ref": "#/$defs/duration" })).chain(distributions);
     let roles: Vec<&str> = ROLES.iter().map(|(role, ..)| *role).collect();
     let fault = |timing: Timing| -> Value {
-        FAULTS.iter().map(|form| object(form.schema(timing))).collect()
+        FAULTS.iter().map(|spec| object(spec.schema(timing))).collect()
     };
     json!({
         "duration": { "type": "string", "pattern": DURATION, "description": "a time span with a unit, as \"150ms\"" },
@@ -72,19 +71,23 @@ fn definitions() -> Value {
     })
 }
 
-/// The definitions that depend on the systems.
-fn names(systems: &[&'static Description], checkers: &[&'static str]) -> [(String, Value); 5] {
+fn system_definitions(
+    systems: &[&'static Description],
+    checkers: &[&'static str],
+) -> [(String, Value); 5] {
     let ablations = systems.iter().flat_map(|system| system.ablations);
-    let patterns = ablations.map(|one| one.name).collect::<SortedSet<_>>();
+    let patterns = ablations.map(|ablation| ablation.name).collect::<SortedSet<_>>();
     let weight = number("integer", 0, WEIGHT_MAX);
-    let own: SortedSet<_> = systems.iter().flat_map(|system| system.functions).copied().collect();
-    let known = functions_with(&own.iter().copied().collect::<Vec<_>>());
+    let custom: SortedSet<_> =
+        systems.iter().flat_map(|system| system.functions).copied().collect();
+    let known = functions_with(&custom.iter().copied().collect::<Vec<_>>());
     let (mut function, mut operations) = (one_of(&known), map(Some(known), &weight));
     if !systems.iter().all(|system| is_built_in(system)) {
-        (function, operations["additionalProperties"]) = (text(), weight);
+        function = text();
+        operations["additionalProperties"] = weight;
     }
     let definitions = [
-        ("system", any_of(systems.iter().map(|system| self::system(system)))),
+        ("system", any_of(systems.iter().map(|system| system_schema(system)))),
         ("pattern", json!({ "enum": patterns })),
         ("checker", one_of(&[&registry::names()[..], checkers].concat())),
         ("function", function),
@@ -94,22 +97,23 @@ fn names(systems: &[&'static Description], checkers: &[&'static str]) -> [(Strin
 }
 
 /// An object with exactly one key.
-pub(super) fn variant(Variant { key, schema, value_about, about, .. }: Variant) -> Value {
-    object(ObjectSchema { about, keys: vec![(key, value_about, Presence::Required, schema())] })
+pub(super) fn variant(Variant { key, value_schema, value_about, about, .. }: Variant) -> Value {
+    let (presence, value_schema) = (Presence::Required, value_schema());
+    let key = KeySchema { name: key, about: value_about, presence, value_schema };
+    object(ObjectSchema { about, keys: vec![key] })
 }
 
-/// An object with the keys that `walk` lists.
-pub(super) fn of(walk: impl FnOnce(&mut Keys<'_>)) -> Value {
-    object(Keys::describe(walk))
+/// An object with the keys that `visit` lists.
+pub(super) fn of_keys(visit: impl FnOnce(&mut Keys<'_>)) -> Value {
+    object(Keys::describe(visit))
 }
 
 fn object(object: ObjectSchema) -> Value {
-    let required = object.keys.iter().filter(|(_, _, need, _)| *need == Presence::Required);
-    let required: Vec<&str> = required.map(|(name, ..)| *name).collect();
-    let keys = object.keys.into_iter();
-    let properties = properties(
-        keys.map(|(name, about, _, schema)| (name.to_owned(), described(schema, about))),
-    );
+    let required = object.keys.iter().filter(|key| key.presence == Presence::Required);
+    let required: Vec<&str> = required.map(|key| key.name).collect();
+    let property =
+        |key: KeySchema| (key.name.to_owned(), with_description(key.value_schema, key.about));
+    let properties = properties(object.keys.into_iter().map(property));
     json!({
         "type": "object",
         "description": object.about,
@@ -119,13 +123,13 @@ fn object(object: ObjectSchema) -> Value {
     })
 }
 
-/// The given properties, and a comment.
-fn properties(given: impl Iterator<Item = (String, Value)>) -> Value {
+/// The properties of an object: `keys` and `$comment`.
+fn properties(keys: impl Iterator<Item = (String, Value)>) -> Value {
     let comment = (comment::KEY.to_owned(), reference("comment"));
-    Value::Object(given.chain([comment]).collect())
+    Value::Object(keys.chain([comment]).collect())
 }
 
-pub(super) fn described(mut schema: Value, about: &str) -> Value {
+pub(super) fn with_description(mut schema: Value, about: &str) -> Value {
     schema["description"] = json!(about);
     schema
 }
@@ -138,9 +142,9 @@ pub(super) fn text() -> Value {
     json!({ "type": "string" })
 }
 
-/// `of` is the type in JSON Schema, such as "integer".
-pub(super) fn number<T: Serialize>(of: &str, low: T, high: T) -> Value {
-    json!({ "type": of, "minimum": low, "maximum": high })
+/// `json_type` is "integer" or "number".
+pub(super) fn number<T: Serialize>(json_type: &str, low: T, high: T) -> Value {
+    json!({ "type": json_type, "minimum": low, "maximum": high })
 }
 
 pub(super) fn one_of(words: &[&str]) -> Value {
@@ -155,21 +159,19 @@ pub(super) fn list(item: &Value) -> Value {
     json!({ "type": "array", "items": item })
 }
 
-/// A list that is not empty.
-pub(super) fn some(item: &Value) -> Value {
+pub(super) fn non_empty_list(item: &Value) -> Value {
     json!({ "type": "array", "items": item, "minItems": 1 })
 }
 
-/// A list of two.
 pub(super) fn pair(item: &Value) -> Value {
     json!({ "type": "array", "items": item, "minItems": 2, "maxItems": 2 })
 }
 
 /// An object with these keys, or with any keys if `None`.
 pub(super) fn map(keys: Option<Vec<&str>>, value: &Value) -> Value {
-    let rest = if keys.is_none() { value.clone() } else { json!(false) };
+    let additional = if keys.is_none() { value.clone() } else { json!(false) };
     let keys = keys.unwrap_or_default().into_iter().map(|key| (key.to_owned(), value.clone()));
-    json!({ "type": "object", "properties": properties(keys), "additionalProperties": rest })
+    json!({ "type": "object", "properties": properties(keys), "additionalProperties": additional })
 }
 
 /// A value, or a range from which each node draws one.
@@ -186,9 +188,9 @@ pub(super) fn value_or_range(value: Value) -> Value {
     ])
 }
 
-fn system(system: &Description) -> Value {
+fn system_schema(system: &Description) -> Value {
     let options = properties(system.options.iter().map(|option| {
-        let mut schema = described(option_value(option.kind), option.about);
+        let mut schema = with_description(option_schema(option.kind), option.about);
         if let Some(default) = default_value(option.kind) {
             schema["default"] = default;
         }
@@ -202,8 +204,8 @@ fn system(system: &Description) -> Value {
     object
 }
 
-fn option_value(of: OptionKind) -> Value {
-    match of {
+fn option_schema(kind: OptionKind) -> Value {
+    match kind {
         OptionKind::Duration(_) => reference("duration"),
         OptionKind::DurationRange(..) => pair(&reference("duration")),
         OptionKind::Count(_) => number("integer", 1, u64::from(u32::MAX)),
@@ -211,7 +213,7 @@ fn option_value(of: OptionKind) -> Value {
         OptionKind::Size(_) => reference("size"),
         OptionKind::OneOf(words) => one_of(words),
         OptionKind::Text(_) => text(),
-        OptionKind::Voters => some(&reference("name")),
+        OptionKind::Voters => non_empty_list(&reference("name")),
         OptionKind::Node => reference("name"),
     }
 }

@@ -1,6 +1,5 @@
 //! Scripts, which list every operation of a workload, and the values of operations.
 
-use crate::kernel::sorted::SortedMap;
 use std::borrow::Cow;
 
 use serde_json::json;
@@ -8,9 +7,10 @@ use serde_json::json;
 use crate::client::script::ScriptedOperation;
 use crate::history::{Operation, Value, functions};
 use crate::kernel::ids::NodeId;
+use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
+use crate::scenario::codec::{Codec, TIME, number32, objects, read_object};
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::forms::{TIME, ValueForm, number32, objects, read_object};
 use crate::scenario::json::{Json, JsonContent};
 use crate::scenario::keys::{Context, Keys, Object};
 use crate::scenario::schema::{self, reference};
@@ -18,7 +18,7 @@ use crate::scenario::target;
 use crate::scenario::values::{count32, duration, duration_text, list_of, text};
 use crate::scenario::workload::function_names;
 
-pub(super) const SCRIPT: ValueForm<Vec<ScriptedOperation>> = ValueForm { read, ..objects() };
+pub(super) const SCRIPT: Codec<Vec<ScriptedOperation>> = Codec { read, ..objects() };
 
 impl Object for ScriptedOperation {
     fn blank() -> Self {
@@ -44,55 +44,55 @@ impl Object for ScriptedOperation {
             "the key, a whole number or a text; the steps of a transaction name their keys",
         )
         .optional(&mut given_key, KEY);
-        let takes_none = function.starts_with(functions::READ) || function == functions::DELETE;
-        let mut given_value = (!takes_none || *value != Value::Nil).then(|| value.clone());
+        let takes_no_value = function.starts_with(functions::READ) || function == functions::DELETE;
+        let mut given_value = (!takes_no_value || *value != Value::Nil).then(|| value.clone());
         keys.key("value", "the argument, if the function takes one")
             .optional(&mut given_value, VALUE);
         keys.check(|json, _| {
             if given_key.is_none() && function_names().contains(&&**function) {
                 let problem = format!("`{function}` needs a `key`");
-                return Err(Problem::at(json, problem).cure("add a whole number or a text"));
+                return Err(Problem::at(json, problem).hint("add a whole number or a text"));
             }
             *key = given_key.unwrap_or_default();
-            *value = argument(function, given_value, json)?;
+            *value = check_argument(function, given_value, json)?;
             Ok(())
         });
     }
 }
 
-const CLIENT: ValueForm<u32> = ValueForm { read: client, ..number32::<0, { u32::MAX }>() };
-const AT: ValueForm<Instant> = ValueForm { read: time, ..TIME };
-const TO: ValueForm<NodeId> = ValueForm::new(
+const CLIENT: Codec<u32> = Codec { read: read_client, ..number32::<0, { u32::MAX }>() };
+const AT: Codec<Instant> = Codec { read: read_time, ..TIME };
+const TO: Codec<NodeId> = Codec::new(
     schema::text,
-    |json, context| target::node(context.cluster())(json),
+    |json, context| target::read_node(context.cluster())(json),
     |node, cluster| target::node_value(*node, cluster),
 );
-const FUNCTION: ValueForm<Cow<'static, str>> = ValueForm::new(
+const FUNCTION: Codec<Cow<'static, str>> = Codec::new(
     || reference("function"),
     |json, context| context.functions.get().read(json.id, text(json)?),
     |function, _| json!(function),
 );
-const KEY: ValueForm<Value> = ValueForm::new(
+const KEY: Codec<Value> = Codec::new(
     || schema::any_of([schema::number("integer", i64::MIN, i64::MAX), schema::text()]),
     |json, _| match &json.content {
-        JsonContent::Number(_) | JsonContent::Text(_) => value(json),
+        JsonContent::Number(_) | JsonContent::Text(_) => read_value(json),
         _ => Err(Problem::expected(json, "a key: a whole number or a text")),
     },
     |key, _| json!(key),
 );
-const VALUE: ValueForm<Value> =
-    ValueForm::new(|| reference("value"), |json, _| value(json), |value, _| json!(value));
+const VALUE: Codec<Value> =
+    Codec::new(|| reference("value"), |json, _| read_value(json), |value, _| json!(value));
 
 fn read(json: &Json, context: &Context<'_>) -> Decoded<Vec<ScriptedOperation>> {
     let JsonContent::List(items) = &json.content else {
         return Err(Problem::expected(json, "a list of operations"));
     };
-    let mut last: SortedMap<u32, Instant> = SortedMap::new();
+    let mut last_time: SortedMap<u32, Instant> = SortedMap::new();
     let mut script = Vec::new();
     for item in items {
         let scripted: ScriptedOperation = read_object(item, context)?;
         let ScriptedOperation { client, at, .. } = scripted;
-        if let Some(previous) = last.insert(client, at)
+        if let Some(previous) = last_time.insert(client, at)
             && at < previous
         {
             let problem = format!(
@@ -100,27 +100,27 @@ fn read(json: &Json, context: &Context<'_>) -> Decoded<Vec<ScriptedOperation>> {
                 time_text(at),
                 time_text(previous)
             );
-            return Err(Problem::at(item, problem).cure("sort each client's operations by time"));
+            return Err(Problem::at(item, problem).hint("sort each client's operations by time"));
         }
         script.push(scripted);
     }
     Ok(script)
 }
 
-fn client(json: &Json, context: &Context<'_>) -> Decoded<u32> {
-    let (client, clients) = (count32(0..=u32::MAX)(json)?, context.clients.get());
+fn read_client(json: &Json, context: &Context<'_>) -> Decoded<u32> {
+    let (client, clients) = (count32(0..=u32::MAX)(json)?, context.client_count.get());
     if u64::from(client) < clients {
         return Ok(client);
     }
-    let cure = match clients {
+    let hint = match clients {
         0 => "the workload has no clients".to_owned(),
         1 => "the workload has client 0 only".to_owned(),
-        more => format!("the workload has the clients 0 to {}", more - 1),
+        count => format!("the workload has the clients 0 to {}", count - 1),
     };
-    Err(Problem::at(json, format!("there is no client {client}")).cure(cure))
+    Err(Problem::at(json, format!("there is no client {client}")).hint(hint))
 }
 
-fn time(json: &Json, context: &Context<'_>) -> Decoded<Instant> {
+fn read_time(json: &Json, context: &Context<'_>) -> Decoded<Instant> {
     let (at, end) = (Instant::ZERO + duration(json)?, context.end.get());
     if at < end {
         return Ok(at);
@@ -137,34 +137,34 @@ fn time_text(at: Instant) -> String {
     duration_text(at.since(Instant::ZERO))
 }
 
-/// Checks the type of a function's argument.
-fn argument(function: &str, given: Option<Value>, operation: &Json) -> Decoded<Value> {
-    let what = match function {
+fn check_argument(function: &str, argument: Option<Value>, operation: &Json) -> Decoded<Value> {
+    let value_json = operation.get("value").unwrap_or(operation);
+    let expected = match function {
         functions::WRITE | functions::APPEND => "a value",
         functions::INCREMENT => "a whole number to add",
         functions::CAS => "a list of two: the expected value and the new one",
-        own if given.is_none() || !function_names().contains(&own) => {
-            return Ok(given.unwrap_or(Value::Nil));
+        name if argument.is_none() || !function_names().contains(&name) => {
+            return Ok(argument.unwrap_or(Value::Nil));
         }
         _ => {
             let problem = format!("`{function}` takes no value");
-            return Err(Problem::at(operation.member("value"), problem).cure("leave it out"));
+            return Err(Problem::at(value_json, problem).hint("leave it out"));
         }
     };
-    let Some(value) = given else {
+    let Some(value) = argument else {
         let problem = format!("`{function}` needs a `value`");
-        return Err(Problem::at(operation, problem).cure(format!("add {what}")));
+        return Err(Problem::at(operation, problem).hint(format!("add {expected}")));
     };
-    let fits = match (function, &value) {
+    let is_valid = match (function, &value) {
         (functions::INCREMENT, value) => value.as_int().is_some(),
         (functions::CAS, Value::List(values)) => values.len() == 2,
         (functions::CAS, _) => false,
         _ => true,
     };
-    if fits { Ok(value) } else { Err(Problem::expected(operation.member("value"), what)) }
+    if is_valid { Ok(value) } else { Err(Problem::expected(value_json, expected)) }
 }
 
-fn value(json: &Json) -> Decoded<Value> {
+fn read_value(json: &Json) -> Decoded<Value> {
     match &json.content {
         JsonContent::Null => Ok(Value::Nil),
         JsonContent::Text(text) => Ok(text.as_str().into()),
@@ -172,7 +172,7 @@ fn value(json: &Json) -> Decoded<Value> {
             let number = number.parse().map(Value::Int);
             number.map_err(|_| Problem::expected(json, "a whole number of at most 64 bits"))
         }
-        JsonContent::List(_) => list_of(value)(json).map(Value::list),
+        JsonContent::List(_) => list_of(read_value)(json).map(Value::list),
         _ => Err(Problem::expected(json, "a value: null, a whole number, a text or a list")),
     }
 }

@@ -2,30 +2,28 @@
 
 use serde_json::{Value, json};
 
+use crate::scenario::codec::Codec;
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::forms::ValueForm;
 use crate::scenario::json::{Json, JsonContent};
 use crate::scenario::schema;
 
 /// Describes valid seeds, for messages.
 pub const EXPECTED: &str = "a seed: a whole number below 2^64, or a git commit hash";
 
-/// Reads a seed: a decimal number, or a git commit hash (7 to 64 hexadecimal digits), whose first 16 digits count. A text that
-/// could be both is a number.
-#[must_use]
+/// Reads a seed: a decimal number, or a git commit hash (7 to 64 hexadecimal digits), whose first 16 digits count. Up to 20
+/// decimal digits are always a number.
 pub fn parse(text: &str) -> Option<u64> {
-    let digits = text.bytes().all(|byte| byte.is_ascii_digit());
-    if digits && text.len() <= 20 {
+    let is_decimal = text.bytes().all(|byte| byte.is_ascii_digit());
+    if is_decimal && text.len() <= 20 {
         return text.parse().ok();
     }
-    let hash = (7..=64).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_hexdigit());
-    hash.then(|| u64::from_str_radix(&text[..text.len().min(16)], 16).ok()).flatten()
+    let is_hash = (7..=64).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_hexdigit());
+    is_hash.then(|| u64::from_str_radix(&text[..text.len().min(16)], 16).ok()).flatten()
 }
 
 const PATTERN: &str = r"^([0-9]{1,20}|[0-9a-fA-F]{7,64})$";
 
-pub(super) const SEED: ValueForm<u64> =
-    ValueForm::new(schema, |json, _| read(json), |seed, _| json!(seed));
+pub(super) const SEED: Codec<u64> = Codec::new(schema, |json, _| read(json), |seed, _| json!(seed));
 
 fn schema() -> Value {
     schema::any_of([

@@ -5,7 +5,7 @@
 pub struct KnownName<'a> {
     /// The name.
     pub name: &'a str,
-    /// The other words.
+    /// The synonyms.
     pub synonyms: &'a [&'a str],
 }
 
@@ -16,64 +16,65 @@ impl<'a> From<&'a str> for KnownName<'a> {
 }
 
 impl KnownName<'_> {
-    /// Whether this word is the name or a synonym, however it is written: `Split brain` is `split-brain`.
+    /// Whether this word is the name or a synonym, ignoring case and separators: `Split brain` matches `split-brain`.
     #[must_use]
-    pub fn is_called(&self, word: &str) -> bool {
-        let word = plain(word);
+    pub fn matches(&self, word: &str) -> bool {
+        let word = normalize(word);
         self.name == word || self.synonyms.contains(&&*word)
     }
 }
 
-/// A word as in the tables.
-fn plain(word: &str) -> String {
+fn normalize(word: &str) -> String {
     word.trim().to_lowercase().replace(['_', ' '], "-")
 }
 
-/// The question whether some known names were meant, if any is similar.
+/// Returns "did you mean ...?" if any known name is similar to `name`.
 #[must_use]
 pub fn did_you_mean<'a, K: Into<KnownName<'a>>>(
     name: &str,
     known: impl IntoIterator<Item = K>,
 ) -> Option<String> {
     let known: Vec<KnownName<'a>> = known.into_iter().map(Into::into).collect();
-    let meant = meant(name, &known);
-    (!meant.is_empty()).then(|| format!("did you mean {}?", one_of(&meant)))
+    let candidates = candidates(name, &known);
+    (!candidates.is_empty()).then(|| format!("did you mean {}?", one_of(&candidates)))
 }
 
-/// The names that a word stands for; or else the nearest one; or else a few that contain it.
-fn meant<'a>(name: &str, known: &[KnownName<'a>]) -> Vec<&'a str> {
+/// Tries exact matches of names and synonyms, then typos of names, then typos of synonyms, then substrings.
+fn candidates<'a>(name: &str, known: &[KnownName<'a>]) -> Vec<&'a str> {
     const SHOWN_MAX: usize = 5;
-    const LENGTH_MIN: usize = 3;
+    const SHORT_LENGTH_MAX: usize = 3;
     let names = || known.iter().map(|known| known.name);
-    let synonyms = |is_it: &dyn Fn(&KnownName<'a>) -> bool| {
-        known.iter().filter(|known| is_it(known)).map(|known| known.name).collect::<Vec<_>>()
+    let names_where = |predicate: &dyn Fn(&KnownName<'a>) -> bool| {
+        known.iter().filter(|known| predicate(known)).map(|known| known.name).collect::<Vec<_>>()
     };
-    let called = synonyms(&|known| known.is_called(name));
-    if !called.is_empty() {
-        return called;
+    let exact = names_where(&|known| known.matches(name));
+    if !exact.is_empty() {
+        return exact;
     }
     if let Some(near) = nearest(name, names()) {
         return vec![near];
     }
-    // Short words are near to too many others.
-    if name.len() <= LENGTH_MIN {
-        return names().filter(|known| known.split('-').any(|part| part == plain(name))).collect();
+    // A short word is similar to too many others, so it must match a whole part of a name.
+    if name.len() <= SHORT_LENGTH_MAX {
+        return names()
+            .filter(|known| known.split('-').any(|part| part == normalize(name)))
+            .collect();
     }
     if let Some(near) = nearest(name, known.iter().flat_map(|known| known.synonyms).copied()) {
-        return synonyms(&|known| known.synonyms.contains(&near));
+        return names_where(&|known| known.synonyms.contains(&near));
     }
-    names().filter(|known| known.contains(&plain(name))).take(SHOWN_MAX).collect()
+    names().filter(|known| known.contains(&normalize(name))).take(SHOWN_MAX).collect()
 }
 
-/// The nearest known name, if it is near enough.
+/// The known name with the least edit distance, if that is at most a third of the length of `name` (or 1).
 pub(super) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     // The algorithm takes quadratic time, and no known name is nearly that long.
     const LENGTH_MAX: usize = 64;
     if name.len() > LENGTH_MAX {
         return None;
     }
-    let (lower, length) = (plain(name), name.chars().count());
-    let distance = |known: &str| strsim::damerau_levenshtein(&lower, &known.to_lowercase());
+    let (normalized, length) = (normalize(name), name.chars().count());
+    let distance = |known: &str| strsim::damerau_levenshtein(&normalized, &known.to_lowercase());
     let limit = (length / 3).max(1);
     let near = known.into_iter().map(|known| (distance(known), known));
     // A name of one letter is at distance 1 from every other.
@@ -81,8 +82,11 @@ pub(super) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) 
     near.filter(|&(distance, _)| is_near(distance)).min().map(|(_, known)| known)
 }
 
-/// The fix for an unknown name: the known ones that may be meant, or a list of known ones.
-pub fn cure<'a, K: Into<KnownName<'a>>>(name: &str, known: impl IntoIterator<Item = K>) -> String {
+/// The hint for an unknown name: "did you mean ...?", or else a list of the known names.
+pub fn name_hint<'a, K: Into<KnownName<'a>>>(
+    name: &str,
+    known: impl IntoIterator<Item = K>,
+) -> String {
     const SHOWN_MAX: usize = 40;
     let known: Vec<KnownName<'a>> = known.into_iter().map(Into::into).collect();
     if let Some(question) = did_you_mean(name, known.iter().copied()) {
@@ -93,13 +97,13 @@ pub fn cure<'a, K: Into<KnownName<'a>>>(name: &str, known: impl IntoIterator<Ite
         0 => String::new(),
         1..=SHOWN_MAX => format!("expected {}", one_of(&names)),
         count => {
-            let some = one_of(&names[..3]);
-            format!("expected one of {count} names, such as {some}; `elara list` shows them")
+            let examples = one_of(&names[..3]);
+            format!("expected one of {count} names, such as {examples}; `elara list` shows them")
         }
     }
 }
 
-/// The names as alternatives: `a`, `b` or `c`.
+/// Formats the names as "`a`, `b` or `c`".
 #[must_use]
 pub fn one_of(names: &[&str]) -> String {
     let quoted: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
@@ -132,14 +136,14 @@ mod tests {
             KnownName { name: "lease", synonyms: &["ttl"] },
         ];
         for word in ["split-brain", "Split brain", "split_brain", "split-brian", "majority"] {
-            assert_eq!(meant(word, &known), ["majority-quorum"], "{word}");
+            assert_eq!(candidates(word, &known), ["majority-quorum"], "{word}");
         }
-        assert_eq!(meant("tls", &known), Vec::<&str>::new(), "it is not nearly `ttl`");
+        assert_eq!(candidates("tls", &known), Vec::<&str>::new(), "it is not nearly `ttl`");
     }
 
     #[test]
     fn few_names_are_all_listed() {
-        assert_eq!(cure("x", ["cut", "stalled"]), "expected `cut` or `stalled`");
-        assert_eq!(cure("cutt", ["cut", "stalled"]), "did you mean `cut`?");
+        assert_eq!(name_hint("x", ["cut", "stalled"]), "expected `cut` or `stalled`");
+        assert_eq!(name_hint("cutt", ["cut", "stalled"]), "did you mean `cut`?");
     }
 }

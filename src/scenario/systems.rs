@@ -6,17 +6,17 @@ use serde_json::{Value, json};
 
 use crate::kernel::ids::NodeId;
 use crate::patterns::synonyms;
+use crate::scenario::codec::{Codec, object};
 use crate::scenario::entries::{entries, reject_duplicate};
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::forms::{ValueForm, object};
-use crate::scenario::json::{Json, shortened};
+use crate::scenario::json::{Json, shorten};
 use crate::scenario::keys::{Keys, Object};
 use crate::scenario::schema::{self, reference};
 use crate::scenario::suggest::{self, KnownName};
-use crate::scenario::target::{node, node_value};
+use crate::scenario::target::{node_value, read_node};
 use crate::scenario::values::{
-    count, duration_text, list_of, one_of, positive_duration, range, size, size_value, some_of,
-    text,
+    count, duration_text, list_of, non_empty_list_of, one_of, positive_duration, range, size,
+    size_value, text,
 };
 use crate::scenario::workload::Functions;
 use crate::system::{Description, OWN, OptionKind, OptionSchema, OptionValue, SystemConfig};
@@ -69,7 +69,7 @@ impl SystemChoice {
         self.description.name
     }
 
-    /// The settings for the system's nodes, with these patterns off.
+    /// The configuration of the system's nodes, with the patterns in `without` off.
     ///
     /// # Errors
     /// The first unknown pattern, with a suggestion.
@@ -79,20 +79,19 @@ impl SystemChoice {
     pub fn config(&self, without: &[String]) -> Result<SystemConfig, String> {
         without
             .iter()
-            .try_for_each(|name| pattern(self.description, name))
-            .map_err(Unknown::message)?;
+            .try_for_each(|name| check_pattern(self.description, name))
+            .map_err(UnknownName::into_message)?;
         Ok(SystemConfig::new(self.description, self.options.clone(), without.to_vec()))
     }
 }
 
 /// Whether a system comes with elara. Any other may have its own functions and checkers.
 pub(crate) fn is_built_in(system: &Description) -> bool {
-    // Your own system may have the same name as one of elara's, so the address decides.
-    *system != OWN && descriptions().iter().any(|ours| std::ptr::eq(*ours, system))
+    // Your own system may have the same name as one of elara's, so this compares addresses.
+    *system != OWN && descriptions().iter().any(|built_in| std::ptr::eq(*built_in, system))
 }
 
-pub(super) const SYSTEM: ValueForm<SystemChoice> =
-    ValueForm { schema: || reference("system"), ..object() };
+pub(super) const SYSTEM: Codec<SystemChoice> = Codec { schema: || reference("system"), ..object() };
 
 impl Object for SystemChoice {
     fn blank() -> Self {
@@ -102,23 +101,25 @@ impl Object for SystemChoice {
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the system", "Which system runs, and its options.");
         keys.key("kind", "the system's name")
-            .also(&["name", "type"])
+            .synonyms(&["name", "type"])
             .required(&mut self.description, KIND);
-        keys.learn(|context| {
+        keys.publish(|context| {
             context.system.set(self.description);
             context.functions.set(Functions::of(self.description));
         });
         keys.key("options", "its options; what is left out has a default")
-            .given(&mut self.options, OPTIONS);
+            .defaulted(&mut self.options, OPTIONS);
     }
 }
 
-const KIND: ValueForm<&'static Description> = ValueForm::new(
+const KIND: Codec<&'static Description> = Codec::new(
     || reference("name"),
     |json, context| {
         let known = context.systems.iter();
-        let known = known.map(|it| KnownName { name: it.name, synonyms: it.synonyms }).collect();
-        let name = one_of("system", known)(json).map_err(add_hint)?;
+        let known = known
+            .map(|system| KnownName { name: system.name, synonyms: system.synonyms })
+            .collect();
+        let name = one_of("system", known)(json).map_err(mention_own_program)?;
         let found = context.systems.iter().find(|system| system.name == name);
         Ok(found.expect("the name was found among these"))
     },
@@ -126,36 +127,36 @@ const KIND: ValueForm<&'static Description> = ValueForm::new(
 );
 
 /// If no name is close, the system may be defined in the user's crate.
-fn add_hint(mut problem: Problem) -> Problem {
-    if problem.cure.starts_with("expected ") {
-        problem.cure += "; run a system of your own with your own program";
+fn mention_own_program(mut problem: Problem) -> Problem {
+    if problem.hint.starts_with("expected ") {
+        problem.hint += "; run a system of your own with your own program";
     }
     problem
 }
 
-const OPTIONS: ValueForm<Vec<(String, OptionValue)>> = ValueForm::new(
+const OPTIONS: Codec<Vec<(String, OptionValue)>> = Codec::new(
     schema::text,
-    |json, context| options(json, context.system.get(), context.cluster()),
+    |json, context| read_options(json, context.system.get(), context.cluster()),
     |options, cluster| {
-        options.iter().map(|(name, value)| (name.clone(), value_of(value, cluster))).collect()
+        options.iter().map(|(name, value)| (name.clone(), write_option(value, cluster))).collect()
     },
 );
 
-pub(super) const PATTERNS: ValueForm<Vec<String>> = ValueForm::new(
+pub(super) const PATTERNS: Codec<Vec<String>> = Codec::new(
     || schema::list(&reference("pattern")),
     |json, context| list_of(read_pattern(context.system.get()))(json),
     |names, _| json!(names),
 );
 
-const MARK: &str = r"^[a-z][a-z0-9-]*(\.[a-z][a-z0-9-]*)+$";
+const MARK_REGEX: &str = r"^[a-z][a-z0-9-]*(\.[a-z][a-z0-9-]*)+$";
 
-pub(super) const MARKS: ValueForm<Vec<String>> = ValueForm::new(
-    || schema::list(&json!({ "type": "string", "pattern": MARK })),
+pub(super) const MARKS: Codec<Vec<String>> = Codec::new(
+    || schema::list(&json!({ "type": "string", "pattern": MARK_REGEX })),
     |json, context| list_of(read_mark(context.system.get()))(json),
     |names, _| json!(names),
 );
 
-fn options(
+fn read_options(
     json: &Json,
     system: &Description,
     cluster: &Cluster,
@@ -163,14 +164,15 @@ fn options(
     let entries = entries(json, "the options of the system")?;
     let mut options = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
-        let option = option(system, &entry.key).map_err(|unknown| unknown.of(entry.id))?;
+        let option =
+            find_option(system, &entry.key).map_err(|unknown| unknown.into_problem(entry.id))?;
         reject_duplicate(&entries[..index], entry)?;
-        options.push((entry.key.clone(), option_value(&entry.value, option.kind, cluster)?));
+        options.push((entry.key.clone(), read_option(&entry.value, option.kind, cluster)?));
     }
     Ok(options)
 }
 
-fn option_value(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<OptionValue> {
+fn read_option(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<OptionValue> {
     Ok(match kind {
         OptionKind::Duration(_) => OptionValue::Duration(positive_duration(json)?),
         OptionKind::DurationRange(..) => {
@@ -183,20 +185,20 @@ fn option_value(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<Opt
         OptionKind::OneOf(words) => OptionValue::Word(one_of("word", words.to_vec())(json)?),
         OptionKind::Text(_) => OptionValue::Text(text(json)?.to_owned()),
         OptionKind::Voters => OptionValue::Nodes(distinct_nodes(json, cluster)?),
-        OptionKind::Node => OptionValue::Node(node(cluster)(json)?),
+        OptionKind::Node => OptionValue::Node(read_node(cluster)(json)?),
     })
 }
 
 /// Reads a list of nodes without duplicates.
 pub(super) fn distinct_nodes(json: &Json, cluster: &Cluster) -> Decoded<Vec<NodeId>> {
-    let nodes = some_of(node(cluster))(json)?;
+    let nodes = non_empty_list_of(read_node(cluster))(json)?;
     let mut sorted = nodes.clone();
     sorted.sort_unstable();
     match sorted.windows(2).find(|pair| pair[0] == pair[1]) {
         None => Ok(nodes),
         Some(pair) => {
             let problem = format!("the node `{}` appears twice", cluster.name(pair[0]));
-            Err(Problem::at(json, problem).cure("keep one of them"))
+            Err(Problem::at(json, problem).hint("keep one of them"))
         }
     }
 }
@@ -205,7 +207,7 @@ pub(super) fn distinct_nodes(json: &Json, cluster: &Cluster) -> Decoded<Vec<Node
 pub(super) fn read_pattern(system: &Description) -> impl Fn(&Json) -> Decoded<String> {
     |json| {
         let name = text(json)?;
-        pattern(system, name).map_err(|unknown| unknown.of(json.id))?;
+        check_pattern(system, name).map_err(|unknown| unknown.into_problem(json.id))?;
         Ok(name.to_owned())
     }
 }
@@ -213,68 +215,68 @@ pub(super) fn read_pattern(system: &Description) -> impl Fn(&Json) -> Decoded<St
 fn read_mark(system: &Description) -> impl Fn(&Json) -> Decoded<String> {
     |json| {
         let name = text(json)?;
-        mark(system, name).map_err(|unknown| unknown.of(json.id))?;
+        check_mark(system, name).map_err(|unknown| unknown.into_problem(json.id))?;
         Ok(name.to_owned())
     }
 }
 
-/// An unknown name, with a suggestion.
-struct Unknown {
+struct UnknownName {
     problem: String,
-    cure: String,
+    hint: String,
 }
 
-impl Unknown {
-    fn of(self, id: u32) -> Problem {
-        Problem::of(id, self.problem).cure(self.cure)
+impl UnknownName {
+    fn into_problem(self, id: u32) -> Problem {
+        Problem::at_id(id, self.problem).hint(self.hint)
     }
 
-    fn message(self) -> String {
-        if self.cure.is_empty() { self.problem } else { format!("{}; {}", self.problem, self.cure) }
+    fn into_message(self) -> String {
+        if self.hint.is_empty() { self.problem } else { format!("{}; {}", self.problem, self.hint) }
     }
 }
 
-fn option<'a>(system: &'a Description, name: &str) -> Result<&'a OptionSchema, Unknown> {
+fn find_option<'a>(system: &'a Description, name: &str) -> Result<&'a OptionSchema, UnknownName> {
     system.options.iter().find(|option| option.name == name).ok_or_else(|| {
-        let problem = format!("{} has no option `{}`", system.name, shortened(name));
+        let problem = format!("{} has no option `{}`", system.name, shorten(name));
         let names = system.options.iter().map(|option| option.name);
-        Unknown { problem, cure: suggest::cure(name, names) }
+        UnknownName { problem, hint: suggest::name_hint(name, names) }
     })
 }
 
-fn pattern(system: &Description, name: &str) -> Result<(), Unknown> {
+fn check_pattern(system: &Description, name: &str) -> Result<(), UnknownName> {
     let names = system.ablations.iter().map(|ablation| ablation.name);
     if names.clone().any(|known| known == name) {
         return Ok(());
     }
     let known = names.map(|name| KnownName { name, synonyms: synonyms(name) });
-    let problem = format!("{} has no pattern `{}` to switch off", system.name, shortened(name));
-    Err(Unknown { problem, cure: suggest::cure(name, known) })
+    let problem = format!("{} has no pattern `{}` to switch off", system.name, shorten(name));
+    Err(UnknownName { problem, hint: suggest::name_hint(name, known) })
 }
 
 /// Accepts the marks that the system lists, or any text in the form of a mark if it lists none.
-fn mark(system: &Description, name: &str) -> Result<(), Unknown> {
+fn check_mark(system: &Description, name: &str) -> Result<(), UnknownName> {
     if system.marks.is_empty() && is_mark(name) || system.reachable().any(|known| known == name) {
         return Ok(());
     }
-    let problem = format!("{} has no coverage mark `{}`", system.name, shortened(name));
-    let cure = if system.marks.is_empty() {
+    let problem = format!("{} has no coverage mark `{}`", system.name, shorten(name));
+    let hint = if system.marks.is_empty() {
         "write two words, such as \"log.truncated\"".into()
     } else {
-        suggest::cure(name, system.reachable())
+        suggest::name_hint(name, system.reachable())
     };
-    Err(Unknown { problem, cure })
+    Err(UnknownName { problem, hint })
 }
 
 /// Whether a text has the form of a mark: two or more parts of lower-case letters, digits and dashes, joined by dots.
 fn is_mark(text: &str) -> bool {
-    let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-    let part =
-        |part: &str| part.starts_with(|c: char| c.is_ascii_lowercase()) && part.bytes().all(plain);
-    text.contains('.') && text.split('.').all(part)
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    let is_part = |part: &str| {
+        part.starts_with(|c: char| c.is_ascii_lowercase()) && part.bytes().all(is_allowed)
+    };
+    text.contains('.') && text.split('.').all(is_part)
 }
 
-fn value_of(value: &OptionValue, cluster: &Cluster) -> Value {
+fn write_option(value: &OptionValue, cluster: &Cluster) -> Value {
     match value {
         OptionValue::Duration(span) => json!(duration_text(*span)),
         OptionValue::DurationRange(low, high) => {
@@ -292,5 +294,5 @@ fn value_of(value: &OptionValue, cluster: &Cluster) -> Value {
 /// The default of an option as in a file; `None` for nodes.
 #[must_use]
 pub fn default_value(kind: OptionKind) -> Option<Value> {
-    kind.default_value().map(|value| value_of(&value, &Cluster::default()))
+    kind.default_value().map(|value| write_option(&value, &Cluster::default()))
 }

@@ -3,17 +3,17 @@
 use serde_json::{Value, json};
 
 use crate::kernel::ids::NodeId;
+use crate::scenario::codec::Codec;
 use crate::scenario::entries::{Variant, variant};
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::forms::ValueForm;
-use crate::scenario::json::{Json, JsonContent, shortened};
+use crate::scenario::json::{Json, JsonContent, shorten};
 use crate::scenario::schema::{self, reference};
 use crate::scenario::suggest::{self, KnownName};
-use crate::scenario::values::{some_of, text};
+use crate::scenario::values::non_empty_list_of;
 use crate::world::cluster::Cluster;
 use crate::world::fault::Target;
 
-/// Targets with a fixed name, which no node or region can have, and other words that people use for them.
+/// The reserved target names, each with its target and its synonyms.
 pub const ROLES: [(&str, Target, &[&str]); 8] = [
     ("all", Target::All, &["everybody", "every", "cluster"]),
     ("any", Target::Any, &["one", "random", "random-node"]),
@@ -25,7 +25,7 @@ pub const ROLES: [(&str, Target, &[&str]); 8] = [
     ("there", Target::TriggerNode, &["here"]),
 ];
 
-pub const AIM: Variant = Variant::new(
+const LONG_FORM: Variant = Variant::new(
     "target",
     || reference("target"),
     "a node, a region, a list of them, or a role",
@@ -34,28 +34,28 @@ pub const AIM: Variant = Variant::new(
 
 pub const ONE_OF: Variant = Variant::new(
     "any",
-    || schema::some(&reference("target")),
+    || schema::non_empty_list(&reference("target")),
     "a list of targets",
     "One node of these, drawn when the fault begins.",
 );
 
-pub const TARGET: ValueForm<Target> =
-    ValueForm::new(|| reference("target"), |json, context| read(context.cluster())(json), value);
+pub const TARGET: Codec<Target> =
+    Codec::new(|| reference("target"), |json, context| read(context.cluster())(json), write);
 
-/// A target in its short or long form.
-pub const AIMED: ValueForm<Target> = ValueForm::new(
-    || schema::any_of([reference("target"), schema::variant(AIM)]),
-    |json, context| aim(context.cluster())(json),
-    value,
+/// The target of a fault, which may also be written as `{"target": ...}`.
+pub const FAULT_TARGET: Codec<Target> = Codec::new(
+    || schema::any_of([reference("target"), schema::variant(LONG_FORM)]),
+    |json, context| read_short_or_long(context.cluster())(json),
+    write,
 );
 
 /// The name of a region, read as its index.
-pub const REGION: ValueForm<usize> = ValueForm::new(
+pub const REGION: Codec<usize> = Codec::new(
     || reference("name"),
     |json, context| {
-        let name = text(json).map_err(|_| Problem::expected(json, "the name of a region"))?;
+        let name = json.as_str().ok_or_else(|| Problem::expected(json, "the name of a region"))?;
         let (cluster, names) = (context.cluster(), region_names(context.cluster()));
-        cluster.region(name).ok_or_else(|| unknown(json, "region", name, names))
+        cluster.region(name).ok_or_else(|| unknown_name(json, "region", name, names))
     },
     |region, cluster| region_value(*region, cluster),
 );
@@ -63,38 +63,38 @@ pub const REGION: ValueForm<usize> = ValueForm::new(
 /// Reads a target: a node, a region, a role, or a list of targets.
 pub fn read(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
     move |json| match &json.content {
-        JsonContent::Text(name) => named(json, name, cluster),
-        JsonContent::List(_) => some_of(read(cluster))(json).map(Target::List),
+        JsonContent::Text(name) => read_name(json, name, cluster),
+        JsonContent::List(_) => non_empty_list_of(read(cluster))(json).map(Target::List),
         JsonContent::Object(_) => {
             let (_, targets) = variant(json, "the target", &[ONE_OF])?;
-            some_of(read(cluster))(targets).map(Target::OneOf)
+            non_empty_list_of(read(cluster))(targets).map(Target::OneOf)
         }
         _ => {
             let problem = Problem::expected(json, "a node, a region, a role or a list of them");
             let first = node_names(cluster).next().unwrap_or_default();
-            Err(problem.cure(format!("write a name, such as \"{first}\" or \"leader\"")))
+            Err(problem.hint(format!("write a name, such as \"{first}\" or \"leader\"")))
         }
     }
 }
 
-fn aim(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
+fn read_short_or_long(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
     move |json| match &json.content {
-        JsonContent::Object(_) => match variant(json, "the target", &[AIM, ONE_OF])? {
-            (key, target) if key == AIM.key => read(cluster)(target),
+        JsonContent::Object(_) => match variant(json, "the target", &[LONG_FORM, ONE_OF])? {
+            (key, target) if key == LONG_FORM.key => read(cluster)(target),
             _ => read(cluster)(json),
         },
         _ => read(cluster)(json),
     }
 }
 
-pub fn node(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<NodeId> {
+pub fn read_node(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<NodeId> {
     move |json| {
-        let name = text(json).map_err(|_| Problem::expected(json, "the name of a node"))?;
-        cluster.node(name).ok_or_else(|| unknown(json, "node", name, node_names(cluster)))
+        let name = json.as_str().ok_or_else(|| Problem::expected(json, "the name of a node"))?;
+        cluster.node(name).ok_or_else(|| unknown_name(json, "node", name, node_names(cluster)))
     }
 }
 
-fn named(json: &Json, name: &str, cluster: &Cluster) -> Decoded<Target> {
+fn read_name(json: &Json, name: &str, cluster: &Cluster) -> Decoded<Target> {
     if let Some((_, role, _)) = ROLES.iter().find(|(role, ..)| *role == name) {
         return Ok(role.clone());
     }
@@ -105,18 +105,18 @@ fn named(json: &Json, name: &str, cluster: &Cluster) -> Decoded<Target> {
         let roles = ROLES.iter().map(|(name, _, synonyms)| KnownName { name, synonyms });
         let names = node_names(cluster).chain(region_names(cluster)).map(KnownName::from);
         let known = names.chain(roles);
-        unknown(json, "node or region", name, known)
+        unknown_name(json, "node or region", name, known)
     })
 }
 
-fn unknown<'a, K: Into<KnownName<'a>>>(
+fn unknown_name<'a, K: Into<KnownName<'a>>>(
     json: &Json,
-    what: &str,
+    kind: &str,
     name: &str,
     known: impl Iterator<Item = K>,
 ) -> Problem {
-    let problem = format!("there is no {what} `{}` in the cluster", shortened(name));
-    Problem::at(json, problem).cure(suggest::cure(name, known))
+    let problem = format!("there is no {kind} `{}` in the cluster", shorten(name));
+    Problem::at(json, problem).hint(suggest::name_hint(name, known))
 }
 
 fn node_names(cluster: &Cluster) -> impl Iterator<Item = &str> {
@@ -138,12 +138,12 @@ pub fn region_value(region_index: usize, cluster: &Cluster) -> Value {
     region.map_or_else(|| json!(format!("region#{region_index}")), |region| json!(region.name))
 }
 
-pub fn value(target: &Target, cluster: &Cluster) -> Value {
+pub fn write(target: &Target, cluster: &Cluster) -> Value {
     match target {
         Target::Node(node) => node_value(*node, cluster),
         Target::Region(region) => region_value(*region, cluster),
-        Target::List(targets) => targets.iter().map(|target| value(target, cluster)).collect(),
-        Target::OneOf(targets) => json!({ "any": value(&Target::List(targets.clone()), cluster) }),
+        Target::List(targets) => targets.iter().map(|target| write(target, cluster)).collect(),
+        Target::OneOf(targets) => json!({ "any": write(&Target::List(targets.clone()), cluster) }),
         role => {
             let known = ROLES.iter().find(|(_, known, _)| known == role);
             json!(known.expect("every other target is a role").0)
@@ -152,7 +152,7 @@ pub fn value(target: &Target, cluster: &Cluster) -> Value {
 }
 
 /// A node that is in both targets, if that is known before the run.
-pub fn shared(first: &Target, second: &Target, cluster: &Cluster) -> Option<NodeId> {
+pub fn common_node(first: &Target, second: &Target, cluster: &Cluster) -> Option<NodeId> {
     let (first, second) = (first.nodes(cluster)?, second.nodes(cluster)?);
     first.into_iter().find(|node| second.contains(node))
 }

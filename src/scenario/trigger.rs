@@ -2,18 +2,18 @@
 
 use serde_json::json;
 
+use crate::scenario::codec::Codec;
 use crate::scenario::entries::{Variant, variant};
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::forms::ValueForm;
 use crate::scenario::json::{Json, JsonContent};
-use crate::scenario::named::{Named, name, named, names};
+use crate::scenario::named::{Named, names, read_named, write_named};
 use crate::scenario::schema;
 use crate::scenario::values::count;
 use crate::world::fault::{Fault, Trigger};
 
-/// Triggers without further values.
+/// The triggers without parameters.
 impl Named for Trigger {
-    const WHAT: &'static str = "trigger";
+    const TYPE_NAME: &'static str = "trigger";
     const NAMES: &'static [(&'static str, Self)] = &[
         ("commit", Self::Commit),
         ("election", Self::Election),
@@ -29,12 +29,12 @@ const DISK_OPERATION: Variant = Variant::new(
     "The k-th disk operation from `at` on, on the nodes that can be the target.",
 );
 
-pub const TRIGGER: ValueForm<Trigger> = ValueForm::new(
+pub const TRIGGER: Codec<Trigger> = Codec::new(
     || schema::any_of([schema::one_of(&names::<Trigger>()), schema::variant(DISK_OPERATION)]),
     |json, _| read(json),
     |trigger, _| match trigger {
         Trigger::DiskOperation(nth) => json!({ "disk-operation": nth }),
-        other => name(other),
+        other => write_named(other),
     },
 );
 
@@ -43,7 +43,7 @@ fn read(json: &Json) -> Decoded<Trigger> {
         let (_, nth) = variant(json, "the trigger", &[DISK_OPERATION])?;
         return count(1..=u64::MAX)(nth).map(Trigger::DiskOperation);
     }
-    named(json)
+    read_named(json)
 }
 
 /// Rejects the target `there` without a trigger, and a trigger for a fault that cannot wait.
@@ -51,12 +51,12 @@ pub fn check(json: &Json, fault: &Fault, trigger: Option<Trigger>) -> Decoded<()
     if trigger.is_none() && fault.targets().iter().any(|target| target.is_trigger_node()) {
         let problem =
             "`there` is the node at which a trigger happened, but the fault has no trigger";
-        let cure = "add one, such as \"upon\": \"commit\", or name another target";
-        return Err(Problem::at(json, problem).cure(cure));
+        let hint = "add one, such as \"upon\": \"commit\", or name another target";
+        return Err(Problem::at(json, problem).hint(hint));
     }
     if trigger.is_some() && matches!(fault, Fault::Swizzle { .. }) {
         let problem = "a swizzle is many faults at different times and cannot wait for a trigger";
-        return Err(Problem::at(json, problem).cure("leave `upon` out"));
+        return Err(Problem::at(json, problem).hint("leave `upon` out"));
     }
     Ok(())
 }

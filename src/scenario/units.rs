@@ -2,7 +2,7 @@
 //!
 //! Decimal numbers are read into integers digit by digit, so a run uses exactly the value in the file, on every platform.
 
-/// A unit, its size, and other words that people use for it.
+/// A unit's symbol, its size in nanoseconds or bytes, and its synonyms.
 pub type Unit = (&'static str, u64, &'static [&'static str]);
 
 pub const TIME_UNITS: [Unit; 8] = [
@@ -32,43 +32,43 @@ pub fn split_unit(text: &str) -> (&str, &str) {
     (&text[..end], text[end..].trim_start())
 }
 
-pub fn with_unit(number: &str, unit: &str, units: &[Unit]) -> Option<u64> {
+pub fn parse_with_unit(number: &str, unit: &str, units: &[Unit]) -> Option<u64> {
     let (_, size, _) = units.iter().find(|(name, ..)| *name == unit)?;
-    decimal(number, *size)
+    parse_decimal(number, *size)
 }
 
-/// The number that an invalid text means: it has a decimal comma, units that are spelt out, or several, as in `1m30s`.
-pub fn meant(text: &str, units: &[Unit]) -> Option<u64> {
+/// Guesses the value of an invalid text, for a hint. Accepts a decimal comma, synonyms of units, and sums such as `1m30s`.
+pub fn guess_value(text: &str, units: &[Unit]) -> Option<u64> {
     let text = text.trim().to_lowercase().replace(',', ".");
     let (mut rest, mut sum) = (&*text, 0_u64);
     while !rest.is_empty() {
         let (number, after) = split_unit(rest);
         let end = after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len());
         let (word, next) = after.split_at(end);
-        let is_it =
+        let is_unit =
             |(name, _, synonyms): &&Unit| name.to_lowercase() == word || synonyms.contains(&word);
-        let (_, size, _) = units.iter().find(is_it)?;
-        sum = sum.checked_add(decimal(number, *size)?)?;
+        let (_, size, _) = units.iter().find(is_unit)?;
+        sum = sum.checked_add(parse_decimal(number, *size)?)?;
         rest = next.trim_start();
     }
     (!text.is_empty()).then_some(sum)
 }
 
 /// Multiplies a decimal number by `scale`. `None` if the result is not a whole number.
-pub fn decimal(text: &str, scale: u64) -> Option<u64> {
+pub fn parse_decimal(text: &str, scale: u64) -> Option<u64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    if !digits(whole) || !digits(fraction) {
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_digits(whole) || !is_digits(fraction) {
         return None;
     }
     let fraction = fraction.trim_end_matches('0');
     // Fifteen decimals of the largest scale still fit 128 bits.
     let divisor = 10_u128.pow(u32::try_from(fraction.len()).ok().filter(|&length| length <= 15)?);
-    let part = if fraction.is_empty() { 0 } else { fraction.parse::<u128>().ok()? };
-    let part = part * u128::from(scale);
+    let numerator = if fraction.is_empty() { 0 } else { fraction.parse::<u128>().ok()? };
+    let numerator = numerator * u128::from(scale);
     let whole = u128::from(whole.parse::<u64>().ok()?) * u128::from(scale);
-    let exact = part.is_multiple_of(divisor);
-    u64::try_from(whole + part / divisor).ok().filter(|_| exact)
+    let is_exact = numerator.is_multiple_of(divisor);
+    u64::try_from(whole + numerator / divisor).ok().filter(|_| is_exact)
 }
 
 #[cfg(test)]
@@ -83,11 +83,11 @@ mod tests {
             ("1 min 30 sec", 90_000_000_000),
             ("2,5S", 2_500_000_000),
         ] {
-            assert_eq!(meant(text, &TIME_UNITS), Some(nanos), "{text}");
+            assert_eq!(guess_value(text, &TIME_UNITS), Some(nanos), "{text}");
         }
-        assert_eq!(meant("64kb", &SIZE_UNITS), Some(64_000));
+        assert_eq!(guess_value("64kb", &SIZE_UNITS), Some(64_000));
         for text in ["", "5", "s", "1d", "soon", "1s s"] {
-            assert_eq!(meant(text, &TIME_UNITS), None, "{text}");
+            assert_eq!(guess_value(text, &TIME_UNITS), None, "{text}");
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
+use std::str::FromStr;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -9,20 +10,19 @@ use serde_json::{Value, json};
 use crate::kernel::random::Probability;
 use crate::kernel::time::nanos;
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent};
+use crate::scenario::json::{Json, JsonContent, shorten};
 use crate::scenario::suggest::{self, KnownName};
-use crate::scenario::units::{SIZE_UNITS, TIME_UNITS, decimal, meant, split_unit, with_unit};
+use crate::scenario::units::{
+    SIZE_UNITS, TIME_UNITS, guess_value, parse_decimal, parse_with_unit, split_unit,
+};
 
 /// The maximal duration in a scenario. A distribution may draw longer ones: see `TAIL_MAX`.
 pub const DURATION_MAX: Duration = Duration::from_secs(1_000 * 3_600);
 
-const DURATION: &str = "a time span with a unit, such as \"150ms\" or \"2.5s\"";
+const EXPECTED_DURATION: &str = "a time span with a unit, such as \"150ms\" or \"2.5s\"";
 
 pub fn text(json: &Json) -> Decoded<&str> {
-    match &json.content {
-        JsonContent::Text(text) => Ok(text),
-        _ => Err(Problem::expected(json, "a text")),
-    }
+    json.as_str().ok_or_else(|| Problem::expected(json, "a text"))
 }
 
 pub fn flag(json: &Json) -> Decoded<bool> {
@@ -33,33 +33,29 @@ pub fn flag(json: &Json) -> Decoded<bool> {
 }
 
 pub fn one_of<'a, K: Into<KnownName<'static>>>(
-    what: &'static str,
+    kind: &'static str,
     known: Vec<K>,
 ) -> impl Fn(&'a Json) -> Decoded<&'static str> {
     let known: Vec<KnownName<'static>> = known.into_iter().map(Into::into).collect();
     move |json| {
-        let name =
-            text(json).map_err(|_| Problem::expected(json, format!("the name of a {what}")))?;
+        let name = json
+            .as_str()
+            .ok_or_else(|| Problem::expected(json, format!("the name of a {kind}")))?;
         known.iter().map(|known| known.name).find(|known| *known == name).ok_or_else(|| {
-            let problem = format!("unknown {what} \"{}\"", crate::scenario::json::shortened(name));
-            Problem::at(json, problem).cure(suggest::cure(name, known.iter().copied()))
+            let problem = format!("unknown {kind} \"{}\"", shorten(name));
+            Problem::at(json, problem).hint(suggest::name_hint(name, known.iter().copied()))
         })
     }
 }
 
 pub fn count(range: RangeInclusive<u64>) -> impl Fn(&Json) -> Decoded<u64> {
     move |json| {
-        let (low, high) = (range.start(), range.end());
-        let what = match (*low, *high) {
+        let expected = match (*range.start(), *range.end()) {
             (0, u64::MAX) => "a whole number".to_owned(),
             (low, u64::MAX) => format!("a whole number of at least {low}"),
             (low, high) => format!("a whole number from {low} to {high}"),
         };
-        let JsonContent::Number(number) = &json.content else {
-            return Err(expected_number(json, what));
-        };
-        let number = number.parse().ok().filter(|number| range.contains(number));
-        number.ok_or_else(|| Problem::expected(json, what))
+        number_in(json, &range, &expected)
     }
 }
 
@@ -73,46 +69,48 @@ pub fn count32(range: RangeInclusive<u32>) -> impl Fn(&Json) -> Decoded<u32> {
 
 pub fn integer(range: RangeInclusive<i64>) -> impl Fn(&Json) -> Decoded<i64> {
     move |json| {
-        let what = format!("a whole number from {} to {}", range.start(), range.end());
-        let JsonContent::Number(number) = &json.content else {
-            return Err(expected_number(json, what));
-        };
-        let number = number.parse().ok().filter(|number| range.contains(number));
-        number.ok_or_else(|| Problem::expected(json, what))
+        let expected = format!("a whole number from {} to {}", range.start(), range.end());
+        number_in(json, &range, &expected)
     }
 }
 
-/// The error for a value that is not the number that it should be. Mostly it only has quotes around it.
-pub fn expected_number(json: &Json, what: impl Display) -> Problem {
-    let problem = Problem::expected(json, what);
-    match &json.content {
-        JsonContent::Text(text) if text.parse::<f64>().is_ok() => {
-            problem.cure(format!("write {text} without quotes"))
-        }
-        _ => problem,
+fn number_in<T: FromStr + PartialOrd>(
+    json: &Json,
+    range: &RangeInclusive<T>,
+    expected: &str,
+) -> Decoded<T> {
+    let number = json.as_number().and_then(|text| text.parse().ok());
+    number.filter(|number| range.contains(number)).ok_or_else(|| expected_number(json, expected))
+}
+
+/// The error for an invalid number, with a hint if it is a number in quotes.
+pub fn expected_number(json: &Json, expected: impl Display) -> Problem {
+    let problem = Problem::expected(json, expected);
+    match json.as_str().filter(|text| text.parse::<f64>().is_ok()) {
+        Some(text) => problem.hint(format!("write {text} without quotes")),
+        None => problem,
     }
 }
 
 /// Reads a number with at most three decimals, in thousandths.
 pub fn thousandths(range: RangeInclusive<u32>) -> impl Fn(&Json) -> Decoded<u32> {
     move |json| {
-        let number = match &json.content {
-            JsonContent::Number(text) => decimal(text, 1_000).and_then(|n| u32::try_from(n).ok()),
-            _ => None,
-        };
+        let number = json.as_number().and_then(|text| parse_decimal(text, 1_000));
+        let number = number.and_then(|number| u32::try_from(number).ok());
         number.filter(|number| range.contains(number)).ok_or_else(|| {
-            let (low, high) = (decimal_text(*range.start()), decimal_text(*range.end()));
-            let what = format!("a number from {low} to {high} with at most three decimals");
-            expected_number(json, what)
+            let (low, high) =
+                (f64::from(*range.start()) / 1_000.0, f64::from(*range.end()) / 1_000.0);
+            let expected = format!("a number from {low} to {high} with at most three decimals");
+            expected_number(json, expected)
         })
     }
 }
 
-/// Reads a duration with a unit, such as `10m`, that is not part of a scenario. `None` if it is invalid or too long.
+/// Parses a duration such as `10m` outside a scenario, for example on the command line. `None` if it is invalid or too long.
 #[must_use]
-pub fn span_of(text: &str) -> Option<Duration> {
+pub fn parse_duration(text: &str) -> Option<Duration> {
     let (number, unit) = split_unit(text);
-    let span = with_unit(number, unit, &TIME_UNITS).map(Duration::from_nanos);
+    let span = parse_with_unit(number, unit, &TIME_UNITS).map(Duration::from_nanos);
     span.filter(|span| *span <= DURATION_MAX)
 }
 
@@ -128,57 +126,55 @@ pub fn duration_within(low: Duration, high: Duration) -> impl Fn(&Json) -> Decod
     move |json| {
         let written = match &json.content {
             JsonContent::Text(text) => text,
-            JsonContent::Number(number) => return Err(without_unit(json, number)),
-            _ => return Err(Problem::expected(json, DURATION)),
+            JsonContent::Number(number) => return Err(missing_unit(json, number)),
+            _ => return Err(Problem::expected(json, EXPECTED_DURATION)),
         };
         if written.trim_start().starts_with('-') {
-            let problem = format!("a time span cannot be negative here: {}", json.described());
+            let problem = format!("a time span cannot be negative here: {}", json.describe());
             return Err(Problem::at(json, problem));
         }
         let (number, unit) = split_unit(written);
-        if unit.is_empty() && decimal(number, 1).is_some() {
-            return Err(without_unit(json, number));
+        if unit.is_empty() && parse_decimal(number, 1).is_some() {
+            return Err(missing_unit(json, number));
         }
-        let span = with_unit(number, unit, &TIME_UNITS).map(Duration::from_nanos);
+        let span = parse_with_unit(number, unit, &TIME_UNITS).map(Duration::from_nanos);
         let span = span.ok_or_else(|| {
-            let meant = meant(written, &TIME_UNITS).map(Duration::from_nanos);
-            let cure = meant.map(|span| format!("write \"{}\"", duration_text(span)));
-            Problem::expected(json, DURATION).cure(cure.unwrap_or_else(|| unit_cure(unit)))
+            let guess = guess_value(written, &TIME_UNITS).map(Duration::from_nanos);
+            let hint = guess.map(|span| format!("write \"{}\"", duration_text(span)));
+            Problem::expected(json, EXPECTED_DURATION).hint(hint.unwrap_or_else(|| unit_hint(unit)))
         })?;
         if span < low {
             return Err(Problem::at(json, "a time span of zero is not allowed here"));
         }
         if span > high {
             let problem = format!("{written} is too long");
-            let cure = format!("the limit here is {}", duration_text(high));
-            return Err(Problem::at(json, problem).cure(cure));
+            let hint = format!("the limit here is {}", duration_text(high));
+            return Err(Problem::at(json, problem).hint(hint));
         }
         Ok(span)
     }
 }
 
-fn unit_cure(unit: &str) -> String {
+fn unit_hint(unit: &str) -> String {
     let known = TIME_UNITS.iter().map(|(name, ..)| *name);
-    if known.clone().any(|name| name == unit) { String::new() } else { suggest::cure(unit, known) }
+    let is_valid = known.clone().any(|name| name == unit);
+    if is_valid { String::new() } else { suggest::name_hint(unit, known) }
 }
 
-fn without_unit(json: &Json, number: &str) -> Problem {
+fn missing_unit(json: &Json, number: &str) -> Problem {
     let number = number.trim();
-    let problem = format!("a time span needs a unit, found {}", json.described());
-    Problem::at(json, problem).cure(format!("write \"{number}ms\" or \"{number}s\""))
+    let problem = format!("a time span needs a unit, found {}", json.describe());
+    Problem::at(json, problem).hint(format!("write \"{number}ms\" or \"{number}s\""))
 }
 
 /// Reads a duration that may be negative, in nanoseconds.
 pub fn signed_duration(json: &Json) -> Decoded<i64> {
-    let JsonContent::Text(written) = &json.content else {
-        return duration(json).map(|span| nanos(span) as i64);
-    };
-    let Some(positive) = written.strip_prefix('-') else {
-        return duration(json).map(|span| nanos(span) as i64);
-    };
-    let content = JsonContent::Text(positive.to_owned());
-    let span = duration(&Json { id: json.id, origin: json.origin, content })?;
-    Ok(-(nanos(span) as i64))
+    if let Some(magnitude) = json.as_str().and_then(|text| text.strip_prefix('-')) {
+        let content = JsonContent::Text(magnitude.to_owned());
+        let span = duration(&Json { id: json.id, origin: json.origin, content })?;
+        return Ok(-(nanos(span) as i64));
+    }
+    duration(json).map(|span| nanos(span) as i64)
 }
 
 /// Reads a list of two values, the first not greater than the second.
@@ -188,16 +184,16 @@ pub fn range<T: PartialOrd + Copy>(
     move |json| {
         let JsonContent::List(items) = &json.content else {
             let problem = Problem::expected(json, "a list of two: the minimum and the maximum");
-            return Err(problem.cure(format!("write [{0}, {0}] for a fixed value", json.sketch())));
+            return Err(problem.hint(format!("write [{0}, {0}] for a fixed value", json.sketch())));
         };
         let [low, high] = items.as_slice() else {
             let problem = format!("expected two values, found {}", items.len());
-            return Err(Problem::at(json, problem).cure("write the minimum and the maximum"));
+            return Err(Problem::at(json, problem).hint("write the minimum and the maximum"));
         };
         let (low, high) = (decode(low)?, decode(high)?);
         if high < low {
             let problem = "the first value is greater than the second";
-            return Err(Problem::at(json, problem).cure("swap them"));
+            return Err(Problem::at(json, problem).hint("swap them"));
         }
         Ok((low, high))
     }
@@ -208,22 +204,21 @@ pub fn list_of<'a, T>(
 ) -> impl Fn(&'a Json) -> Decoded<Vec<T>> {
     move |json| {
         let JsonContent::List(items) = &json.content else {
-            let cure = format!("write [{}]", json.sketch());
-            return Err(Problem::expected(json, "a list").cure(cure));
+            let hint = format!("write [{}]", json.sketch());
+            return Err(Problem::expected(json, "a list").hint(hint));
         };
         items.iter().map(&decode).collect()
     }
 }
 
-/// Reads a list that is not empty.
-pub fn some_of<'a, T>(
+pub fn non_empty_list_of<'a, T>(
     decode: impl Fn(&'a Json) -> Decoded<T>,
 ) -> impl Fn(&'a Json) -> Decoded<Vec<T>> {
     let list = list_of(decode);
     move |json| {
         let items = list(json)?;
         if items.is_empty() {
-            Err(Problem::at(json, "the list is empty").cure("add an entry"))
+            Err(Problem::at(json, "the list is empty").hint("add an entry"))
         } else {
             Ok(items)
         }
@@ -231,17 +226,14 @@ pub fn some_of<'a, T>(
 }
 
 pub fn probability(json: &Json) -> Decoded<Probability> {
-    let number = match &json.content {
-        JsonContent::Number(text) => text.parse().ok().and_then(Probability::from_f64),
-        _ => None,
-    };
+    let number = json.as_number().and_then(|text| Probability::from_f64(text.parse().ok()?));
     number.ok_or_else(|| {
-        let cure = match &json.content {
+        let hint = match &json.content {
             JsonContent::Text(text) if text.ends_with('%') => "write one percent as 0.01",
             JsonContent::Number(number) if !number.starts_with('-') => "write one percent as 0.01",
             _ => "",
         };
-        Problem::expected(json, "a probability from 0 to 1").cure(cure)
+        Problem::expected(json, "a probability from 0 to 1").hint(hint)
     })
 }
 
@@ -250,20 +242,16 @@ pub fn size(json: &Json) -> Decoded<u64> {
         JsonContent::Number(number) => number.parse().ok(),
         JsonContent::Text(text) => {
             let (number, unit) = split_unit(text);
-            with_unit(number, unit, &SIZE_UNITS)
+            parse_with_unit(number, unit, &SIZE_UNITS)
         }
         _ => None,
     };
     // Other tools cannot represent JSON numbers above 2^53, and no disk here is that large.
     size.filter(|&size| size <= 1 << 53).ok_or_else(|| {
-        let meant = if let JsonContent::Text(text) = &json.content {
-            meant(text, &SIZE_UNITS)
-        } else {
-            None
-        };
-        let cure = meant.map(|size| format!("write {}", size_value(size)));
+        let guess = json.as_str().and_then(|text| guess_value(text, &SIZE_UNITS));
+        let hint = guess.map(|size| format!("write {}", size_value(size)));
         Problem::expected(json, "a size in bytes, such as 4096 or \"4KiB\"")
-            .cure(cure.unwrap_or_default())
+            .hint(hint.unwrap_or_default())
     })
 }
 
@@ -311,18 +299,13 @@ pub fn probability_value(probability: Probability) -> Value {
     if short.fract() == 0.0 { json!(short as u64) } else { json!(short) }
 }
 
-/// Writes a number that is given in thousandths.
-fn decimal_text(thousandths: u32) -> String {
-    format!("{}", f64::from(thousandths) / 1_000.0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::json::Ids;
+    use crate::scenario::json::IdAllocator;
 
     fn parse(text: &str) -> Json {
-        Json::parse(text, &mut Ids::default()).expect("it is JSON")
+        Json::parse(text, &mut IdAllocator::default()).expect("it is JSON")
     }
 
     #[test]

@@ -6,13 +6,13 @@ use serde_json::{Value, json};
 
 use crate::client::workload::{ClientGroup, Routing, Workload};
 use crate::history::functions;
+use crate::scenario::codec::{
+    Codec, FLAG, NUMBER, POSITIVE_DURATION, number, number32, objects, word,
+};
 use crate::scenario::distribution::DISTRIBUTION;
 use crate::scenario::entries::{entries, reject_duplicate};
 use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::forms::{
-    FLAG, NUMBER, POSITIVE_DURATION, ValueForm, number, number32, objects, word,
-};
-use crate::scenario::json::{Json, JsonContent, JsonEntry, shortened};
+use crate::scenario::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::scenario::keys::{Keys, Object};
 use crate::scenario::named::Named;
 use crate::scenario::schema::{self, reference};
@@ -23,7 +23,7 @@ use crate::scenario::target::REGION;
 use crate::scenario::values::{count32, integer, range};
 use crate::system::Description;
 
-/// The functions that clients can call, with their effects, and with other words that people use for them.
+/// The functions that clients can call, each with its description and its synonyms.
 pub const FUNCTIONS: [(&str, &str, &[&str]); 8] = [
     (functions::READ, "Returns the value of a key, linearizable.", &["get"]),
     (
@@ -48,12 +48,11 @@ pub const FUNCTIONS: [(&str, &str, &[&str]); 8] = [
 ];
 
 impl Named for Routing {
-    const WHAT: &'static str = "routing";
+    const TYPE_NAME: &'static str = "routing";
     const NAMES: &'static [(&'static str, Self)] =
         &[("leader", Self::Leader), ("reads-near", Self::ReadsNear), ("roaming", Self::Roaming)];
 }
 
-/// The maximal weight of a function.
 pub(super) const WEIGHT_MAX: u32 = 1_000_000;
 
 impl Object for Workload {
@@ -63,41 +62,41 @@ impl Object for Workload {
 
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the workload", "What the clients do. Default: no clients.");
-        keys.key("clients", "the clients, in groups").given(&mut self.clients, GROUPS);
-        keys.learn(|context| context.clients.set(clients_of(&self.clients)));
+        keys.key("clients", "the clients, in groups").defaulted(&mut self.clients, GROUPS);
+        keys.publish(|context| context.client_count.set(count_clients(&self.clients)));
         keys.key("operations", "the functions they call, with weights; default: write 1, read 1")
-            .also(&["ops", "functions", "mix"])
-            .given(&mut self.operations, OPERATIONS);
+            .synonyms(&["ops", "functions", "mix"])
+            .defaulted(&mut self.operations, OPERATIONS);
         keys.key(
             "arguments",
             "for the system's own functions: the minimal and the maximal argument",
         )
-        .sparse(&mut self.arguments, ARGUMENTS);
+        .omit_default(&mut self.arguments, ARGUMENTS);
         keys.key("keys", "how many keys there are; default 8")
-            .given(&mut self.keys, number::<1, { 1 << 32 }>());
+            .defaulted(&mut self.keys, number::<1, { 1 << 32 }>());
         keys.key(
             "think",
             "the wait from an answer to the next operation; default exponential 20ms",
         )
-        .given(&mut self.think, DISTRIBUTION);
+        .defaulted(&mut self.think, DISTRIBUTION);
         keys.key(
             "timeout",
             "when the outcome of an operation without an answer is unknown; default 1s",
         )
-        .given(&mut self.timeout, POSITIVE_DURATION);
+        .defaulted(&mut self.timeout, POSITIVE_DURATION);
         keys.key(
             "retry",
             "when a request without an answer is sent to another node; default 300ms",
         )
-        .given(&mut self.retry, POSITIVE_DURATION);
+        .defaulted(&mut self.retry, POSITIVE_DURATION);
         keys.key("backoff", "the wait after a refusal; default 25ms")
-            .given(&mut self.backoff, POSITIVE_DURATION);
+            .defaulted(&mut self.backoff, POSITIVE_DURATION);
         keys.key("once", "whether clients never repeat an update whose outcome is unknown")
-            .sparse(&mut self.once, FLAG);
+            .omit_default(&mut self.once, FLAG);
         keys.key("limit", "how many operations each client invokes at most; no limit if left out")
             .optional(&mut self.limit, NUMBER);
         keys.key("routing", "where operations go: `leader` (default), `reads-near` or `roaming`")
-            .given(&mut self.routing, word());
+            .defaulted(&mut self.routing, word());
         keys.key("script", "a list of all operations, instead of random ones")
             .optional(&mut self.script, SCRIPT);
     }
@@ -111,19 +110,19 @@ impl Object for ClientGroup {
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the group of clients", "Clients with the same properties.");
         keys.key("count", "how many; default 1")
-            .also(&["number", "clients", "concurrency"])
-            .given(&mut self.count, number32::<1, 10_000>());
+            .synonyms(&["number", "clients", "concurrency"])
+            .defaulted(&mut self.count, number32::<1, 10_000>());
         keys.key("near", "the region they are in; none if left out")
             .optional(&mut self.near, REGION);
         keys.key("operations", "their own functions instead of the workload's")
-            .sparse(&mut self.operations, OPERATIONS);
+            .omit_default(&mut self.operations, OPERATIONS);
         keys.key("routing", "their own routing instead of the workload's")
             .optional(&mut self.routing, word());
     }
 }
 
 /// Groups of clients. The error for a plain number shows the right syntax.
-const GROUPS: ValueForm<Vec<ClientGroup>> = ValueForm {
+const GROUPS: Codec<Vec<ClientGroup>> = Codec {
     read: |json, context| match json.content {
         JsonContent::List(_) => (objects().read)(json, context),
         _ => Err(Problem::expected(json, "a list of groups, such as [{ \"count\": 4 }]")),
@@ -131,9 +130,9 @@ const GROUPS: ValueForm<Vec<ClientGroup>> = ValueForm {
     ..objects()
 };
 
-const OPERATIONS: ValueForm<Vec<(String, u32)>> = ValueForm::new(
+const OPERATIONS: Codec<Vec<(String, u32)>> = Codec::new(
     || reference("operations"),
-    |json, context| operations(json, context.functions.get()),
+    |json, context| read_operations(json, context.functions.get()),
     |operations, _| {
         let entries = operations.iter().map(|(name, weight)| (name.clone(), json!(weight)));
         Value::Object(entries.collect())
@@ -141,7 +140,7 @@ const OPERATIONS: ValueForm<Vec<(String, u32)>> = ValueForm::new(
 );
 
 /// Functions with the ranges of their arguments.
-const ARGUMENTS: ValueForm<Vec<(String, (i64, i64))>> = ValueForm::new(
+const ARGUMENTS: Codec<Vec<(String, (i64, i64))>> = Codec::new(
     || schema::map(None, &schema::pair(&json!({ "type": "integer" }))),
     |json, context| {
         let entries = entries(json, "functions with their arguments")?;
@@ -150,8 +149,8 @@ const ARGUMENTS: ValueForm<Vec<(String, (i64, i64))>> = ValueForm::new(
             reject_duplicate(&entries[..index], entry)?;
             if functions::is_about_a_key(&function) {
                 let problem = format!("the arguments of `{function}` cannot be set");
-                let cure = "name a function of your system";
-                return Err(Problem::of(entry.id, problem).cure(cure));
+                let hint = "name a function of your system";
+                return Err(Problem::at_id(entry.id, problem).hint(hint));
             }
             Ok((function.into_owned(), range(integer(i64::MIN..=i64::MAX))(&entry.value)?))
         };
@@ -168,57 +167,57 @@ pub(super) fn function_names() -> Vec<&'static str> {
     FUNCTIONS.iter().map(|(name, ..)| *name).collect()
 }
 
-/// The functions of a system that has these of its own.
-pub(super) fn functions_with(own: &[&'static str]) -> Vec<&'static str> {
-    let transactions: &[_] = match own {
+/// The names in [`FUNCTIONS`], plus the transactions and `custom` if the system has functions of its own.
+pub(super) fn functions_with(custom: &[&'static str]) -> Vec<&'static str> {
+    let transactions: &[_] = match custom {
         [] => &[],
         _ => &[functions::TRANSACTION, functions::REGISTER_TRANSACTION],
     };
-    [&function_names(), transactions, own].concat()
+    [&function_names(), transactions, custom].concat()
 }
 
-/// The functions that clients can ask a system for.
+/// The functions that a system accepts.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Functions {
-    /// Those of [`FUNCTIONS`], and these of the system's own.
+    /// The standard functions, and these custom ones.
     Listed(&'static [&'static str]),
-    /// Any function, because the system is built in code and does not list its own.
+    /// Any function, because the system is not built in and lists none.
     Any,
 }
 
 impl Functions {
     pub fn of(system: &Description) -> Self {
-        let are_known = is_built_in(system) || !system.functions.is_empty();
-        if are_known { Self::Listed(system.functions) } else { Self::Any }
+        let is_listed = is_built_in(system) || !system.functions.is_empty();
+        if is_listed { Self::Listed(system.functions) } else { Self::Any }
     }
 
     /// Reads the name of a function. Errors refer to the value or key with this id.
     pub fn read(self, id: u32, name: &str) -> Decoded<Cow<'static, str>> {
-        let known = functions_with(if let Self::Listed(own) = self { own } else { &[] });
+        let known = functions_with(if let Self::Listed(custom) = self { custom } else { &[] });
         match known.iter().find(|known| **known == name) {
             Some(&known) => Ok(known.into()),
             None if matches!(self, Self::Any) && !name.is_empty() => Ok(name.to_owned().into()),
             None => {
-                let problem = format!("unknown function `{}`", shortened(name));
+                let problem = format!("unknown function `{}`", shorten(name));
                 let known = known.into_iter().map(|name| {
                     let row = FUNCTIONS.iter().find(|(known, ..)| *known == name);
                     KnownName { name, synonyms: row.map_or(&[], |(_, _, synonyms)| synonyms) }
                 });
-                Err(Problem::of(id, problem).cure(suggest::cure(name, known)))
+                Err(Problem::at_id(id, problem).hint(suggest::name_hint(name, known)))
             }
         }
     }
 }
 
-fn clients_of(groups: &[ClientGroup]) -> u64 {
+fn count_clients(groups: &[ClientGroup]) -> u64 {
     groups.iter().map(|group| u64::from(group.count)).sum()
 }
 
-fn operations(json: &Json, functions: Functions) -> Decoded<Vec<(String, u32)>> {
+fn read_operations(json: &Json, functions: Functions) -> Decoded<Vec<(String, u32)>> {
     let entries = entries(json, "functions with their weights").map_err(|problem| {
         let JsonContent::List(items) = &json.content else { return problem };
         let weights = items.iter().map(|item| format!("{}: 1", item.sketch()));
-        problem.cure(format!("write {{ {} }}", weights.collect::<Vec<_>>().join(", ")))
+        problem.hint(format!("write {{ {} }}", weights.collect::<Vec<_>>().join(", ")))
     })?;
     let mut weights = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
@@ -228,7 +227,7 @@ fn operations(json: &Json, functions: Functions) -> Decoded<Vec<(String, u32)>> 
     }
     if weights.iter().all(|(_, weight)| *weight == 0) {
         return Err(
-            Problem::at(json, "no function has a weight above 0").cure("give one the weight 1")
+            Problem::at(json, "no function has a weight above 0").hint("give one the weight 1")
         );
     }
     Ok(weights)

@@ -2,56 +2,56 @@
 
 use serde_json::Value;
 
-/// Formats a value. Whatever fits into 100 columns is on one line; everything else is broken and indented.
+/// Formats a value. Whatever fits into 100 columns is on one line; everything else is split into indented lines.
 pub fn pretty(value: &Value) -> String {
     let mut text = String::new();
-    lay_out(value, 0, &mut text);
+    write_value(value, 0, &mut text);
     text.push('\n');
     text
 }
 
-fn lay_out(value: &Value, indent: usize, text: &mut String) {
+fn write_value(value: &Value, indent: usize, text: &mut String) {
     const WIDTH: usize = 100;
     let column = text.len() - text.rfind('\n').map_or(0, |newline| newline + 1);
-    let short = one_line(value);
-    // The outermost object is always broken, because a scenario on one line is hard to read.
-    if indent > 0 && column + short.len() <= WIDTH {
-        text.push_str(&short);
+    let inline = one_line(value);
+    // The outermost object is always split, because a scenario on one line is hard to read.
+    if indent > 0 && column + inline.len() <= WIDTH {
+        text.push_str(&inline);
         return;
     }
     match value {
         Value::Array(items) if !items.is_empty() => {
             text.push('[');
             for (index, item) in items.iter().enumerate() {
-                break_line(index, indent, text);
-                lay_out(item, indent + 1, text);
+                begin_item(index, indent, text);
+                write_value(item, indent + 1, text);
             }
-            end_line(indent, text);
+            new_line(indent, text);
             text.push(']');
         }
         Value::Object(entries) if !entries.is_empty() => {
             text.push('{');
             for (index, (key, item)) in entries.iter().enumerate() {
-                break_line(index, indent, text);
+                begin_item(index, indent, text);
                 text.push_str(&Value::from(key.as_str()).to_string());
                 text.push_str(": ");
-                lay_out(item, indent + 1, text);
+                write_value(item, indent + 1, text);
             }
-            end_line(indent, text);
+            new_line(indent, text);
             text.push('}');
         }
-        _ => text.push_str(&short),
+        _ => text.push_str(&inline),
     }
 }
 
-fn break_line(index: usize, indent: usize, text: &mut String) {
+fn begin_item(index: usize, indent: usize, text: &mut String) {
     if index > 0 {
         text.push(',');
     }
-    end_line(indent + 1, text);
+    new_line(indent + 1, text);
 }
 
-fn end_line(indent: usize, text: &mut String) {
+fn new_line(indent: usize, text: &mut String) {
     text.push('\n');
     text.push_str(&"  ".repeat(indent));
 }

@@ -12,7 +12,7 @@ use elara::run::options::RunOptions;
 use elara::run::report::{Overview, RunVerdict};
 use elara::run::{expand, resolve_swarm};
 use elara::scenario::Scenario;
-use elara::scenario::nemesis::line;
+use elara::scenario::nemesis::format_generator;
 use elara::system::{Assumption, Description};
 use elara::world::assumptions::Budget;
 use elara::world::cluster::{Cluster, Region};
@@ -156,7 +156,8 @@ fn two_hundred_seeds_draw_every_kind_and_no_seed_draws_them_all() {
     for seed in 0..200 {
         let swarm = swarm(seed, &cluster, &EVERYTHING, &[]);
         tails.push(swarm.tail);
-        let lines = swarm.generators.iter().map(|one| line(one, &cluster)).collect::<Vec<_>>();
+        let lines =
+            swarm.generators.iter().map(|one| format_generator(one, &cluster)).collect::<Vec<_>>();
         let text = lines.join("\n");
         assert!(!lines.is_empty(), "seed {seed} draws nothing");
         assert!(KINDS.iter().any(|kind| !text.contains(kind)), "seed {seed} draws everything");

@@ -4,7 +4,7 @@ use std::num::{NonZeroU64, NonZeroUsize};
 
 use clap::Args;
 
-use crate::cli::arguments::sweep::jobs;
+use crate::cli::arguments::sweep::parse_jobs;
 use crate::cli::arguments::{Format, Verbosity};
 
 const EXAMPLES: &str = "\
@@ -15,7 +15,6 @@ Examples:
   elara ablate my.json                       ... of your own; if it has none, the patterns that it needs
 ";
 
-/// The arguments of `ablate`.
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES)]
 pub struct AblateArguments {
@@ -29,12 +28,11 @@ pub struct AblateArguments {
     #[arg(long, value_name = "N", default_value = "20")]
     pub seeds: NonZeroU64,
     /// How many runs in parallel; default: one for each core
-    #[arg(short, long, value_name = "J", value_parser = jobs)]
+    #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// The form of the report
     #[arg(long, value_enum, default_value_t = Format::Text)]
     pub format: Format,
-    /// The level of detail.
     #[command(flatten)]
     pub verbosity: Verbosity,
 }

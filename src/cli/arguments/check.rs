@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
+use crate::cli::arguments::TextOrJson;
 use crate::cli::browser::BrowserArguments;
 use crate::history::Value;
 use crate::history::recorded::Reader;
 use crate::run::check::Objects;
-use crate::scenario::span_of;
+use crate::scenario::parse_duration;
 
-const CHECK_EXAMPLES: &str = "\
+const EXAMPLES: &str = "\
 Examples:
   elara check history.jsonl --model register
   elara check store/latest/history.edn --model list-append --consistency serializable
@@ -20,9 +21,8 @@ Examples:
   elara list models
 ";
 
-/// The arguments of `check`.
 #[derive(Args, Debug)]
-#[command(before_help = CHECK_EXAMPLES)]
+#[command(before_help = EXAMPLES)]
 pub struct CheckArguments {
     /// Histories in JSON or EDN, or - for standard input
     #[arg(required = true, value_name = "HISTORY")]
@@ -37,32 +37,22 @@ pub struct CheckArguments {
     #[arg(long, value_enum, default_value_t = ObjectsArgument::Guess)]
     pub objects: ObjectsArgument,
     /// The initial value of every object, such as 0, if it is not the one of the model
-    #[arg(long, value_name = "VALUE", value_parser = value, allow_hyphen_values = true)]
+    #[arg(long, value_name = "VALUE", value_parser = parse_value, allow_hyphen_values = true)]
     pub initial: Option<Value>,
     /// The form of the result
-    #[arg(long, value_enum, default_value_t = CheckFormat::Text)]
-    pub format: CheckFormat,
+    #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
+    pub format: TextOrJson,
     /// Write a page that shows the history, as one self-contained HTML file, or only its data if the name ends in .json
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Whether to open the page.
     #[command(flatten)]
     pub browser: BrowserArguments,
     /// How many steps a search may take; a million takes about a second
     #[arg(long, value_name = "STEPS", default_value_t = 4_000_000)]
     pub budget: u64,
     /// How long searches may take, such as 1m, instead of a budget of steps
-    #[arg(long = "for", value_name = "TIME", value_parser = time, conflicts_with = "budget")]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_time, conflicts_with = "budget")]
     pub time: Option<Duration>,
-}
-
-/// The forms of a result.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum CheckFormat {
-    /// For people.
-    Text,
-    /// One JSON document.
-    Json,
 }
 
 /// Whether there are several objects.
@@ -87,7 +77,7 @@ impl From<ObjectsArgument> for Objects {
 }
 
 /// A value in the JSON syntax of histories. A plain word is a string.
-fn value(text: &str) -> Result<Value, String> {
+fn parse_value(text: &str) -> Result<Value, String> {
     let entry = format!("{{\"process\":0,\"type\":\"invoke\",\"value\":{text}}}");
     let mut entries = Reader::new("--initial", entry.as_bytes());
     match entries.next() {
@@ -97,6 +87,7 @@ fn value(text: &str) -> Result<Value, String> {
     }
 }
 
-fn time(text: &str) -> Result<Duration, String> {
-    span_of(text).ok_or_else(|| "expected a time with a unit, such as `30s` or `10m`".to_owned())
+fn parse_time(text: &str) -> Result<Duration, String> {
+    parse_duration(text)
+        .ok_or_else(|| "expected a time with a unit, such as `30s` or `10m`".to_owned())
 }

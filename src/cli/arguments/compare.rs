@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli::arguments::{ListFormat, seed_of};
+use crate::cli::arguments::{TextOrJson, parse_seed};
 use crate::cli::browser::BrowserArguments;
 
 const EXAMPLES: &str = "\
@@ -16,7 +16,6 @@ Examples:
   elara compare my.json --set network.loss=0.05 --report page.html
 ";
 
-/// The arguments of `compare`.
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES, after_help = "The two runs differ in one thing, the first in this list that applies: a second \
     scenario; a second --seed; --without; the patterns that a recorded failure has switched off; --set; --seed. All other \
@@ -29,7 +28,7 @@ pub struct CompareArguments {
     #[arg(value_name = "OTHER")]
     pub second: Option<String>,
     /// The seed: a number, or a git commit hash; given twice, one for each run
-    #[arg(long = "seed", value_name = "N", value_parser = seed_of, allow_negative_numbers = true)]
+    #[arg(long = "seed", value_name = "N", value_parser = parse_seed, allow_negative_numbers = true)]
     pub seeds: Vec<u64>,
     /// Switch a pattern off (repeatable)
     #[arg(long, value_name = "PATTERN")]
@@ -38,12 +37,11 @@ pub struct CompareArguments {
     #[arg(long, value_name = "PATH=VALUE")]
     pub set: Vec<String>,
     /// The form of the report
-    #[arg(long, value_enum, default_value_t = ListFormat::Text)]
-    pub format: ListFormat,
+    #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
+    pub format: TextOrJson,
     /// Write a page that shows both runs, as one self-contained HTML file, or only its data if the name ends in .json
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Whether to open the page.
     #[command(flatten)]
     pub browser: BrowserArguments,
     /// Print only the results, and where the runs diverge

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::cli::arguments::sweep::{jobs, time};
-use crate::cli::arguments::{ListFormat, seed_of};
+use crate::cli::arguments::sweep::{parse_jobs, parse_time};
+use crate::cli::arguments::{TextOrJson, parse_seed};
 use crate::cli::browser::BrowserArguments;
 use crate::explore::shrink::RUNS_MAX_DEFAULT;
 
@@ -20,7 +20,6 @@ Examples:
   elara shrink failure.json --against ./elara-1.2
 ";
 
-/// The arguments of `shrink`.
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES)]
 pub struct ShrinkArguments {
@@ -28,7 +27,7 @@ pub struct ShrinkArguments {
     #[arg(value_name = "FILE")]
     pub file: String,
     /// The seed: a number, or a git commit hash
-    #[arg(long, value_name = "N", value_parser = seed_of, allow_negative_numbers = true)]
+    #[arg(long, value_name = "N", value_parser = parse_seed, allow_negative_numbers = true)]
     pub seed: Option<u64>,
     /// Switch a pattern off (repeatable)
     #[arg(long, value_name = "PATTERN")]
@@ -48,21 +47,20 @@ pub struct ShrinkArguments {
     /// Write a page that shows the shorter failure, as one self-contained HTML file, or only its data if the name ends in .json
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Whether to open the page.
     #[command(flatten)]
     pub browser: BrowserArguments,
     /// Stop after this many runs
     #[arg(long, value_name = "N", default_value_t = RUNS_MAX_DEFAULT, value_parser = clap::value_parser!(u64).range(1..))]
     pub runs: u64,
     /// Stop after this time, such as 60s, and keep the best result so far
-    #[arg(long = "for", value_name = "TIME", value_parser = time)]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
     pub time: Option<Duration>,
     /// How many runs in parallel; default: one for each core
-    #[arg(short, long, value_name = "J", value_parser = jobs)]
+    #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// The form of the report
-    #[arg(long, value_enum, default_value_t = ListFormat::Text)]
-    pub format: ListFormat,
+    #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
+    pub format: TextOrJson,
     /// Print only the violation and the name of the file
     #[arg(short, long)]
     pub quiet: bool,

@@ -10,7 +10,7 @@ use crate::cli::arguments::{Format, Verbosity};
 use crate::cli::browser::BrowserArguments;
 use crate::cli::shard::ShardChoice;
 use crate::explore::seeds::Seeds;
-use crate::scenario::span_of;
+use crate::scenario::parse_duration;
 
 const SWEEP_EXAMPLES: &str = "\
 Examples:
@@ -28,10 +28,9 @@ Examples:
   elara merge shard-1.json shard-2.json --format json --out sweep.json
 ";
 
-/// A larger number of threads must be a typing error.
+/// A larger number of threads is probably a typo.
 const JOBS_MAX: usize = 1_024;
 
-/// The arguments of `sweep`.
 #[derive(Args, Debug)]
 #[command(before_help = SWEEP_EXAMPLES)]
 pub struct SweepArguments {
@@ -42,10 +41,10 @@ pub struct SweepArguments {
     #[arg(long, value_name = "N|A..B", value_parser = Seeds::parse)]
     pub seeds: Option<Seeds>,
     /// Stop after this time, such as 10m; all scenarios share it
-    #[arg(long = "for", value_name = "TIME", value_parser = time)]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
     pub time: Option<Duration>,
     /// How many runs in parallel; default: one for each core
-    #[arg(short, long, value_name = "J", value_parser = jobs)]
+    #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// Run one of N shards of the seeds; auto reads the number that Slurm, GitLab CI or AWS Batch sets; auto/N works with
     /// Kubernetes
@@ -66,24 +65,20 @@ pub struct SweepArguments {
     /// Override a field of the scenario (repeatable), such as network.loss=0.05
     #[arg(long, value_name = "PATH=VALUE")]
     pub set: Vec<String>,
-    /// The output.
     #[command(flatten)]
     pub output: SweepOutput,
 }
 
-/// The arguments of `merge`.
 #[derive(Args, Debug)]
 #[command(before_help = MERGE_EXAMPLES)]
 pub struct MergeArguments {
     /// The results of all shards of a sweep, as --out or --format json wrote them
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// The output.
     #[command(flatten)]
     pub output: SweepOutput,
 }
 
-/// The output of a sweep.
 #[derive(Args, Debug)]
 pub struct SweepOutput {
     /// The form of the report
@@ -96,20 +91,18 @@ pub struct SweepOutput {
     /// ends in .json
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Whether to open the page.
     #[command(flatten)]
     pub browser: BrowserArguments,
-    /// The level of detail.
     #[command(flatten)]
     pub verbosity: Verbosity,
 }
 
-pub(super) fn time(text: &str) -> Result<Duration, String> {
-    let time = span_of(text).filter(|time| !time.is_zero());
+pub(super) fn parse_time(text: &str) -> Result<Duration, String> {
+    let time = parse_duration(text).filter(|time| !time.is_zero());
     time.ok_or_else(|| "expected a time span with a unit, such as 90s or 10m".into())
 }
 
-pub(super) fn jobs(text: &str) -> Result<NonZeroUsize, String> {
+pub(super) fn parse_jobs(text: &str) -> Result<NonZeroUsize, String> {
     let jobs = text.parse().ok().filter(|jobs: &NonZeroUsize| jobs.get() <= JOBS_MAX);
     jobs.ok_or_else(|| format!("expected a number from 1 to {JOBS_MAX}"))
 }

@@ -55,7 +55,7 @@ struct Tickets {
     /// On the first node: one record for each block that it handed out.
     journal: Option<Journal>,
     /// The numbers that this node can still give to clients.
-    mine: std::ops::Range<u64>,
+    available: std::ops::Range<u64>,
     /// The clients that wait for a number.
     waiting: Vec<ReplyToken>,
 }
@@ -94,13 +94,13 @@ impl Node for Tickets {
         match message {
             TicketMessage::Ask => {
                 self.handed_out += self.block;
-                match self.keep(ctx) {
+                match self.record_block(ctx) {
                     Ok(()) => ctx.send(from, TicketMessage::Block(self.handed_out)),
                     Err(_) => ctx.stop("its disk is damaged"),
                 }
             }
             TicketMessage::Block(end) => {
-                self.mine = end - self.block..end;
+                self.available = end - self.block..end;
                 self.serve(ctx);
             }
         }
@@ -111,7 +111,7 @@ impl Tickets {
     /// Gives numbers to the clients that wait, and requests a new block when there are none left.
     fn serve(&mut self, ctx: &mut Context<'_, Self>) {
         while let Some(token) = self.waiting.pop() {
-            let Some(number) = self.mine.next() else {
+            let Some(number) = self.available.next() else {
                 self.waiting.push(token);
                 return ctx.send(FIRST, TicketMessage::Ask);
             };
@@ -122,7 +122,7 @@ impl Tickets {
     }
 
     /// Records that one more block is used. Power may fail between any two disk operations, and elara tries it.
-    fn keep(&mut self, ctx: &mut Context<'_, Self>) -> Result<(), DiskError> {
+    fn record_block(&mut self, ctx: &mut Context<'_, Self>) -> Result<(), DiskError> {
         let journal = self.journal.as_mut().expect("it was opened at the start");
         journal.append(&mut ctx.disk(), &[])?;
         if self.syncs {

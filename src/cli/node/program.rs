@@ -1,4 +1,4 @@
-//! `elara new --node NAME --language python`: writes a program that is a node, with a mistake that can be switched on.
+//! `elara new --node NAME --language python`: writes a program that is a node, with a bug that can be switched on.
 
 use std::path::Path;
 
@@ -21,72 +21,78 @@ pub enum Language {
 }
 
 /// One of the examples, which the tests run.
-struct FirstNode {
-    ending: &'static str,
+struct Example {
+    extension: &'static str,
     text: &'static str,
-    /// The command that runs it. `FILE` is its name, and `NAME` the same without the ending.
-    runs: &'static str,
+    /// The command that runs it. `FILE` is its name, and `NAME` the same without the extension.
+    run_command: &'static str,
     /// The command that builds it; empty if it needs none.
-    builds: &'static str,
+    build_command: &'static str,
     /// The arguments of `elara run` that test it.
     workload: &'static str,
-    mistake: &'static str,
+    /// The argument of the program that switches its bug on.
+    bug_argument: &'static str,
 }
 
-/// A node that gives out ids must sync its file, which only a power failure can show.
-const IDS: &str = "--workload unique-ids --nodes 3 \
+/// The bug is a missing sync, so the workload needs power failures.
+const IDS_WORKLOAD: &str = "--workload unique-ids --nodes 3 \
     --set 'nemesis=[{\"power-failure\":\"any\",\"every\":\"2s\",\"restart\":\"0.3s\"}]'";
 
 impl Language {
-    const fn first_node(self) -> FirstNode {
+    const fn example(self) -> Example {
         match self {
-            Self::Python => FirstNode {
-                ending: "py",
+            Self::Python => Example {
+                extension: "py",
                 text: include_str!("../../../docs/examples/programs/ids.py"),
-                runs: "python3 FILE",
-                builds: "",
-                workload: IDS,
-                mistake: "no-sync",
+                run_command: "python3 FILE",
+                build_command: "",
+                workload: IDS_WORKLOAD,
+                bug_argument: "no-sync",
             },
-            Self::Go => FirstNode {
-                ending: "go",
+            Self::Go => Example {
+                extension: "go",
                 text: include_str!("../../../docs/examples/programs/ids.go"),
-                runs: "./NAME",
-                builds: "go build -o NAME FILE",
-                workload: IDS,
-                mistake: "no-sync",
+                run_command: "./NAME",
+                build_command: "go build -o NAME FILE",
+                workload: IDS_WORKLOAD,
+                bug_argument: "no-sync",
             },
-            Self::Javascript => FirstNode {
-                ending: "js",
+            Self::Javascript => Example {
+                extension: "js",
                 text: include_str!("../../../docs/examples/programs/store.js"),
-                runs: "node FILE",
-                builds: "",
+                run_command: "node FILE",
+                build_command: "",
                 workload: "--workload lin-kv --nodes 3",
-                mistake: "everywhere",
+                bug_argument: "everywhere",
             },
         }
     }
 }
 
 /// Writes the program, and prints what to do next.
-pub fn new_program(name: &Path, language: Language, elara: &str) -> Result<Exit, Failure> {
-    let FirstNode { ending, text, runs, builds, workload, mistake } = language.first_node();
-    let path = name.with_extension(ending);
-    let shown = path.display().to_string();
-    files::expect_missing(&path)?;
+pub fn new_program(name: &Path, language: Language, program_name: &str) -> Result<Exit, Failure> {
+    let Example { extension, text, run_command, build_command, workload, bug_argument } =
+        language.example();
+    let path = name.with_extension(extension);
+    let file = path.display().to_string();
+    files::check_absent(&path)?;
     files::write_atomically(&path, text)?;
     let fill_in = |command: &str| {
         let name = path.with_extension("").display().to_string();
-        command.replace("FILE", &shown).replace("NAME", &name)
+        command.replace("FILE", &file).replace("NAME", &name)
     };
-    let command = |mistake: &str| {
-        let node = quoted(&format!("{}{mistake}", fill_in(runs)));
-        format!("  {elara} run --node {node} {workload}\n")
+    let command = |bug_argument: &str| {
+        let node = quoted(&format!("{}{bug_argument}", fill_in(run_command)));
+        format!("  {program_name} run --node {node} {workload}\n")
     };
-    let build = if builds.is_empty() { String::new() } else { format!("  {}\n", fill_in(builds)) };
-    let (right, wrong) = (command(""), command(&format!(" {mistake}")));
+    let build = if build_command.is_empty() {
+        String::new()
+    } else {
+        format!("  {}\n", fill_in(build_command))
+    };
+    let (correct, buggy) = (command(""), command(&format!(" {bug_argument}")));
     Terminal::print(&format!(
-        "Wrote {shown}. The last of these commands switches a bug on, and elara finds it:\n\n{build}{right}{wrong}"
+        "Wrote {file}. The last of these commands switches a bug on, and elara finds it:\n\n{build}{correct}{buggy}"
     ))?;
     Ok(Exit::AsExpected)
 }

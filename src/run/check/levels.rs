@@ -10,7 +10,7 @@ use crate::checkers::recorded::{HistoryVerdict, SearchOptions};
 use crate::checkers::transactions::{CONSISTENCIES, Consistency};
 use crate::history::{HistoryEvent, Value};
 use crate::run::check::Model;
-use crate::scenario::{cure, span_of};
+use crate::scenario::{name_hint, parse_duration};
 
 /// A consistency level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,13 +116,13 @@ impl Level {
         let unknown = || {
             let names = Self::names(model).into_iter().map(|(name, _)| name);
             let model = model.name;
-            format!("{model} has no consistency level `{name}`; {}", cure(name, names))
+            format!("{model} has no consistency level `{name}`; {}", name_hint(name, names))
         };
         if model.workload().is_some() {
             return Consistency::named(name).map(Self::Transactions).ok_or_else(unknown);
         }
         if let Some(bound) = name.strip_prefix(BOUNDED) {
-            let bound = bound.strip_prefix('=').and_then(span_of);
+            let bound = bound.strip_prefix('=').and_then(parse_duration);
             return bound.map(Self::Bounded).ok_or_else(|| {
                 format!("`{name}` needs a bound with a unit; write `{BOUNDED}=500ms`")
             });

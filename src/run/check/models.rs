@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::checkers::models::{MODELS, ModelEntry};
 use crate::checkers::transactions::{Workload, txn};
 use crate::run::check::objects::EXTRA_FUNCTIONS;
-use crate::scenario::{cure, one_of};
+use crate::scenario::{name_hint, one_of};
 
 /// A model, by name.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +73,7 @@ impl Model {
         let models = models();
         models.iter().find(|model| model.name == name).copied().ok_or_else(|| {
             let names = models.iter().map(|model| model.name);
-            format!("there is no model `{name}`; {}", cure(name, names))
+            format!("there is no model `{name}`; {}", name_hint(name, names))
         })
     }
 

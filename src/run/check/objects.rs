@@ -9,7 +9,7 @@ use crate::kernel::time::Instant;
 use crate::run::check::models::models;
 use crate::run::check::shapes::{Shape, shapes};
 use crate::run::check::{Model, Objects};
-use crate::scenario::{cure, one_of};
+use crate::scenario::{name_hint, one_of};
 
 /// Extra functions of elara's own clients. They have other consistency levels, so the model `key-value` does not list them.
 pub(super) const EXTRA_FUNCTIONS: [&str; 2] = [functions::READ_BOUNDED, functions::READ_SESSION];
@@ -142,7 +142,7 @@ impl<'a> Operations<'a> {
             models.iter().filter(has_function).map(|model| model.name).collect();
         let model = self.model.name;
         Err(if others.is_empty() {
-            format!("{model} has no function `{name}`; {}", cure(name, known))
+            format!("{model} has no function `{name}`; {}", name_hint(name, known))
         } else {
             format!(
                 "{model} has no function `{name}`, but {} has; choose it with `--model`",

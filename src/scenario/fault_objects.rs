@@ -4,41 +4,42 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::forms::{
-    DURATION, FLAG, ORDINAL, POSITIVE_DURATION, PROBABILITY, SIGNED_DURATION, TEXT, ValueForm,
-    number32,
+use crate::scenario::codec::{
+    Codec, DURATION, FLAG, ORDINAL, POSITIVE_DURATION, PROBABILITY, SIGNED_DURATION, TEXT, number32,
 };
+use crate::scenario::error::{Decoded, Problem};
 use crate::scenario::json::Json;
 use crate::scenario::keys::{Context, Keys};
 use crate::scenario::machine::DRIFT_MAX;
-use crate::scenario::network::{change_keys, ends};
+use crate::scenario::network::{change_keys, link_ends};
 use crate::scenario::schema::{self, reference};
 use crate::scenario::suggest;
 use crate::scenario::target::{self, TARGET};
-use crate::scenario::values::{integer, one_of, some_of};
+use crate::scenario::values::{integer, non_empty_list_of, one_of};
 use crate::world::fault::{ClockFault, DiskFault, DropMessage, LinkChange, LinkFault, Target};
 
-const TARGETS: ValueForm<Vec<Target>> = ValueForm::new(
+const TARGETS: Codec<Vec<Target>> = Codec::new(
     || schema::pair(&reference("target")),
-    |json, context| some_of(target::read(context.cluster()))(json),
-    |targets, cluster| targets.iter().map(|target| target::value(target, cluster)).collect(),
+    |json, context| non_empty_list_of(target::read(context.cluster()))(json),
+    |targets, cluster| targets.iter().map(|target| target::write(target, cluster)).collect(),
 );
-const DRIFT: ValueForm<i64> = ValueForm::new(
+const DRIFT: Codec<i64> = Codec::new(
     || schema::number("integer", -DRIFT_MAX, DRIFT_MAX),
     |json, _| integer(-DRIFT_MAX..=DRIFT_MAX)(json),
     |drift, _| (*drift).into(),
 );
-const SMALL_NUMBER: ValueForm<u32> = number32::<1, 1_000_000>();
+const UP_TO_A_MILLION: Codec<u32> = number32::<1, 1_000_000>();
 
 pub fn link_keys(link: &mut LinkFault, keys: &mut Keys<'_>) {
     keys.object(
         "the link fault",
         "The links `between` two targets change, or only those `from` one `to` the other.",
     );
-    let two = [link.from.clone(), link.to.clone()];
-    let mut between = link.both_ways.then(|| two.to_vec());
-    let [mut from, mut to] = two.map(|end| Some(end).filter(|_| !link.both_ways));
+    let (mut between, mut from, mut to) = if link.both_ways {
+        (Some(vec![link.from.clone(), link.to.clone()]), None, None)
+    } else {
+        (None, Some(link.from.clone()), Some(link.to.clone()))
+    };
     keys.key("between", "two targets, both ways").optional(&mut between, TARGETS);
     keys.key("from", "the senders").optional(&mut from, TARGET);
     keys.key("to", "the receivers").optional(&mut to, TARGET);
@@ -46,11 +47,11 @@ pub fn link_keys(link: &mut LinkFault, keys: &mut Keys<'_>) {
     keys.check(|json, context| {
         if link.change == LinkChange::default() {
             return Err(Problem::at(json, "the link fault changes nothing")
-                .cure("add `delay`, `loss`, `duplication`, `corruption` or `bandwidth`"));
+                .hint("add `delay`, `loss`, `duplication`, `corruption` or `bandwidth`"));
         }
-        (link.from, link.to, link.both_ways) = ends(between, from, to).ok_or_else(|| {
+        (link.from, link.to, link.both_ways) = link_ends(between, from, to).ok_or_else(|| {
             Problem::at(json, "the link fault does not name the ends of the links")
-                .cure("write `between` with two targets, or `from` and `to`")
+                .hint("write `between` with two targets, or `from` and `to`")
         })?;
         reject_self_link(json, &link.from, &link.to, context)
     });
@@ -62,17 +63,17 @@ pub fn drop_keys(drop: &mut DropMessage, keys: &mut Keys<'_>) {
     keys.key("to", "the receiver").required(&mut drop.to, TARGET);
     keys.key("kind", "the type of the message; any if left out").optional(&mut drop.kind, TEXT);
     keys.key("nth", "its number since the start of the fault, from 1; default 1")
-        .given(&mut drop.nth, ORDINAL);
+        .defaulted(&mut drop.nth, ORDINAL);
     keys.check(|json, context| reject_self_link(json, &drop.from, &drop.to, context));
 }
 
 fn reject_self_link(json: &Json, from: &Target, to: &Target, context: &Context<'_>) -> Decoded<()> {
     let single_node =
-        |target: &Target| target.nodes(context.cluster()).filter(|all| all.len() == 1);
+        |target: &Target| target.nodes(context.cluster()).filter(|nodes| nodes.len() == 1);
     match (single_node(from), single_node(to)) {
         (Some(from), Some(to)) if from == to => {
             Err(Problem::at(json, "there is no link from a node to itself")
-                .cure("name two different nodes"))
+                .hint("name two different nodes"))
         }
         _ => Ok(()),
     }
@@ -90,15 +91,15 @@ pub fn disk_keys(target: &mut Target, effect: &mut DiskFault, keys: &mut Keys<'_
         .optional(&mut effect.write_error, PROBABILITY);
     keys.key("full", "a write that needs space returns an error").optional(&mut effect.full, FLAG);
     keys.key("slower", "operations take this many times as long")
-        .optional(&mut effect.slower, SMALL_NUMBER);
+        .optional(&mut effect.slower, UP_TO_A_MILLION);
     keys.key("stalled", "no operation completes until the fault ends")
         .optional(&mut effect.stalled, FLAG);
     keys.key("bit-rot", "this many durable bits flip when the fault begins")
-        .optional(&mut effect.bit_rot, SMALL_NUMBER);
+        .optional(&mut effect.bit_rot, UP_TO_A_MILLION);
     keys.key("misdirected-write", "a write goes to a wrong position")
         .optional(&mut effect.misdirected_write, PROBABILITY);
     keys.key("latent-sectors", "this many sectors become unreadable until they are written again")
-        .optional(&mut effect.latent_sectors, SMALL_NUMBER);
+        .optional(&mut effect.latent_sectors, UP_TO_A_MILLION);
     require_effect(*effect == DiskFault::default(), "disk", keys);
 }
 
@@ -114,13 +115,13 @@ pub fn clock_keys(target: &mut Target, effect: &mut ClockFault, keys: &mut Keys<
     require_effect(*effect == ClockFault::default(), "clock", keys);
 }
 
-/// Rejects a fault without any effect.
-fn require_effect(is_empty: bool, what: &str, keys: &mut Keys<'_>) {
-    let effects = keys.known().iter().skip(1).copied().collect::<Vec<_>>();
+/// Rejects a fault without any effect. All keys but the first (`nodes`) are effects.
+fn require_effect(is_empty: bool, device: &str, keys: &mut Keys<'_>) {
+    let effects = keys.names().into_iter().skip(1).collect::<Vec<_>>();
     keys.check(|json, _| {
-        let problem = format!("the {what} fault does not say what is wrong");
-        let cure = format!("add {}", suggest::one_of(&effects));
-        if is_empty { Err(Problem::at(json, problem).cure(cure)) } else { Ok(()) }
+        let problem = format!("the {device} fault does not say what is wrong");
+        let hint = format!("add {}", suggest::one_of(&effects));
+        if is_empty { Err(Problem::at(json, problem).hint(hint)) } else { Ok(()) }
     });
 }
 
@@ -130,13 +131,13 @@ pub fn point_keys(target: &mut Target, name: &mut &'static str, keys: &mut Keys<
     keys.key("name", "the name that the system gives it").required(name, POINT);
 }
 
-const POINT: ValueForm<&'static str> = ValueForm::new(
+const POINT: Codec<&'static str> = Codec::new(
     || reference("name"),
     |json, context| {
         let system = context.system.get();
         if system.fault_points.is_empty() {
             let problem = format!("{} has no fault points", system.name);
-            return Err(Problem::at(json, problem).cure("name them in its `Description`"));
+            return Err(Problem::at(json, problem).hint("name them in its `Description`"));
         }
         one_of("fault point", system.fault_points.to_vec())(json)
     },

@@ -1,6 +1,6 @@
 //! Runs a scenario with another program that was built with elara, such as an older version.
 //!
-//! It uses the command line of that program, so the two may have different sources and compilers.
+//! Only the command line of that program is used, so the two may have different sources and compilers.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -18,13 +18,17 @@ use crate::scenario::Scenario;
 /// Whether this checker finds a violation when the other program runs a scenario.
 pub fn fails(program: &Path, scenario: &Scenario, checker: &str) -> Result<bool, String> {
     let report = run(program, scenario, &[])?;
-    let names = report["violations"].as_array().into_iter().flatten();
-    let is_violated = names.into_iter().any(|found| found["checker"] == checker);
+    let mut violations = report["violations"].as_array().into_iter().flatten();
+    let is_violated = violations.any(|violation| violation["checker"] == checker);
     Ok(is_violated && report["verdict"] == "violation")
 }
 
 /// Describes where the other program's run of a scenario differs from this one, which must have its trace.
-pub fn difference(program: &Path, scenario: &Scenario, here: &RunReport) -> Result<String, String> {
+pub fn describe_difference(
+    program: &Path,
+    scenario: &Scenario,
+    here: &RunReport,
+) -> Result<String, String> {
     let name = program.display();
     let file = std::env::temp_dir().join(format!("elara-{}.jsonl", std::process::id()));
     let result = run(program, scenario, &[OsStr::new("--trace"), file.as_os_str()]);
@@ -36,10 +40,11 @@ pub fn difference(program: &Path, scenario: &Scenario, here: &RunReport) -> Resu
         return Ok(format!("{name} runs it in the same way: digest {}", here.digest));
     }
     let violations = there["violations"].as_array().into_iter().flatten();
-    let checkers: Vec<&str> = violations.filter_map(|found| found["checker"].as_str()).collect();
+    let checkers: Vec<&str> =
+        violations.filter_map(|violation| violation["checker"].as_str()).collect();
     let verdict = match &checkers[..] {
         [] => there["verdict"].as_str().unwrap_or("unknown").to_owned(),
-        some => format!("{} is violated", some.join(", ")),
+        names => format!("{} is violated", names.join(", ")),
     };
     let difference = match first_difference(&trace::json_lines(here), &events) {
         Some((one, other)) => {
@@ -68,15 +73,15 @@ fn first_difference<'a>(one: &'a str, other: &'a str) -> Option<(&'a str, &'a st
 /// Runs a scenario with the other program, and returns its report.
 fn run(program: &Path, scenario: &Scenario, extra: &[&OsStr]) -> Result<Value, String> {
     let name = program.display();
-    let output = output(program, scenario, extra).map_err(|error| {
+    let output = spawn_and_wait(program, scenario, extra).map_err(|error| {
         format!(
             "cannot start {name}: {error}; name a program that was built with elara, with its path"
         )
     })?;
     if output.status.code() == Some(Exit::BadInput as i32) {
-        let why = String::from_utf8_lossy(&output.stderr);
-        let why = why.trim().trim_start_matches("error: ");
-        return Err(format!("{name} cannot run this scenario: {why}"));
+        let reason = String::from_utf8_lossy(&output.stderr);
+        let reason = reason.trim().trim_start_matches("error: ");
+        return Err(format!("{name} cannot run this scenario: {reason}"));
     }
     serde_json::from_slice(&output.stdout).map_err(|_| {
         format!(
@@ -86,11 +91,15 @@ fn run(program: &Path, scenario: &Scenario, extra: &[&OsStr]) -> Result<Value, S
     })
 }
 
-fn output(program: &Path, scenario: &Scenario, extra: &[&OsStr]) -> std::io::Result<Output> {
+fn spawn_and_wait(
+    program: &Path,
+    scenario: &Scenario,
+    extra: &[&OsStr],
+) -> std::io::Result<Output> {
     let mut command = Command::new(program);
     command.args(["run", "-", "--format", "json"]).args(extra);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    // Ctrl-C must only reach this program, which then stops in order.
+    // Ctrl-C must only reach this program, which then shuts down cleanly.
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
     let mut child = command.spawn()?;

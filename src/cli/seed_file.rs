@@ -1,11 +1,11 @@
 //! The failing seeds of a scenario file are saved beside it: those of `x.json` in `x.seeds.jsonl`.
 
-use crate::kernel::sorted::SortedSet;
 use std::path::{Path, PathBuf};
 
 use crate::cli::{Failure, files};
 use crate::explore::remembered::{self, Remembered};
 use crate::explore::summary::SweepReport;
+use crate::kernel::sorted::SortedSet;
 
 /// The file with the failing seeds of one scenario.
 #[derive(Debug)]
@@ -22,21 +22,21 @@ impl SeedFile {
 
     /// The seeds to run first.
     pub fn seeds(&self) -> Result<SortedSet<u64>, Failure> {
-        Ok(self.lines()?.iter().map(|line| line.seed).collect())
+        Ok(self.read()?.iter().map(|line| line.seed).collect())
     }
 
     /// Adds the failing seeds of a sweep.
     pub fn add(&self, sweep: &SweepReport) -> Result<(), Failure> {
         // Another shard may have changed the file meanwhile.
-        let known = self.lines()?;
-        let all = remembered::with_failures(&known, &sweep.failures);
-        if all == known {
+        let saved = self.read()?;
+        let all = remembered::with_failures(&saved, &sweep.failures);
+        if all == saved {
             return Ok(());
         }
         files::write_atomically(&self.path, &remembered::render(&all))
     }
 
-    fn lines(&self) -> Result<Vec<Remembered>, Failure> {
+    fn read(&self) -> Result<Vec<Remembered>, Failure> {
         if !self.path.exists() {
             return Ok(Vec::new());
         }

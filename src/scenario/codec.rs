@@ -1,4 +1,4 @@
-//! The types of the values in a scenario: how each is described, read and written.
+//! Codecs for the values in a scenario. A codec reads a value, writes it, and gives its JSON Schema.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::kernel::time::{Instant, nanos};
 use crate::scenario::error::Decoded;
 use crate::scenario::json::Json;
 use crate::scenario::keys::{Context, Keys, Object};
-use crate::scenario::named::{Named, name, named, names};
+use crate::scenario::named::{Named, names, read_named, write_named};
 use crate::scenario::schema::{self, reference};
 use crate::scenario::values::{
     count, count32, duration, duration_text, flag, list_of, positive_duration, probability,
@@ -17,21 +17,22 @@ use crate::scenario::values::{
 };
 use crate::world::cluster::Cluster;
 
-pub struct ValueForm<T> {
+pub struct Codec<T> {
     pub schema: fn() -> Value,
     pub read: fn(&Json, &Context<'_>) -> Decoded<T>,
     pub write: fn(&T, &Cluster) -> Value,
 }
 
-impl<T> Clone for ValueForm<T> {
+// A derive would require `T: Copy`.
+impl<T> Clone for Codec<T> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<T> Copy for ValueForm<T> {}
+impl<T> Copy for Codec<T> {}
 
-impl<T> ValueForm<T> {
+impl<T> Codec<T> {
     pub const fn new(
         schema: fn() -> Value,
         read: fn(&Json, &Context<'_>) -> Decoded<T>,
@@ -41,66 +42,66 @@ impl<T> ValueForm<T> {
     }
 }
 
-pub const TEXT: ValueForm<String> =
-    ValueForm::new(schema::text, |json, _| text(json).map(str::to_owned), |text, _| json!(text));
-pub const FLAG: ValueForm<bool> =
-    ValueForm::new(|| json!({ "type": "boolean" }), |json, _| flag(json), |flag, _| json!(flag));
-pub const PROBABILITY: ValueForm<Probability> = ValueForm::new(
+pub const TEXT: Codec<String> =
+    Codec::new(schema::text, |json, _| text(json).map(str::to_owned), |text, _| json!(text));
+pub const FLAG: Codec<bool> =
+    Codec::new(|| json!({ "type": "boolean" }), |json, _| flag(json), |flag, _| json!(flag));
+pub const PROBABILITY: Codec<Probability> = Codec::new(
     || schema::number("number", 0, 1),
     |json, _| probability(json),
-    |one, _| probability_value(*one),
+    |probability, _| probability_value(*probability),
 );
 /// In bytes.
-pub const SIZE: ValueForm<u64> =
-    ValueForm::new(|| reference("size"), |json, _| size(json), |size, _| size_value(*size));
-pub const DURATION: ValueForm<Duration> = ValueForm::new(
+pub const SIZE: Codec<u64> =
+    Codec::new(|| reference("size"), |json, _| size(json), |size, _| size_value(*size));
+pub const DURATION: Codec<Duration> = Codec::new(
     || reference("duration"),
     |json, _| duration(json),
     |span, _| json!(duration_text(*span)),
 );
-pub const POSITIVE_DURATION: ValueForm<Duration> =
-    ValueForm { read: |json, _| positive_duration(json), ..DURATION };
+pub const POSITIVE_DURATION: Codec<Duration> =
+    Codec { read: |json, _| positive_duration(json), ..DURATION };
 /// A duration in nanoseconds.
-pub const NANOS: ValueForm<u64> = ValueForm::new(
+pub const NANOS: Codec<u64> = Codec::new(
     || reference("duration"),
     |json, _| duration(json).map(nanos),
     |nanos, _| json!(duration_text(Duration::from_nanos(*nanos))),
 );
 /// A duration that may be negative, in nanoseconds.
-pub const SIGNED_DURATION: ValueForm<i64> = ValueForm::new(
+pub const SIGNED_DURATION: Codec<i64> = Codec::new(
     || reference("signed-duration"),
     |json, _| signed_duration(json),
     |nanos, _| json!(signed_duration_text(*nanos)),
 );
 /// A time since the beginning of the run.
-pub const TIME: ValueForm<Instant> = ValueForm::new(
+pub const TIME: Codec<Instant> = Codec::new(
     || reference("duration"),
     |json, _| duration(json).map(|span| Instant::ZERO + span),
     |at, _| json!(duration_text(at.since(Instant::ZERO))),
 );
-pub const NUMBER: ValueForm<u64> = number::<0, { u64::MAX }>();
+pub const NUMBER: Codec<u64> = number::<0, { u64::MAX }>();
 /// Starts at 1.
-pub const ORDINAL: ValueForm<u64> = number::<1, { u64::MAX }>();
+pub const ORDINAL: Codec<u64> = number::<1, { u64::MAX }>();
 
 /// A number with at most three decimals from `LOW` to `HIGH`, in thousandths.
-pub const fn decimal<const LOW: u32, const HIGH: u32>() -> ValueForm<u32> {
-    ValueForm::new(
+pub const fn decimal<const LOW: u32, const HIGH: u32>() -> Codec<u32> {
+    Codec::new(
         || schema::number("number", f64::from(LOW) / 1_000.0, f64::from(HIGH) / 1_000.0),
         |json, _| thousandths(LOW..=HIGH)(json),
         |number, _| json!(f64::from(*number) / 1_000.0),
     )
 }
 
-pub const fn number<const LOW: u64, const HIGH: u64>() -> ValueForm<u64> {
-    ValueForm::new(
+pub const fn number<const LOW: u64, const HIGH: u64>() -> Codec<u64> {
+    Codec::new(
         || schema::number("integer", LOW, HIGH),
         |json, _| count(LOW..=HIGH)(json),
         |number, _| json!(number),
     )
 }
 
-pub const fn number32<const LOW: u32, const HIGH: u32>() -> ValueForm<u32> {
-    ValueForm::new(
+pub const fn number32<const LOW: u32, const HIGH: u32>() -> Codec<u32> {
+    Codec::new(
         || schema::number("integer", LOW, HIGH),
         |json, _| count32(LOW..=HIGH)(json),
         |number, _| json!(number),
@@ -108,18 +109,22 @@ pub const fn number32<const LOW: u32, const HIGH: u32>() -> ValueForm<u32> {
 }
 
 /// A value that is written as its name.
-pub const fn word<T: Named>() -> ValueForm<T> {
-    ValueForm::new(|| schema::one_of(&names::<T>()), |json, _| named(json), |value, _| name(value))
+pub const fn word<T: Named>() -> Codec<T> {
+    Codec::new(
+        || schema::one_of(&names::<T>()),
+        |json, _| read_named(json),
+        |value, _| write_named(value),
+    )
 }
 
-pub const fn object<T: Object>() -> ValueForm<T> {
-    ValueForm::new(schema_of::<T>, read_object, |value, cluster| {
+pub const fn object<T: Object>() -> Codec<T> {
+    Codec::new(schema_of::<T>, read_object, |value, cluster| {
         Keys::write(cluster, |keys| value.clone().keys(keys))
     })
 }
 
-pub const fn objects<T: Object>() -> ValueForm<Vec<T>> {
-    ValueForm {
+pub const fn objects<T: Object>() -> Codec<Vec<T>> {
+    Codec {
         schema: || schema::list(&schema_of::<T>()),
         read: |json, context| list_of(|json| read_object(json, context))(json),
         write: |values, cluster| {
@@ -135,5 +140,5 @@ pub fn read_object<T: Object>(json: &Json, context: &Context<'_>) -> Decoded<T> 
 }
 
 pub fn schema_of<T: Object>() -> Value {
-    schema::of(|keys| T::blank().keys(keys))
+    schema::of_keys(|keys| T::blank().keys(keys))
 }
