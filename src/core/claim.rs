@@ -1,8 +1,8 @@
 //! Claims of nodes about themselves: the common language of nodes and checkers.
 //!
-//! A checker never reads a node's memory; it checks the node's claims. A node makes a claim when the fact is true (an entry is
-//! durable after its sync returned). Like every effect of a handler, a claim has a time: if power fails before it, the claim was
-//! never made.
+//! A checker never reads a node's memory; it checks the node's claims. A node makes a claim only when it is true: it claims an
+//! entry as durable after the sync has returned. Like every effect of a handler, a claim has a time. If power fails before that
+//! time, the claim was never made.
 //!
 //! The variants up to `Recovered` are about elections and a replicated log. If a node has several logs, the group of a claim
 //! tells them apart. The other variants are about other protocols; the larger ones have an enum of their own. A system only makes
@@ -185,7 +185,7 @@ pub enum Claim {
     Delivery(Delivery),
 }
 
-macro_rules! family {
+macro_rules! impl_from_protocol_claims {
     ($($name:ident),*) => {
         $(impl From<$name> for Claim {
             fn from(claim: $name) -> Self {
@@ -194,7 +194,7 @@ macro_rules! family {
         })*
     };
 }
-family!(Agreement, Versioning, Membership, Ownership, Delivery);
+impl_from_protocol_claims!(Agreement, Versioning, Membership, Ownership, Delivery);
 
 /// A custom claim with one number.
 impl From<(&'static str, u64)> for Claim {

@@ -48,7 +48,7 @@ pub struct Description {
     pub about: &'static str,
     /// Its patterns and its source, in a paragraph.
     pub text: &'static str,
-    /// The patterns that it is built from: those whose files it uses.
+    /// The patterns that it is built from. Its code uses their modules.
     pub patterns: &'static [&'static str],
     /// The options that a scenario can set.
     pub options: &'static [OptionSchema],
@@ -77,7 +77,7 @@ pub struct Description {
     pub ablations: &'static [Ablation],
 }
 
-/// The default for a system that is built in code and has no description of its own.
+/// The default description, for a custom system that has none.
 pub static OWN: Description = Description::new("own");
 
 impl Description {
@@ -160,7 +160,7 @@ pub enum Assumption {
     BoundedClockError,
 }
 
-/// The greatest latencies in a cluster, and its size.
+/// Upper bounds of the latencies in a cluster, and its size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LatencyBounds {
     /// The number of nodes.
@@ -172,7 +172,7 @@ pub struct LatencyBounds {
 }
 
 impl LatencyBounds {
-    /// A message that is made durable before it is answered.
+    /// A round trip in which the receiver makes a durable write before it responds.
     #[must_use]
     pub fn exchange(self) -> Duration {
         self.round_trip + self.write
@@ -202,16 +202,18 @@ pub struct Ablation {
 /// An ablation, with its change to the parts that a node is built from.
 pub type Replacement<Parts> = (Ablation, fn(&mut Parts));
 
-/// The ablations of a table, for a [`Description`].
-#[must_use]
-pub const fn listed<Parts, const N: usize>(table: &[Replacement<Parts>; N]) -> [Ablation; N] {
-    let mut all = [Ablation { name: "", about: "", violates: &[] }; N];
-    let mut index = 0;
-    while index < N {
-        all[index] = table[index].0;
-        index += 1;
+impl Ablation {
+    /// The ablations of a table, for a [`Description`].
+    #[must_use]
+    pub const fn list<Parts, const N: usize>(table: &[Replacement<Parts>; N]) -> [Self; N] {
+        let mut all = [Self { name: "", about: "", violates: &[] }; N];
+        let mut index = 0;
+        while index < N {
+            all[index] = table[index].0;
+            index += 1;
+        }
+        all
     }
-    all
 }
 
 /// One option of a system.
@@ -232,7 +234,7 @@ pub struct OptionSchema {
 pub enum OptionKind {
     /// A duration above zero.
     Duration(Duration),
-    /// The minimum and the maximum of a duration, both above zero.
+    /// A range of durations: its minimum and its maximum, both above zero.
     DurationRange(Duration, Duration),
     /// A whole number of at least 1.
     Count(u64),
@@ -277,7 +279,7 @@ impl OptionKind {
     #[must_use]
     pub fn default_value(self) -> Option<OptionValue> {
         Some(match self {
-            Self::Duration(span) => OptionValue::Duration(span),
+            Self::Duration(duration) => OptionValue::Duration(duration),
             Self::DurationRange(low, high) => OptionValue::DurationRange(low, high),
             Self::Count(count) | Self::Limit(count) => OptionValue::Count(count),
             Self::Size(size) => OptionValue::Size(size),
@@ -288,8 +290,7 @@ impl OptionKind {
     }
 
     /// Whether a value is of this kind.
-    #[must_use]
-    pub fn has(self, value: &OptionValue) -> bool {
+    fn accepts(self, value: &OptionValue) -> bool {
         match (self, value) {
             (Self::OneOf(words), OptionValue::Word(word)) => words.contains(word),
             (Self::Voters, OptionValue::Nodes(_)) | (Self::Node, OptionValue::Node(_)) => true,
@@ -324,13 +325,13 @@ impl SystemConfig {
         for (name, value) in &options {
             let option = system.options.iter().find(|option| option.name == name);
             assert!(
-                option.is_some_and(|it| it.kind.has(value)),
+                option.is_some_and(|option| option.kind.accepts(value)),
                 "{system:?} has no {name}: {value:?}"
             );
         }
         for name in &off {
-            let known = system.ablations.iter().any(|ablation| ablation.name == name);
-            assert!(known, "{system:?} has no pattern {name} to switch off");
+            let exists = system.ablations.iter().any(|ablation| ablation.name == name);
+            assert!(exists, "{system:?} has no pattern {name} to switch off");
         }
         Self { system, options, off }
     }
@@ -357,11 +358,11 @@ impl SystemConfig {
         self.off.iter().any(|name| name == pattern)
     }
 
-    /// The value of a duration.
+    /// The value of a duration option.
     #[must_use]
     pub fn duration(&self, name: &str) -> Duration {
         match self.value(name) {
-            Some(OptionValue::Duration(span)) => span,
+            Some(OptionValue::Duration(duration)) => duration,
             _ => self.no_option(name, "time span"),
         }
     }
@@ -384,7 +385,7 @@ impl SystemConfig {
         }
     }
 
-    /// The value of an option with fixed words.
+    /// The value of a [`OneOf`](OptionKind::OneOf) option.
     #[must_use]
     pub fn word(&self, name: &str) -> &'static str {
         match self.value(name) {
@@ -393,7 +394,7 @@ impl SystemConfig {
         }
     }
 
-    /// The value of a text.
+    /// The value of a text option.
     #[must_use]
     pub fn text(&self, name: &str) -> String {
         match self.value(name) {
@@ -426,7 +427,7 @@ impl SystemConfig {
     }
 
     fn value(&self, name: &str) -> Option<OptionValue> {
-        let option = self.options.iter().find(|(known, _)| known == name);
+        let option = self.options.iter().find(|(option, _)| option == name);
         option.map(|(_, value)| value.clone()).or_else(|| self.kind(name)?.default_value())
     }
 

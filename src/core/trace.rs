@@ -6,7 +6,6 @@
 pub mod excerpt;
 mod interest;
 
-use crate::kernel::sorted::SortedMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
@@ -16,6 +15,7 @@ use crate::claim::Claim;
 use crate::history::HistoryEvent;
 use crate::kernel::digest::Digest;
 use crate::kernel::ids::{GroupId, NodeId, RequestId};
+use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
 use crate::node::disk::{DiskAction, DiskError};
 use crate::node::note::Note;
@@ -335,8 +335,8 @@ impl fmt::Display for Fact {
     }
 }
 
-/// The first event at which two runs differ, from each run; `None` stands for the end of a run. The result is `None` if the runs
-/// are equal.
+/// The first pair of events at which two runs differ, or `None` if the runs are equal. Within the pair, `None` stands for the end
+/// of a run.
 #[must_use]
 pub fn first_difference<'a>(
     one: &'a [Event],
@@ -358,33 +358,34 @@ const DELIVERED: u64 = 1 << 63;
 #[derive(Debug, Default)]
 pub struct Trace {
     digest: Digest,
-    number: u64,
-    kept: Option<Vec<Event>>,
-    texts: SortedMap<u64, String>,
+    last_number: u64,
+    events: Option<Vec<Event>>,
+    descriptions: SortedMap<u64, String>,
 }
 
 impl Trace {
     /// A trace that keeps every event, in memory proportional to the run.
     #[must_use]
     pub fn kept() -> Self {
-        Self { kept: Some(Vec::new()), ..Self::default() }
+        Self { events: Some(Vec::new()), ..Self::default() }
     }
 
     /// Whether events are kept.
     #[must_use]
     pub const fn is_kept(&self) -> bool {
-        self.kept.is_some()
+        self.events.is_some()
     }
 
     /// Adds a fact to the digest, and gives it a number.
     #[inline]
     pub fn fold(&mut self, at: Instant, (node, group): FactOrigin, fact: &Fact) -> u64 {
-        self.number += 1;
+        self.last_number += 1;
         let part = u64::from(group.0) << 32;
         let origin = node.map_or(u64::MAX, |node| part | u64::from(node.0));
         match *fact {
             Fact::Note(_) => {}
-            // Half of all facts are sent or delivered messages, so they take few words. A message's type follows from its digest.
+            // Half of all facts are sent or delivered messages, so these are packed into four words. The type of a message is
+            // left out, because its digest covers it.
             Fact::Sent { from, to, number, digest, .. } => {
                 let ends = u64::from(from.0) << 32 | u64::from(to.0);
                 self.fold_words([at.as_nanos(), number | SENT, ends, digest]);
@@ -397,7 +398,7 @@ impl Trace {
                 fact.hash(&mut self.digest);
             }
         }
-        self.number
+        self.last_number
     }
 
     #[inline]
@@ -410,14 +411,14 @@ impl Trace {
     /// Keeps an event, if events are kept.
     #[inline]
     pub fn keep(&mut self, event: &Event) {
-        if let Some(kept) = &mut self.kept {
-            kept.push(event.clone());
+        if let Some(events) = &mut self.events {
+            events.push(event.clone());
         }
     }
 
     /// Adds a description of the last fact: the content of a message, the name of a timer, or the file of a disk operation.
     pub fn describe(&mut self, text: impl Into<String>) {
-        self.texts.insert(self.number, text.into());
+        self.descriptions.insert(self.last_number, text.into());
     }
 
     /// The digest of all facts so far.
@@ -429,6 +430,6 @@ impl Trace {
     /// The kept events, and the nodes' descriptions of some of them, by event number.
     #[must_use]
     pub fn into_events(self) -> (Vec<Event>, SortedMap<u64, String>) {
-        (self.kept.unwrap_or_default(), self.texts)
+        (self.events.unwrap_or_default(), self.descriptions)
     }
 }

@@ -70,9 +70,9 @@ impl Warnings {
     }
 
     fn check_option(&mut self, too_low: &TooLow) {
-        let TooLow { option, value, bound, least } = *too_low;
+        let TooLow { option, value, bound, threshold } = *too_low;
         let path = |name| format!("system.options.{name}");
-        let (value, least) = (duration_text(value), rounded_text(least));
+        let (value, threshold) = (duration_text(value), rounded_text(threshold));
         let (other_path, name, effect) = match bound {
             LowerBound::Option(name, effect) => (path(name), format!("`{name}`"), effect),
             LowerBound::RoundTrips(1, effect) => {
@@ -82,7 +82,8 @@ impl Warnings {
                 ("network.delay".to_owned(), format!("{count} round trips"), effect)
             }
         };
-        let message = format!("`{option}` ({value}) is not longer than {name} ({least}): {effect}");
+        let message =
+            format!("`{option}` ({value}) is not longer than {name} ({threshold}): {effect}");
         self.add(&[&path(option), &other_path, "system"], message);
     }
 

@@ -37,7 +37,8 @@ use crate::components::group::{GroupInput, GroupTimer};
 use crate::components::raft::messages::RaftMessage;
 use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
 use crate::consistent_core::core_member::CoreMember;
-use crate::consistent_core::data_node::{DataNode, Knowledge};
+use crate::consistent_core::data_node::{DataNode, WatchState};
+use crate::kernel::digest::Digest;
 use crate::kernel::ids::{GroupId, NodeId};
 use crate::kernel::time::LocalTime;
 use crate::node::context::Context;
@@ -68,30 +69,30 @@ pub struct Settings {
 
 /// The authority that assigns partitions to their owners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Decides {
+pub enum Assigner {
     /// The core, for all data nodes.
     Core,
     /// Each data node, for itself.
     EachNode,
 }
 
-/// The reaction of a data node to a table of all owners, if it already follows their changes.
+/// How a data node handles a full table of owners that arrives while its watch is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnTable {
-    /// It ignores the table: a late answer, older than the changes that it knows.
+    /// Ignores it: the table is a late response, older than the changes that the node has seen.
     Ignore,
-    /// It opens the partitions that it has gained, and closes those that it has lost.
-    Compare,
+    /// Applies it: the node opens the partitions that it has gained, and closes those that it has lost.
+    Apply,
 }
 
 /// The rules that an ablation may replace; the defaults are sound.
 #[derive(Clone, Copy)]
 pub struct Parts {
     /// The authority that assigns partitions to their owners.
-    pub decides: Decides,
-    /// The subscription that a data node requests from the core, given its knowledge of the owners.
-    pub wants: fn(&Knowledge) -> Subscription,
-    /// The reaction of a data node to a table of all owners, if it already follows their changes.
+    pub assigner: Assigner,
+    /// The subscription that a data node requests from the core.
+    pub subscription: fn(&WatchState) -> Subscription,
+    /// How a data node handles a full table of owners that arrives while its watch is running.
     pub on_table: OnTable,
     /// Whether a data node may serve its partitions, given its lease and the time on its clock.
     pub may_serve: fn(&HeldLease, LocalTime) -> bool,
@@ -102,11 +103,10 @@ pub struct Parts {
 impl Default for Parts {
     fn default() -> Self {
         Self {
-            decides: Decides::Core,
-            wants: |known| {
-                known
-                    .position
-                    .map_or(Subscription::Owners, |it| Subscription::ChangesAfter(it.through))
+            assigner: Assigner::Core,
+            subscription: |watch| match watch.position {
+                Some(position) => Subscription::ChangesAfter(position.through),
+                None => Subscription::Owners,
             },
             on_table: OnTable::Ignore,
             may_serve: HeldLease::is_valid,
@@ -122,12 +122,12 @@ pub struct Roles {
     pub core: Vec<NodeId>,
     /// The shared store.
     pub store: NodeId,
-    /// The data nodes: the nodes without another role; all nodes if there are none.
+    /// The data nodes: those without another role, or all nodes if each has another role.
     pub data: Vec<NodeId>,
 }
 
 impl Roles {
-    fn of(settings: &Settings, nodes: &[NodeId]) -> Self {
+    fn new(settings: &Settings, nodes: &[NodeId]) -> Self {
         let store = settings.store.or(nodes.last().copied()).expect("a cluster has nodes");
         let core = settings.core.clone().unwrap_or_else(|| nodes.to_vec());
         let others = nodes.iter().copied().filter(|node| *node != store && !core.contains(node));
@@ -164,7 +164,7 @@ pub struct CoreUpdate {
 /// The owners of partitions, in the form that a data node requested.
 #[derive(Clone, Debug, Hash)]
 pub enum OwnerUpdate {
-    /// Nothing.
+    /// No changes were requested.
     Nothing,
     /// The changes that follow a revision.
     Changes {
@@ -173,7 +173,7 @@ pub enum OwnerUpdate {
         /// All changes since.
         changes: Vec<OwnerChange<Member>>,
     },
-    /// Some of the changes are forgotten.
+    /// The core has already discarded some of the requested changes.
     Forgotten,
     /// All owners.
     Owners {
@@ -199,7 +199,7 @@ pub enum Message {
     Store(StoreRequest),
     /// The store answers an owner: the owner, the number of its request, and the outcome.
     Stored(Member, u64, StoreOutcome),
-    /// A heartbeat between data nodes. They need it only if there is no core.
+    /// A heartbeat between data nodes, used only without a core.
     Alive,
 }
 
@@ -229,8 +229,8 @@ pub enum Timer {
     Core(GroupTimer),
     /// The next report of a data node.
     Report,
-    /// Reading the store's disk failed at the start: try again.
-    ReadAgain,
+    /// Retries to read the disk of the store at the start.
+    RetryRead,
 }
 
 impl From<(GroupId, RaftMessage<StampedReport>)> for Message {
@@ -247,38 +247,37 @@ impl From<(GroupId, GroupTimer)> for Timer {
 
 type Ctx<'a> = Context<'a, ConsistentCoreNode>;
 
-/// A node, with the parts that its role needs.
+/// A node of consistent-core, with a component for each of its roles.
 pub struct ConsistentCoreNode {
     settings: Settings,
     core: Option<CoreMember>,
     data: Option<DataNode>,
     /// The shared store, on its node. `None` also until its disk has been read.
     store: Option<FencedStore>,
-    attempts: ReadAttempts,
+    read_attempts: ReadAttempts,
 }
 
 impl ConsistentCoreNode {
     /// A node that has not started yet.
     #[must_use]
     pub const fn new(settings: Settings) -> Self {
-        let attempts = ReadAttempts::NONE;
-        Self { settings, core: None, data: None, store: None, attempts }
+        let read_attempts = ReadAttempts::NONE;
+        Self { settings, core: None, data: None, store: None, read_attempts }
     }
 
-    /// Opens the store. Until that succeeds, this node ignores the requests of the owners, which repeat them.
+    /// Opens the store. Until that succeeds, this node ignores store requests, and the owners retry them.
     fn open_store(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         let opened = FencedStore::open(self.settings.parts.accepts_token, ctx.machine());
-        self.store = self.attempts.result(opened)?;
+        self.store = self.read_attempts.result(opened)?;
         if self.store.is_none() {
-            ctx.set_timer(Timer::ReadAgain, READ_RETRY_INTERVAL);
+            ctx.set_timer(Timer::RetryRead, READ_RETRY_INTERVAL);
         }
         Ok(())
     }
 
-    /// Starts the parts that the role of this node needs.
     fn start(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         let nodes: Vec<NodeId> = ctx.nodes().collect();
-        let (me, roles) = (ctx.id(), Rc::new(Roles::of(&self.settings, &nodes)));
+        let (me, roles) = (ctx.id(), Rc::new(Roles::new(&self.settings, &nodes)));
         if roles.store == me {
             self.open_store(ctx)?;
         }
@@ -312,20 +311,22 @@ impl Node for ConsistentCoreNode {
             (Message::Core(message), Some(core), ..) => {
                 core.handle(GroupInput::Message(from, message), ctx)
             }
-            (Message::Report(report, wants), Some(core), ..) => core.on_report(report, wants, ctx),
+            (Message::Report(report, subscription), Some(core), ..) => {
+                core.on_report(report, subscription, ctx)
+            }
             (Message::Forwarded(report), Some(core), ..) => core.propose(report, ctx),
             (message, _, Some(data), _) => {
                 data.on_message(from, message, ctx);
                 Ok(())
             }
-            _ => Ok(()), // the store is not open yet: the owner repeats its request
+            _ => Ok(()), // the store is not open yet: the owner retries
         };
         stop_on_failure(result, ctx.machine());
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
         let result = match (timer, &mut self.core, &mut self.data) {
-            (Timer::ReadAgain, ..) => self.open_store(ctx),
+            (Timer::RetryRead, ..) => self.open_store(ctx),
             (Timer::Core(timer), Some(core), _) => core.handle(GroupInput::Timer(timer), ctx),
             (Timer::Report, _, Some(data)) => {
                 data.report(ctx);
@@ -363,7 +364,6 @@ impl Node for ConsistentCoreNode {
     }
 }
 
-/// The partition of the key in a request.
 fn partition_of(request: &Request, partitions: u64) -> u64 {
-    crate::kernel::digest::Digest::of(&request.operation.key) % partitions
+    Digest::of(&request.operation.key) % partitions
 }

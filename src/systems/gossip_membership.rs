@@ -1,7 +1,7 @@
 //! gossip-membership: tracks which nodes are alive and which one leads, without a central server.
 //!
-//! The component [`membership`](crate::components::membership) does everything, and any other node can use it too. This folder
-//! contains a node with only this component, the description of the system, and its ablations.
+//! The component [`membership`](crate::components::membership) implements the protocol, and any other node can embed it. The node
+//! here consists of only that component.
 
 pub mod ablations;
 pub mod description;
@@ -34,7 +34,7 @@ impl GossipMembership {
         Self { settings, membership: None }
     }
 
-    fn started(&mut self) -> &mut Membership {
+    fn membership(&mut self) -> &mut Membership {
         self.membership.as_mut().expect("a node starts before it handles events")
     }
 }
@@ -53,15 +53,15 @@ impl Node for GossipMembership {
         message: MembershipMessage,
         ctx: &mut Context<'_, Self>,
     ) {
-        self.started().on_message(from, message, ctx);
+        self.membership().on_message(from, message, ctx);
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Context<'_, Self>) {
-        self.started().on_timer(timer, ctx);
+        self.membership().on_timer(timer, ctx);
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        self.started().on_request(request, ctx);
+        self.membership().on_request(request, ctx);
     }
 
     fn waits_for(&self) -> String {

@@ -78,7 +78,7 @@ fn nodes<N: Node>(node: fn(NodeId, &SystemConfig) -> N, config: SystemConfig) ->
     Box::new(Nodes::new(move |id| node(id, &config)))
 }
 
-/// The descriptions of all systems, and that of a system that is built in code.
+/// The descriptions of all shipped systems, and the default one for custom systems.
 #[must_use]
 pub fn descriptions() -> Vec<&'static Description> {
     SYSTEMS.iter().map(|system| system.description).chain([&OWN]).collect()

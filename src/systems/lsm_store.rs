@@ -24,12 +24,15 @@ use crate::kernel::digest::Digest;
 use crate::kernel::ids::{Generation, LogIndex, NodeId, RequestId};
 use crate::node::context::Context;
 use crate::node::disk::{DiskError, DiskResult, DiskTicket};
-use crate::node::{Message, Node, Reply, ReplyToken, Request};
+use crate::node::{Node, Reply, ReplyToken, Request};
 use crate::patterns::follower_reads::WaitForIndex;
 
 /// The maximum number of sorted runs (files) that a lookup reads: one with the key, and false positives of the bloom filters.
 const RUNS_READ_MAX: u64 = 4;
 const SERVER: NodeId = NodeId(0);
+const UNREADABLE: Reply = Reply::Refused("the disk cannot be read");
+/// The reason to stop after too many read errors.
+const STAYS_UNREADABLE: &str = "a sorted run stays unreadable";
 
 /// The settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,18 +52,13 @@ pub struct Parts {
     pub log: WritePolicy,
 }
 
-/// Nodes send each other no messages.
-#[derive(Clone, Debug, Hash)]
-pub enum NoMessage {}
-impl Message for NoMessage {}
-
 /// The purpose of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
     /// The next flush, or the next part of a merge.
     Step,
     /// Retries to read the disk at the start.
-    ReadAgain,
+    RetryRead,
     /// Writes cached pages to disk, as the operating system does. Used only if the log does not sync.
     WriteBack,
 }
@@ -71,41 +69,41 @@ pub struct LsmStoreNode {
     parts: Parts,
     /// `None` until the disk is read.
     server: Option<Server>,
-    attempts: ReadAttempts,
+    read_attempts: ReadAttempts,
 }
 
 struct Server {
     store: LsmStore,
     step_pause: Duration,
-    /// The changes that are not durable yet, for the checkers.
+    /// The index, the digest and the request of each change that is not durable yet, for claims.
     pending: VecDeque<(LogIndex, u64, RequestId)>,
     /// Responses, by the change that must be durable before they are sent.
     responses: WaitForIndex<(ReplyToken, Reply)>,
     is_syncing: bool,
-    is_stepping: bool,
+    is_step_scheduled: bool,
     /// How often flushes and merges have failed in a row, because the disk could not be read.
-    attempts: ReadAttempts,
+    read_attempts: ReadAttempts,
     /// The maximum number of runs read for one key so far.
-    runs_read: u64,
+    runs_read_max: u64,
 }
 
 type Ctx<'a> = Context<'a, LsmStoreNode>;
 
 impl LsmStoreNode {
-    /// A node before its start.
+    /// A node that has not started yet.
     #[must_use]
     pub const fn new(settings: Settings, parts: Parts) -> Self {
-        Self { settings, parts, server: None, attempts: ReadAttempts::NONE }
+        Self { settings, parts, server: None, read_attempts: ReadAttempts::NONE }
     }
 
     fn start(&mut self, ctx: &mut Ctx<'_>) {
-        let start = StorageStart::new(ctx.machine(), self.attempts.retries());
+        let start = StorageStart::new(ctx.machine(), self.read_attempts.retries());
         let (options, rules) = (self.settings.options.clone(), self.parts.engine);
         let opened = match LsmStore::open(&mut ctx.disk(), options, rules, start) {
             Ok(opened) => opened,
-            Err(OpenError::Disk(DiskError::Read)) => return self.read_again(ctx),
+            Err(OpenError::Disk(DiskError::Read)) => return self.retry_start(ctx),
             Err(OpenError::Disk(error)) => return stop_on_failure(Err(error), ctx.machine()),
-            Err(OpenError::Lost(why)) => return ctx.stop(why),
+            Err(OpenError::Lost(reason)) => return ctx.stop(reason),
         };
         let mut server = Server {
             store: opened.store,
@@ -113,12 +111,12 @@ impl LsmStoreNode {
             pending: VecDeque::new(),
             responses: WaitForIndex::default(),
             is_syncing: false,
-            is_stepping: false,
-            attempts: ReadAttempts::NONE,
-            runs_read: 0,
+            is_step_scheduled: false,
+            read_attempts: ReadAttempts::NONE,
+            runs_read_max: 0,
         };
-        if server.recovered(&opened.replayed, ctx).is_err() {
-            return self.read_again(ctx);
+        if server.claim_recovery(&opened.replayed, ctx).is_err() {
+            return self.retry_start(ctx);
         }
         self.server = Some(server);
         if self.parts.log == WritePolicy::Back {
@@ -127,9 +125,9 @@ impl LsmStoreNode {
     }
 
     /// Read errors may be transient, so the node retries for a while.
-    fn read_again(&mut self, ctx: &mut Ctx<'_>) {
-        match self.attempts.result::<()>(Err(DiskError::Read)) {
-            Ok(_) => ctx.set_timer(Timer::ReadAgain, READ_RETRY_INTERVAL),
+    fn retry_start(&mut self, ctx: &mut Ctx<'_>) {
+        match self.read_attempts.result::<()>(Err(DiskError::Read)) {
+            Ok(_) => ctx.set_timer(Timer::RetryRead, READ_RETRY_INTERVAL),
             Err(_) => ctx.stop(STAYS_UNREADABLE),
         }
     }
@@ -148,7 +146,7 @@ impl LsmStoreNode {
 }
 
 impl Node for LsmStoreNode {
-    type Message = NoMessage;
+    type Message = ();
     type Timer = Timer;
 
     fn on_start(&mut self, ctx: &mut Ctx<'_>) {
@@ -158,13 +156,9 @@ impl Node for LsmStoreNode {
         }
     }
 
-    fn on_message(&mut self, _: NodeId, message: NoMessage, _: &mut Ctx<'_>) {
-        match message {}
-    }
-
     fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
         match timer {
-            Timer::ReadAgain => self.start(ctx),
+            Timer::RetryRead => self.start(ctx),
             Timer::Step => self.with_server(ctx, Server::step),
             Timer::WriteBack => self.with_server(ctx, |server, ctx| {
                 ctx.set_timer(Timer::WriteBack, WRITE_BACK_EVERY);
@@ -196,8 +190,8 @@ impl Node for LsmStoreNode {
 }
 
 impl Server {
-    /// Reports the recovered state to the checkers.
-    fn recovered(
+    /// Claims the recovered state.
+    fn claim_recovery(
         &mut self,
         replayed: &[(LogIndex, Vec<KeyChange>)],
         ctx: &mut Ctx<'_>,
@@ -216,7 +210,7 @@ impl Server {
         Ok(())
     }
 
-    /// Reports the state as of the last flush to the checkers. It depends only on the runs, not on later changes.
+    /// Claims the state as of the last flush, and returns its digest. That state depends only on the sorted runs.
     fn claim_snapshot(&mut self, ctx: &mut Ctx<'_>) -> Result<u64, DiskError> {
         let index = self.store.tree().flushed();
         let pairs = self.store.tree().scan(&mut ctx.disk(), (b"", None), index)?;
@@ -248,8 +242,8 @@ impl Server {
         let latest = self.store.last();
         let found = self.store.tree().get(&mut ctx.disk(), &encode_value(key), latest)?;
         let value = found.runs_read as u64;
-        if value > self.runs_read {
-            self.runs_read = value;
+        if value > self.runs_read_max {
+            self.runs_read_max = value;
             ctx.claim(Claim::Gauge { resource: "runs-read", value, cap: RUNS_READ_MAX });
         }
         Ok(found.value.map_or(Value::Nil, |bytes| decode_value(&bytes)))
@@ -266,7 +260,7 @@ impl Server {
         let Ok(current) = current else { return Ok(UNREADABLE) };
         let (value, response) = match change.apply(&current) {
             Ok(changed) => changed,
-            Err(why) => return Ok(Reply::Fail(why)),
+            Err(reason) => return Ok(Reply::Fail(reason)),
         };
         let changes = [(encode_value(key), (value != Value::Nil).then(|| encode_value(&value)))];
         let index = self.store.write(&mut ctx.disk(), &changes)?;
@@ -300,20 +294,20 @@ impl Server {
 
     /// Sets the timer for the next step, if there is work.
     fn schedule_step(&mut self, is_due: bool, ctx: &mut Ctx<'_>) {
-        if is_due && !self.is_stepping {
-            self.is_stepping = true;
+        if is_due && !self.is_step_scheduled {
+            self.is_step_scheduled = true;
             ctx.set_timer(Timer::Step, self.step_pause);
         }
     }
 
     fn step(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
-        self.is_stepping = false;
+        self.is_step_scheduled = false;
         let flushed = self.store.tree().flushed();
         let stepped = self.store.step(&mut ctx.disk());
-        let has_more = match self.attempts.result(stepped) {
+        let has_more = match self.read_attempts.result(stepped) {
             Ok(Some(has_more)) => has_more,
             Ok(None) => {
-                self.is_stepping = true;
+                self.is_step_scheduled = true;
                 ctx.set_timer(Timer::Step, READ_RETRY_INTERVAL);
                 return Ok(());
             }
@@ -324,7 +318,7 @@ impl Server {
             Err(error) => return Err(error),
         };
         if !self.store.tree().is_blocked() {
-            self.attempts = ReadAttempts::NONE;
+            self.read_attempts = ReadAttempts::NONE;
         }
         if self.store.tree().flushed() > flushed {
             // The flushed changes are durable, so their responses can be sent.
@@ -340,7 +334,3 @@ impl Server {
 fn claim_append(index: LogIndex, digest: u64, ctx: &mut Ctx<'_>) {
     ctx.claim(Claim::Append { index, generation: Generation(1), digest });
 }
-
-const UNREADABLE: Reply = Reply::Refused("the disk cannot be read");
-/// The reason to stop after too many read errors.
-const STAYS_UNREADABLE: &str = "a sorted run stays unreadable";

@@ -21,7 +21,7 @@ pub fn service(config: &SystemConfig) -> ServiceOptions {
 
 /// The initial state of the service.
 #[must_use]
-pub fn objects(config: &SystemConfig) -> KeyValue {
+pub fn initial_state(config: &SystemConfig) -> KeyValue {
     match config.word("state") {
         "lsm" => KeyValue::on_disk(LsmOptions {
             directory: "state".to_owned(),
@@ -50,139 +50,126 @@ pub fn engine(config: &SystemConfig) -> EngineOptions {
     }
 }
 
-/// The common options and those of one system.
-#[must_use]
-pub const fn with_common<const OWN: usize, const ALL: usize>(
-    own: [OptionSchema; OWN],
-) -> [OptionSchema; ALL] {
-    assert!(ALL == COMMON.len() + OWN, "`ALL` is the number of all options");
-    let mut all = [COMMON[0]; ALL];
-    let mut index = 1;
-    while index < ALL {
-        all[index] = if index < COMMON.len() { COMMON[index] } else { own[index - COMMON.len()] };
-        index += 1;
-    }
+/// An upper bound of the time without a leader. An isolated node waits up to four election timeouts before its next election. At
+/// worst, only the third election after that succeeds.
+pub(crate) fn election_time(config: &SystemConfig) -> Duration {
+    7 * config.duration_range("election-timeout").1
+}
+
+/// Joins two lists of options, `N` in total.
+pub(crate) const fn concat<const N: usize>(
+    first: &[OptionSchema],
+    second: &[OptionSchema],
+) -> [OptionSchema; N] {
+    let mut all = [first[0]; N];
+    let (head, tail) = all.split_at_mut(first.len());
+    head.copy_from_slice(first);
+    tail.copy_from_slice(second);
     all
-}
-
-/// The common option of this name.
-#[must_use]
-pub const fn common(name: &str) -> OptionSchema {
-    let mut index = 0;
-    while !is_same(COMMON[index].name.as_bytes(), name.as_bytes()) {
-        index += 1;
-    }
-    COMMON[index]
-}
-
-const fn is_same(one: &[u8], other: &[u8]) -> bool {
-    let mut index = 0;
-    while index < one.len() && index < other.len() && one[index] == other[index] {
-        index += 1;
-    }
-    index == one.len() && index == other.len()
 }
 
 const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// Those of the common options that configure the engine.
-pub const ENGINE: [OptionSchema; 8] = {
-    let [election, heartbeat, _, batch, window, segment, snapshot, kept, .., first, _] = COMMON;
-    [election, heartbeat, batch, window, segment, snapshot, kept, first]
-};
-
-/// The common options.
+/// The options that [`engine`], [`service`] and [`initial_state`] read, and the expiry of sessions.
 pub const COMMON: [OptionSchema; 13] = [
-    OptionSchema {
-        name: "election-timeout",
-        kind: OptionKind::DurationRange(millis(300), millis(600)),
-        about: "how long a follower waits for its leader before it starts an election; random within this range",
-        exceeds: &[
-            LowerBound::Option(
-                "heartbeat",
-                "followers start elections although their leader is alive",
-            ),
-            LowerBound::RoundTrips(
-                1,
-                "a candidate gets its votes after the next election has begun",
-            ),
-        ],
-    },
-    OptionSchema {
-        name: "heartbeat",
-        kind: OptionKind::Duration(millis(60)),
-        about: "how often a leader sends a heartbeat if it has nothing else to send",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "batch-linger",
-        kind: OptionKind::Duration(millis(1)),
-        about: "how long a request waits for others to share its sync, while an earlier sync is in progress",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "batch-max",
-        kind: OptionKind::Count(64),
-        about: "the maximum number of requests in one sync, and of log entries in one message",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "window",
-        kind: OptionKind::Count(16),
-        about: "how many messages with log entries may be in flight to one follower",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "segment-bytes",
-        kind: OptionKind::Size(64 << 10),
-        about: "the size at which a segment of the log is full",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "snapshot-every",
-        kind: OptionKind::Limit(2_000),
-        about: "how many entries are applied between two snapshots",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "log-kept",
-        kind: OptionKind::Count(500),
-        about: "how many entries before a snapshot stay in the log, for followers that lag a little",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "request-deadline",
-        kind: OptionKind::Duration(millis(1_000)),
-        about: "how long a request may wait before the node answers without a result",
-        exceeds: &[LowerBound::RoundTrips(1, "clients are refused before other nodes can answer")],
-    },
-    OptionSchema {
-        name: "staleness-bound",
-        kind: OptionKind::Duration(millis(500)),
-        about: "how stale the result of a bounded read may be",
-        exceeds: &[LowerBound::Option(
-            "heartbeat",
-            "followers refuse bounded reads while the leader sends only heartbeats",
-        )],
-    },
-    OptionSchema {
-        name: "session-expiry",
-        kind: OptionKind::Duration(Duration::from_secs(600)),
-        about: "how long a session is kept without a request; must be longer than any message can be delayed",
-        exceeds: &[LowerBound::RoundTrips(1, "a session ends before its first answer arrives")],
-    },
-    OptionSchema {
-        name: "first-leader",
-        kind: OptionKind::Node,
-        about: "the node that starts the first election of a new cluster",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "state",
-        kind: OptionKind::OneOf(&["memory", "lsm"]),
-        about: "where the objects are stored: in memory, or in a log-structured merge tree on disk",
-        exceeds: &[],
-    },
+    ELECTION_TIMEOUT,
+    HEARTBEAT,
+    BATCH_LINGER,
+    BATCH_MAX,
+    WINDOW,
+    SEGMENT_BYTES,
+    SNAPSHOT_EVERY,
+    LOG_KEPT,
+    REQUEST_DEADLINE,
+    STALENESS_BOUND,
+    SESSION_EXPIRY,
+    FIRST_LEADER,
+    STATE,
 ];
+
+pub(crate) const ELECTION_TIMEOUT: OptionSchema = OptionSchema {
+    name: "election-timeout",
+    kind: OptionKind::DurationRange(millis(300), millis(600)),
+    about: "how long a follower waits for its leader before it starts an election; random within this range",
+    exceeds: &[
+        LowerBound::Option("heartbeat", "followers start elections although their leader is alive"),
+        LowerBound::RoundTrips(1, "a candidate gets its votes after the next election has begun"),
+    ],
+};
+pub(crate) const HEARTBEAT: OptionSchema = OptionSchema {
+    name: "heartbeat",
+    kind: OptionKind::Duration(millis(60)),
+    about: "how often a leader sends a heartbeat if it has nothing else to send",
+    exceeds: &[],
+};
+const BATCH_LINGER: OptionSchema = OptionSchema {
+    name: "batch-linger",
+    kind: OptionKind::Duration(millis(1)),
+    about: "how long a request waits for others to share its sync, while an earlier sync is in progress",
+    exceeds: &[],
+};
+pub(crate) const BATCH_MAX: OptionSchema = OptionSchema {
+    name: "batch-max",
+    kind: OptionKind::Count(64),
+    about: "the maximum number of requests in one sync, and of log entries in one message",
+    exceeds: &[],
+};
+pub(crate) const WINDOW: OptionSchema = OptionSchema {
+    name: "window",
+    kind: OptionKind::Count(16),
+    about: "how many messages with log entries may be in flight to one follower",
+    exceeds: &[],
+};
+pub(crate) const SEGMENT_BYTES: OptionSchema = OptionSchema {
+    name: "segment-bytes",
+    kind: OptionKind::Size(64 << 10),
+    about: "the size at which a segment of the log is full",
+    exceeds: &[],
+};
+pub(crate) const SNAPSHOT_EVERY: OptionSchema = OptionSchema {
+    name: "snapshot-every",
+    kind: OptionKind::Limit(2_000),
+    about: "how many entries are applied between two snapshots",
+    exceeds: &[],
+};
+pub(crate) const LOG_KEPT: OptionSchema = OptionSchema {
+    name: "log-kept",
+    kind: OptionKind::Count(500),
+    about: "how many entries before a snapshot stay in the log, for followers that lag a little",
+    exceeds: &[],
+};
+pub(crate) const REQUEST_DEADLINE: OptionSchema = OptionSchema {
+    name: "request-deadline",
+    kind: OptionKind::Duration(millis(1_000)),
+    about: "how long a request may wait before the node answers without a result",
+    exceeds: &[LowerBound::RoundTrips(1, "clients are refused before other nodes can answer")],
+};
+const STALENESS_BOUND: OptionSchema = OptionSchema {
+    name: "staleness-bound",
+    kind: OptionKind::Duration(millis(500)),
+    about: "how stale the result of a bounded read may be",
+    exceeds: &[LowerBound::Option(
+        "heartbeat",
+        "followers refuse bounded reads while the leader sends only heartbeats",
+    )],
+};
+const SESSION_EXPIRY: OptionSchema = OptionSchema {
+    name: "session-expiry",
+    kind: OptionKind::Duration(Duration::from_secs(600)),
+    about: "how long a session is kept without a request; must be longer than any message can be delayed",
+    exceeds: &[LowerBound::RoundTrips(1, "a session ends before its first answer arrives")],
+};
+pub(crate) const FIRST_LEADER: OptionSchema = OptionSchema {
+    name: "first-leader",
+    kind: OptionKind::Node,
+    about: "the node that starts the first election of a new cluster",
+    exceeds: &[],
+};
+const STATE: OptionSchema = OptionSchema {
+    name: "state",
+    kind: OptionKind::OneOf(&["memory", "lsm"]),
+    about: "where the objects are stored: in memory, or in a log-structured merge tree on disk",
+    exceeds: &[],
+};

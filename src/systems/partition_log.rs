@@ -10,9 +10,9 @@
 //!
 //! # The path of an event
 //!
-//! The leader appends it to its log and sends it to all followers. They append events without a check, because the channel keeps
-//! the order. When all *in-sync replicas* have it on disk, the high-water mark passes it. Then the producer is answered, and
-//! consumers may see it.
+//! The leader appends an event to its log and sends it to all followers. They append it without a consistency check, because the
+//! channel preserves the order. When all *in-sync replicas* have the event on disk, the high-water mark passes it. Then the
+//! producer gets its offset, and consumers may see it.
 //!
 //! # The election of a leader
 //!
@@ -21,8 +21,8 @@
 //! leader, but only if it is in sync: then it has every acknowledged event. Each follower truncates its log where it diverges
 //! from the new leader's.
 //!
-//! A leader proposes other in-sync replicas when one of them falls behind, or another one has caught up. Each assignment is a new
-//! generation, with new connections.
+//! A leader proposes a new in-sync set when a replica falls behind or catches up. Each assignment starts a new generation (leader
+//! epoch in Kafka), with new connections.
 //!
 //! Sources: Kreps, Narkhede and Rao, *Kafka: a Distributed Messaging System for Log Processing* (2011); KIP-101, KIP-500; Lin et
 //! al., *Replication in Log-Based Distributed Storage Systems* (2008), for the assignments.
@@ -88,12 +88,13 @@ impl Command for ProducedEvent {
 /// The content of a frame from a leader to a follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Batch {
-    /// In the first frame of a connection: the last entry of each generation in the leader's log.
-    pub ends: Vec<Position>,
+    /// The last entry of each generation in the leader's log (Kafka's leader epoch cache); only in the first frame of a
+    /// connection.
+    pub generation_ends: Vec<Position>,
     /// The next entries of the leader's log; none in a heartbeat.
     pub entries: Vec<LogEntry<Payload<ProducedEvent>>>,
     /// The leader's high-water mark.
-    pub mark: LogIndex,
+    pub high_water_mark: LogIndex,
 }
 
 /// The messages between nodes.
@@ -105,13 +106,13 @@ pub enum PartitionMessage {
     Propose(Assignment),
     /// From the partition's leader.
     Frame(Frame<Batch>),
-    /// A follower took the frames of a connection through `sequence`.
+    /// A follower has accepted the frames of a connection through `sequence`.
     Acknowledge {
         /// The connection.
         epoch: u64,
-        /// The last frame that it took.
+        /// The last accepted frame.
         sequence: u64,
-        /// The last entry that it has on disk.
+        /// The last durable entry of the follower.
         through: LogIndex,
     },
 }
@@ -131,7 +132,7 @@ impl Message for PartitionMessage {
             Self::Metadata(message) => message.size(),
             Self::Frame(Frame { content, .. }) => {
                 let entries = content.entries.iter().map(|entry| 16 + entry.command.bytes().len());
-                MESSAGE_HEADER_BYTES + 16 * content.ends.len() + entries.sum::<usize>()
+                MESSAGE_HEADER_BYTES + 16 * content.generation_ends.len() + entries.sum::<usize>()
             }
             _ => MESSAGE_HEADER_BYTES,
         }
@@ -145,8 +146,8 @@ pub enum Timer {
     Metadata(GroupTimer),
     /// The heartbeat interval. A leader sends heartbeats, and a follower checks when it received the last one.
     Heartbeat,
-    /// Reading the disk failed at the start: try again.
-    ReadAgain,
+    /// Retries to read the disk at the start.
+    RetryRead,
 }
 
 impl From<(GroupId, RaftMessage<Assignment>)> for PartitionMessage {
@@ -166,33 +167,33 @@ impl From<(GroupId, GroupTimer)> for Timer {
 pub struct Settings {
     /// The options of the partition, and of the Raft group for the metadata.
     pub options: EngineOptions,
-    /// The time after which a producer learns that the outcome is unknown.
+    /// How long a producer waits until it is told that the outcome is unknown.
     pub request_deadline: Duration,
     /// The parts that an ablation may replace.
     pub parts: Parts,
 }
 
 /// The frames that a follower accepts when one arrives, given the last position of its log.
-pub type Receive = fn(&mut ChannelReceiver<Batch>, Frame<Batch>, Position) -> Vec<Frame<Batch>>;
+pub type ReceiveRule = fn(&mut ChannelReceiver<Batch>, Frame<Batch>, Position) -> Vec<Frame<Batch>>;
 
 /// The rules that ablations, and tests of the checkers, replace with wrong ones; the defaults are sound.
 #[derive(Clone, Copy)]
 pub struct Parts {
     /// The frames that a follower accepts when one arrives.
-    pub receive: Receive,
+    pub receive: ReceiveRule,
     /// Whether a leader closes a connection.
     pub is_broken: fn(&ChannelSender, LocalTime, Duration) -> bool,
     /// The entry after which a leader continues to send, given the last entry of the follower and that of its own log.
-    pub resume: fn(LogIndex, LogIndex) -> LogIndex,
+    pub resume_after: fn(LogIndex, LogIndex) -> LogIndex,
     /// The last entry that a follower keeps for a new leader, given the last common entry and the follower's high-water mark.
-    pub keep: fn(LogIndex, LogIndex) -> LogIndex,
+    pub truncate_after: fn(LogIndex, LogIndex) -> LogIndex,
     /// The entry up to which a follower accepts a new leader's high-water mark, given the last common entry and the last entry of
     /// its own log.
-    pub verified: fn(LogIndex, LogIndex) -> LogIndex,
+    pub verified_through: fn(LogIndex, LogIndex) -> LogIndex,
     /// The last entry that consumers see, given the high-water mark and the last entry of the log.
-    pub visible: fn(LogIndex, LogIndex) -> LogIndex,
+    pub visible_through: fn(LogIndex, LogIndex) -> LogIndex,
     /// Adds the proposed in-sync replicas to the nodes that must have an event before it is committed.
-    pub require: fn(&mut SortedSet<NodeId>, &Voters),
+    pub add_required: fn(&mut SortedSet<NodeId>, &Voters),
 }
 
 impl Default for Parts {
@@ -200,11 +201,11 @@ impl Default for Parts {
         Self {
             receive: |channel, frame, _| channel.receive(frame),
             is_broken: ChannelSender::is_broken,
-            resume: |has, _| has,
-            keep: |common, _| common,
-            verified: |common, _| common,
-            visible: |mark, _| mark,
-            require: |required, proposed| required.extend(proposed.members().iter().copied()),
+            resume_after: |matched, _| matched,
+            truncate_after: |common, _| common,
+            verified_through: |common, _| common,
+            visible_through: |mark, _| mark,
+            add_required: |required, proposed| required.extend(proposed.members().iter().copied()),
         }
     }
 }
@@ -216,27 +217,27 @@ pub struct PartitionLog {
     settings: Settings,
     /// `None` until the disk has been read.
     broker: Option<Broker>,
-    attempts: ReadAttempts,
+    read_attempts: ReadAttempts,
 }
 
 impl PartitionLog {
     /// A node that has not started yet.
     #[must_use]
     pub const fn new(settings: Settings) -> Self {
-        Self { settings, broker: None, attempts: ReadAttempts::NONE }
+        Self { settings, broker: None, read_attempts: ReadAttempts::NONE }
     }
 
-    /// Reads the disk. A read error may be transient, so the node tries again.
+    /// Reads the disk. A read error may be transient, so it is retried.
     fn start(&mut self, ctx: &mut Ctx<'_>) {
-        let started = Broker::start(&self.settings, self.attempts.retries(), ctx);
-        match self.attempts.result(started) {
+        let started = Broker::start(&self.settings, self.read_attempts.retries(), ctx);
+        match self.read_attempts.result(started) {
             Ok(Some(broker)) => {
                 self.broker = broker;
-                self.with_broker(ctx, Broker::started);
+                self.with_broker(ctx, Broker::start_timers);
             }
             Ok(None) => {
                 ctx.mark("recovery.disk-unreadable");
-                ctx.set_timer(Timer::ReadAgain, READ_RETRY_INTERVAL);
+                ctx.set_timer(Timer::RetryRead, READ_RETRY_INTERVAL);
             }
             Err(error) => stop_on_failure(Err(error), ctx.machine()),
         }
@@ -274,7 +275,7 @@ impl Node for PartitionLog {
             }
             PartitionMessage::Frame(frame) => broker.on_frame(from, frame, ctx),
             PartitionMessage::Acknowledge { epoch, sequence, through } => {
-                broker.on_acknowledgement(from, (epoch, sequence), through, ctx);
+                broker.on_acknowledgement(from, epoch, sequence, through, ctx);
                 Ok(())
             }
         });
@@ -282,7 +283,7 @@ impl Node for PartitionLog {
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
         match timer {
-            Timer::ReadAgain => self.start(ctx),
+            Timer::RetryRead => self.start(ctx),
             Timer::Heartbeat => self.with_broker(ctx, Broker::on_heartbeat_timer),
             Timer::Metadata(timer) => {
                 self.with_broker(ctx, |broker, ctx| {

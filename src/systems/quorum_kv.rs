@@ -32,24 +32,23 @@ use crate::kernel::ids::{LogIndex, NodeId, RequestId};
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::kernel::time::{LocalTime, WallReading, WallTime};
 use crate::node::context::Context;
-use crate::node::disk::{DiskError, DiskResult};
+use crate::node::disk::DiskResult;
 use crate::node::note::Note;
 use crate::node::{Message, Node, Reply, ReplyToken, Request};
 use crate::patterns::lamport_clock::{LamportClock, Timestamp};
 use crate::patterns::majority_quorum::majority;
-use crate::quorum_kv::object::{Key, Object, merged};
+use crate::quorum_kv::object::{Key, Object, merge_replicas};
 use crate::quorum_kv::replica::Replica;
 
-/// The time after which an unanswered request to a replica is repeated.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The settings of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
-    /// The time after which a client learns that there is no majority.
+    /// How long a request may wait for a majority.
     pub request_deadline: Duration,
-    /// How often a node compares its objects with those of another one.
-    pub compare_every: Duration,
+    /// The interval of anti-entropy, in which a node compares its objects with those of another one.
+    pub anti_entropy_interval: Duration,
 }
 
 /// The rules that an ablation may replace; the defaults are sound.
@@ -57,28 +56,28 @@ pub struct Settings {
 pub struct Parts {
     /// The timestamp of a write.
     pub timestamp: fn(&mut LamportClock, WallReading) -> Timestamp,
-    /// The cart after a client replaces the version that it has read: see [`object::replaced`].
-    pub replaced: fn(own: Option<&Object>, read: Option<&Object>, Value, Timestamp) -> Object,
+    /// Writes a new version of a cart: see [`object::write_cart`].
+    pub write_cart: fn(local: Option<&Object>, read: Option<&Object>, Value, Timestamp) -> Object,
 }
 
 impl Default for Parts {
     fn default() -> Self {
-        Self { timestamp: |clock, _| clock.tick(), replaced: object::replaced }
+        Self { timestamp: |clock, _| clock.tick(), write_cart: object::write_cart }
     }
 }
 
 /// A message between two nodes.
 #[derive(Clone, Debug, Hash)]
 pub enum QuorumMessage {
-    /// The coordinator of this operation asks for an object.
+    /// Requests an object. The number is the coordinator's id for the request; the response repeats it.
     Read(u64, Key),
     /// The object, if the replica has one.
     Found(u64, Option<Object>),
-    /// The coordinator asks to merge this into the object.
+    /// Merges this state into the object.
     Write(u64, Key, Object),
-    /// The replica has it on its disk.
+    /// The write is durable on the replica.
     Written(u64),
-    /// The digests of all objects of a replica. The receiver returns its objects that differ.
+    /// Anti-entropy: the digests of all objects of the sender. The receiver returns its objects that differ.
     Compare(Vec<(Key, u64)>),
     /// An object that differs from the receiver's.
     Differs(Key, Object),
@@ -100,16 +99,15 @@ impl Message for QuorumMessage {
 /// The purpose of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Some replicas may not have answered.
-    AskAgain,
-    /// It is time to compare objects with another node.
-    Compare,
-    /// Reading the disk failed at the start: try again.
-    ReadAgain,
+    /// Retransmits unanswered requests, and checks their deadlines.
+    Retry,
+    /// Compares the objects with those of another node.
+    AntiEntropy,
+    /// Retries to read the disk at the start.
+    RetryRead,
 }
 
-/// A request that this node coordinates.
-struct Coordinated {
+struct PendingRequest {
     request: RequestId,
     client: ReplyToken,
     operation: Operation,
@@ -118,23 +116,19 @@ struct Coordinated {
     object: Option<Object>,
     round: Round,
     /// The replicas that have answered in this round.
-    answered: SortedSet<NodeId>,
+    responded: SortedSet<NodeId>,
     deadline: LocalTime,
 }
 
-/// The two rounds of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Round {
     Reading,
-    /// With the answer to the client.
+    /// Holds the result for the client.
     Writing(Value),
 }
 
-/// The answer of a replica.
 enum ReplicaResponse {
-    /// Its object.
     Found(Option<Object>),
-    /// The object is on its disk.
     Written,
 }
 
@@ -144,13 +138,12 @@ pub struct QuorumKv {
     parts: Parts,
     /// `None` until the disk has been read.
     replica: Option<Replica>,
-    attempts: ReadAttempts,
+    read_attempts: ReadAttempts,
     clock: LamportClock,
-    coordinated: SortedMap<u64, Coordinated>,
-    /// The number of the last operation. It starts at random, so that answers to an earlier incarnation are recognised.
-    last: u64,
-    /// The node with which this one compared its objects last.
-    compared: NodeId,
+    requests: SortedMap<u64, PendingRequest>,
+    /// Starts at a random value, so that responses to an earlier incarnation match no request.
+    last_request_id: u64,
+    last_anti_entropy_peer: NodeId,
 }
 
 type Ctx<'a> = Context<'a, QuorumKv>;
@@ -163,166 +156,166 @@ impl QuorumKv {
             settings,
             parts,
             replica: None,
-            attempts: ReadAttempts::NONE,
+            read_attempts: ReadAttempts::NONE,
             clock: LamportClock::new(id),
-            coordinated: SortedMap::new(),
-            last: 0,
-            compared: id,
+            requests: SortedMap::new(),
+            last_request_id: 0,
+            last_anti_entropy_peer: id,
         }
     }
 
     fn start(&mut self, ctx: &mut Ctx<'_>) {
-        match self.attempts.result(Replica::open(ctx.machine())) {
+        match self.read_attempts.result(Replica::open(ctx.machine())) {
             Ok(Some(replica)) => {
-                let nothing = LogIndex(0); // it has no log
-                ctx.claim(Claim::Recovered { last: nothing, applied: nothing, state: 0 });
+                // This system has no log.
+                ctx.claim(Claim::Recovered { last: LogIndex(0), applied: LogIndex(0), state: 0 });
                 replica.timestamps().for_each(|seen| self.clock.observe(seen));
                 self.replica = Some(replica);
-                self.last = ctx.random().word() >> 1;
-                ctx.set_timer(Timer::Compare, self.settings.compare_every);
+                self.last_request_id = ctx.random().word() >> 1;
+                ctx.set_timer(Timer::AntiEntropy, self.settings.anti_entropy_interval);
             }
-            Ok(None) => ctx.set_timer(Timer::ReadAgain, READ_RETRY_INTERVAL),
+            Ok(None) => ctx.set_timer(Timer::RetryRead, READ_RETRY_INTERVAL),
             Err(error) => stop_on_failure(Err(error), ctx.machine()),
         }
     }
 
-    /// The first round: this node reads its own object, and asks all others for theirs.
+    /// Starts the read round, with the local replica as the first response.
     fn coordinate(&mut self, request: Request, key: Key, ctx: &mut Ctx<'_>) -> DiskResult {
         let Some(replica) = &self.replica else { return Ok(()) };
-        self.last += 1;
-        let coordinated = Coordinated {
+        self.last_request_id += 1;
+        let pending = PendingRequest {
             request: request.id,
             client: request.token,
             operation: request.operation,
             object: replica.get(&key).cloned(),
             round: Round::Reading,
-            answered: SortedSet::from([ctx.id()]),
+            responded: SortedSet::from([ctx.id()]),
             deadline: ctx.now() + self.settings.request_deadline,
             key,
         };
-        if self.coordinated.is_empty() {
-            ctx.set_timer(Timer::AskAgain, ASK_AGAIN);
+        if self.requests.is_empty() {
+            ctx.set_timer(Timer::Retry, RETRY_INTERVAL);
         }
-        self.coordinated.insert(self.last, coordinated);
-        self.ask(self.last, ctx);
-        self.advance(self.last, ctx)
+        self.requests.insert(self.last_request_id, pending);
+        self.send_round(self.last_request_id, ctx);
+        self.advance(self.last_request_id, ctx)
     }
 
     /// Sends the request of this round to all replicas that have not answered it.
-    fn ask(&self, number: u64, ctx: &mut Ctx<'_>) {
-        let Some(it) = self.coordinated.get(&number) else { return };
-        let silent: Vec<NodeId> = ctx.peers().filter(|node| !it.answered.contains(node)).collect();
-        for node in silent {
-            ctx.send(
-                node,
-                match (&it.round, &it.object) {
-                    (Round::Writing(_), Some(object)) => {
-                        QuorumMessage::Write(number, it.key.clone(), object.clone())
-                    }
-                    _ => QuorumMessage::Read(number, it.key.clone()),
-                },
-            );
+    fn send_round(&self, id: u64, ctx: &mut Ctx<'_>) {
+        let Some(pending) = self.requests.get(&id) else { return };
+        let message = match (&pending.round, &pending.object) {
+            (Round::Writing(_), Some(object)) => {
+                QuorumMessage::Write(id, pending.key.clone(), object.clone())
+            }
+            _ => QuorumMessage::Read(id, pending.key.clone()),
+        };
+        for node in ctx.peers().filter(|node| !pending.responded.contains(node)) {
+            ctx.send(node, message.clone());
         }
     }
 
-    /// A replica has answered.
-    fn answered(
+    fn on_response(
         &mut self,
-        number: u64,
-        by: NodeId,
-        answer: ReplicaResponse,
+        id: u64,
+        from: NodeId,
+        response: ReplicaResponse,
         ctx: &mut Ctx<'_>,
     ) -> DiskResult {
-        let Some(it) = self.coordinated.get_mut(&number) else { return Ok(()) };
-        match (answer, &it.round) {
+        let Some(pending) = self.requests.get_mut(&id) else { return Ok(()) };
+        match (response, &pending.round) {
             (ReplicaResponse::Found(object), Round::Reading) => {
-                it.object = merged(it.object.take(), object);
+                pending.object = merge_replicas(pending.object.take(), object);
             }
             (ReplicaResponse::Written, Round::Writing(_)) => {}
             _ => return Ok(()), // a late answer of the first round
         }
-        it.answered.insert(by);
-        self.advance(number, ctx)
+        pending.responded.insert(from);
+        self.advance(id, ctx)
     }
 
-    /// Ends the round of a request if a majority has answered.
-    fn advance(&mut self, number: u64, ctx: &mut Ctx<'_>) -> DiskResult {
+    /// Ends the current round of a request if a majority has responded.
+    fn advance(&mut self, id: u64, ctx: &mut Ctx<'_>) -> DiskResult {
         let majority = majority(ctx.cluster_size());
-        let has_majority = |it: &Coordinated| it.answered.len() >= majority;
-        while self.coordinated.get(&number).is_some_and(has_majority) {
-            let mut it = self.coordinated.remove(&number).expect("the loop has just found it");
-            if let Round::Writing(value) = it.round {
-                ctx.reply(it.client, Reply::ok(value));
+        let has_majority = |pending: &PendingRequest| pending.responded.len() >= majority;
+        while self.requests.get(&id).is_some_and(has_majority) {
+            let mut pending = self.requests.remove(&id).expect("the loop has just found it");
+            if let Round::Writing(value) = pending.round {
+                ctx.reply(pending.client, Reply::ok(value));
                 return Ok(());
             }
-            let value = self.decide(&mut it, ctx)?;
-            it.round = Round::Writing(value);
+            let value = self.execute(&mut pending, ctx)?;
+            pending.round = Round::Writing(value);
             // If no replica has the object, there is nothing to write, and this round ends at once.
-            it.answered = if it.object.is_some() {
+            pending.responded = if pending.object.is_some() {
                 SortedSet::from([ctx.id()])
             } else {
                 ctx.nodes().collect()
             };
-            self.coordinated.insert(number, it);
-            self.ask(number, ctx);
+            self.requests.insert(id, pending);
+            self.send_round(id, ctx);
         }
         Ok(())
     }
 
-    /// A majority has answered: computes the new object and the answer, and stores the object here first. So its timestamp and
-    /// the number of its version are durable before any other node sees them.
-    fn decide(&mut self, it: &mut Coordinated, ctx: &mut Ctx<'_>) -> Result<Value, DiskError> {
+    /// Computes the new object and the result after the read round. The object is stored locally first, so its timestamp and its
+    /// dot are durable before another node sees them.
+    fn execute(&mut self, pending: &mut PendingRequest, ctx: &mut Ctx<'_>) -> DiskResult<Value> {
         let replica = self.replica.as_mut().expect("a coordinator has read its disk");
-        let before = it.object.clone();
-        let stamped = it.object.as_ref().and_then(Object::timestamp);
-        let change = match it.operation.function.as_ref() {
-            functions::WRITE => Some(it.operation.value.clone()),
-            object::ADD => Some(object::with(before.as_ref(), &it.operation.value)),
+        let before = pending.object.clone();
+        let previous_timestamp = pending.object.as_ref().map(Object::timestamp);
+        let change = match pending.operation.function.as_ref() {
+            functions::WRITE => Some(pending.operation.value.clone()),
+            object::ADD => Some(object::contents_with(before.as_ref(), &pending.operation.value)),
             _ => None,
         };
         let mut issued = None;
         if let Some(value) = change {
-            if let Some(seen) = stamped {
+            if let Some(seen) = previous_timestamp {
                 self.clock.observe(seen);
             }
-            let at = (self.parts.timestamp)(&mut self.clock, ctx.wall_clock());
-            issued = Some(at);
-            if Some(at) <= stamped {
-                let (new, old) = (&it.operation.value, object::contents(before.as_ref()));
+            let timestamp = (self.parts.timestamp)(&mut self.clock, ctx.wall_clock());
+            issued = Some(timestamp);
+            if Some(timestamp) <= previous_timestamp {
+                let (new, old) = (&pending.operation.value, object::contents(before.as_ref()));
                 ctx.note(|| {
                     let text = format!("stamps {new} earlier than {old}, as its clock is behind");
                     Note::from(text).contradicted_by(format!("{new} was written after {old}"))
                 });
             }
-            it.object = Some(match &it.key {
-                Key::Register(_) => Object::Latest(at, value),
-                Key::Cart(_) => {
-                    (self.parts.replaced)(replica.get(&it.key), before.as_ref(), value, at)
-                }
+            pending.object = Some(match &pending.key {
+                Key::Register(_) => Object::LastWriteWins(timestamp, value),
+                Key::Cart(_) => (self.parts.write_cart)(
+                    replica.get(&pending.key),
+                    before.as_ref(),
+                    value,
+                    timestamp,
+                ),
             });
         }
-        if let Some(object) = &it.object {
-            replica.merge(&it.key, object, ctx.machine())?;
+        if let Some(object) = &pending.object {
+            replica.merge(&pending.key, object, ctx.machine())?;
         }
-        if let Some(at) = issued {
-            let stamp = |at: Timestamp| Stamp { wall: WallTime::ZERO, counter: at.counter };
-            let (stamp, after) = (stamp(at), stamped.map_or(Stamp::NONE, stamp));
+        if let Some(timestamp) = issued {
+            let stamp =
+                |timestamp: Timestamp| Stamp { wall: WallTime::ZERO, counter: timestamp.counter };
+            let (stamp, after) = (stamp(timestamp), previous_timestamp.map_or(Stamp::NONE, stamp));
             ctx.claim(Claim::Stamped { stamp, after, clock: WallTime::ZERO });
         }
-        if let Key::Cart(_) = it.key {
-            Self::claim_versions(it, before.as_ref(), ctx);
+        if let Key::Cart(_) = pending.key {
+            Self::claim_versions(pending, before.as_ref(), ctx);
         }
-        Ok(match it.operation.function.as_ref() {
-            functions::READ | object::ITEMS => object::contents(it.object.as_ref()),
-            _ => it.operation.value.clone(),
+        Ok(match pending.operation.function.as_ref() {
+            functions::READ | object::ITEMS => object::contents(pending.object.as_ref()),
+            _ => pending.operation.value.clone(),
         })
     }
 
     /// Claims which versions of a cart were read, and which one was written.
-    fn claim_versions(it: &Coordinated, before: Option<&Object>, ctx: &mut Ctx<'_>) {
-        let (object, request) = (it.key.number(), it.request);
+    fn claim_versions(pending: &PendingRequest, before: Option<&Object>, ctx: &mut Ctx<'_>) {
+        let (object, request) = (pending.key.claim_id(), pending.request);
         let read = before.map(Object::versions).unwrap_or_default();
-        if it.operation.function == object::ITEMS {
+        if pending.operation.function == object::ITEMS {
             let siblings = read.len() as u32;
             ctx.claim(Versioning::Answered { object, request, siblings });
             for dot in read {
@@ -330,70 +323,77 @@ impl QuorumKv {
             }
             return;
         }
-        let written = it.object.as_ref().map(Object::versions).unwrap_or_default();
-        let own = written.into_iter().filter(|version| version.actor == ctx.id().0);
-        let newer = own.max().expect("this node has just written it");
+        let written = pending.object.as_ref().map(Object::versions).unwrap_or_default();
+        let local_versions = written.into_iter().filter(|version| version.actor == ctx.id().0);
+        let newer = local_versions.max().expect("this node has just written it");
         for &older in &read {
             ctx.claim(Versioning::Supersedes { object, newer, older });
         }
         ctx.claim(Versioning::Wrote { object, dot: newer, request });
     }
 
-    /// Asks silent replicas again, and gives up requests whose deadline has passed.
-    fn ask_again(&mut self, ctx: &mut Ctx<'_>) {
+    fn on_retry_timer(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now();
-        let numbers: Vec<u64> = self.coordinated.keys().copied().collect();
-        for number in numbers {
-            let it = &self.coordinated[&number];
-            if it.deadline > now {
-                self.ask(number, ctx);
+        let ids: Vec<u64> = self.requests.keys().copied().collect();
+        for id in ids {
+            let pending = &self.requests[&id];
+            if pending.deadline > now {
+                self.send_round(id, ctx);
                 continue;
             }
-            let writes = it.round != Round::Reading && !is_read(&it.operation);
-            let reply = if writes {
+            let may_have_written = pending.round != Round::Reading && !is_read(&pending.operation);
+            let reply = if may_have_written {
                 Reply::Unknown("no majority in time")
             } else {
                 Reply::Refused("no-majority")
             };
-            ctx.reply(it.client, reply);
-            self.coordinated.remove(&number);
+            ctx.reply(pending.client, reply);
+            self.requests.remove(&id);
         }
-        if !self.coordinated.is_empty() {
-            ctx.set_timer(Timer::AskAgain, ASK_AGAIN);
+        if !self.requests.is_empty() {
+            ctx.set_timer(Timer::Retry, RETRY_INTERVAL);
         }
     }
 
-    /// Compares all objects with those of the next node, so that replicas that missed a write become equal.
-    fn compare(&mut self, ctx: &mut Ctx<'_>) {
-        ctx.set_timer(Timer::Compare, self.settings.compare_every);
-        let next = ctx.peers().find(|node| *node > self.compared).or_else(|| ctx.peers().next());
+    /// Sends all digests to the next peer in turn, so that this replica catches up on writes that it missed.
+    fn run_anti_entropy(&mut self, ctx: &mut Ctx<'_>) {
+        ctx.set_timer(Timer::AntiEntropy, self.settings.anti_entropy_interval);
+        let next = ctx
+            .peers()
+            .find(|node| *node > self.last_anti_entropy_peer)
+            .or_else(|| ctx.peers().next());
         if let (Some(next), Some(replica)) = (next, &self.replica) {
-            self.compared = next;
+            self.last_anti_entropy_peer = next;
             ctx.send(next, QuorumMessage::Compare(replica.digests()));
         }
     }
 
-    fn on(&mut self, from: NodeId, message: QuorumMessage, ctx: &mut Ctx<'_>) -> DiskResult {
+    fn handle_message(
+        &mut self,
+        from: NodeId,
+        message: QuorumMessage,
+        ctx: &mut Ctx<'_>,
+    ) -> DiskResult {
         let Some(replica) = &mut self.replica else { return Ok(()) };
         match message {
-            QuorumMessage::Read(number, key) => {
-                ctx.send(from, QuorumMessage::Found(number, replica.get(&key).cloned()));
+            QuorumMessage::Read(id, key) => {
+                ctx.send(from, QuorumMessage::Found(id, replica.get(&key).cloned()));
             }
-            QuorumMessage::Write(number, key, object) => {
+            QuorumMessage::Write(id, key, object) => {
                 replica.merge(&key, &object, ctx.machine())?;
-                ctx.send(from, QuorumMessage::Written(number));
+                ctx.send(from, QuorumMessage::Written(id));
             }
-            QuorumMessage::Compare(theirs) => {
-                for (key, object) in replica.differing_from(&theirs) {
+            QuorumMessage::Compare(digests) => {
+                for (key, object) in replica.differing_from(&digests) {
                     ctx.send(from, QuorumMessage::Differs(key.clone(), object.clone()));
                 }
             }
             QuorumMessage::Differs(key, object) => replica.merge(&key, &object, ctx.machine())?,
-            QuorumMessage::Found(number, object) => {
-                return self.answered(number, from, ReplicaResponse::Found(object), ctx);
+            QuorumMessage::Found(id, object) => {
+                return self.on_response(id, from, ReplicaResponse::Found(object), ctx);
             }
-            QuorumMessage::Written(number) => {
-                return self.answered(number, from, ReplicaResponse::Written, ctx);
+            QuorumMessage::Written(id) => {
+                return self.on_response(id, from, ReplicaResponse::Written, ctx);
             }
         }
         Ok(())
@@ -414,15 +414,15 @@ impl Node for QuorumKv {
     }
 
     fn on_message(&mut self, from: NodeId, message: QuorumMessage, ctx: &mut Ctx<'_>) {
-        let result = self.on(from, message, ctx);
+        let result = self.handle_message(from, message, ctx);
         stop_on_failure(result, ctx.machine());
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Ctx<'_>) {
         match timer {
-            Timer::AskAgain => self.ask_again(ctx),
-            Timer::Compare => self.compare(ctx),
-            Timer::ReadAgain => self.start(ctx),
+            Timer::Retry => self.on_retry_timer(ctx),
+            Timer::AntiEntropy => self.run_anti_entropy(ctx),
+            Timer::RetryRead => self.start(ctx),
         }
     }
 
@@ -441,7 +441,7 @@ impl Node for QuorumKv {
     }
 
     fn waits_for(&self) -> String {
-        match (&self.replica, self.coordinated.len()) {
+        match (&self.replica, self.requests.len()) {
             (None, _) => "its disk".to_owned(),
             (_, 0) => "clients".to_owned(),
             (_, waiting) => format!("a majority, for {waiting} requests"),

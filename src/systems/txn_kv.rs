@@ -1,13 +1,13 @@
 //! txn-kv: transactions over partitions, as in Spanner and CockroachDB.
 //!
-//! Keys are in partitions, and each partition belongs to a *group*: a replicated log with a copy on every node. So a single
-//! failure makes no partition unavailable. A client may ask any node: it coordinates the transaction, asks the leaders of the
-//! groups that have the keys, and writes its decision into the log of the first of them. If the coordinator fails, the leaders
-//! of the groups notice its unfinished transactions, look up the decision, and finish them.
+//! Keys are in partitions, and each partition belongs to a *group*: a Raft group with a replica on every node. So a single
+//! failure makes no partition unavailable. Any node coordinates the transactions that clients send to it. It runs two-phase
+//! commit with the leaders of the groups that own the keys, and logs the decision in the first of these groups. If the
+//! coordinator fails, the leaders notice its abandoned transactions, look up the decision, and finish them.
 //!
-//! Partitions can move between groups: see [`ownership`]. A coordinator looks up the group of a key in its own copies of the
-//! groups, which may be out of date. So each request contains the number of the range that the coordinator knows, and a group
-//! that no longer has this range refuses the request.
+//! Partitions can move between groups: see [`ownership`]. A coordinator routes a key by its local replicas of the groups, which
+//! may be stale. So each request carries the epoch of the range, and a group refuses the request unless it owns the range in that
+//! epoch.
 //!
 //! A transaction that needs a locked key is refused, and its client retries. Nothing waits for a lock, so there is no deadlock.
 
@@ -23,7 +23,7 @@ pub mod transaction;
 use std::time::Duration;
 
 use crate::claim::agreement::Agreement;
-use crate::claim::ownership::Ownership as OwnershipClaim;
+use crate::claim::ownership::Ownership;
 use crate::components::codec::MESSAGE_HEADER_BYTES;
 use crate::components::durable_clock::{DurableClock, IssueTimestamp};
 use crate::components::encodable::Encodable;
@@ -45,8 +45,8 @@ use crate::patterns::fixed_partitions::FixedPartitions;
 use crate::patterns::hybrid_clock::{HybridClock, HybridTime};
 use crate::patterns::key_range_partitions::KeyInterval;
 use crate::txn_kv::command::{TransactionId, TransactionStep, TxnCommand, reads_and_changes};
-use crate::txn_kv::ownership::{Ownership, Partitioning, point_in_order};
-use crate::txn_kv::store::{CommandResult, Commitment, Store};
+use crate::txn_kv::ownership::{GroupRanges, Partitioning, point_in_order};
+use crate::txn_kv::store::{ApplyRule, CommandResult, Store};
 use crate::txn_kv::transaction::{Phase, Transaction};
 
 /// The coverage marks of the coordinators.
@@ -69,37 +69,46 @@ pub struct Settings {
     /// How keys are partitioned.
     pub partitioning: Partitioning,
     /// How many groups have partitions at first.
-    pub founding_groups: u32,
+    pub initial_groups: u32,
     /// The engine of each group.
     pub engine: RaftSettings,
     /// How long a coordinator waits for the groups.
     pub deadline: Duration,
 }
 
+impl Settings {
+    fn tick_interval(&self) -> Duration {
+        self.deadline / 25
+    }
+
+    fn retry_interval(&self) -> Duration {
+        self.deadline / 5
+    }
+}
+
 /// The rules that an ablation may replace; the defaults are sound.
 #[derive(Clone, Copy)]
 pub struct Parts {
     /// When a group applies its part of a transaction.
-    pub commitment: Commitment,
+    pub apply_rule: ApplyRule,
     /// How a node's clock issues timestamps.
     pub issue_timestamp: IssueTimestamp,
-    /// The time that must have passed before a transaction with this timestamp is visible.
-    pub hidden_until: fn(HybridTime) -> WallTime,
+    /// The end of the commit wait: a transaction with this timestamp stays hidden until then.
+    pub commit_wait_until: fn(HybridTime) -> WallTime,
     /// The time of the snapshot that a reader sees, given the time that it requests.
     pub read_at: fn(HybridTime) -> HybridTime,
     /// The partition of a key with this hash.
     pub partition: fn(&FixedPartitions<GroupId>, u64) -> u64,
-    /// Whether a group serves a key, given its range with this key (if it has one) and the range number that the coordinator
-    /// knows.
+    /// Whether a group serves a key, given its range with this key (if any) and the epoch in the coordinator's request.
     pub serves: fn(Option<KeyInterval>, Generation) -> bool,
 }
 
 impl Default for Parts {
     fn default() -> Self {
         Self {
-            commitment: Commitment::WhenDecided,
+            apply_rule: ApplyRule::WhenDecided,
             issue_timestamp: HybridClock::now,
-            hidden_until: HybridTime::time,
+            commit_wait_until: HybridTime::time,
             read_at: |at| at,
             partition: FixedPartitions::partition,
             serves: |range, epoch| range.is_some_and(|range| range.epoch == epoch),
@@ -112,9 +121,9 @@ impl Default for Parts {
 pub enum TxnMessage {
     /// Between the engines of a group.
     Group(GroupId, RaftMessage<TxnCommand>),
-    /// A coordinator asks the leader of a group.
+    /// A request from a coordinator to the leader of a group.
     Ask(TransactionId, GroupId, TxnCommand),
-    /// The answer.
+    /// The response to the coordinator.
     Answer(TransactionId, GroupId, CommandResult),
 }
 
@@ -161,10 +170,10 @@ impl From<(GroupId, RaftMessage<TxnCommand>)> for TxnMessage {
 pub enum Timer {
     /// A timer of a group.
     Group(GroupId, GroupTimer),
-    /// Background work: repeats requests, finishes transactions of failed coordinators, and moves partitions.
+    /// Background work: retries requests, recovers abandoned transactions, and moves partitions.
     Tick,
-    /// A commit wait may be over.
-    Passed,
+    /// The end of the earliest commit wait.
+    CommitWait,
 }
 
 impl From<(GroupId, GroupTimer)> for Timer {
@@ -186,14 +195,13 @@ pub struct TxnKv {
     /// `None` until the disk has been read.
     clock: Option<DurableClock>,
     /// The attempts to read the clock's file.
-    attempts: ReadAttempts,
+    read_attempts: ReadAttempts,
     transactions: SortedMap<TransactionId, Transaction>,
-    /// For each group that this node leads: its ranges when this node last requested a step of a move, and the time of this
-    /// request.
-    moving: SortedMap<GroupId, (Ownership, LocalTime)>,
+    /// For each group that this node leads: its ranges at the last request for a move or a split, and the time of that request.
+    last_move_requests: SortedMap<GroupId, (GroupRanges, LocalTime)>,
     /// The ranges that this node serves, as of its last claim.
-    served: SortedMap<u64, KeyInterval>,
-    hidden: ClockBoundWait<(TransactionId, HybridTime)>,
+    claimed_ranges: SortedMap<u64, KeyInterval>,
+    commit_waits: ClockBoundWait<(TransactionId, HybridTime)>,
 }
 
 type Ctx<'a> = Context<'a, TxnKv>;
@@ -207,11 +215,11 @@ impl TxnKv {
             parts,
             groups: Vec::new(),
             clock: None,
-            attempts: ReadAttempts::NONE,
+            read_attempts: ReadAttempts::NONE,
             transactions: SortedMap::new(),
-            moving: SortedMap::new(),
-            served: SortedMap::new(),
-            hidden: ClockBoundWait::default(),
+            last_move_requests: SortedMap::new(),
+            claimed_ranges: SortedMap::new(),
+            commit_waits: ClockBoundWait::default(),
         }
     }
 
@@ -222,21 +230,21 @@ impl TxnKv {
         };
         let hash = Digest::of(key);
         let partition = (self.parts.partition)(table, hash);
-        ctx.claim(OwnershipClaim::Mapped { key: hash, partition });
+        ctx.claim(Ownership::Mapped { key: hash, partition });
         Some(partition)
     }
 
-    /// The group that has a key, as far as this node knows, and the number of its range; `None` while the key moves.
+    /// The epoch and the owner of the range with this point, according to the local replicas; `None` while the range moves.
     fn owner_of(&self, point: u64) -> Option<(Generation, GroupId)> {
         let states = (0..).map(GroupId).zip(&self.groups);
-        let owners = states.filter_map(|(group, it)| {
-            let range = it.state()?.ownership.owned.find(point)?;
+        let owners = states.filter_map(|(group, replica)| {
+            let range = replica.state()?.ownership.owned.find(point)?;
             Some((range.epoch, group))
         });
         owners.max()
     }
 
-    /// The first phase of a request, and its steps by the group that has their keys.
+    /// The first phase of a request, and its steps for each group.
     fn plan(
         &self,
         operation: &Operation,
@@ -250,10 +258,12 @@ impl TxnKv {
             let steps = [(GroupId(0), Vec::new())].into_iter().collect();
             return Ok((Phase::Place { groups, after }, steps));
         }
-        let all = reads_and_changes(operation).filter(|all| !all.is_empty()).ok_or(MALFORMED)?;
-        let only_reads = all.iter().all(|(_, change)| change.is_none());
+        let accesses = reads_and_changes(operation)
+            .filter(|accesses| !accesses.is_empty())
+            .ok_or(MALFORMED)?;
+        let is_read_only = accesses.iter().accesses(|(_, change)| change.is_none());
         let mut steps: SortedMap<GroupId, Vec<TransactionStep>> = SortedMap::new();
-        for (index, (key, change)) in (0..).zip(all) {
+        for (index, (key, change)) in (0..).zip(accesses) {
             let point = self.point_of(&key, ctx);
             let owner = point.and_then(|point| Some((point, self.owner_of(point)?)));
             let (point, (epoch, group)) =
@@ -265,13 +275,14 @@ impl TxnKv {
                 epoch,
             });
         }
-        Ok((if only_reads { Phase::Read } else { Phase::Prepare }, steps))
+        Ok((if is_read_only { Phase::Read } else { Phase::Prepare }, steps))
     }
 
-    /// Reads the clock's last timestamp. If that fails, the next tick tries again.
+    /// Reads the clock's last timestamp from disk. If that fails, the next tick retries.
     fn start_clock(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
-        let (issue, retries) = (self.parts.issue_timestamp, self.attempts.retries());
-        self.clock = self.attempts.result(DurableClock::start(issue, retries, ctx.machine()))?;
+        let (issue, retries) = (self.parts.issue_timestamp, self.read_attempts.retries());
+        self.clock =
+            self.read_attempts.result(DurableClock::start(issue, retries, ctx.machine()))?;
         Ok(())
     }
 
@@ -287,7 +298,7 @@ impl TxnKv {
             ctx.reply(request.token, Reply::Refused("the disk is not read yet"));
             return Ok(());
         };
-        // Computed before the timestamp, because the clock may wait for the disk, and other nodes take over the transaction a
+        // The deadline comes first, because issuing a timestamp may wait for the disk. Other nodes recover the transaction a
         // fixed time after its timestamp.
         let deadline = ctx.now() + self.settings.deadline;
         let began = clock.now(ctx.machine())?;
@@ -303,7 +314,7 @@ impl TxnKv {
             ctx.claim(Agreement::Began { transaction: id.number, participants });
         }
         self.transactions.insert(id, Transaction::new(Some(request), steps, phase, deadline));
-        self.ask(id, ctx);
+        self.send_requests(id, ctx);
         Ok(())
     }
 
@@ -315,11 +326,11 @@ impl TxnKv {
         ctx: &mut Ctx<'_>,
     ) {
         ctx.note(|| {
-            let elsewhere = steps.values().flatten().find_map(|step| {
+            let misrouted = steps.values().flatten().find_map(|step| {
                 let mut states = self.groups.iter().filter_map(Group::state);
                 states.find_map(|state| state.other_partition(&step.key)).map(|other| (step, other))
             });
-            let note = match elsewhere {
+            let note = match misrouted {
                 None => Note::from(format!("reads the state of {began}")),
                 Some((TransactionStep { key: (partition, key), .. }, other)) => {
                     Note::from(format!("looks for key {key} in partition {partition}"))
@@ -337,20 +348,20 @@ impl TxnKv {
         input: GroupInput<Raft<TxnCommand>, Waiter>,
         ctx: &mut Ctx<'_>,
     ) -> DiskResult {
-        let it = &mut self.groups[group.0 as usize];
-        it.handle(input, ctx)?;
-        for ((coordinator, id), answer) in it.take_results() {
+        let replica = &mut self.groups[group.0 as usize];
+        replica.handle(input, ctx)?;
+        for ((coordinator, id), answer) in replica.take_results() {
             ctx.send(coordinator, TxnMessage::Answer(id, group, answer));
         }
         Ok(())
     }
 
     fn tick(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
-        ctx.set_timer(Timer::Tick, self.settings.deadline / 25);
+        ctx.set_timer(Timer::Tick, self.settings.tick_interval());
         if self.clock.is_none() {
             self.start_clock(ctx)?;
         }
-        self.take_over(ctx);
+        self.recover_abandoned(ctx);
         self.move_ranges(ctx);
         self.claim_owned(ctx);
         self.check_deadlines(ctx);
@@ -365,15 +376,15 @@ impl Node for TxnKv {
     fn on_start(&mut self, ctx: &mut Ctx<'_>) {
         let (parts, partitioning) = (self.parts, self.settings.partitioning);
         let nodes = ctx.cluster_size() as u32;
-        let founding = self.settings.founding_groups.min(self.settings.groups);
-        let founding: Vec<GroupId> = (0..founding).map(GroupId).collect();
+        let initial = self.settings.initial_groups.min(self.settings.groups);
+        let initial: Vec<GroupId> = (0..initial).map(GroupId).collect();
         let group = |number: u32| {
             let mut engine = self.settings.engine.clone();
             engine.options.directory = format!("group-{number}");
             // This spreads the leaders over the nodes, until faults change that.
             engine.options.first_leader.get_or_insert(NodeId(number % nodes));
             let id = GroupId(number);
-            let ownership = Ownership::founded(id, partitioning, &founding);
+            let ownership = GroupRanges::initial(id, partitioning, &initial);
             Group::new(id, engine, Store::new(parts, ownership))
         };
         self.groups = (0..self.settings.groups).map(group).collect();
@@ -383,7 +394,7 @@ impl Node for TxnKv {
             (0..self.settings.groups)
                 .try_for_each(|id| self.handle_group(GroupId(id), start(), ctx))
         });
-        ctx.set_timer(Timer::Tick, self.settings.deadline / 25);
+        ctx.set_timer(Timer::Tick, self.settings.tick_interval());
         stop_on_failure(started, ctx.machine());
     }
 
@@ -395,7 +406,7 @@ impl Node for TxnKv {
             TxnMessage::Ask(id, group, command) => {
                 self.handle_group(group, GroupInput::Execute(command, (from, id)), ctx)
             }
-            TxnMessage::Answer(id, group, answer) => self.on_answer(id, (group, answer), ctx),
+            TxnMessage::Answer(id, group, answer) => self.on_response(id, group, answer, ctx),
         };
         stop_on_failure(result, ctx.machine());
     }
@@ -404,7 +415,7 @@ impl Node for TxnKv {
         let result = match timer {
             Timer::Group(group, timer) => self.handle_group(group, GroupInput::Timer(timer), ctx),
             Timer::Tick => self.tick(ctx),
-            Timer::Passed => {
+            Timer::CommitWait => {
                 self.end_commit_waits(ctx);
                 Ok(())
             }

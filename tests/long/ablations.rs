@@ -106,18 +106,21 @@ fn the_seed_of_each_pattern_shows_what_it_prevents() {
 #[test]
 fn every_naive_design_passes_a_calm_run() {
     let stories = [
-        ("scenarios/west-coast-partition.json", elara::systems::raft_kv::ablations::ABLATIONS),
+        (
+            "scenarios/west-coast-partition.json",
+            elara::systems::raft_kv::description::DESCRIPTION.ablations,
+        ),
         (
             "scenarios/paxos-kv/west-coast-partition.json",
-            elara::systems::paxos_kv::ablations::ABLATIONS,
+            elara::systems::paxos_kv::description::DESCRIPTION.ablations,
         ),
         (
             "scenarios/patterns/29-emergent-leader.json",
-            elara::systems::gossip_membership::ablations::ABLATIONS,
+            elara::systems::gossip_membership::description::DESCRIPTION.ablations,
         ),
         (
             "scenarios/patterns/25-consistent-core.json",
-            elara::systems::consistent_core::ablations::ABLATIONS,
+            elara::systems::consistent_core::description::DESCRIPTION.ablations,
         ),
     ];
     for (story, ablations) in stories {

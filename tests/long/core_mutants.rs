@@ -76,13 +76,13 @@ impl Careless {
                 ..Parts::default()
             },
             Mistake::ResumesOnLaggingNode => Parts {
-                wants: |known| match known.position {
-                    Some(position) if !known.is_at_other_node => {
+                subscription: |watch| match watch.position {
+                    Some(position) if !watch.has_switched_node => {
                         Subscription::ChangesAfter(position.through)
                     }
                     _ => Subscription::Owners,
                 },
-                on_table: OnTable::Compare,
+                on_table: OnTable::Apply,
                 ..Parts::default()
             },
             _ => Parts::default(),

@@ -45,13 +45,19 @@ fn parts(mistake: Mistake) -> Parts {
             },
             ..sound
         },
-        Mistake::ResendFromSentNotAcknowledged => Parts { resume: |_, last| last, ..sound },
-        Mistake::ResendOverlapAppendedTwice => Parts { resume: |has, _| has.previous(), ..sound },
+        Mistake::ResendFromSentNotAcknowledged => Parts { resume_after: |_, last| last, ..sound },
+        Mistake::ResendOverlapAppendedTwice => {
+            Parts { resume_after: |has, _| has.previous(), ..sound }
+        }
         Mistake::HeartbeatOnOtherSocket => Parts { is_broken: |_, _, _| false, ..sound },
-        Mistake::FollowerMarkWithinLastIndex => Parts { verified: |_, last| last, ..sound },
-        Mistake::TruncateToMark => Parts { keep: |common, mark| common.min(mark), ..sound },
+        Mistake::FollowerMarkWithinLastIndex => Parts { verified_through: |_, last| last, ..sound },
+        Mistake::TruncateToMark => {
+            Parts { truncate_after: |common, mark| common.min(mark), ..sound }
+        }
         Mistake::ShrinksBeforeItIsAgreed => Parts {
-            require: |required, proposed| *required = proposed.members().iter().copied().collect(),
+            add_required: |required, proposed| {
+                *required = proposed.members().iter().copied().collect()
+            },
             ..sound
         },
     }

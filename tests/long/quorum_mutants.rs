@@ -9,7 +9,7 @@ use elara::run::run_on;
 use elara::run::systems::OwnSystem;
 use elara::system::SystemConfig;
 use elara::systems::quorum_kv::description::{DESCRIPTION, settings};
-use elara::systems::quorum_kv::object::replaced;
+use elara::systems::quorum_kv::object::write_cart;
 use elara::systems::quorum_kv::{Parts, QuorumKv};
 
 use crate::common::{Mutants, load};
@@ -45,12 +45,12 @@ fn each_mistake_is_found_by_the_checker_that_is_named_for_it() {
             "no-lost-update",
             CARTS,
             Parts {
-                replaced: |own, read, contents, at| {
+                write_cart: |own, read, contents, at| {
                     let mut all = own.or(read).cloned();
                     if let (Some(all), Some(read)) = (&mut all, read) {
                         all.merge(read);
                     }
-                    replaced(own, all.as_ref(), contents, at)
+                    write_cart(own, all.as_ref(), contents, at)
                 },
                 ..sound
             },
@@ -60,7 +60,10 @@ fn each_mistake_is_found_by_the_checker_that_is_named_for_it() {
             "write_without_a_vector",
             "no-lost-update",
             CARTS,
-            Parts { replaced: |_, _, contents, at| replaced(None, None, contents, at), ..sound },
+            Parts {
+                write_cart: |_, _, contents, at| write_cart(None, None, contents, at),
+                ..sound
+            },
         ),
         // Each event gets the number of the last one that the node has seen, and not the next.
         (

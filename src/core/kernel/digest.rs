@@ -37,12 +37,7 @@ impl Digest {
 
     /// The digest of a value's `Debug` text, for values without `Hash`. It is computed without storing the text.
     #[must_use]
-    pub fn of_debug(value: &impl fmt::Debug) -> u64 {
-        Self::of_text(value)
-    }
-
-    /// Compiled and optimised once, here, for all callers.
-    fn of_text(value: &dyn fmt::Debug) -> u64 {
+    pub fn of_debug(value: &dyn fmt::Debug) -> u64 {
         struct Text(Digest);
         impl Write for Text {
             fn write_str(&mut self, part: &str) -> fmt::Result {

@@ -47,7 +47,7 @@ const ONE: u64 = 1 << 32;
 const LN_2: u64 = 2_977_044_472;
 /// log2 e, in fixed point.
 const LOG2_E: u64 = 6_196_328_019;
-const PARETO_CUT: u64 = 1_000;
+const PARETO_FACTOR_MAX: u64 = 1_000;
 
 impl Distribution {
     /// Maps a uniform word to a sample.
@@ -81,12 +81,12 @@ impl Distribution {
     fn sample_curve(&self, word: u64) -> u64 {
         match *self {
             Self::Constant(_) | Self::Uniform(..) => unreachable!("`sample_nanos` handles these"),
-            Self::Exponential(mean) => fixed_times(nanos(mean), scaled_ln(word)),
+            Self::Exponential(mean) => scale(nanos(mean), minus_ln(word)),
             Self::LogNormal { median, sigma } => log_normal(nanos(median), sigma, word),
             Self::Pareto { minimum, alpha } => {
                 let exponent = minus_log2(word) * 1_000 / u64::from(alpha.max(1));
-                let factor = exp2(exponent.min(10 * ONE)).min(PARETO_CUT * ONE);
-                fixed_times(nanos(minimum), factor)
+                let factor = exp2(exponent.min(10 * ONE)).min(PARETO_FACTOR_MAX * ONE);
+                scale(nanos(minimum), factor)
             }
         }
     }
@@ -107,9 +107,9 @@ impl Distribution {
             // z = 3.1: 1 in 1,000.
             Self::LogNormal { median, sigma } => {
                 let exponent = fixed_mul(u64::from(sigma) * ONE / 1_000 * 31 / 10, LOG2_E);
-                Duration::from_nanos(fixed_times(nanos(median), exp2(exponent)))
+                Duration::from_nanos(scale(nanos(median), exp2(exponent)))
             }
-            Self::Pareto { minimum, .. } => minimum * PARETO_CUT as u32,
+            Self::Pareto { minimum, .. } => minimum * PARETO_FACTOR_MAX as u32,
         }
     }
 }
@@ -121,18 +121,18 @@ fn log_normal(median: u64, sigma: u32, word: u64) -> u64 {
     // The standard deviation of the sum is sqrt(8 * (256^2 - 1) / 12) = 209.02.
     const DEVIATION_HUNDREDTHS: i64 = 20_902;
     let sum: i64 = word.to_le_bytes().iter().map(|&byte| i64::from(byte)).sum();
-    let away = (sum - MEAN).unsigned_abs();
-    let z = away * 100 * ONE / DEVIATION_HUNDREDTHS as u64;
+    let distance = (sum - MEAN).unsigned_abs();
+    let z = distance * 100 * ONE / DEVIATION_HUNDREDTHS as u64;
     let exponent = fixed_mul(z * u64::from(sigma) / 1_000, LOG2_E);
     if sum >= MEAN {
-        fixed_times(median, exp2(exponent))
+        scale(median, exp2(exponent))
     } else {
         (u128::from(median) * u128::from(ONE) / u128::from(exp2(exponent))) as u64
     }
 }
 
 /// -ln(u) for u = (word + 1) / 2^64, in fixed point.
-fn scaled_ln(word: u64) -> u64 {
+fn minus_ln(word: u64) -> u64 {
     fixed_mul(minus_log2(word), LN_2)
 }
 
@@ -178,32 +178,19 @@ const fn roots() -> [u64; 24] {
     let mut value: u128 = 2 << 62; // 62 fractional bits
     let mut bit_index = 0;
     while bit_index < roots.len() {
-        value = square_root(value << 62);
+        value = (value << 62).isqrt();
         roots[bit_index] = (value >> 30) as u64;
         bit_index += 1;
     }
     roots
 }
 
-const fn square_root(value: u128) -> u128 {
-    let mut root: u128 = 0;
-    let mut bit = 64;
-    while bit > 0 {
-        bit -= 1;
-        let trial = root | (1 << bit);
-        if trial * trial <= value {
-            root = trial;
-        }
-    }
-    root
-}
-
 const fn fixed_mul(a: u64, b: u64) -> u64 {
     ((a as u128 * b as u128) >> 32) as u64
 }
 
-/// Saturates at `u64::MAX`.
-fn fixed_times(value: u64, factor: u64) -> u64 {
+/// Multiplies an integer by a fixed-point factor. Saturates at `u64::MAX`.
+fn scale(value: u64, factor: u64) -> u64 {
     u64::try_from((u128::from(value) * u128::from(factor)) >> 32).unwrap_or(u64::MAX)
 }
 

@@ -2,9 +2,9 @@
 //!
 //! # Why named streams
 //!
-//! With a single stream, removing a fault or a client would change what all others draw, and neither paired runs (one
-//! pattern off, all else equal) nor shrinking would work. Here the key of a stream is `(seed, purpose, a, b)`: what a
-//! consumer draws depends only on its name.
+//! With a single stream, removing a fault or a client would change what all other consumers draw. Then neither paired runs (one
+//! pattern off, all else equal) nor shrinking would work. Here the key of a stream is `(seed, purpose, a, b)`, so the draws of a
+//! consumer depend only on its name.
 //!
 //! # Why our own sampling
 //!
@@ -90,7 +90,7 @@ impl Probability {
     }
 }
 
-/// Four uniform words: all that one message's fate needs.
+/// Four uniform words: enough to decide the fate of one message (its loss, delay and so on).
 pub type Draws = [u64; 4];
 
 const WORDS_PER_DRAWS: u128 = 8; // 32-bit words
@@ -129,9 +129,9 @@ impl Stream {
         self.source().next_u64()
     }
 
-    /// The draws with this number. They do not depend on earlier draws.
+    /// The draws with this number. The stream seeks to them, so they do not depend on earlier calls.
     ///
-    /// A stream is either used with this method or with the others, never with both.
+    /// Do not mix this method with the other methods on one stream.
     #[inline]
     pub fn draws(&mut self, number: u64) -> Draws {
         let expected = self.position;
@@ -189,8 +189,8 @@ impl Stream {
     }
 }
 
-/// Maps a uniform word to `0..bound` by multiply-shift: one word, no rejection, and a bias below `bound / 2^64`. It
-/// suits fates, which must use a fixed number of words.
+/// Maps a uniform word to `0..bound` by multiply-shift, with a bias below `bound / 2^64`. Unlike [`Stream::below`], it never
+/// rejects a word, so it suits code that must use a fixed number of words.
 #[must_use]
 #[inline]
 pub const fn scaled(word: u64, bound: u64) -> u64 {

@@ -1,7 +1,7 @@
 //! A sorted map and a sorted set that compile fast.
 //!
-//! Everything that is iterated needs an order, so elara has well over a hundred map types. Compiling a [`BTreeMap`] takes five
-//! times as long for each of them; that was a third of the whole build. This map is a sorted vector, split into chunks: an
+//! Deterministic iteration needs ordered maps, and elara instantiates well over a hundred of them. A [`BTreeMap`] takes five
+//! times as long to compile, which was a third of the whole build. This map is a sorted vector, split into chunks, so an
 //! insertion moves at most one chunk. The methods have the names and the meaning of [`BTreeMap`]'s.
 //!
 //! Why this file is long: it has most of the standard interface of a map and of a set.
@@ -324,13 +324,13 @@ impl<K: Ord, V> SortedMap<K, V> {
     }
 }
 
-/// The number of indices below `count` for which `holds` is true. They must come before all others.
+/// The number of indices below `count` for which `predicate` is true. They must come before all others.
 #[inline]
-fn partition_point(count: usize, mut holds: impl FnMut(usize) -> bool) -> usize {
+fn partition_point(count: usize, mut predicate: impl FnMut(usize) -> bool) -> usize {
     let (mut low, mut high) = (0, count);
     while low < high {
         let middle = usize::midpoint(low, high);
-        if holds(middle) {
+        if predicate(middle) {
             low = middle + 1;
         } else {
             high = middle;

@@ -46,7 +46,7 @@ pub fn nanos(duration: Duration) -> u64 {
         .expect("a duration of the simulation fits in 584 years")
 }
 
-macro_rules! moment {
+macro_rules! time_type {
     ($name:ident) => {
         impl $name {
             /// The origin of this clock.
@@ -83,8 +83,8 @@ macro_rules! moment {
     };
 }
 
-moment!(Instant);
-moment!(LocalTime);
+time_type!(Instant);
+time_type!(LocalTime);
 
 impl Instant {
     /// The end of time: "never".
@@ -125,7 +125,7 @@ pub struct WallReading {
     pub latest: WallTime,
 }
 
-/// A node's clock between two changes: a straight line from true time to the node's reading.
+/// A node's clock between two adjustments: a linear function from true time to the node's reading.
 ///
 /// Invariant: `rate` is positive, so the monotonic clock never goes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,24 +22,24 @@ macro_rules! machine_methods {
         /// This node.
         #[must_use]
         pub fn id(&self) -> NodeId {
-            self.view().node
+            self.machine_ref().node
         }
 
         /// The group of the running part of the node; group 0 if the node has no parts.
         #[must_use]
         pub fn group(&self) -> GroupId {
-            self.view().group
+            self.machine_ref().group
         }
 
         /// The number of declared nodes, including this one.
         #[must_use]
         pub fn cluster_size(&self) -> usize {
-            self.view().nodes as usize
+            self.machine_ref().nodes as usize
         }
 
         /// All declared nodes in order, including this one.
         pub fn nodes(&self) -> impl Iterator<Item = NodeId> + $($captured)* {
-            (0..self.view().nodes).map(NodeId)
+            (0..self.machine_ref().nodes).map(NodeId)
         }
 
         /// All declared nodes in order, except this one.
@@ -48,24 +48,24 @@ macro_rules! machine_methods {
             self.nodes().filter(move |&node| node != me)
         }
 
-        /// Whether this is the node's first start, or all earlier ones were interrupted. Then an empty disk is no data loss. A
-        /// start is complete when `on_start` has ended, and each claim [`Recovering`](Claim::Recovering) was followed by
-        /// [`Recovered`](Claim::Recovered). The value is the same in all handlers until the next start.
+        /// Whether this is the node's first start, or all earlier starts were interrupted. In both cases an empty disk does not
+        /// mean data loss. A start is complete when `on_start` has ended and each [`Recovering`](Claim::Recovering) claim was
+        /// followed by [`Recovered`](Claim::Recovered). The value stays the same until the next start.
         #[must_use]
         pub fn is_first_start(&self) -> bool {
-            self.view().first_start
+            self.machine_ref().first_start
         }
 
         /// The reading of this node's monotonic clock. It drifts, but never goes back. It starts at 0 with each process.
         #[must_use]
         pub fn now(&self) -> LocalTime {
-            self.view().clock.local(self.view().effects.now)
+            self.machine_ref().clock.local(self.machine_ref().effects.now)
         }
 
         /// The reading of this node's wall clock, with its error bound. It may be wrong, and may go back.
         #[must_use]
         pub fn wall_clock(&self) -> WallReading {
-            self.view().clock.wall(self.view().effects.now)
+            self.machine_ref().clock.wall(self.machine_ref().effects.now)
         }
 
         /// This node's random stream.
@@ -106,7 +106,7 @@ macro_rules! machine_methods {
         /// when it fires.
         #[must_use]
         pub fn fault_point(&mut self, name: &'static str) -> bool {
-            let fires = self.view().fault_points.iter().any(|(_, point)| *point == name);
+            let fires = self.machine_ref().fault_points.iter().any(|(_, point)| *point == name);
             if fires {
                 self.mark(name);
             }
@@ -119,7 +119,7 @@ macro_rules! machine_methods {
             machine.effects.note(machine.group, note);
         }
 
-        /// Like [`note`](Self::note), if it takes long to find out whether there is anything to note.
+        /// Like [`note`](Self::note), but `note` may return `None`. Use it if the condition for the note is expensive to compute.
         pub fn note_if(&mut self, note: impl FnOnce() -> Option<Note>) {
             let machine = self.machine();
             machine.effects.note_if(machine.group, note);
@@ -159,7 +159,7 @@ impl<'a, M, T> PartContext<'a, M, T> {
         &mut self.machine
     }
 
-    const fn view(&self) -> &Machine<'a> {
+    const fn machine_ref(&self) -> &Machine<'a> {
         &self.machine
     }
 
@@ -205,14 +205,16 @@ impl<'a, M, T> PartContext<'a, M, T> {
         &mut self,
         group: GroupId,
         outbox: &mut Outbox<M2, T2>,
-        (message, timer): (impl Fn(M2) -> M, impl Fn(T2) -> T),
+        (wrap_message, wrap_timer): (impl Fn(M2) -> M, impl Fn(T2) -> T),
         handle: impl FnOnce(&mut PartContext<'_, M2, T2>) -> R,
     ) -> R {
         assert!(outbox.messages.is_empty(), "the last call emptied the outbox");
-        let machine = self.machine.of_group(group);
+        let machine = self.machine.for_group(group);
         let result = handle(&mut PartContext { machine, outbox });
-        self.outbox.messages.extend(outbox.messages.drain(..).map(message));
-        self.outbox.timers.extend(outbox.timers.drain(..).map(|(it, at)| (timer(it), at)));
+        self.outbox.messages.extend(outbox.messages.drain(..).map(wrap_message));
+        self.outbox
+            .timers
+            .extend(outbox.timers.drain(..).map(|(timer, at)| (wrap_timer(timer), at)));
         result
     }
 }
@@ -260,11 +262,9 @@ impl<'a> Machine<'a> {
         let group = GroupId(0);
         Self { node, nodes, group, clock, random, disk, effects, first_start, fault_points }
     }
-}
 
-impl Machine<'_> {
     /// The same machine, for one part of the node.
-    pub(super) fn of_group(&mut self, group: GroupId) -> Machine<'_> {
+    pub(super) fn for_group(&mut self, group: GroupId) -> Machine<'_> {
         Machine {
             node: self.node,
             nodes: self.nodes,
@@ -278,7 +278,7 @@ impl Machine<'_> {
         }
     }
 
-    const fn view(&self) -> &Self {
+    const fn machine_ref(&self) -> &Self {
         self
     }
 
@@ -296,12 +296,12 @@ pub struct Disk<'a> {
     group: GroupId,
 }
 
-/// The file of an operation.
+/// The subject of a disk operation, for the trace.
 #[derive(Clone, Copy)]
-enum File<'a> {
+enum Subject<'a> {
     Path(&'a str),
     Open(FileId),
-    /// Its old and its new name.
+    /// The old and the new path.
     Renamed(&'a str, &'a str),
 }
 
@@ -310,16 +310,14 @@ impl<'a> Disk<'a> {
     pub fn over(driver: &'a mut dyn DiskDriver, effects: &'a mut Effects) -> Self {
         Self { driver, effects, group: GroupId(0) }
     }
-}
 
-impl Disk<'_> {
     /// Opens or creates a file. The name of a new file is durable after [`sync_directory`](Self::sync_directory).
     ///
     /// # Errors
-    /// `NotFound` or `Exists`, depending on `how`; `WrongKind` for a directory; `Full`, `Write`.
-    pub fn open(&mut self, path: &str, how: OpenMode) -> Result<FileId, DiskError> {
-        let timed = self.driver.open(self.effects.now, path, how);
-        self.complete((DiskAction::Open, 0), timed, File::Path(path))
+    /// `NotFound` or `Exists`, depending on `mode`; `WrongKind` for a directory; `Full`, `Write`.
+    pub fn open(&mut self, path: &str, mode: OpenMode) -> Result<FileId, DiskError> {
+        let timed = self.driver.open(self.effects.now, path, mode);
+        self.complete(DiskAction::Open, 0, timed, Subject::Path(path))
     }
 
     /// Closes a file, without syncing it.
@@ -333,7 +331,7 @@ impl Disk<'_> {
     /// `Read`.
     pub fn len(&mut self, file: FileId) -> Result<u64, DiskError> {
         let timed = self.driver.len(self.effects.now, file);
-        self.complete((DiskAction::Read, 0), timed, File::Open(file))
+        self.complete(DiskAction::Read, 0, timed, Subject::Open(file))
     }
 
     /// Reads from `offset` until the buffer is full or the file ends; returns the number of bytes.
@@ -348,7 +346,7 @@ impl Disk<'_> {
     ) -> Result<usize, DiskError> {
         let timed = self.driver.read(self.effects.now, file, offset, buffer);
         let bytes = timed.result.unwrap_or(0) as u64;
-        self.complete((DiskAction::Read, bytes), timed, File::Open(file))
+        self.complete(DiskAction::Read, bytes, timed, Subject::Open(file))
     }
 
     /// Reads a whole file by name.
@@ -373,7 +371,7 @@ impl Disk<'_> {
     /// `Full`, `Write`; a prefix of the bytes may have been written.
     pub fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         let timed = self.driver.write(self.effects.now, file, offset, bytes);
-        self.complete((DiskAction::Write, bytes.len() as u64), timed, File::Open(file))
+        self.complete(DiskAction::Write, bytes.len() as u64, timed, Subject::Open(file))
     }
 
     /// Writes all bytes at the end of the file, into the cache; returns their offset.
@@ -382,7 +380,7 @@ impl Disk<'_> {
     /// `Full`, `Write`; a prefix of the bytes may have been written.
     pub fn append(&mut self, file: FileId, bytes: &[u8]) -> Result<u64, DiskError> {
         let timed = self.driver.append(self.effects.now, file, bytes);
-        self.complete((DiskAction::Write, bytes.len() as u64), timed, File::Open(file))
+        self.complete(DiskAction::Write, bytes.len() as u64, timed, Subject::Open(file))
     }
 
     /// Truncates the file, or extends it with zeros.
@@ -391,7 +389,7 @@ impl Disk<'_> {
     /// `Full`, `Write`.
     pub fn set_len(&mut self, file: FileId, len: u64) -> Result<(), DiskError> {
         let timed = self.driver.set_len(self.effects.now, file, len);
-        self.complete((DiskAction::SetLength, 0), timed, File::Open(file))
+        self.complete(DiskAction::SetLength, 0, timed, Subject::Open(file))
     }
 
     /// Makes the file's content and length durable.
@@ -400,14 +398,14 @@ impl Disk<'_> {
     /// `Sync`: the unsynced writes are lost, and no later sync brings them back.
     pub fn sync(&mut self, file: FileId) -> Result<(), DiskError> {
         let timed = self.driver.sync(self.effects.now, file);
-        self.complete((DiskAction::Sync, 0), timed, File::Open(file))
+        self.complete(DiskAction::Sync, 0, timed, Subject::Open(file))
     }
 
     /// Starts a background sync of all earlier writes to the file. `on_disk` reports the completion.
     pub fn start_sync(&mut self, file: FileId) -> DiskTicket {
         let (ticket, end) = self.driver.start_sync(self.effects.now, file);
         let ticket = DiskTicket { group: self.group, ..ticket };
-        let file = self.described(File::Open(file));
+        let file = self.describe(Subject::Open(file));
         self.effects.push(Effect::Background(ticket, end, file));
         ticket
     }
@@ -431,7 +429,7 @@ impl Disk<'_> {
     /// `Exists`, `NotFound`, `WrongKind`, `Full`, `Write`.
     pub fn create_directory(&mut self, path: &str) -> Result<(), DiskError> {
         let timed = self.driver.create_directory(self.effects.now, path);
-        self.complete((DiskAction::Directory, 0), timed, File::Path(path))
+        self.complete(DiskAction::Directory, 0, timed, Subject::Path(path))
     }
 
     /// The names in a directory, sorted.
@@ -440,7 +438,7 @@ impl Disk<'_> {
     /// `NotFound`, `WrongKind`, `Read`.
     pub fn list(&mut self, path: &str) -> Result<Vec<String>, DiskError> {
         let timed = self.driver.list(self.effects.now, path);
-        self.complete((DiskAction::Directory, 0), timed, File::Path(path))
+        self.complete(DiskAction::Directory, 0, timed, Subject::Path(path))
     }
 
     /// Makes the names in a directory durable: creations, renames and removals. The root is `""`.
@@ -449,7 +447,7 @@ impl Disk<'_> {
     /// `NotFound`, `WrongKind`, `Sync`.
     pub fn sync_directory(&mut self, path: &str) -> Result<(), DiskError> {
         let timed = self.driver.sync_directory(self.effects.now, path);
-        self.complete((DiskAction::SyncDirectory, 0), timed, File::Path(path))
+        self.complete(DiskAction::SyncDirectory, 0, timed, Subject::Path(path))
     }
 
     /// Renames a file or a directory, as POSIX does. It is atomic, but only durable after a sync of the parent directories.
@@ -458,7 +456,7 @@ impl Disk<'_> {
     /// `NotFound`, `WrongKind`, `Write`.
     pub fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
         let timed = self.driver.rename(self.effects.now, from, to);
-        self.complete((DiskAction::Rename, 0), timed, File::Renamed(from, to))
+        self.complete(DiskAction::Rename, 0, timed, Subject::Renamed(from, to))
     }
 
     /// Removes a file or an empty directory.
@@ -467,7 +465,7 @@ impl Disk<'_> {
     /// `NotFound`, `WrongKind`, `Write`.
     pub fn remove(&mut self, path: &str) -> Result<(), DiskError> {
         let timed = self.driver.remove(self.effects.now, path);
-        self.complete((DiskAction::Remove, 0), timed, File::Path(path))
+        self.complete(DiskAction::Remove, 0, timed, Subject::Path(path))
     }
 
     /// Records that a coverage mark was reached, as [`Machine::mark`] does.
@@ -482,26 +480,27 @@ impl Disk<'_> {
 
     fn complete<T>(
         &mut self,
-        (action, bytes): (DiskAction, u64),
+        action: DiskAction,
+        bytes: u64,
         timed: TimedResult<T>,
-        file: File<'_>,
+        file: Subject<'_>,
     ) -> Result<T, DiskError> {
         self.effects.now = self.effects.now + timed.took;
         let error = timed.result.as_ref().err().copied();
-        let file = self.described(file);
+        let file = self.describe(file);
         self.effects.push(Effect::Disk { action, bytes, error, file });
         timed.result
     }
 
     /// Describes a file for the trace, if one is kept.
-    fn described(&self, file: File<'_>) -> Option<Box<str>> {
+    fn describe(&self, file: Subject<'_>) -> Option<Box<str>> {
         self.effects.tracing.then(|| match file {
-            File::Path(path) => path.into(),
-            File::Open(file) => {
+            Subject::Path(path) => path.into(),
+            Subject::Open(file) => {
                 let (path, length) = self.driver.describe(file);
                 format!("{path} ({length} bytes)").into()
             }
-            File::Renamed(from, to) => format!("{from} -> {to}").into(),
+            Subject::Renamed(from, to) => format!("{from} -> {to}").into(),
         })
     }
 }

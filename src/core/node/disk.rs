@@ -44,7 +44,7 @@ pub enum DiskError {
     NotFound,
     /// The file or directory already exists.
     Exists,
-    /// It is a directory instead of a file, or the reverse, or a directory that is not empty.
+    /// The path names a directory instead of a file or the reverse, or a directory that is not empty.
     WrongKind,
     /// No space is left.
     Full,
@@ -58,7 +58,7 @@ pub enum DiskError {
     Lost,
 }
 
-/// The result of something that uses the disk.
+/// The result of an operation that uses the disk.
 pub type DiskResult<T = ()> = Result<T, DiskError>;
 
 impl fmt::Display for DiskError {
@@ -81,11 +81,11 @@ impl std::error::Error for DiskError {}
 /// How to open a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
-    /// It must exist.
+    /// The file must exist.
     Existing,
-    /// It must not exist.
+    /// The file must not exist (`O_CREAT | O_EXCL`).
     New,
-    /// It is created if it does not exist.
+    /// The file is created if it does not exist (`O_CREAT`).
     Any,
 }
 
@@ -144,7 +144,7 @@ pub struct TimedResult<T> {
 /// which always exists.
 pub trait DiskDriver {
     /// Opens or creates a file.
-    fn open(&mut self, now: Instant, path: &str, how: OpenMode) -> TimedResult<FileId>;
+    fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId>;
     /// Closes a file.
     fn close(&mut self, file: FileId);
     /// The path of a file and its length in bytes, for the trace of a simulation.

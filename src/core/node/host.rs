@@ -142,7 +142,7 @@ impl<N: Node> Host for Nodes<N> {
         let Self { processes, messages, outbox, .. } = self;
         let process = &mut processes[machine.node.index()];
         let node = process.node.as_mut().expect("the event loop calls only running processes");
-        let mut context = Context::<N>::new(machine.of_group(machine.group), outbox);
+        let mut context = Context::<N>::new(machine.for_group(machine.group), outbox);
         match input {
             Input::Start => node.on_start(&mut context),
             Input::Message(from, key) => node.on_message(from, messages.remove(key), &mut context),
@@ -151,14 +151,14 @@ impl<N: Node> Host for Nodes<N> {
             Input::Link(peer, state) => node.on_link(peer, state, &mut context),
             Input::Disk(ticket, result) => node.on_disk(ticket, result, &mut context),
         }
-        take_each(&mut outbox.messages, |message| {
+        drain_each(&mut outbox.messages, |message| {
             machine.effects.messages.push(MessageHandle {
                 digest: Digest::of(&message),
                 size: message.size().clamp(1, u32::MAX as usize) as u32,
                 message: messages.insert(message),
             });
         });
-        take_each(&mut outbox.timers, |(timer, deadline)| match deadline {
+        drain_each(&mut outbox.timers, |(timer, deadline)| match deadline {
             Some(deadline) => {
                 let key = process.timers.key(timer, timers);
                 timers.set(key, deadline);
@@ -206,21 +206,21 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn clear(&mut self) {
-        let messages = std::mem::take(&mut self.messages).into_values();
+        let messages = std::mem::consume(&mut self.messages).into_values();
         self.outbox.messages.extend(messages);
         // One at a time: if dropping one panics, the others remain for the next call.
         while self.outbox.messages.pop().is_some() {}
     }
 }
 
-/// Passes all values to `take`, in order. Fast path: most handlers leave at most one value, and `drain` would be half of their
-/// cost.
+/// Drains `values` into `consume`, in order. Most handlers leave at most one value. That case has a fast path, because `drain`
+/// would be half of the cost of such a handler.
 #[inline]
-fn take_each<T>(values: &mut Vec<T>, mut take: impl FnMut(T)) {
+fn drain_each<T>(values: &mut Vec<T>, mut consume: impl FnMut(T)) {
     if values.len() > 1 {
-        values.drain(..).for_each(take);
+        values.drain(..).for_each(consume);
     } else if let Some(value) = values.pop() {
-        take(value);
+        consume(value);
     }
 }
 
@@ -248,14 +248,14 @@ impl<T: Copy + Ord + std::hash::Hash> TimerKeys<T> {
         found.ok().map(|index| self.keys[index].1)
     }
 
-    /// The key of this timer. It gets a new key if it is new or was forgotten.
+    /// The key of this timer. A timer without a key gets a new one.
     fn key(&mut self, timer: T, timers: &mut Timers) -> TimerKey {
         if let Some(key) = self.find(timer) {
             return key;
         }
         // One-off timers (named after a request, say) must not accumulate.
-        if timers.is_crowded() {
-            self.keys.retain(|&(_, key)| !timers.forget_if_idle(key));
+        if timers.begin_sweep() {
+            self.keys.retain(|&(_, key)| !timers.free_if_idle(key));
         }
         let key = timers.add(Digest::of(&timer));
         let index = self.keys.partition_point(|(other, _)| *other < timer);

@@ -28,26 +28,25 @@ impl<'a> ReborrowMut<'a> for Machine<'_> {
     type Result = Machine<'a>;
 
     fn reborrow_mut(&'a mut self) -> Machine<'a> {
-        self.of_group(self.group)
+        self.for_group(self.group)
     }
 }
 
 impl Machine<'_> {
     /// Runs code that finds this machine with [`Machine::current`].
     pub fn enter<R>(&mut self, run: impl FnOnce() -> R) -> R {
-        ENTERED.set(self.of_group(self.group), run)
+        ENTERED.set(self.for_group(self.group), run)
     }
 
     /// Like [`enter`](Self::enter), for code that panics where a process would exit, for example when its disk fails. A panic
     /// then stops the node and is not a violation; the result is `None`.
     pub fn enter_or_exit<R>(&mut self, run: impl FnOnce() -> R) -> Option<R> {
         let result = self.enter(|| catch_unwind(AssertUnwindSafe(run)));
-        result
-            .map_err(|panic| {
-                self.note(|| format!("it panicked: {}", panic_text(&*panic)));
-                self.stop("it panicked");
-            })
-            .ok()
+        if let Err(panic) = &result {
+            self.note(|| format!("it panicked: {}", panic_text(&**panic)));
+            self.stop("it panicked");
+        }
+        result.ok()
     }
 
     /// The machine of the running handler.

@@ -44,8 +44,8 @@ pub struct Timers {
     entries: Vec<TimerEntry>,
     /// Freed keys, for reuse.
     free: Vec<TimerKey>,
-    /// The number of keys that were still in use after the last search for idle ones.
-    used_after_search: usize,
+    /// The number of keys that were still in use after the last sweep for idle timers.
+    used_after_sweep: usize,
     /// Events to queue when the handler has returned.
     pending: Vec<(Instant, TimerKey)>,
     /// The event whose handler is running.
@@ -54,7 +54,7 @@ pub struct Timers {
 
 impl Timers {
     /// A key for a timer with this digest.
-    pub fn add(&mut self, digest: u64) -> TimerKey {
+    pub(super) fn add(&mut self, digest: u64) -> TimerKey {
         let entry = TimerEntry::new(digest);
         if let Some(key) = self.free.pop() {
             self.entries[key as usize] = entry;
@@ -64,23 +64,23 @@ impl Timers {
         self.entries.len() as TimerKey - 1
     }
 
-    /// Whether to [forget](Self::forget_if_idle) idle timers now: the number of used keys has doubled since the last search for
-    /// them.
-    pub fn is_crowded(&mut self) -> bool {
+    /// Whether to [free](Self::free_if_idle) idle timers now: the number of used keys has doubled since the last sweep. If so,
+    /// the caller must sweep.
+    pub(super) fn begin_sweep(&mut self) -> bool {
         let used = self.entries.len() - self.free.len();
-        let is_crowded = used > 16 + 2 * self.used_after_search;
-        if is_crowded {
-            self.used_after_search = used;
+        let is_due = used > 16 + 2 * self.used_after_sweep;
+        if is_due {
+            self.used_after_sweep = used;
         }
-        is_crowded
+        is_due
     }
 
     /// Frees the key of a timer that is not set and has no queued event or input. Returns whether it did.
-    pub fn forget_if_idle(&mut self, key: TimerKey) -> bool {
+    pub(super) fn free_if_idle(&mut self, key: TimerKey) -> bool {
         let is_idle = self.entries[key as usize].is_idle();
         if is_idle {
             self.free.push(key);
-            self.used_after_search -= 1;
+            self.used_after_sweep -= 1;
         }
         is_idle
     }
@@ -109,7 +109,7 @@ impl Timers {
     }
 
     /// Cancels a timer.
-    pub fn cancel(&mut self, key: TimerKey) {
+    pub(super) fn cancel(&mut self, key: TimerKey) {
         let entry = &mut self.entries[key as usize];
         entry.cause = self.cause;
         entry.deadline = Instant::MAX;
@@ -142,14 +142,14 @@ impl Timers {
         (entry.digest, entry.cause)
     }
 
-    /// The timer fired while the node was busy, so it waits.
+    /// Records that the timer fired while the node was busy.
     pub fn wait(&mut self, key: TimerKey) {
         let entry = &mut self.entries[key as usize];
         entry.is_waiting = true;
         entry.inputs += 1;
     }
 
-    /// The node is ready for a waiting timer. Returns false if the timer was cancelled or rescheduled meanwhile.
+    /// Takes a waiting timer when the node is ready. Returns `false` if it was cancelled or rescheduled meanwhile.
     pub fn take_waiting(&mut self, key: TimerKey) -> bool {
         let entry = &mut self.entries[key as usize];
         entry.inputs -= 1;
@@ -231,14 +231,14 @@ mod tests {
         let mut timers = Timers::default();
         let timer = timers.add(1);
         timers.set(timer, at(10));
-        assert!(!timers.forget_if_idle(timer), "it is set");
-        timers.used_after_search = 1;
+        assert!(!timers.free_if_idle(timer), "it is set");
+        timers.used_after_sweep = 1;
         assert!(timers.fires(timer, at(10)));
         timers.wait(timer);
         timers.cancel(timer);
-        assert!(!timers.forget_if_idle(timer), "an input in the mailbox has its key");
+        assert!(!timers.free_if_idle(timer), "an input in the mailbox has its key");
         assert!(!timers.take_waiting(timer));
-        assert!(timers.forget_if_idle(timer));
+        assert!(timers.free_if_idle(timer));
         assert_eq!(timers.add(2), timer);
     }
 }

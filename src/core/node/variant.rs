@@ -3,38 +3,38 @@
 use std::cell::RefCell;
 use std::fmt::{self, Write};
 
-/// The maximum length of a name. Longer names are truncated.
-const NAME_MAX: usize = 64;
+/// Longer names are truncated.
+const NAME_BYTES_MAX: usize = 64;
 
 /// A variant's name in `Debug` text, and in kebab-case.
 type VariantName = (Box<[u8]>, &'static str);
 
 thread_local! {
-    /// The names so far. They are never freed, but an enum has few.
+    /// A cache of the names. They are leaked, but an enum has few.
     static NAMES: RefCell<Vec<VariantName>> = const { RefCell::new(Vec::new()) };
 }
 
 /// The first word of the value's `Debug` text in kebab-case (`append-entries`, or `ble` for `BLE`); `None` if the text does not
 /// begin with a type name. It is called for each message, so it allocates only for new names.
 pub fn variant_of(value: &impl fmt::Debug) -> Option<&'static str> {
-    let mut name = Name { text: [0; NAME_MAX], length: 0 };
+    let mut name = NameWriter { text: [0; NAME_BYTES_MAX], length: 0 };
     // The write fails at the end of the name, so that the variant's fields are not formatted.
     let _ = write!(name, "{value:?}");
     let name = &name.text[..name.length];
     if !name.first()?.is_ascii_uppercase() {
         return None;
     }
-    NAMES.with_borrow_mut(|known| {
-        if let Some((_, kebab)) = known.iter().find(|(other, _)| **other == *name) {
+    NAMES.with_borrow_mut(|names| {
+        if let Some((_, kebab)) = names.iter().find(|(other, _)| **other == *name) {
             return Some(*kebab);
         }
-        let kebab: &'static str = kebab(name).leak();
-        known.push((name.into(), kebab));
+        let kebab: &'static str = kebab_case(name).leak();
+        names.push((name.into(), kebab));
         Some(kebab)
     })
 }
 
-fn kebab(name: &[u8]) -> String {
+fn kebab_case(name: &[u8]) -> String {
     let mut text = String::new();
     // A capital begins a new word after a lowercase letter or a digit.
     let mut after_lowercase = false;
@@ -48,15 +48,15 @@ fn kebab(name: &[u8]) -> String {
 }
 
 /// Collects letters and digits, and fails at any other character.
-struct Name {
-    text: [u8; NAME_MAX],
+struct NameWriter {
+    text: [u8; NAME_BYTES_MAX],
     length: usize,
 }
 
-impl Write for Name {
+impl Write for NameWriter {
     fn write_str(&mut self, part: &str) -> fmt::Result {
         for &letter in part.as_bytes() {
-            if !letter.is_ascii_alphanumeric() || self.length == NAME_MAX {
+            if !letter.is_ascii_alphanumeric() || self.length == NAME_BYTES_MAX {
                 return Err(fmt::Error);
             }
             self.text[self.length] = letter;

@@ -1,7 +1,7 @@
 //! Lower bounds for the values of options, declared with the option.
 //!
-//! A scenario that breaks a bound is valid, and runs: its author may want to see the damage. But mostly it is a mistake, so elara
-//! warns about it.
+//! A scenario that breaks a bound is valid and runs, because its author may want to see the effect. But it is usually a mistake,
+//! so elara warns about it.
 
 use std::time::Duration;
 
@@ -26,31 +26,33 @@ pub struct TooLow {
     /// The bound.
     pub bound: LowerBound,
     /// The time that the option must exceed: the value of the bound, or its maximum if it is a range.
-    pub least: Duration,
+    pub threshold: Duration,
 }
 
 impl SystemConfig {
     /// The options that are too low for the other options, or for these latencies.
     #[must_use]
     pub fn too_low(&self, latencies: LatencyBounds) -> Vec<TooLow> {
-        let bounds = self.system.options.iter().flat_map(|option| {
-            let value = self.span(option.name).map(|(low, _)| low);
-            option.exceeds.iter().filter_map(move |bound| Some((option.name, value?, *bound)))
-        });
-        let too_low = bounds.filter_map(|(option, value, bound)| {
-            let least = match bound {
-                LowerBound::Option(other, _) => self.span(other)?.1,
-                LowerBound::RoundTrips(count, _) => count * latencies.round_trip,
-            };
-            (value <= least).then_some(TooLow { option, value, bound, least })
-        });
-        too_low.collect()
+        let mut too_low = Vec::new();
+        for option in self.system.options {
+            let Some((value, _)) = self.min_and_max(option.name) else { continue };
+            for &bound in option.exceeds {
+                let threshold = match bound {
+                    LowerBound::Option(other, _) => self.min_and_max(other).map(|(_, max)| max),
+                    LowerBound::RoundTrips(count, _) => Some(count * latencies.round_trip),
+                };
+                if let Some(threshold) = threshold.filter(|threshold| value <= *threshold) {
+                    too_low.push(TooLow { option: option.name, value, bound, threshold });
+                }
+            }
+        }
+        too_low
     }
 
-    /// The least and the greatest value of an option that is a time.
-    fn span(&self, name: &str) -> Option<(Duration, Duration)> {
+    /// The range of an option that is a duration or a range of durations.
+    fn min_and_max(&self, name: &str) -> Option<(Duration, Duration)> {
         match self.value(name)? {
-            OptionValue::Duration(span) => Some((span, span)),
+            OptionValue::Duration(duration) => Some((duration, duration)),
             OptionValue::DurationRange(low, high) => Some((low, high)),
             _ => None,
         }
@@ -94,7 +96,7 @@ mod tests {
             let latencies =
                 LatencyBounds { round_trip: millis(round_trip), ..LatencyBounds::default() };
             let too_low = SystemConfig::new(&SYSTEM, options, Vec::new()).too_low(latencies);
-            too_low.iter().map(|it| (it.option, it.value, it.least)).collect::<Vec<_>>()
+            too_low.iter().map(|it| (it.option, it.value, it.threshold)).collect::<Vec<_>>()
         };
         assert_eq!(found(29, 14), []);
         assert_eq!(found(30, 14), [("patience", millis(30), millis(30))]);

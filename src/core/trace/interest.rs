@@ -52,7 +52,7 @@ impl Interest {
     /// The number of the class of a single fact.
     ///
     /// # Panics
-    /// If it is the empty set.
+    /// Unless the set has exactly one class.
     #[must_use]
     #[inline]
     pub const fn number(self) -> usize {

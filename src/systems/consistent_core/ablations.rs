@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use crate::consistent_core::{Decides, OnTable, Parts, Subscription};
-use crate::system::{Ablation, Replacement, listed};
+use crate::consistent_core::{Assigner, OnTable, Parts, Subscription};
+use crate::system::{Ablation, Replacement};
 
-/// The interval between two polls for the owners, without notifications.
-const POLL: Duration = Duration::from_secs(1);
-
-/// The ablations.
-pub const ABLATIONS: &[Ablation] = &listed(&TABLE);
+/// How often a data node without a watch polls the table of owners.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Each ablation, and the part that it replaces.
 pub const TABLE: [Replacement<Parts>; 4] = [
@@ -22,7 +19,7 @@ pub const TABLE: [Replacement<Parts>; 4] = [
             violates: &["ownership-cover", "linearizability"],
         },
         |parts| {
-            parts.decides = Decides::EachNode;
+            parts.assigner = Assigner::EachNode;
             parts.may_serve = |_, _| true; // without a core, no node grants leases
         },
     ),
@@ -58,11 +55,11 @@ pub const TABLE: [Replacement<Parts>; 4] = [
             violates: &["watch-completeness", "linearizability"],
         },
         |parts| {
-            parts.wants = |known| {
-                let is_due = known.position.is_none() || known.age >= POLL;
+            parts.subscription = |watch| {
+                let is_due = watch.position.is_none() || watch.table_age >= POLL_INTERVAL;
                 if is_due { Subscription::Owners } else { Subscription::Nothing }
             };
-            parts.on_table = OnTable::Compare;
+            parts.on_table = OnTable::Apply;
         },
     ),
 ];

@@ -1,8 +1,8 @@
 //! A node of the core: it keeps the owners in a replicated log, and informs the data nodes that report to it.
 //!
-//! A data node may report to any node of the core. This node forwards the report to the leader, and sends the data node the
-//! changes in its own copy of the state. One message has both the changes and the renewal of the lease. So a data node whose
-//! lease was renewed at some log entry also knows which partitions it owned at this entry.
+//! A data node may report to any node of the core. That node forwards the report to the leader, and sends the data node the
+//! changes from its own replica. One message carries both the changes and the lease renewal. So a data node whose lease was
+//! renewed at some log entry also knows which partitions it owned at that entry.
 
 use std::time::Duration;
 
@@ -23,10 +23,9 @@ use crate::patterns::state_watch::ChangesSince;
 
 /// A data node that reports to this node.
 struct Watcher {
-    wants: Subscription,
+    subscription: Subscription,
     /// The last renewal that this node has sent to it.
     renewed: Option<LocalTime>,
-    /// When it last reported.
     last_contact: LocalTime,
 }
 
@@ -35,7 +34,7 @@ pub struct CoreMember {
     /// The replicated log of the core. Reports have no results.
     group: Group<Raft<StampedReport>, CoreState, ()>,
     watchers: SortedMap<Member, Watcher>,
-    /// After this time without a report, a data node no longer counts as a watcher: it reports to another node.
+    /// A watcher that has not reported for this long is dropped: it has switched to another node.
     watcher_timeout: Duration,
 }
 
@@ -44,19 +43,19 @@ impl CoreMember {
         let Settings { partitions, lease, changes_kept, engine, .. } = settings;
         let (options, members) = (engine.clone(), Some(roles.core.clone()));
         let engine = RaftSettings { options, members, rules: Rules::default() };
-        let founding = CoreState::new(*partitions, *lease, *changes_kept);
-        let group = Group::new(GroupId(0), engine, founding);
+        let initial = CoreState::new(*partitions, *lease, *changes_kept);
+        let group = Group::new(GroupId(0), engine, initial);
         Self { group, watchers: SortedMap::new(), watcher_timeout: *lease }
     }
 
-    /// Passes an input to the log, and informs the data nodes of changes.
+    /// Passes an input to the replicated log, and notifies the watchers.
     pub(super) fn handle(
         &mut self,
         input: GroupInput<Raft<StampedReport>, ()>,
         ctx: &mut Ctx<'_>,
     ) -> DiskResult {
         self.group.handle(input, ctx)?;
-        self.inform(ctx);
+        self.notify_watchers(ctx);
         Ok(())
     }
 
@@ -64,16 +63,16 @@ impl CoreMember {
     pub(super) fn on_report(
         &mut self,
         report: MemberReport,
-        wants: Subscription,
+        subscription: Subscription,
         ctx: &mut Ctx<'_>,
     ) -> DiskResult {
-        let watcher = Watcher { wants, renewed: None, last_contact: ctx.now() };
+        let watcher = Watcher { subscription, renewed: None, last_contact: ctx.now() };
         self.watchers.insert(report.member, watcher);
         match self.group.leader() {
             Some(leader) if leader != ctx.id() => ctx.send(leader, Message::Forwarded(report)),
             _ => self.propose(report, ctx)?,
         }
-        self.inform(ctx);
+        self.notify_watchers(ctx);
         Ok(())
     }
 
@@ -84,8 +83,8 @@ impl CoreMember {
         self.handle(GroupInput::Execute(command, ()), ctx)
     }
 
-    /// Sends the data nodes that report here the changes that they lack.
-    fn inform(&mut self, ctx: &mut Ctx<'_>) {
+    /// Sends each watcher its missing changes and its lease renewal, and drops the watchers that have ended.
+    fn notify_watchers(&mut self, ctx: &mut Ctx<'_>) {
         let Some(facts) = self.group.state().map(CoreState::facts) else { return };
         let (now, watcher_timeout) = (ctx.now(), self.watcher_timeout);
         self.watchers.retain(|&member, watcher| {
@@ -93,22 +92,26 @@ impl CoreMember {
                 return false;
             }
             let renewed = facts.owners.leases.get(&member).map(|lease| lease.requested_at);
-            let Some(content) = content(watcher.wants, facts) else { return true };
-            let has_content = !matches!(&content, OwnerUpdate::Nothing)
-                && !matches!(&content, OwnerUpdate::Changes { changes, .. } if changes.is_empty());
+            let Some(content) = owner_update(watcher.subscription, facts) else { return true };
+            let has_content = match &content {
+                OwnerUpdate::Nothing => false,
+                OwnerUpdate::Changes { changes, .. } => !changes.is_empty(),
+                OwnerUpdate::Forgotten | OwnerUpdate::Owners { .. } => true,
+            };
             if !has_content && renewed == watcher.renewed {
                 return true;
             }
             watcher.renewed = renewed;
-            if let Subscription::ChangesAfter(revision) = &mut watcher.wants {
+            if let Subscription::ChangesAfter(revision) = &mut watcher.subscription {
                 *revision = facts.changes.revision;
             }
-            // A data node that got anything else subscribes again with its next report.
-            let goes_on = matches!(&content, OwnerUpdate::Nothing | OwnerUpdate::Changes { .. });
+            // A full table or `Forgotten` ends the subscription. The data node subscribes again with its next report.
+            let stays_subscribed =
+                matches!(&content, OwnerUpdate::Nothing | OwnerUpdate::Changes { .. });
             let has_too_many = facts.has_too_many(member);
             let update = CoreUpdate { member, renewed, has_too_many, content };
             ctx.send(member.node, Message::Update(update));
-            goes_on
+            stays_subscribed
         });
     }
 
@@ -123,9 +126,9 @@ impl CoreMember {
     }
 }
 
-/// The answer to a data node; `None` if the data node knows more than this node.
-fn content(wants: Subscription, facts: &ConsistentCore<Member>) -> Option<OwnerUpdate> {
-    Some(match wants {
+/// The update for a subscription; `None` if this replica lags behind the subscriber.
+fn owner_update(subscription: Subscription, facts: &ConsistentCore<Member>) -> Option<OwnerUpdate> {
+    Some(match subscription {
         Subscription::Nothing => OwnerUpdate::Nothing,
         Subscription::Owners => {
             let (revision, owners) = (facts.changes.revision, facts.owners.grants.clone());

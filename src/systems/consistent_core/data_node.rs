@@ -1,19 +1,19 @@
 //! A data node: it reports to the core, and learns from it which partitions it owns.
 //!
-//! It may serve a partition while its lease is valid and the last change that it knows names it as the owner. This is safe,
-//! because one message contains both the renewal of the lease and the changes: when the lease was renewed, no other node owned
-//! the partition. No other node gets the partition before the lease ends, unless this node gives it back. This node stops serving
-//! the partition first.
+//! A data node may serve a partition while its lease is valid and the last change that it has seen names it as the owner. This is
+//! safe because one message carries both the lease renewal and the changes: when the lease was renewed, no other node owned the
+//! partition. No other node gets the partition before the lease expires, unless this node releases it, and it stops serving the
+//! partition before it does.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use crate::claim::delivery::Delivery;
 use crate::components::core_state::{MemberReport, OWNERS, Owners};
-use crate::consistent_core::each_node_decides::OwnOpinion;
+use crate::consistent_core::each_node_decides::LocalView;
 use crate::consistent_core::serving::Partition;
 use crate::consistent_core::{
-    CoreUpdate, Ctx, Decides, Message, OnTable, OwnerUpdate, Roles, Settings, Subscription, Timer,
+    Assigner, CoreUpdate, Ctx, Message, OnTable, OwnerUpdate, Roles, Settings, Subscription, Timer,
 };
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
@@ -29,97 +29,103 @@ pub const MARKS: &[&str] =
 /// The number of reports that a data node sends during one lease.
 const REPORTS_PER_LEASE: u32 = 8;
 
-/// A data node's knowledge of the owners, on which its next request to the core depends.
+/// The state of a data node's watch on the owners. It determines the next subscription.
 #[derive(Clone, Copy, Debug)]
-pub struct Knowledge {
-    /// The last change that it knows; `None` if it needs all owners first.
+pub struct WatchState {
+    /// The last change that the node has seen; `None` if it needs the full table first.
     pub position: Option<WatchPosition>,
-    /// How long ago it last asked for all owners.
-    pub age: Duration,
-    /// Whether it now reports to a different node of the core than before.
-    pub is_at_other_node: bool,
+    /// The time since the node last requested the full table.
+    pub table_age: Duration,
+    /// Whether the node has just switched to another node of the core.
+    pub has_switched_node: bool,
 }
 
 /// A data node.
 pub struct DataNode {
     pub(super) settings: Settings,
     pub(super) roles: Rc<Roles>,
-    /// This node, with a random `life`: answers to an earlier incarnation are recognised by it.
+    /// This node. Its random `life` tells responses to this incarnation from those to an earlier one.
     pub(super) me: Member,
     pub(super) lease: HeldLease,
     /// The owners of all partitions, as of the last change that this node knows.
     pub(super) owners: Owners,
     position: Option<WatchPosition>,
-    /// The last revision that this node knew when it had to start again. It ignores older tables of owners.
-    forgotten: u64,
-    /// When it last asked for all owners.
-    asked_all: LocalTime,
+    /// The revision at which the last watch ended. Older tables of owners are ignored.
+    min_table_revision: u64,
+    table_requested_at: LocalTime,
     /// The partitions that this node owns.
     pub(super) open: SortedMap<u64, Partition>,
-    /// A partition that it gives back, with its token, until the core confirms that.
+    /// The partition that this node is releasing, and its token, until the core confirms the release.
     released: Option<(u64, u64)>,
-    /// The number of the last request to the store.
-    pub(super) last_number: u64,
-    /// The index in `roles.core` of the node that it reports to, and the time when that node was chosen or last renewed the
-    /// lease.
-    core: (usize, LocalTime),
-    /// Its own view of the live nodes, if there is no core.
-    pub(super) opinion: OwnOpinion,
+    pub(super) last_store_request: u64,
+    /// The index in `roles.core` of the node that gets the reports.
+    core_index: usize,
+    /// When that node was chosen, or last renewed the lease.
+    core_contact: LocalTime,
+    /// Used only without a core.
+    pub(super) local_view: LocalView,
 }
 
 impl DataNode {
     pub(super) fn new(settings: Settings, roles: Rc<Roles>, ctx: &mut Ctx<'_>) -> Self {
         let (now, life) = (ctx.now(), ctx.random().word());
-        let first = ctx.random().below(roles.core.len() as u64) as usize;
+        let core_index = ctx.random().below(roles.core.len() as u64) as usize;
         Self {
             me: Member { node: ctx.id(), generation: life },
             lease: HeldLease::new(settings.lease),
             owners: Owners::new(),
             position: None,
-            forgotten: 0,
-            asked_all: now,
+            min_table_revision: 0,
+            table_requested_at: now,
             open: SortedMap::new(),
             released: None,
-            last_number: 0,
-            core: (first, now),
-            opinion: OwnOpinion::new(ctx.cluster_size(), settings.lease),
+            last_store_request: 0,
+            core_index,
+            core_contact: now,
+            local_view: LocalView::new(ctx.cluster_size(), settings.lease),
             settings,
             roles,
         }
     }
 
-    /// Reports that this node is alive, and repeats unanswered requests to the store.
+    /// Reports to the core that this node is alive, and retries unanswered store requests.
     pub(super) fn report(&mut self, ctx: &mut Ctx<'_>) {
         let (now, lease) = (ctx.now(), self.settings.lease);
         ctx.set_timer(Timer::Report, lease / REPORTS_PER_LEASE);
-        self.repeat_requests(ctx);
-        if self.settings.parts.decides == Decides::EachNode {
+        self.retry_store_requests(ctx);
+        if self.settings.parts.assigner == Assigner::EachNode {
             let others = self.roles.data.iter().filter(|node| **node != self.me.node);
             others.for_each(|node| ctx.send(*node, Message::Alive));
-            let owners = self.opinion.owners(self.me, &self.roles, self.settings.partitions, now);
-            return self.compare(&owners, ctx);
+            let owners =
+                self.local_view.owners(self.me, &self.roles, self.settings.partitions, now);
+            return self.apply_table(&owners, ctx);
         }
-        let is_at_other_node = now.since(self.core.1) > lease / 4;
-        if is_at_other_node {
+        let has_switched_node = now.since(self.core_contact) > lease / 4;
+        if has_switched_node {
             ctx.mark("data.other-core-node");
-            self.core = ((self.core.0 + 1) % self.roles.core.len(), now);
+            self.core_index = (self.core_index + 1) % self.roles.core.len();
+            self.core_contact = now;
         }
-        let (position, age) = (self.position, now.since(self.asked_all));
-        let wants = (self.settings.parts.wants)(&Knowledge { position, age, is_at_other_node });
-        if wants == Subscription::Owners {
-            self.asked_all = now;
+        let (position, table_age) = (self.position, now.since(self.table_requested_at));
+        let subscription = (self.settings.parts.subscription)(&WatchState {
+            position,
+            table_age,
+            has_switched_node,
+        });
+        if subscription == Subscription::Owners {
+            self.table_requested_at = now;
         }
         let report = MemberReport { member: self.me, requested_at: now, released: self.released };
-        ctx.send(self.roles.core[self.core.0], Message::Report(report, wants));
+        ctx.send(self.roles.core[self.core_index], Message::Report(report, subscription));
     }
 
     pub(super) fn on_message(&mut self, from: NodeId, message: Message, ctx: &mut Ctx<'_>) {
         match message {
             Message::Update(update) if update.member == self.me => self.on_update(update, ctx),
             Message::Stored(owner, number, outcome) if owner == self.me => {
-                self.on_stored(number, outcome, ctx);
+                self.on_store_response(number, outcome, ctx);
             }
-            Message::Alive => self.opinion.received(from),
+            Message::Alive => self.local_view.on_heartbeat(from),
             _ => {} // for an earlier incarnation of this node, or for a store that is not open yet
         }
     }
@@ -131,43 +137,45 @@ impl DataNode {
                 let Some(changes) = position.advance(after, changes) else { return };
                 for (revision, change) in changes {
                     ctx.claim(Delivery::Notified { watcher, object: OWNERS, revision });
-                    self.owner_changed(change.partition, change.owner, ctx);
+                    self.set_owner(change.partition, change.owner, ctx);
                 }
             }
             (OwnerUpdate::Forgotten, Some(position)) => {
                 ctx.claim(Delivery::WatchEnded { watcher });
-                self.forgotten = position.through;
+                self.min_table_revision = position.through;
                 self.position = None;
                 return;
             }
-            // An older table may still name this node as the owner of a partition that it has given back.
-            (OwnerUpdate::Owners { revision, owners }, None) if revision >= self.forgotten => {
-                self.begin(revision, &owners, ctx);
+            // An older table may still name this node as the owner of a partition that it has released.
+            (OwnerUpdate::Owners { revision, owners }, None)
+                if revision >= self.min_table_revision =>
+            {
+                self.start_watch(revision, &owners, ctx);
             }
             (OwnerUpdate::Owners { revision, owners }, Some(position))
-                if self.settings.parts.on_table == OnTable::Compare =>
+                if self.settings.parts.on_table == OnTable::Apply =>
             {
                 if position.through != revision {
                     ctx.claim(Delivery::Notified { watcher, object: OWNERS, revision });
                 }
                 position.through = revision;
-                self.compare(&owners, ctx);
+                self.apply_table(&owners, ctx);
             }
             (OwnerUpdate::Nothing, _) => {}
             _ => return, // a late message
         }
         if let Some(requested_at) = update.renewed {
             self.lease.renew(requested_at);
-            self.core.1 = self.core.1.max(requested_at);
+            self.core_contact = self.core_contact.max(requested_at);
         }
         if update.has_too_many && self.released.is_none() {
-            self.give_back(ctx);
+            self.release_idle_partition(ctx);
         }
     }
 
-    /// Starts again from the table of all owners. It closes all partitions first: even those that it still owns may have had
-    /// another owner in between.
-    fn begin(&mut self, revision: u64, owners: &Owners, ctx: &mut Ctx<'_>) {
+    /// Starts a watch from the full table of owners. All partitions are closed first: even those that this node still owns may
+    /// have had another owner in between.
+    fn start_watch(&mut self, revision: u64, owners: &Owners, ctx: &mut Ctx<'_>) {
         ctx.mark("data.begins-anew");
         let (watcher, from) = (self.me.generation, revision + 1);
         ctx.claim(Delivery::Watches { watcher, object: OWNERS, from });
@@ -176,24 +184,25 @@ impl DataNode {
         for partition in open {
             self.close(partition, ctx);
         }
-        self.compare(owners, ctx);
+        self.apply_table(owners, ctx);
     }
 
-    /// Closes the partitions that it has lost, and opens the new ones.
-    fn compare(&mut self, owners: &Owners, ctx: &mut Ctx<'_>) {
+    /// Closes the partitions that this node has lost, and opens those that it has gained.
+    fn apply_table(&mut self, owners: &Owners, ctx: &mut Ctx<'_>) {
         for partition in 0..self.settings.partitions {
-            self.owner_changed(partition, owners.get(&partition).copied(), ctx);
+            self.set_owner(partition, owners.get(&partition).copied(), ctx);
         }
     }
 
-    /// Takes in the owner of a partition (`None`: no owner), and opens or closes the partition if necessary.
-    fn owner_changed(&mut self, partition: u64, owner: Option<Grant<Member>>, ctx: &mut Ctx<'_>) {
+    /// Records the owner of a partition, and opens or closes the partition if necessary.
+    fn set_owner(&mut self, partition: u64, owner: Option<Grant<Member>>, ctx: &mut Ctx<'_>) {
         match owner {
             Some(grant) => drop(self.owners.insert(partition, grant)),
             None => drop(self.owners.remove(&partition)),
         }
-        // The core may not have heard yet that this node gives the partition back.
-        let is_released = owner.is_some_and(|it| self.released == Some((partition, it.token)));
+        // The core may not have processed the release yet.
+        let is_released =
+            owner.is_some_and(|grant| self.released == Some((partition, grant.token)));
         if !is_released {
             self.released = self.released.filter(|(released, _)| *released != partition);
         }
@@ -206,8 +215,8 @@ impl DataNode {
         }
     }
 
-    /// Closes a partition for which no request is under way, and gives it back.
-    fn give_back(&mut self, ctx: &mut Ctx<'_>) {
+    /// Closes one idle partition, and releases it with the next report.
+    fn release_idle_partition(&mut self, ctx: &mut Ctx<'_>) {
         let idle = self.open.iter().rev().find(|(_, open)| open.is_idle());
         let Some(partition) = idle.map(|(partition, _)| *partition) else { return };
         ctx.mark("data.gives-back");

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use crate::components::engine::EngineOptions;
 use crate::components::{core_state, fenced_store, raft, storage};
-use crate::consistent_core::ablations::{self, ABLATIONS};
+use crate::consistent_core::ablations;
 use crate::consistent_core::{ConsistentCoreNode, Settings, data_node};
-
 use crate::kernel::ids::NodeId;
-use crate::options::common;
+use crate::options;
 use crate::system::{
-    Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig, TimeBounds,
+    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig,
+    TimeBounds,
 };
 
 /// The description of the system.
@@ -48,16 +48,16 @@ pub static DESCRIPTION: Description = Description {
     ]),
     invariants: &["leader-append-only", "log-matching", "leader-completeness"],
     relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks, Assumption::AllNodesReturn],
-    // The core elects a leader, as raft-kv does. Then the leases of failed nodes expire, and their partitions are assigned to
-    // others and balanced. Each step takes some reports.
-    times: |config, pace| TimeBounds {
-        recovery: 7 * config.duration_range("election-timeout").1
+    // The core elects a leader. Then the leases of failed nodes expire, and the core reassigns and balances their partitions.
+    // Each step takes a few reports.
+    times: |config, latencies| TimeBounds {
+        recovery: options::election_time(config)
             + 3 * config.duration("lease")
-            + 16 * pace.exchange(),
+            + 16 * latencies.exchange(),
         staleness: Duration::ZERO,
     },
     marks: &[storage::MARKS, raft::MARKS, core_state::MARKS, fenced_store::MARKS, data_node::MARKS],
-    ablations: ABLATIONS,
+    ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("consistent-core")
 };
 
@@ -93,22 +93,16 @@ const OPTIONS: [OptionSchema; 8] = [
         exceeds: &[],
     },
     OptionSchema {
-        name: "election-timeout",
-        kind: OptionKind::DurationRange(Duration::from_millis(300), Duration::from_millis(600)),
         about: "how long a node of the core waits for its leader before it starts an election; random within this range",
-        exceeds: common("election-timeout").exceeds,
+        ..options::ELECTION_TIMEOUT
     },
     OptionSchema {
-        name: "heartbeat",
-        kind: OptionKind::Duration(Duration::from_millis(60)),
         about: "how often the leader of the core sends a heartbeat if it has nothing else to send",
-        exceeds: &[],
+        ..options::HEARTBEAT
     },
     OptionSchema {
-        name: "snapshot-every",
-        kind: OptionKind::Limit(2_000),
         about: "how many reports a node of the core executes between two snapshots",
-        exceeds: &[],
+        ..options::SNAPSHOT_EVERY
     },
 ];
 

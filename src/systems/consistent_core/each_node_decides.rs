@@ -14,14 +14,14 @@ use crate::patterns::heartbeat::HeartbeatMonitor;
 use crate::patterns::lease::Grant;
 
 /// A node's view of the live nodes.
-pub(super) struct OwnOpinion {
+pub(super) struct LocalView {
     monitor: HeartbeatMonitor,
     /// The live data nodes at the last assignment of partitions.
     live: Vec<NodeId>,
 }
 
-impl OwnOpinion {
-    /// A node in a cluster of this size considers the others alive until they are silent for `timeout`.
+impl LocalView {
+    /// A view in which another node counts as alive until it has been silent for `timeout`.
     pub(super) fn new(nodes: usize, timeout: Duration) -> Self {
         Self { monitor: HeartbeatMonitor::new(nodes, timeout), live: Vec::new() }
     }
@@ -32,8 +32,7 @@ impl OwnOpinion {
         format!("answers from memory, as it counts only {} as alive", live.join(" and "))
     }
 
-    /// Another data node sent a heartbeat.
-    pub(super) fn received(&mut self, from: NodeId) {
+    pub(super) fn on_heartbeat(&mut self, from: NodeId) {
         self.monitor.stop(from);
     }
 
@@ -47,8 +46,8 @@ impl OwnOpinion {
     ) -> Owners {
         let others = roles.data.iter().filter(|node| **node != me.node);
         others.for_each(|node| self.monitor.expect(*node, now));
-        let lives = |node: &NodeId| *node == me.node || !self.monitor.suspects(*node, now);
-        self.live = roles.data.iter().copied().filter(lives).collect();
+        let is_alive = |node: &NodeId| *node == me.node || !self.monitor.suspects(*node, now);
+        self.live = roles.data.iter().copied().filter(is_alive).collect();
         let owner = |partition: u64| {
             let node = self.live[partition as usize % self.live.len()];
             let holder = if node == me.node { me } else { Member { node, generation: 0 } };

@@ -5,7 +5,7 @@ use crate::claim::ownership::{KeyRange, Ownership};
 use crate::components::fenced_store::{Objects, StoreAction, StoreOutcome, StoreRequest};
 use crate::components::key_value::Update;
 use crate::consistent_core::data_node::DataNode;
-use crate::consistent_core::{Ctx, Decides, Message, partition_of};
+use crate::consistent_core::{Assigner, Ctx, Message, partition_of};
 use crate::history::{Value, functions};
 use crate::kernel::ids::{Generation, NodeId};
 use crate::node::note::{Note, NoteKind};
@@ -13,11 +13,12 @@ use crate::node::{Reply, ReplyToken, Request};
 use crate::patterns::singular_update_queue::UpdateQueue;
 
 /// The reason why an owner can answer at once, for the trace.
-const LOADED: &str = "answers with what it has loaded from the store";
+const FROM_MEMORY: &str = "answers with what it has loaded from the store";
 
-/// A request to the store that is not answered yet, and the client that waits for it, with the answer that it will get.
-struct Pending {
+/// An unanswered store request.
+struct PendingStoreRequest {
     request: StoreRequest,
+    /// The waiting client, and the result that it will get.
     client: Option<(ReplyToken, Value)>,
 }
 
@@ -26,7 +27,7 @@ struct Pending {
 pub(super) struct Partition {
     /// Its objects; `None` until the store has sent them.
     objects: Option<Objects>,
-    updates: UpdateQueue<Pending, Request>,
+    updates: UpdateQueue<PendingStoreRequest, Request>,
 }
 
 impl Partition {
@@ -37,16 +38,16 @@ impl Partition {
 }
 
 impl DataNode {
-    /// Takes over a partition.
+    /// Takes over a partition, and loads its objects from the store.
     pub(super) fn open(&mut self, partition: u64, token: u64, ctx: &mut Ctx<'_>) {
         ctx.claim(Claim::LeaseHeld { resource: partition, token });
         let range = KeyRange { first: partition, last: partition };
         ctx.claim(Ownership::Owns { range, epoch: Generation(token) });
         self.open.insert(partition, Partition::default());
-        self.ask_store(partition, StoreAction::Open, None, ctx);
+        self.send_to_store(partition, StoreAction::Open, None, ctx);
     }
 
-    /// Gives up a partition. The outcome of its pending update is unknown.
+    /// Stops serving a partition. The outcome of its pending update is unknown.
     pub(super) fn close(&mut self, partition: u64, ctx: &mut Ctx<'_>) {
         let Some(mut closed) = self.open.remove(&partition) else { return };
         let range = KeyRange { first: partition, last: partition };
@@ -83,20 +84,20 @@ impl DataNode {
         let open = self.open.get_mut(&partition).expect("the partition is open");
         let objects = open.objects.as_ref().expect("its objects have arrived");
         let operation = &request.operation;
-        let present = objects.get(&operation.key).cloned().unwrap_or_default();
+        let current = objects.get(&operation.key).cloned().unwrap_or_default();
         if functions::is_read(&operation.function) {
             self.note_answer(partition, ctx);
-            return ctx.reply(request.token, Reply::ok(present));
+            return ctx.reply(request.token, Reply::ok(current));
         }
         if open.updates.running().is_some() {
             return open.updates.push(request);
         }
-        match Update::parse(operation).map(|update| update.change.apply(&present)) {
+        match Update::parse(operation).map(|update| update.change.apply(&current)) {
             None => ctx.reply(request.token, Reply::Fail("malformed operation")),
-            Some(Err(why)) => ctx.reply(request.token, Reply::Fail(why)),
+            Some(Err(reason)) => ctx.reply(request.token, Reply::Fail(reason)),
             Some(Ok((value, answer))) => {
                 let put = StoreAction::Put(operation.key.clone(), value);
-                self.ask_store(partition, put, Some((request.token, answer)), ctx);
+                self.send_to_store(partition, put, Some((request.token, answer)), ctx);
             }
         }
     }
@@ -105,43 +106,47 @@ impl DataNode {
     fn note_answer(&self, partition: u64, ctx: &mut Ctx<'_>) {
         let has_lease = self.lease.is_valid(ctx.now());
         ctx.note(|| {
-            let note = match self.settings.parts.decides {
-                Decides::EachNode => Note::from(self.opinion.reason()),
-                Decides::Core if has_lease => Note::from(LOADED),
-                Decides::Core => {
-                    Note::from(LOADED).contradicted_by("its lease is not valid any more")
+            let note = match self.settings.parts.assigner {
+                Assigner::EachNode => Note::from(self.local_view.reason()),
+                Assigner::Core if has_lease => Note::from(FROM_MEMORY),
+                Assigner::Core => {
+                    Note::from(FROM_MEMORY).contradicted_by("its lease is not valid any more")
                 }
             };
             Note { partition: Some(partition), ..note.kind(NoteKind::Routine) }
         });
     }
 
-    fn ask_store(
+    fn send_to_store(
         &mut self,
         partition: u64,
         action: StoreAction,
         client: Option<(ReplyToken, Value)>,
         ctx: &mut Ctx<'_>,
     ) {
-        self.last_number += 1;
+        self.last_store_request += 1;
         let token = self.owners.get(&partition).map_or(0, |grant| grant.token);
-        let (owner, number) = (self.me, self.last_number);
+        let (owner, number) = (self.me, self.last_store_request);
         let request = StoreRequest { owner, partition, token, number, action };
         ctx.send(self.roles.store, Message::Store(request.clone()));
         let open = self.open.get_mut(&partition).expect("the partition is open");
-        open.updates.begin(Pending { request, client });
+        open.updates.begin(PendingStoreRequest { request, client });
     }
 
-    /// Repeats the requests that the store has not answered. The store recognises duplicates.
-    pub(super) fn repeat_requests(&self, ctx: &mut Ctx<'_>) {
+    /// Retries the unanswered store requests. The store deduplicates them.
+    pub(super) fn retry_store_requests(&self, ctx: &mut Ctx<'_>) {
         for pending in self.open.values().filter_map(|open| open.updates.running()) {
             ctx.send(self.roles.store, Message::Store(pending.request.clone()));
         }
     }
 
-    /// The store answered a request.
-    pub(super) fn on_stored(&mut self, number: u64, outcome: StoreOutcome, ctx: &mut Ctx<'_>) {
-        let is_answered = |pending: &Pending| pending.request.number == number;
+    pub(super) fn on_store_response(
+        &mut self,
+        number: u64,
+        outcome: StoreOutcome,
+        ctx: &mut Ctx<'_>,
+    ) {
+        let is_answered = |pending: &PendingStoreRequest| pending.request.number == number;
         let mut open = self.open.iter_mut();
         let Some((&partition, open)) =
             open.find(|(_, open)| open.updates.running().is_some_and(is_answered))
@@ -153,7 +158,8 @@ impl DataNode {
             StoreOutcome::Opened(objects) => open.objects = Some((*objects).clone()),
             StoreOutcome::Written => {}
         }
-        let Pending { request, client } = open.updates.finish().expect("this request is pending");
+        let PendingStoreRequest { request, client } =
+            open.updates.finish().expect("this request is pending");
         if let (StoreAction::Put(key, value), Some(objects)) = (request.action, &mut open.objects) {
             objects.insert(key, value);
         }

@@ -1,17 +1,12 @@
-//! The ablations of gossip-membership.
-//!
-//! Each one replaces a part by the design of a reasonable engineer who does not know the pattern.
+//! The ablations of gossip-membership: each replaces a pattern with the design of a reasonable engineer who does not know the pattern.
 
 use crate::components::membership::options::{
     LeaderRule, OnPingTimeout, OnSuspicion, Refutation, Spreading, TimeoutRule,
 };
 use crate::gossip_membership::Parts;
-use crate::system::{Ablation, Replacement, listed};
+use crate::system::{Ablation, Replacement};
 
-/// The ablations: first the patterns, in the order of the book, then the rules of failure detectors.
-pub const ABLATIONS: &[Ablation] = &listed(&TABLE);
-
-/// Each ablation, and the part that it replaces.
+/// Each ablation, and the part that it replaces. First the patterns, in the order of the book, then the rules of failure detectors.
 pub const TABLE: [Replacement<Parts>; 7] = [
     (
         Ablation {

@@ -6,9 +6,11 @@ use crate::components::membership;
 use crate::components::membership::detector::DetectorOptions;
 use crate::components::membership::options::{Settings, TimeoutRule};
 use crate::gossip_membership::GossipMembership;
-use crate::gossip_membership::ablations::{self, ABLATIONS};
+use crate::gossip_membership::ablations;
 use crate::kernel::ids::NodeId;
-use crate::system::{Assumption, Description, OptionKind, OptionSchema, SystemConfig, TimeBounds};
+use crate::system::{
+    Ablation, Assumption, Description, OptionKind, OptionSchema, SystemConfig, TimeBounds,
+};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
@@ -32,28 +34,28 @@ pub static DESCRIPTION: Description = Description {
     ]),
     invariants: &["progress"],
     relies_on: &[Assumption::FixedMembers],
-    times: |config, pace| {
+    times: |config, latencies| {
         let settings = settings(config);
-        let spreading = settings.spreading_time(pace.nodes) + 2 * pace.round_trip;
-        let detection = spreading
+        let dissemination = settings.spreading_time(latencies.nodes) + 2 * latencies.round_trip;
+        let detection = dissemination
             + match settings.detector {
                 DetectorOptions::FixedTimeout(timeout) => timeout,
                 // phi exceeds the threshold after threshold * ln 10 mean intervals. A mean interval is at most two rounds and a
                 // round trip.
                 DetectorOptions::PhiAccrual(phi) => {
-                    (phi * 23 / 10 + 1) as u32 * (2 * settings.period + pace.round_trip)
+                    (phi * 23 / 10 + 1) as u32 * (2 * settings.period + latencies.round_trip)
                 }
                 // Some node pings a crashed node within ten rounds, with high probability.
                 DetectorOptions::Swim(_) => {
-                    10 * settings.period + settings.refutation_time(pace.nodes)
+                    10 * settings.period + settings.refutation_time(latencies.nodes)
                 }
             };
         // In the worst case no side has a majority, so all nodes have just left. Then a new cluster forms and admits them.
-        let recovery = detection + 4 * settings.split_time(pace.nodes) + 3 * spreading;
-        TimeBounds { recovery, staleness: spreading }
+        let recovery = detection + 4 * settings.split_time(latencies.nodes) + 3 * dissemination;
+        TimeBounds { recovery, staleness: dissemination }
     },
     marks: &[membership::MARKS],
-    ablations: ABLATIONS,
+    ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("gossip-membership")
 };
 

@@ -4,10 +4,7 @@ use std::cmp::Reverse;
 
 use crate::components::storage::WritePolicy;
 use crate::lsm_store::Parts;
-use crate::system::{Ablation, Replacement, listed};
-
-/// The ablations.
-pub const ABLATIONS: &[Ablation] = &listed(&TABLE);
+use crate::system::{Ablation, Replacement};
 
 /// Each ablation, and the part that it replaces.
 pub const TABLE: [Replacement<Parts>; 5] = [

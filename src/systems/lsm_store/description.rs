@@ -5,9 +5,11 @@ use std::time::Duration;
 use crate::components::lsm::{self, LsmOptions};
 use crate::components::storage;
 use crate::kernel::ids::NodeId;
-use crate::lsm_store::ablations::{self, ABLATIONS};
+use crate::lsm_store::ablations;
 use crate::lsm_store::{LsmStoreNode, Settings};
-use crate::system::{Assumption, Description, OptionKind, OptionSchema, SystemConfig, TimeBounds};
+use crate::system::{
+    Ablation, Assumption, Description, OptionKind, OptionSchema, SystemConfig, TimeBounds,
+};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
@@ -51,12 +53,12 @@ pub static DESCRIPTION: Description = Description {
     promises: Some(&["linearizability", "durability", "progress"]),
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
     // A node reads its disk, with retries, and replays its log.
-    times: |_, pace| TimeBounds {
-        recovery: Duration::from_secs(2) + 8 * pace.exchange(),
+    times: |_, latencies| TimeBounds {
+        recovery: Duration::from_secs(2) + 8 * latencies.exchange(),
         staleness: Duration::ZERO,
     },
     marks: &[storage::MARKS, lsm::MARKS],
-    ablations: ABLATIONS,
+    ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("lsm-store")
 };
 

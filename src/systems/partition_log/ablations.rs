@@ -2,10 +2,7 @@
 
 use crate::partition_log::Parts;
 use crate::patterns::single_socket_channel::ChannelReceiver;
-use crate::system::{Ablation, Replacement, listed};
-
-/// The ablations.
-pub const ABLATIONS: &[Ablation] = &listed(&TABLE);
+use crate::system::{Ablation, Replacement};
 
 /// Each ablation, and the part that it replaces.
 pub const TABLE: [Replacement<Parts>; 2] = [
@@ -16,7 +13,7 @@ pub const TABLE: [Replacement<Parts>; 2] = [
                 before the other nodes have the event, the event is lost, and another one gets its offset.",
             violates: &["consistent-offsets", "no-dirty-read"],
         },
-        |parts| parts.visible = |_, last| last,
+        |parts| parts.visible_through = |_, last| last,
     ),
     (
         Ablation {
@@ -33,8 +30,8 @@ pub const TABLE: [Replacement<Parts>; 2] = [
                     *channel = ChannelReceiver::after(frame.epoch);
                 }
                 // Even here, a message of an older leader is rejected.
-                let is_old = |generation| generation < last.generation;
-                let is_old = frame.content.entries.first().is_some_and(|it| is_old(it.generation));
+                let first = frame.content.entries.first();
+                let is_old = first.is_some_and(|entry| entry.generation < last.generation);
                 if is_old || frame.epoch < channel.epoch() { Vec::new() } else { vec![frame] }
             };
         },

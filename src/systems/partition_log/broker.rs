@@ -27,7 +27,7 @@ use crate::patterns::request_waiting_list::RequestWaitingList;
 use crate::patterns::single_socket_channel::ChannelReceiver;
 
 /// The maximum number of events in the answer to one poll.
-const POLL_MAX: usize = 100;
+const POLL_EVENTS_MAX: usize = 100;
 
 /// The epoch before the first connection of a generation. The generation is in the upper half, so epochs grow with it.
 const fn epoch_before(generation: Generation) -> u64 {
@@ -39,18 +39,18 @@ pub struct Broker {
     pub(super) settings: Settings,
     pub(super) metadata: Metadata,
     pub(super) log: LogStore<ProducedEvent>,
-    pub(super) mark: HighWaterMark,
-    /// The newest generation that this node has entered. On disk, it is a part of the epoch of the newest connection.
+    pub(super) high_water_mark: HighWaterMark,
+    /// The newest generation that this node has entered. It is stored as the upper half of the newest epoch.
     pub(super) generation: Generation,
     pub(super) leader: Option<NodeId>,
-    /// The leader's state, exactly if this node leads.
+    /// `Some` exactly if this node leads.
     pub(super) leadership: Option<Leadership>,
     /// This node's end of the channel from the leader.
     pub(super) channel: ChannelReceiver<Batch>,
-    /// The last frame that was taken from the newest connection.
-    pub(super) taken: u64,
-    /// When the leader's last message arrived, and how long this node waits for the next.
+    /// The last accepted frame of the newest connection.
+    pub(super) last_sequence: u64,
     pub(super) last_contact: LocalTime,
+    /// The time without contact after which this node proposes itself as the leader.
     leader_timeout: Duration,
     /// Events that wait for the disk, to share its next sync.
     pub(super) pending: Vec<(ProducedEvent, ReplyToken)>,
@@ -59,8 +59,8 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Reads the disk. Returns `None` if the log is damaged. Then the node stops for good: it may be the only node that had an
-    /// acknowledged event.
+    /// Reads the disk. If the log is damaged, the node stops permanently and the result is `None`: it may have been the only node
+    /// with an acknowledged event.
     pub fn start(
         settings: &Settings,
         retries: ReadRetries,
@@ -73,12 +73,14 @@ impl Broker {
             ..StorageOptions::default()
         };
         let opened = Storage::open(&mut ctx.disk(), options, start)?;
-        if let StorageCondition::Amnesia(why) | StorageCondition::Damaged(why) = opened.condition {
-            ctx.stop(why);
+        if let StorageCondition::Amnesia(reason) | StorageCondition::Damaged(reason) =
+            opened.condition
+        {
+            ctx.stop(reason);
             return Ok(None);
         }
         let in_sync = Voters::of(ctx.nodes());
-        let founding = Assignment { generation: Generation(0), leader: None, in_sync };
+        let initial = Assignment { generation: Generation(0), leader: None, in_sync };
         let engine = RaftSettings { options: settings.options.clone(), ..RaftSettings::default() };
         let mut log = ReplicatedLog::default();
         for record in &opened.records {
@@ -94,14 +96,14 @@ impl Broker {
         let epoch = opened.hard_state.generation.0;
         Ok(Some(Self {
             settings: settings.clone(),
-            metadata: Group::new(metadata::GROUP, engine, founding),
+            metadata: Group::new(metadata::GROUP, engine, initial),
             log: LogStore::new(log, opened.storage),
-            mark: HighWaterMark::default(),
+            high_water_mark: HighWaterMark::default(),
             generation: Generation(epoch >> 32),
             leader: None,
             leadership: None,
             channel: ChannelReceiver::after(epoch),
-            taken: 0,
+            last_sequence: 0,
             last_contact: ctx.now(),
             leader_timeout: Duration::ZERO,
             pending: Vec::new(),
@@ -110,8 +112,8 @@ impl Broker {
     }
 
     /// Starts the timers. In a new cluster, the configured first leader does not wait for a leader, and the others wait longer.
-    pub fn started(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
-        self.await_leader(ctx);
+    pub fn start_timers(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
+        self.reset_leader_timeout(ctx);
         let options = &self.settings.options;
         if let Some(first) = options.first_leader.filter(|_| ctx.is_first_start()) {
             let is_first = first == ctx.id();
@@ -137,9 +139,9 @@ impl Broker {
         if epoch <= self.channel.epoch() {
             return Ok(());
         }
-        self.enter(epoch, leader, ctx)?;
+        self.enter_epoch(epoch, leader, ctx)?;
         self.channel = ChannelReceiver::after(epoch);
-        if leader == ctx.id() { self.lead(epoch, ctx) } else { Ok(()) }
+        if leader == ctx.id() { self.become_leader(epoch, ctx) } else { Ok(()) }
     }
 
     /// Proposes an assignment. It may be lost, or come too late.
@@ -152,26 +154,31 @@ impl Broker {
     }
 
     /// Enters a connection and its generation. The epoch is saved first, so this node never accepts an older one again.
-    pub(super) fn enter(&mut self, epoch: u64, leader: NodeId, ctx: &mut Ctx<'_>) -> DiskResult {
+    pub(super) fn enter_epoch(
+        &mut self,
+        epoch: u64,
+        leader: NodeId,
+        ctx: &mut Ctx<'_>,
+    ) -> DiskResult {
         let newest = HardState { generation: Generation(epoch), ..HardState::default() };
         self.log.save_hard_state(newest, ctx.machine())?;
-        self.taken = 0;
+        self.last_sequence = 0;
         self.leader = Some(leader);
-        self.await_leader(ctx);
+        self.reset_leader_timeout(ctx);
         let generation = Generation(epoch >> 32);
         if generation > self.generation {
             (self.generation, self.leadership) = (generation, None);
-            let leads = leader == ctx.id();
-            ctx.claim_role(generation, if leads { Role::Leader } else { Role::Follower });
-            if !leads {
-                self.dismiss_producers(ctx);
+            let is_leader = leader == ctx.id();
+            ctx.claim_role(generation, if is_leader { Role::Leader } else { Role::Follower });
+            if !is_leader {
+                self.fail_producers(ctx);
             }
         }
         Ok(())
     }
 
-    /// Answers all waiting producers when this node stops leading. The next leader may or may not have their events.
-    pub(super) fn dismiss_producers(&mut self, ctx: &mut Ctx<'_>) {
+    /// Fails all waiting producers when this node stops leading. The next leader may or may not have their events.
+    pub(super) fn fail_producers(&mut self, ctx: &mut Ctx<'_>) {
         for producer in self.waiting.fail_all() {
             ctx.reply(producer, Reply::Unknown("leadership was lost"));
         }
@@ -180,10 +187,10 @@ impl Broker {
         }
     }
 
-    pub(super) fn await_leader(&mut self, ctx: &mut Ctx<'_>) {
-        let (least, greatest) = self.settings.options.election_timeout;
-        (self.last_contact, self.leader_timeout) =
-            (ctx.now(), ctx.random().duration(least, greatest));
+    pub(super) fn reset_leader_timeout(&mut self, ctx: &mut Ctx<'_>) {
+        let (min, max) = self.settings.options.election_timeout;
+        self.last_contact = ctx.now();
+        self.leader_timeout = ctx.random().duration(min, max);
     }
 
     /// A leader sends heartbeats, and a follower checks when it last heard from its leader.
@@ -195,13 +202,15 @@ impl Broker {
         if self.leadership.is_some() {
             return self.maintain_followers(ctx);
         }
-        let is_silent = ctx.now().since(self.last_contact) > self.leader_timeout;
-        let Some(assignment) = self.metadata.state().filter(|_| is_silent) else { return Ok(()) };
+        let has_timed_out = ctx.now().since(self.last_contact) > self.leader_timeout;
+        let Some(assignment) = self.metadata.state().filter(|_| has_timed_out) else {
+            return Ok(());
+        };
         if !assignment.in_sync.contains(ctx.id()) || self.metadata.leader().is_none() {
             return Ok(());
         }
-        let next = assignment.followed_by(ctx.id(), assignment.in_sync.clone());
-        self.await_leader(ctx);
+        let next = assignment.successor(ctx.id(), assignment.in_sync.clone());
+        self.reset_leader_timeout(ctx);
         self.propose(next, ctx)
     }
 
@@ -225,14 +234,15 @@ impl Broker {
         let from = request.operation.value.as_int().unwrap_or_default();
         let from = LogIndex(u64::try_from(from).unwrap_or_default());
         let last = self.log.last_index();
-        let mark = (self.settings.parts.visible)(self.mark.get(), last).min(last);
+        let mark =
+            (self.settings.parts.visible_through)(self.high_water_mark.get(), last).min(last);
         let mut events = Vec::new();
         for (index, entry) in
-            self.log.entries_from(from, POLL_MAX).take_while(|(index, _)| *index <= mark)
+            self.log.entries_from(from, POLL_EVENTS_MAX).take_while(|(index, _)| *index <= mark)
         {
             let EntryContent::Command(event) = entry.command.content() else { continue };
             ctx.claim(Claim::Shown { index, digest: entry.command.digest(), mark });
-            if index > self.mark.get() {
+            if index > self.high_water_mark.get() {
                 let text = format!("shows a consumer event {} at offset {}", event.value, index.0);
                 let note = Note::from(text).contradicted_by("it is not committed yet");
                 ctx.note(|| note.about(request.operation.key.clone()));
@@ -243,13 +253,13 @@ impl Broker {
     }
 
     /// Moves the high-water mark: its events are committed, and their producers are answered.
-    pub(super) fn advance_mark(
+    pub(super) fn advance_high_water_mark(
         &mut self,
         ctx: &mut Ctx<'_>,
         advance: impl FnOnce(&mut HighWaterMark) -> Option<LogIndex>,
     ) {
-        let before = self.mark.get();
-        let Some(mark) = advance(&mut self.mark) else { return };
+        let before = self.high_water_mark.get();
+        let Some(mark) = advance(&mut self.high_water_mark) else { return };
         ctx.claim(Claim::Commit { index: mark });
         for (index, entry) in self.log.entries_from(before.next(), (mark.0 - before.0) as usize) {
             let EntryContent::Command(event) = entry.command.content() else { continue };
@@ -261,7 +271,7 @@ impl Broker {
         }
     }
 
-    /// A sync of the log has ended.
+    /// Handles the completion of a sync of the log.
     pub fn on_sync_ended(
         &mut self,
         ticket: DiskTicket,
@@ -272,7 +282,7 @@ impl Broker {
         self.append_pending(ctx)?;
         self.log.start_sync(ctx.machine())?;
         if self.leadership.is_some() {
-            self.advance_high_water_mark(ctx);
+            self.commit_replicated(ctx);
         } else {
             self.acknowledge(ctx);
         }
@@ -281,7 +291,7 @@ impl Broker {
 
     /// The event that this node waits for, in words.
     pub fn waits_for(&self) -> String {
-        let (mark, last) = (self.mark.get(), self.log.last_index());
+        let (mark, last) = (self.high_water_mark.get(), self.log.last_index());
         let state = format!("{}; its log ends at {last}, committed {mark}", self.generation);
         match self.leader {
             _ if self.leadership.is_some() => format!("its in-sync replicas ({state})"),

@@ -4,10 +4,10 @@ use crate::components::engine::EngineOptions;
 use crate::components::{raft, storage};
 use crate::history::functions;
 use crate::kernel::ids::NodeId;
-use crate::options::common;
-use crate::partition_log::ablations::{self, ABLATIONS};
+use crate::options;
+use crate::partition_log::ablations;
 use crate::partition_log::{MARKS, PartitionLog, Settings};
-use crate::system::{Assumption, Description, SystemConfig, TimeBounds};
+use crate::system::{Ablation, Assumption, Description, SystemConfig, TimeBounds};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
@@ -32,13 +32,13 @@ pub static DESCRIPTION: Description = Description {
         "single-socket-channel",
     ],
     options: &[
-        common("election-timeout"),
-        common("heartbeat"),
-        common("batch-max"),
-        common("window"),
-        common("segment-bytes"),
-        common("request-deadline"),
-        common("first-leader"),
+        options::ELECTION_TIMEOUT,
+        options::HEARTBEAT,
+        options::BATCH_MAX,
+        options::WINDOW,
+        options::SEGMENT_BYTES,
+        options::REQUEST_DEADLINE,
+        options::FIRST_LEADER,
     ],
     functions: &[functions::SEND, functions::POLL],
     promises: Some(&["consistent-offsets", "durability", "no-dirty-read", "progress"]),
@@ -70,14 +70,14 @@ pub static DESCRIPTION: Description = Description {
         "clock-drift",
         "clock-bound",
     ],
-    // Raft needs seven timeouts at most. Then a follower notices the missing leader (two), its proposal may be too late (two),
-    // and the new leader removes a replica that fell behind (one). Each step takes one or two exchanges.
-    times: |config, pace| TimeBounds {
-        recovery: 12 * config.duration_range("election-timeout").1 + 16 * pace.exchange(),
-        staleness: 2 * config.duration("heartbeat") + pace.round_trip,
+    // In election timeouts: Raft elects a leader (7), a follower notices that the partition has none (2), its first proposal may
+    // come too late (2), and the new leader removes a lagging replica (1). Each step takes one or two exchanges.
+    times: |config, latencies| TimeBounds {
+        recovery: 12 * config.duration_range("election-timeout").1 + 16 * latencies.exchange(),
+        staleness: 2 * config.duration("heartbeat") + latencies.round_trip,
     },
     marks: &[storage::MARKS, raft::MARKS, MARKS],
-    ablations: ABLATIONS,
+    ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("partition-log")
 };
 

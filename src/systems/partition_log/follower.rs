@@ -1,4 +1,4 @@
-//! A follower: it appends what its leader sends.
+//! A follower: it appends the entries that its leader sends.
 
 use crate::claim::delivery::{ChannelFrame, Delivery};
 use crate::components::engine::Payload;
@@ -11,83 +11,87 @@ use crate::patterns::replicated_log::{Position, ReplicatedLog};
 use crate::patterns::single_socket_channel::Frame;
 
 /// A frame, as claims report it.
-pub(super) fn claimed(from: NodeId, to: NodeId, frame: &Frame<Batch>) -> ChannelFrame {
+pub(super) fn channel_frame(from: NodeId, to: NodeId, frame: &Frame<Batch>) -> ChannelFrame {
     let channel = u64::from(from.0) << 32 | u64::from(to.0);
     let digest = Digest::of(&frame.content);
     ChannelFrame { channel, epoch: frame.epoch, sequence: frame.sequence, digest }
 }
 
 /// The last entry of each generation in a log.
-pub(super) fn ends(log: &ReplicatedLog<Payload<ProducedEvent>>) -> Vec<Position> {
-    let mut ends: Vec<Position> = Vec::new();
+pub(super) fn generation_ends(log: &ReplicatedLog<Payload<ProducedEvent>>) -> Vec<Position> {
+    let mut last_entries: Vec<Position> = Vec::new();
     for (index, entry) in log.entries_from(LogIndex(1), usize::MAX) {
         let generation = entry.generation;
-        match ends.last_mut() {
-            Some(end) if end.generation == generation => end.index = index,
-            _ => ends.push(Position { generation, index }),
+        match last_entries.last_mut() {
+            Some(last) if last.generation == generation => last.index = index,
+            _ => last_entries.push(Position { generation, index }),
         }
     }
-    ends
+    last_entries
 }
 
-/// The last entry that two logs share, given the last entry of each generation in both. A generation begins after the same entry
-/// in every log, because a single leader began it.
-fn last_common(own: &[Position], leaders: &[Position]) -> LogIndex {
-    let shared = |leaders: &Position| {
-        let own = own.iter().find(|own| own.generation == leaders.generation)?;
-        Some(own.index.min(leaders.index))
+/// The last entry that two logs share, given the last entry of each generation in both. Only one leader writes a generation, so
+/// it begins after the same entry in every log.
+fn last_common(local_ends: &[Position], leader_ends: &[Position]) -> LogIndex {
+    let shared = |leader: &Position| {
+        let local = local_ends.iter().find(|local| local.generation == leader.generation)?;
+        Some(local.index.min(leader.index))
     };
-    leaders.iter().rev().find_map(shared).unwrap_or_default()
+    leader_ends.iter().rev().find_map(shared).unwrap_or_default()
 }
 
 impl Broker {
-    /// A frame arrived from the leader, or from an older one.
+    /// Handles a frame from the leader, or from an earlier leader.
     pub fn on_frame(&mut self, from: NodeId, frame: Frame<Batch>, ctx: &mut Ctx<'_>) -> DiskResult {
         if frame.epoch > self.channel.epoch() {
-            self.enter(frame.epoch, from, ctx)?;
+            self.enter_epoch(frame.epoch, from, ctx)?;
         }
         if frame.epoch >= self.channel.epoch() {
             self.last_contact = ctx.now();
         }
         let frames = (self.settings.parts.receive)(&mut self.channel, frame, self.log.last());
         for frame in frames {
-            ctx.claim(Delivery::FrameDelivered(claimed(from, ctx.id(), &frame)));
-            let Batch { ends, entries, mark } = frame.content;
+            ctx.claim(Delivery::FrameDelivered(channel_frame(from, ctx.id(), &frame)));
+            let Batch { generation_ends, entries, high_water_mark: mark } = frame.content;
             if frame.sequence == 1 {
-                self.agree_with_leader(&ends, mark, ctx)?;
+                self.truncate_to_leader(&generation_ends, mark, ctx)?;
             }
             self.log.extend(entries, ctx.machine())?;
             let last = self.log.last_index();
-            self.advance_mark(ctx, |own| own.learn(mark, last));
-            self.taken = frame.sequence;
+            self.advance_high_water_mark(ctx, |local| local.learn(mark, last));
+            self.last_sequence = frame.sequence;
         }
         self.log.start_sync(ctx.machine())?;
         self.acknowledge(ctx);
         Ok(())
     }
 
-    /// Handles the start of a connection: removes the entries that the leader does not have. They were never acknowledged.
-    fn agree_with_leader(
+    /// Truncates the log where it diverges from the leader's, at the start of a connection. The removed entries were never
+    /// acknowledged to a producer.
+    fn truncate_to_leader(
         &mut self,
-        leaders: &[Position],
+        leader_ends: &[Position],
         mark: LogIndex,
         ctx: &mut Ctx<'_>,
     ) -> DiskResult {
         let (parts, last) = (self.settings.parts, self.log.last_index());
-        let common = last_common(&ends(&self.log), leaders);
-        self.advance_mark(ctx, |own| own.learn(mark, (parts.verified)(common, last)));
-        let kept = (parts.keep)(common, self.mark.get());
-        if kept < last {
+        let common = last_common(&generation_ends(&self.log), leader_ends);
+        self.advance_high_water_mark(ctx, |local| {
+            local.learn(mark, (parts.verified_through)(common, last))
+        });
+        let last_kept = (parts.truncate_after)(common, self.high_water_mark.get());
+        if last_kept < last {
             ctx.mark("partition.log-cut");
-            self.log.truncate_from(kept.next(), ctx.machine())?;
+            self.log.truncate_from(last_kept.next(), ctx.machine())?;
         }
-        self.log.make_durable(kept, ctx.machine())
+        self.log.make_durable(last_kept, ctx.machine())
     }
 
     /// Acknowledges frames to the leader, with the last durable entry.
     pub(super) fn acknowledge(&self, ctx: &mut Ctx<'_>) {
-        let Some(leader) = self.leader.filter(|_| self.taken > 0) else { return };
-        let (epoch, sequence, through) = (self.channel.epoch(), self.taken, self.log.durable());
+        let Some(leader) = self.leader.filter(|_| self.last_sequence > 0) else { return };
+        let (epoch, sequence, through) =
+            (self.channel.epoch(), self.last_sequence, self.log.durable());
         ctx.send(leader, PartitionMessage::Acknowledge { epoch, sequence, through });
     }
 }
@@ -97,18 +101,18 @@ mod tests {
     use super::*;
     use crate::kernel::ids::Generation;
 
-    fn log(ends: &[(u64, u64)]) -> Vec<Position> {
+    fn log(pairs: &[(u64, u64)]) -> Vec<Position> {
         let position = |&(generation, index)| Position {
             generation: Generation(generation),
             index: LogIndex(index),
         };
-        ends.iter().map(position).collect()
+        pairs.iter().map(position).collect()
     }
 
     #[test]
     fn two_logs_agree_through_their_last_common_generation() {
         let leader = log(&[(1, 5), (3, 9)]);
-        for (own, common) in [
+        for (local, common) in [
             (&[(1, 5), (3, 7)][..], 7),
             (&[(1, 5), (3, 12)], 9),
             (&[(1, 8)], 5),
@@ -117,7 +121,7 @@ mod tests {
             (&[(2, 3)], 0),
             (&[], 0),
         ] {
-            assert_eq!(last_common(&log(own), &leader), LogIndex(common), "{own:?}");
+            assert_eq!(last_common(&log(local), &leader), LogIndex(common), "{local:?}");
         }
     }
 }

@@ -8,9 +8,10 @@ use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::kernel::time::LocalTime;
 use crate::node::disk::DiskResult;
 use crate::partition_log::broker::Broker;
-use crate::partition_log::follower::{claimed, ends};
-use crate::partition_log::{Batch, Ctx, PartitionMessage};
+use crate::partition_log::follower::{channel_frame, generation_ends};
+use crate::partition_log::{Batch, Ctx, PartitionMessage, ProducedEvent};
 use crate::patterns::majority_quorum::{Voters, majority};
+use crate::patterns::replicated_log::{LogEntry, Position};
 use crate::patterns::single_socket_channel::ChannelSender;
 
 /// The state of a leader.
@@ -18,39 +19,37 @@ pub struct Leadership {
     /// The epoch of the newest connection.
     epoch: u64,
     followers: SortedMap<NodeId, Follower>,
-    /// The nodes that must have an event before it is committed: the in-sync replicas, and those that this leader has proposed.
-    /// It is unknown which proposal takes effect.
+    /// The nodes that must have an event before it is committed: the in-sync replicas, and all that this leader has proposed,
+    /// because any proposal may still take effect. Kafka calls this the maximal ISR.
     required: SortedSet<NodeId>,
 }
 
-/// A leader's knowledge of a follower.
 struct Follower {
     channel: ChannelSender,
     /// The next entry to send; `None` until the follower has answered on this connection.
     next: Option<LogIndex>,
     /// The last entry that is durable on the follower.
-    has: LogIndex,
+    match_index: LogIndex,
     last_contact: LocalTime,
-    /// The leader's log ended here at `goal_set`. A follower that does not reach this entry in time is removed from the in-sync
-    /// set.
-    goal: LogIndex,
-    goal_set: LocalTime,
-    /// Whether the follower has reached a goal. Then it has all entries that the leader had when it was elected.
+    /// The end of the leader's log at `target_set_at`. A follower that does not reach it in time leaves the in-sync set.
+    catch_up_target: LogIndex,
+    target_set_at: LocalTime,
+    /// Whether the follower has reached a target. Then it has all entries that the leader had when it was elected.
     has_caught_up: bool,
 }
 
 impl Broker {
     /// Starts leading: opens a connection to each follower.
-    pub(super) fn lead(&mut self, epoch: u64, ctx: &mut Ctx<'_>) -> DiskResult {
-        let (now, goal) = (ctx.now(), self.log.last_index());
+    pub(super) fn become_leader(&mut self, epoch: u64, ctx: &mut Ctx<'_>) -> DiskResult {
+        let (now, catch_up_target) = (ctx.now(), self.log.last_index());
         let follower = |node| {
             let follower = Follower {
                 channel: ChannelSender::open(epoch),
                 next: None,
-                has: LogIndex(0),
+                match_index: LogIndex(0),
                 last_contact: now,
-                goal,
-                goal_set: now,
+                catch_up_target,
+                target_set_at: now,
                 has_caught_up: false,
             };
             (node, follower)
@@ -68,16 +67,23 @@ impl Broker {
         let Some(leadership) = &mut self.leadership else { return };
         leadership.epoch += 1;
         if let Some(follower) = leadership.followers.get_mut(&to) {
-            (follower.channel, follower.next) = (ChannelSender::open(leadership.epoch), None);
+            follower.channel = ChannelSender::open(leadership.epoch);
+            follower.next = None;
         }
-        let ends = ends(&self.log);
-        self.send(to, Batch { ends, entries: Vec::new(), mark: self.mark.get() }, ctx);
+        self.send(to, generation_ends(&self.log), Vec::new(), ctx);
     }
 
-    fn send(&mut self, to: NodeId, batch: Batch, ctx: &mut Ctx<'_>) {
+    fn send(
+        &mut self,
+        to: NodeId,
+        generation_ends: Vec<Position>,
+        entries: Vec<LogEntry<Payload<ProducedEvent>>>,
+        ctx: &mut Ctx<'_>,
+    ) {
+        let batch = Batch { generation_ends, entries, high_water_mark: self.high_water_mark.get() };
         let Some(follower) = self.follower(to) else { return };
         let frame = follower.channel.send(batch, ctx.now());
-        ctx.claim(Delivery::FrameSent(claimed(ctx.id(), to, &frame)));
+        ctx.claim(Delivery::FrameSent(channel_frame(ctx.id(), to, &frame)));
         ctx.send(to, PartitionMessage::Frame(frame));
     }
 
@@ -96,7 +102,7 @@ impl Broker {
             follower.next = Some(LogIndex(last.0.min(next.0 + batch_max as u64 - 1) + 1));
             let entries =
                 self.log.entries_from(next, batch_max).map(|(_, entry)| entry.clone()).collect();
-            self.send(to, Batch { ends: Vec::new(), entries, mark: self.mark.get() }, ctx);
+            self.send(to, Vec::new(), entries, ctx);
         }
     }
 
@@ -123,82 +129,91 @@ impl Broker {
     pub fn on_acknowledgement(
         &mut self,
         from: NodeId,
-        (epoch, sequence): (u64, u64),
+        epoch: u64,
+        sequence: u64,
         through: LogIndex,
         ctx: &mut Ctx<'_>,
     ) {
-        let (now, last, resume) = (ctx.now(), self.log.last_index(), self.settings.parts.resume);
+        let (now, last, resume_after) =
+            (ctx.now(), self.log.last_index(), self.settings.parts.resume_after);
         let Some(follower) = self.follower(from) else { return };
         if !follower.channel.on_ack(epoch, sequence, now) {
             return;
         }
-        follower.next.get_or_insert_with(|| resume(through, last).next());
-        (follower.has, follower.last_contact) = (through, now);
-        if through >= follower.goal {
-            (follower.goal, follower.goal_set, follower.has_caught_up) = (last, now, true);
+        follower.next.get_or_insert_with(|| resume_after(through, last).next());
+        follower.match_index = through;
+        follower.last_contact = now;
+        if through >= follower.catch_up_target {
+            follower.catch_up_target = last;
+            follower.target_set_at = now;
+            follower.has_caught_up = true;
         }
-        self.advance_high_water_mark(ctx);
+        self.commit_replicated(ctx);
         self.send_entries(from, ctx);
     }
 
     /// Commits the events that all required nodes have on their disks.
-    pub(super) fn advance_high_water_mark(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn commit_replicated(&mut self, ctx: &mut Ctx<'_>) {
         let Some(Leadership { followers, required, .. }) = &self.leadership else { return };
         let durable = self.log.durable();
-        let has = |node| followers.get(node).map_or(durable, |follower| follower.has);
-        let decided = required.iter().map(has).min().unwrap_or_default();
-        self.advance_mark(ctx, |mark| mark.advance(decided));
+        let match_of = |node| followers.get(node).map_or(durable, |follower| follower.match_index);
+        let committed = required.iter().map(match_of).min().unwrap_or_default();
+        self.advance_high_water_mark(ctx, |mark| mark.advance(committed));
     }
 
-    /// Sends heartbeats, and reopens broken connections. Then stops leading if no majority answers, or proposes a new in-sync set
+    /// Sends heartbeats, and reopens broken connections. Then steps down if no majority responds, or proposes a new in-sync set
     /// if necessary.
     pub(super) fn maintain_followers(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
-        let timeout = self.settings.options.election_timeout;
+        let (timeout_min, timeout_max) = self.settings.options.election_timeout;
         let is_broken = self.settings.parts.is_broken;
         for peer in ctx.peers() {
             let now = ctx.now();
-            if self.follower(peer).is_some_and(|it| is_broken(&it.channel, now, timeout.0)) {
+            if self
+                .follower(peer)
+                .is_some_and(|follower| is_broken(&follower.channel, now, timeout_min))
+            {
                 ctx.mark("partition.channel-reopened");
                 self.connect(peer, ctx);
             } else {
-                let mark = self.mark.get();
-                self.send(peer, Batch { ends: Vec::new(), entries: Vec::new(), mark }, ctx);
+                self.send(peer, Vec::new(), Vec::new(), ctx); // a heartbeat
             }
         }
-        let (now, mark, needed) = (ctx.now(), self.mark.get(), majority(ctx.cluster_size()));
+        let (now, mark, quorum) =
+            (ctx.now(), self.high_water_mark.get(), majority(ctx.cluster_size()));
         let Some(Leadership { followers, required, .. }) = &mut self.leadership else {
             return Ok(());
         };
-        let is_heard = |follower: &&Follower| now.since(follower.last_contact) <= 2 * timeout.1;
-        if 1 + followers.values().filter(is_heard).count() < needed {
-            self.resign(ctx);
+        let is_responsive =
+            |follower: &&Follower| now.since(follower.last_contact) <= 2 * timeout_max;
+        if 1 + followers.values().filter(is_responsive).count() < quorum {
+            self.step_down(ctx);
             return Ok(());
         }
         let Some(assignment) = self.metadata.state() else { return Ok(()) };
-        let require = self.settings.parts.require;
+        let add_required = self.settings.parts.add_required;
         let is_in_sync = |node: &NodeId| {
             followers.get(node).is_none_or(|follower| {
-                let has_all = follower.has_caught_up && follower.has >= mark;
-                now.since(follower.goal_set) <= timeout.1
-                    && (has_all || assignment.in_sync.contains(*node))
+                let has_committed = follower.has_caught_up && follower.match_index >= mark;
+                now.since(follower.target_set_at) <= timeout_max
+                    && (has_committed || assignment.in_sync.contains(*node))
             })
         };
         let in_sync = Voters::of(ctx.nodes().filter(is_in_sync));
         let is_current = assignment.generation == self.generation;
-        if !is_current || in_sync == assignment.in_sync || in_sync.members().len() < needed {
+        if !is_current || in_sync == assignment.in_sync || in_sync.members().len() < quorum {
             return Ok(());
         }
         ctx.mark("partition.in-sync-changed");
-        require(required, &in_sync);
-        let next = assignment.followed_by(ctx.id(), in_sync);
+        add_required(required, &in_sync);
+        let next = assignment.successor(ctx.id(), in_sync);
         self.propose(next, ctx)
     }
 
-    /// Stops leading, because no majority answers: another node may already lead, and producers must not wait here.
-    fn resign(&mut self, ctx: &mut Ctx<'_>) {
+    /// Steps down because no majority responds. Another node may already lead, so producers must not wait here.
+    fn step_down(&mut self, ctx: &mut Ctx<'_>) {
         (self.leadership, self.leader) = (None, None);
         ctx.claim_role(self.generation, Role::Follower);
-        self.dismiss_producers(ctx);
-        self.await_leader(ctx);
+        self.fail_producers(ctx);
+        self.reset_leader_timeout(ctx);
     }
 }

@@ -11,14 +11,14 @@ use crate::patterns::majority_quorum::Voters;
 /// The id of the Raft group for the metadata.
 pub const GROUP: GroupId = GroupId(1);
 
-/// One node's replica of the metadata. Proposals are repeated until they take effect, so their results are not needed.
+/// One node's replica of the metadata. Proposals are retried until they take effect, so they need no results.
 pub type Metadata = Group<Raft<Assignment>, Assignment, ()>;
 
 /// The leader of the partition, and the replicas that are in sync.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Assignment {
-    /// The number of the assignment. An assignment takes effect only if it directly follows the current one. So at most one of
-    /// two concurrent proposals takes effect.
+    /// The generation (leader epoch in Kafka). An assignment takes effect only if it directly follows the current one, so at most
+    /// one of two concurrent proposals does.
     pub generation: Generation,
     /// The leader; `None` before the first assignment.
     pub leader: Option<NodeId>,
@@ -29,7 +29,7 @@ pub struct Assignment {
 impl Assignment {
     /// The next assignment.
     #[must_use]
-    pub const fn followed_by(&self, leader: NodeId, in_sync: Voters) -> Self {
+    pub const fn successor(&self, leader: NodeId, in_sync: Voters) -> Self {
         Self { generation: self.generation.next(), leader: Some(leader), in_sync }
     }
 }

@@ -3,12 +3,9 @@
 use crate::components::paxos::options::{Concurrency, OnAcceptedValue, PhaseOne};
 use crate::components::storage::WritePolicy;
 use crate::paxos_kv::Parts;
-use crate::system::{Ablation, Replacement, listed};
+use crate::system::{Ablation, Replacement};
 
-/// The ablations: first the patterns, in the order of the book, then the further rules of Paxos.
-pub const ABLATIONS: &[Ablation] = &listed(&TABLE);
-
-/// Each ablation, and the part that it replaces.
+/// Each ablation, and the part that it replaces. First the patterns, in the order of the book, then the further rules of Paxos.
 pub const TABLE: [Replacement<Parts>; 4] = [
     (
         Ablation {

@@ -7,9 +7,9 @@ use crate::components::replicated::{self, ServiceRules, ServiceSettings};
 use crate::components::storage;
 use crate::kernel::ids::NodeId;
 use crate::options;
-use crate::paxos_kv::ablations::{self, ABLATIONS};
+use crate::paxos_kv::ablations;
 use crate::paxos_kv::{PaxosKv, Settings};
-use crate::system::{self, Assumption, Description, SystemConfig, TimeBounds};
+use crate::system::{Ablation, Assumption, Description, SessionSupport, SystemConfig, TimeBounds};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
@@ -36,9 +36,8 @@ pub static DESCRIPTION: Description = Description {
         "request-batch",
         "request-pipeline",
     ],
-    functions: &[],
     options: &options::COMMON,
-    sessions: system::SessionSupport::Opened,
+    sessions: SessionSupport::Opened,
     promises: Some(&[
         "linearizability",
         "durability",
@@ -48,16 +47,14 @@ pub static DESCRIPTION: Description = Description {
     ]),
     invariants: &["session-guarantees"],
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
-    survives: &[],
-    fault_points: &[],
-    // An isolated node waits up to four election timeouts before its next election. At worst, only the third election after that
-    // succeeds (three more timeouts). Each election, and the first chosen value, takes two exchanges.
-    times: |config, pace| TimeBounds {
-        recovery: 7 * config.duration_range("election-timeout").1 + 8 * pace.exchange(),
+    // Each election, and the first chosen value, takes two exchanges.
+    times: |config, latencies| TimeBounds {
+        recovery: options::election_time(config) + 8 * latencies.exchange(),
         staleness: config.duration("staleness-bound"),
     },
     marks: &[storage::MARKS, paxos::MARKS, replicated::MARKS, lsm::MARKS],
-    ablations: ABLATIONS,
+    ablations: &Ablation::list(&ablations::TABLE),
+    ..Description::new("paxos-kv")
 };
 
 /// A node with this configuration.
@@ -77,7 +74,7 @@ pub fn settings(config: &SystemConfig) -> Settings {
         },
         options: options::service(config),
         rules: ServiceRules::default(),
-        state: Sessions::new(options::objects(config), expiry, |arrival| arrival),
+        state: Sessions::new(options::initial_state(config), expiry, |arrival| arrival),
     }
 }
 

@@ -3,12 +3,9 @@
 use crate::patterns::lamport_clock::Timestamp;
 use crate::quorum_kv::Parts;
 use crate::quorum_kv::object::Object;
-use crate::system::{Ablation, Replacement, listed};
+use crate::system::{Ablation, Replacement};
 
-/// The ablations, in the order of the book.
-pub const ABLATIONS: &[Ablation] = &listed(&TABLE);
-
-/// Each ablation, and the part that it replaces.
+/// Each ablation, and the part that it replaces. They are in the order of the book.
 pub const TABLE: [Replacement<Parts>; 2] = [
     (
         Ablation {
@@ -17,7 +14,7 @@ pub const TABLE: [Replacement<Parts>; 2] = [
                 cart at the same time, one of the changes is lost, although both were acknowledged.",
             violates: &["no-lost-update"],
         },
-        |parts| parts.replaced = |_, _, contents, at| Object::Latest(at, contents),
+        |parts| parts.write_cart = |_, _, contents, at| Object::LastWriteWins(at, contents),
     ),
     (
         Ablation {

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use crate::components::storage::READ_RETRY_INTERVAL;
 use crate::kernel::ids::NodeId;
-use crate::quorum_kv::ablations::{self, ABLATIONS};
+use crate::options;
+use crate::quorum_kv::ablations;
 use crate::quorum_kv::{QuorumKv, Settings, object};
 use crate::system::{
-    Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig, TimeBounds,
+    Ablation, Assumption, Description, OptionKind, OptionSchema, SystemConfig, TimeBounds,
 };
 
 /// The description of the system.
@@ -24,13 +25,8 @@ pub static DESCRIPTION: Description = Description {
     functions: &[object::ADD, object::ITEMS],
     options: &[
         OptionSchema {
-            name: "request-deadline",
-            kind: OptionKind::Duration(Duration::from_secs(1)),
             about: "how long a client waits for a majority",
-            exceeds: &[LowerBound::RoundTrips(
-                1,
-                "clients are refused before other nodes can answer",
-            )],
+            ..options::REQUEST_DEADLINE
         },
         OptionSchema {
             name: "compare-every",
@@ -60,14 +56,14 @@ pub static DESCRIPTION: Description = Description {
         "stalled",
         "clock",
     ],
-    // A node may have to read its disk once more, and compares its objects with those of each other node.
-    times: |config, pace| TimeBounds {
+    // A node may have to retry reading its disk. Then it runs anti-entropy with each other node.
+    times: |config, latencies| TimeBounds {
         recovery: READ_RETRY_INTERVAL
-            + config.duration("compare-every") * pace.nodes as u32
-            + 8 * pace.exchange(),
+            + config.duration("compare-every") * latencies.nodes as u32
+            + 8 * latencies.exchange(),
         staleness: Duration::ZERO,
     },
-    ablations: ABLATIONS,
+    ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("quorum-kv")
 };
 
@@ -82,6 +78,6 @@ pub fn node(id: NodeId, config: &SystemConfig) -> QuorumKv {
 pub fn settings(config: &SystemConfig) -> Settings {
     Settings {
         request_deadline: config.duration("request-deadline"),
-        compare_every: config.duration("compare-every"),
+        anti_entropy_interval: config.duration("compare-every"),
     }
 }

@@ -25,13 +25,13 @@ pub enum Key {
 }
 
 impl Key {
-    /// The number of the object in claims. It is small if the name is a small number.
+    /// The id of the object in claims. Small integer names give small ids, which keeps reports readable.
     #[must_use]
-    pub fn number(&self) -> u64 {
+    pub fn claim_id(&self) -> u64 {
         match self {
             Self::Register(Value::Int(name @ 0..)) => 2 * name.unsigned_abs(),
             Self::Cart(Value::Int(name @ 0..)) => 2 * name.unsigned_abs() + 1,
-            named => Digest::of(named),
+            named => Digest::version(named),
         }
     }
 }
@@ -40,20 +40,20 @@ impl Key {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Object {
     /// The value with the greatest timestamp; it replaces all others.
-    Latest(Timestamp, Value),
+    LastWriteWins(Timestamp, Value),
     /// The values that no client has replaced yet, and the greatest timestamp of a write.
-    All(Siblings<Value>, Timestamp),
+    Siblings(Siblings<Value>, Timestamp),
 }
 
 impl Object {
-    /// Merges another replica's state into it.
+    /// Merges another replica's state into this one.
     pub fn merge(&mut self, other: &Self) {
         match (self, other) {
-            (Self::All(own, at), Self::All(theirs, later)) => {
-                own.merge(theirs);
-                *at = (*at).max(*later);
+            (Self::Siblings(local, at), Self::Siblings(remote, remote_at)) => {
+                local.merge(remote);
+                *at = (*at).max(*remote_at);
             }
-            (own, other) if own.timestamp() < other.timestamp() => *own = other.clone(),
+            (local, other) if local.timestamp() < other.timestamp() => *local = other.clone(),
             _ => {}
         }
     }
@@ -62,8 +62,8 @@ impl Object {
     #[must_use]
     pub fn size(&self) -> usize {
         match self {
-            Self::Latest(_, value) => value.encoded_size(),
-            Self::All(siblings, _) => {
+            Self::LastWriteWins(_, value) => value.encoded_size(),
+            Self::Siblings(siblings, _) => {
                 let values = siblings.values().map(|(_, value)| 16 + value.encoded_size());
                 16 * siblings.vector().counters().count() + values.sum::<usize>()
             }
@@ -72,9 +72,9 @@ impl Object {
 
     /// The greatest timestamp in it.
     #[must_use]
-    pub const fn timestamp(&self) -> Option<Timestamp> {
+    pub const fn timestamp(&self) -> Timestamp {
         match self {
-            Self::Latest(at, _) | Self::All(_, at) => Some(*at),
+            Self::LastWriteWins(at, _) | Self::Siblings(_, at) => *at,
         }
     }
 
@@ -83,8 +83,8 @@ impl Object {
     pub fn versions(&self) -> Vec<VersionId> {
         let version = |node: NodeId, counter| VersionId { actor: node.0, counter };
         match self {
-            Self::Latest(at, _) => vec![version(at.node, at.counter)],
-            Self::All(siblings, _) => {
+            Self::LastWriteWins(at, _) => vec![version(at.node, at.counter)],
+            Self::Siblings(siblings, _) => {
                 siblings.values().map(|(dot, _)| version(dot.node, dot.number)).collect()
             }
         }
@@ -93,7 +93,7 @@ impl Object {
 
 /// The merged state of two replicas.
 #[must_use]
-pub fn merged(one: Option<Object>, other: Option<Object>) -> Option<Object> {
+pub fn merge_replicas(one: Option<Object>, other: Option<Object>) -> Option<Object> {
     match (one, other) {
         (Some(mut one), Some(other)) => {
             one.merge(&other);
@@ -108,8 +108,8 @@ pub fn merged(one: Option<Object>, other: Option<Object>) -> Option<Object> {
 pub fn contents(object: Option<&Object>) -> Value {
     match object {
         None => Value::Nil,
-        Some(Object::Latest(_, value)) => value.clone(),
-        Some(Object::All(siblings, _)) => {
+        Some(Object::LastWriteWins(_, value)) => value.clone(),
+        Some(Object::Siblings(siblings, _)) => {
             let items = siblings.values().flat_map(|(_, value)| items(value));
             Value::list(items.cloned().collect::<SortedSet<Value>>())
         }
@@ -118,7 +118,7 @@ pub fn contents(object: Option<&Object>) -> Value {
 
 /// The contents of a cart with one more item.
 #[must_use]
-pub fn with(cart: Option<&Object>, item: &Value) -> Value {
+pub fn contents_with(cart: Option<&Object>, item: &Value) -> Value {
     let contents = contents(cart);
     Value::list(items(&contents).iter().chain([item]).cloned().collect::<SortedSet<Value>>())
 }
@@ -132,23 +132,23 @@ pub fn items(value: &Value) -> &[Value] {
     }
 }
 
-/// The cart after a client replaces the version that it has read with `contents`. Concurrent writes are kept. `own` is the cart
-/// on the writing node: it contains that node's last version, so the new version gets the next number.
+/// Writes `contents` as a new version of a cart. It supersedes the versions in `read`, and concurrent versions stay as siblings.
+/// `local` is the cart on the writing node: it has that node's last dot, so the new version gets the next one.
 #[must_use]
-pub fn replaced(
-    own: Option<&Object>,
+pub fn write_cart(
+    local: Option<&Object>,
     read: Option<&Object>,
     contents: Value,
     at: Timestamp,
 ) -> Object {
     let siblings = |object: Option<&Object>| match object {
-        Some(Object::All(siblings, _)) => siblings.clone(),
+        Some(Object::Siblings(siblings, _)) => siblings.clone(),
         _ => Siblings::default(),
     };
-    let (mut all, read) = (siblings(own), siblings(read));
+    let (mut all, read) = (siblings(local), siblings(read));
     all.merge(&read);
     all.write(at.node, read.vector(), contents);
-    Object::All(all, at)
+    Object::Siblings(all, at)
 }
 
 /// Writes a key and its object.
@@ -164,19 +164,19 @@ pub fn encode(key: &Key, object: &Object, writer: &mut Writer) {
         writer.number(dot.number);
     };
     match object {
-        Object::Latest(at, value) => {
+        Object::LastWriteWins(at, value) => {
             writer.tag(0);
             dot(Dot { node: at.node, number: at.counter }, writer);
             writer.value(value);
         }
-        Object::All(siblings, at) => {
+        Object::Siblings(siblings, at) => {
             writer.tag(1);
             dot(Dot { node: at.node, number: at.counter }, writer);
             writer.number(siblings.vector().counters().count() as u64);
             siblings.vector().counters().for_each(|counter| dot(counter, writer));
             writer.number(siblings.values().count() as u64);
-            for (of, value) in siblings.values() {
-                dot(of, writer);
+            for (version, value) in siblings.values() {
+                dot(version, writer);
                 writer.value(value);
             }
         }
@@ -195,17 +195,17 @@ pub fn decode(reader: &mut Reader<'_>) -> Option<(Key, Object)> {
     let (tag, at) = (reader.tag()?, dot(reader)?);
     let at = Timestamp { counter: at.number, node: at.node };
     if tag == 0 {
-        return Some((key, Object::Latest(at, reader.value()?)));
+        return Some((key, Object::LastWriteWins(at, reader.value()?)));
     }
-    let mut seen = VersionVector::default();
+    let mut vector = VersionVector::default();
     for _ in 0..reader.count()? {
-        seen.add(dot(reader)?);
+        vector.add(dot(reader)?);
     }
     let mut values = SortedMap::new();
     for _ in 0..reader.count()? {
         values.insert(dot(reader)?, reader.value()?);
     }
-    Some((key, Object::All(Siblings::new(values, seen), at)))
+    Some((key, Object::Siblings(Siblings::new(values, vector), at)))
 }
 
 #[cfg(test)]
@@ -218,10 +218,11 @@ mod tests {
 
     #[test]
     fn an_object_survives_encoding() {
-        let cart = replaced(None, None, with(None, &Value::Int(7)), at(3, 1));
-        let cart = replaced(None, Some(&cart), with(Some(&cart), &Value::Int(8)), at(4, 2));
+        let cart = write_cart(None, None, contents_with(None, &Value::Int(7)), at(3, 1));
+        let cart =
+            write_cart(None, Some(&cart), contents_with(Some(&cart), &Value::Int(8)), at(4, 2));
         for (key, object) in [
-            (Key::Register(Value::Int(1)), Object::Latest(at(5, 0), Value::from("x"))),
+            (Key::Register(Value::Int(1)), Object::LastWriteWins(at(5, 0), Value::from("x"))),
             (Key::Cart(Value::Int(1)), cart),
         ] {
             let mut writer = Writer::default();
@@ -234,17 +235,17 @@ mod tests {
     fn no_two_objects_have_the_same_number() {
         let names = [0, 1, -1, i64::MAX, i64::MIN].map(Value::Int);
         let keys = names.into_iter().flat_map(|it| [Key::Register(it.clone()), Key::Cart(it)]);
-        let numbers: SortedSet<u64> = keys.map(|key| key.number()).collect();
+        let numbers: SortedSet<u64> = keys.map(|key| key.claim_id()).collect();
         assert_eq!(numbers.len(), 10);
     }
 
     #[test]
     fn the_later_register_wins_and_carts_are_merged() {
-        let mut register = Object::Latest(at(2, 0), Value::Int(2));
-        register.merge(&Object::Latest(at(1, 1), Value::Int(1)));
+        let mut register = Object::LastWriteWins(at(2, 0), Value::Int(2));
+        register.merge(&Object::LastWriteWins(at(1, 1), Value::Int(1)));
         assert_eq!(contents(Some(&register)), Value::Int(2));
-        let mut cart = replaced(None, None, with(None, &Value::Int(2)), at(2, 0));
-        cart.merge(&replaced(None, None, with(None, &Value::Int(1)), at(1, 1)));
+        let mut cart = write_cart(None, None, contents_with(None, &Value::Int(2)), at(2, 0));
+        cart.merge(&write_cart(None, None, contents_with(None, &Value::Int(1)), at(1, 1)));
         assert_eq!(contents(Some(&cart)), Value::list([Value::Int(1), Value::Int(2)]));
     }
 }

@@ -12,8 +12,8 @@ use crate::node::note::{Note, NoteKind};
 use crate::patterns::lamport_clock::Timestamp;
 use crate::quorum_kv::object::{Key, Object, contents, decode, encode, items};
 
-/// An item that was in one of two versions of a cart, but is missing in the merged one.
-fn lost(merged: &Object, versions: [&Object; 2]) -> Option<Value> {
+/// An item that is in one of two versions of a cart, but not in the merged one.
+fn lost_item(merged: &Object, versions: [&Object; 2]) -> Option<Value> {
     let merged = contents(Some(merged));
     let all = versions.into_iter().flat_map(|version| items(&contents(Some(version))).to_vec());
     all.into_iter().find(|item| !items(&merged).contains(item))
@@ -41,12 +41,12 @@ impl Replica {
         });
         let objects: SortedMap<Key, Object> = changes.collect();
         for (key, object) in &objects {
-            machine.claim(Claim::Holds { object: key.number(), digest: Digest::of(object) });
+            machine.claim(Claim::Holds { object: key.claim_id(), digest: Digest::of(object) });
         }
         Ok(Self { objects, journal })
     }
 
-    /// An object, if it is there.
+    /// The object with this key.
     #[must_use]
     pub fn get(&self, key: &Key) -> Option<&Object> {
         self.objects.get(key)
@@ -54,7 +54,7 @@ impl Replica {
 
     /// All timestamps of the objects.
     pub fn timestamps(&self) -> impl Iterator<Item = Timestamp> + '_ {
-        self.objects.values().filter_map(Object::timestamp)
+        self.objects.values().map(Object::timestamp)
     }
 
     /// Merges another replica's state into an object. The result is durable when this returns.
@@ -64,16 +64,16 @@ impl Replica {
     pub fn merge(
         &mut self,
         key: &Key,
-        theirs: &Object,
+        remote: &Object,
         machine: &mut Machine<'_>,
     ) -> Result<(), DiskError> {
-        let mut object = theirs.clone();
-        if let Some(own) = self.objects.get(key) {
-            object.clone_from(own);
-            object.merge(theirs);
+        let mut object = remote.clone();
+        if let Some(local) = self.objects.get(key) {
+            object.clone_from(local);
+            object.merge(remote);
             if let Key::Cart(_) = key {
                 machine.note_if(|| {
-                    let lost = lost(&object, [own, theirs])?;
+                    let lost = lost_item(&object, [local, remote])?;
                     let newer = contents(Some(&object));
                     let text = format!("replaces the cart with {lost} by the newer cart {newer}");
                     let contradicted_by = format!("nobody has taken {lost} out");
@@ -81,7 +81,7 @@ impl Replica {
                     Some(note.kind(NoteKind::Replicated))
                 });
             }
-            if object == *own {
+            if object == *local {
                 return Ok(());
             }
         }
@@ -89,7 +89,7 @@ impl Replica {
         encode(key, &object, &mut writer);
         self.journal.append(&mut machine.disk(), &writer.finish())?;
         self.journal.sync(&mut machine.disk())?;
-        machine.claim(Claim::Holds { object: key.number(), digest: Digest::of(&object) });
+        machine.claim(Claim::Holds { object: key.claim_id(), digest: Digest::of(&object) });
         self.objects.insert(key.clone(), object);
         Ok(())
     }
@@ -101,8 +101,9 @@ impl Replica {
     }
 
     /// The objects that differ from those of a replica with these digests.
-    pub fn differing_from(&self, theirs: &[(Key, u64)]) -> impl Iterator<Item = (&Key, &Object)> {
-        let theirs: SortedMap<&Key, u64> = theirs.iter().map(|(key, it)| (key, *it)).collect();
-        self.objects.iter().filter(move |(key, own)| theirs.get(key) != Some(&Digest::of(*own)))
+    pub fn differing_from(&self, remote: &[(Key, u64)]) -> impl Iterator<Item = (&Key, &Object)> {
+        let remote: SortedMap<&Key, u64> =
+            remote.iter().map(|(key, digest)| (key, *digest)).collect();
+        self.objects.iter().filter(move |(key, local)| remote.get(key) != Some(&Digest::of(*local)))
     }
 }

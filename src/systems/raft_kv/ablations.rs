@@ -17,12 +17,9 @@ use crate::patterns::leader_and_followers::Role;
 use crate::patterns::majority_quorum::JointQuorum;
 use crate::patterns::replicated_log::{Mismatch, Position};
 use crate::raft_kv::Parts;
-use crate::system::{Ablation, Replacement, listed};
+use crate::system::{Ablation, Replacement};
 
-/// The ablations: first the patterns, in the order of the book, then the further rules of Raft.
-pub const ABLATIONS: &[Ablation] = &listed(&TABLE);
-
-/// Each ablation, and the part that it replaces.
+/// Each ablation, and the part that it replaces. First the patterns, in the order of the book, then the further rules of Raft.
 pub const TABLE: [Replacement<Parts>; 23] = [
     (
         Ablation {
@@ -232,9 +229,9 @@ pub const TABLE: [Replacement<Parts>; 23] = [
             violates: &["log-matching", "state-machine-safety"],
         },
         |parts| {
-            parts.raft.append_position = |_, named, last| {
-                let leaves_no_gap = named.index <= last.index;
-                if leaves_no_gap { Ok(named) } else { Err(Mismatch { hint: last.index }) }
+            parts.raft.append_position = |_, previous, last| {
+                let leaves_no_gap = previous.index <= last.index;
+                if leaves_no_gap { Ok(previous) } else { Err(Mismatch { hint: last.index }) }
             }
         },
     ),
@@ -254,7 +251,7 @@ pub const TABLE: [Replacement<Parts>; 23] = [
                 itself, and nobody wins, again and again.",
             violates: &["progress"],
         },
-        |parts| parts.raft.election_timeout = |_, (least, _)| least,
+        |parts| parts.raft.election_timeout = |_, (minimum, _)| minimum,
     ),
     (
         Ablation {

@@ -9,10 +9,12 @@ use crate::components::replicated::{self, Replicated, ServiceOptions, ServiceSet
 use crate::components::storage;
 use crate::kernel::ids::NodeId;
 use crate::options;
-use crate::raft_kv::ablations::{self, ABLATIONS};
+use crate::raft_kv::ablations;
 use crate::raft_kv::every_node_orders::EveryNodeOrders;
 use crate::raft_kv::{RaftKv, Settings};
-use crate::system::{self, Description, OptionKind, OptionSchema, SystemConfig, TimeBounds};
+use crate::system::{
+    Ablation, Description, OptionKind, OptionSchema, SessionSupport, SystemConfig, TimeBounds,
+};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
@@ -41,9 +43,8 @@ pub static DESCRIPTION: Description = Description {
         "request-batch",
         "request-pipeline",
     ],
-    functions: &[],
-    options: &options::with_common::<1, 14>(OWN),
-    sessions: system::SessionSupport::Opened,
+    options: &options::concat::<14>(&options::COMMON, &[MEMBERS]),
+    sessions: SessionSupport::Opened,
     promises: Some(&["linearizability", "durability", "state-machine-safety", "progress"]),
     invariants: &[
         "leader-append-only",
@@ -52,16 +53,14 @@ pub static DESCRIPTION: Description = Description {
         "session-guarantees",
     ],
     relies_on: &[],
-    survives: &[],
-    fault_points: &[],
-    // An isolated node waits up to four election timeouts before its next election. At worst, only the third election after that
-    // succeeds (three more timeouts). Each election, and the first commit, takes two exchanges.
-    times: |config, pace| TimeBounds {
-        recovery: 7 * config.duration_range("election-timeout").1 + 8 * pace.exchange(),
+    // Each election, and the first commit, takes two exchanges.
+    times: |config, latencies| TimeBounds {
+        recovery: options::election_time(config) + 8 * latencies.exchange(),
         staleness: config.duration("staleness-bound"),
     },
     marks: &[storage::MARKS, raft::MARKS, replicated::MARKS, lsm::MARKS],
-    ablations: ABLATIONS,
+    ablations: &Ablation::list(&ablations::TABLE),
+    ..Description::new("raft-kv")
 };
 
 /// A node with this configuration.
@@ -100,16 +99,16 @@ pub fn settings(config: &SystemConfig) -> Settings {
         },
         options: ServiceOptions { batch_max, ..options::service(config) },
         rules: parts.service,
-        state: Sessions::new(options::objects(config), expiry, parts.on_duplicate),
+        state: Sessions::new(options::initial_state(config), expiry, parts.on_duplicate),
     }
 }
 
-const OWN: [OptionSchema; 1] = [OptionSchema {
+const MEMBERS: OptionSchema = OptionSchema {
     name: "members",
     kind: OptionKind::Voters,
     about: "the initial voting members",
     exceeds: &[],
-}];
+};
 
 #[cfg(test)]
 mod tests {

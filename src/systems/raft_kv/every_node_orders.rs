@@ -68,8 +68,8 @@ impl<C: Command> Engine for EveryNodeOrders<C> {
             Output::Committed(position, payload)
         });
         let outputs = [Output::Leader(Some(ctx.id()))].into_iter().chain(executed).collect();
-        let nothing = LogIndex(0); // this engine tells the checkers nothing about its log
-        ctx.claim(Claim::Recovered { last: nothing, applied: nothing, state: 0 });
+        // This engine makes no claims about its log.
+        ctx.claim(Claim::Recovered { last: LogIndex(0), applied: LogIndex(0), state: 0 });
         Ok(Self { me: ctx.id(), log: opened.storage, outputs })
     }
 

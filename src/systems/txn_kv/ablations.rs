@@ -5,14 +5,11 @@ use crate::kernel::sorted::SortedSet;
 use crate::kernel::time::WallTime;
 use crate::patterns::fixed_partitions::FixedPartitions;
 use crate::patterns::hybrid_clock::HybridTime;
-use crate::system::{Ablation, Replacement, listed};
+use crate::system::{Ablation, Replacement};
 use crate::txn_kv::Parts;
-use crate::txn_kv::store::Commitment;
+use crate::txn_kv::store::ApplyRule;
 
-/// The ablations, in the order of the book.
-pub const ABLATIONS: &[Ablation] = &listed(&TABLE);
-
-/// Each ablation, and the part that it replaces.
+/// Each ablation, and the part that it replaces. They are in the order of the book.
 pub const TABLE: [Replacement<Parts>; 6] = [
     (
         Ablation {
@@ -30,7 +27,7 @@ pub const TABLE: [Replacement<Parts>; 6] = [
                 When a group is added, most keys get another partition, and reads do not find them there.",
             violates: &["linearizability", "mapping-stability"],
         },
-        |parts| parts.partition = |table, hash| hash % groups_in(table),
+        |parts| parts.partition = |table, hash| hash % group_count(table),
     ),
     (
         Ablation {
@@ -50,7 +47,7 @@ pub const TABLE: [Replacement<Parts>; 6] = [
                 left one account and never arrives at the other.",
             violates: &["snapshot-read", "strict-serializable"],
         },
-        |parts| parts.commitment = Commitment::AtOnce,
+        |parts| parts.apply_rule = ApplyRule::AtOnce,
     ),
     (
         Ablation {
@@ -59,7 +56,7 @@ pub const TABLE: [Replacement<Parts>; 6] = [
                 one of its accounts. That client sees only half of the transfer.",
             violates: &["clock-condition", "snapshot-read", "strict-serializable"],
         },
-        |parts| parts.issue_timestamp = |_, shown| HybridTime::at(shown),
+        |parts| parts.issue_timestamp = |_, wall_time| HybridTime::at(wall_time),
     ),
     (
         Ablation {
@@ -69,10 +66,10 @@ pub const TABLE: [Replacement<Parts>; 6] = [
                 acknowledged. Transactions are still serializable, but not in the order of real time.",
             violates: &["strict-serializable", "external-consistency", "linearizability"],
         },
-        |parts| parts.hidden_until = |_| WallTime::ZERO,
+        |parts| parts.commit_wait_until = |_| WallTime::ZERO,
     ),
 ];
 
-fn groups_in(table: &FixedPartitions<GroupId>) -> u64 {
+fn group_count(table: &FixedPartitions<GroupId>) -> u64 {
     table.owners.iter().collect::<SortedSet<_>>().len() as u64
 }

@@ -24,8 +24,8 @@ impl_encodable!(struct TransactionId { began, number });
 pub struct TransactionStep {
     /// Its index in the client's request.
     pub index: u64,
-    /// The key, with its position in the key space: see [`ownership`](crate::txn_kv::ownership).
-    pub key: PointedKey,
+    /// The key, with its point: see [`ownership`](crate::txn_kv::ownership).
+    pub key: RoutedKey,
     /// The change; `None` for a read.
     pub change: Option<Change>,
     /// The epoch of the key's range, as the coordinator knows it. The group refuses the step if the range has another one.
@@ -33,11 +33,11 @@ pub struct TransactionStep {
 }
 impl_encodable!(struct TransactionStep { index, key, change, epoch });
 
-/// A key after its position in the key space: the number of its partition, or its place in the order of keys.
-pub type PointedKey = (u64, Value);
+/// A key, preceded by its point in the key space: the number of its partition, or its position in the order of keys.
+pub type RoutedKey = (u64, Value);
 
 /// A version of a value.
-pub type Row = ((PointedKey, HybridTime), Option<Value>);
+pub type Row = ((RoutedKey, HybridTime), Option<Value>);
 
 /// The results of steps, by index.
 pub type Results = Vec<(u64, Value)>;
@@ -74,7 +74,7 @@ pub enum TxnCommand {
     Finish {
         /// The transaction.
         transaction: TransactionId,
-        /// When it is committed; `None`: it is aborted.
+        /// The commit timestamp; `None` for an abort.
         commit: Option<HybridTime>,
     },
     /// Assigns the partitions to these groups.
@@ -84,23 +84,23 @@ pub enum TxnCommand {
         /// The epoch of the partition table that the coordinator saw. If the table is a newer one, nothing changes.
         after: Generation,
     },
-    /// The group gives up a range.
+    /// The source of a move stops serving a range.
     Release {
         /// The first point of the range.
         first: u64,
-        /// The group that will have it.
+        /// The target of the move.
         to: GroupId,
     },
-    /// The group takes over a range.
+    /// The target of a move takes over the range.
     Adopt {
         /// The range.
         range: KeyInterval,
         /// Its values.
         rows: Vec<Row>,
-        /// The previous owner's reads and writes of the range have no later timestamp. This group commits only at later ones.
+        /// An upper bound of the timestamps of the previous owner's reads and writes. The new owner commits only at later ones.
         floor: HybridTime,
     },
-    /// Another group has taken over the range.
+    /// The source of a move deletes its copy, because the target has adopted the range.
     Released {
         /// The range.
         range: KeyInterval,
@@ -142,7 +142,7 @@ pub fn reads_and_changes(operation: &Operation) -> Option<Vec<(Value, Option<Cha
     };
     Some(match operation.function.as_ref() {
         functions::TRANSACTION => {
-            let part = |part: &Value| {
+            let parse_step = |part: &Value| {
                 let [function, key, value] = <[Value; 3]>::try_from(list(part)?).ok()?;
                 let Value::Text(function) = function else { return None };
                 let change = match &*function {
@@ -153,7 +153,7 @@ pub fn reads_and_changes(operation: &Operation) -> Option<Vec<(Value, Option<Cha
                 };
                 Some((key, change))
             };
-            list(&operation.value)?.iter().map(part).collect::<Option<_>>()?
+            list(&operation.value)?.iter().map(parse_step).collect::<Option<_>>()?
         }
         functions::TRANSFER => {
             let [from, to, amount] = <[Value; 3]>::try_from(list(&operation.value)?).ok()?;
@@ -172,14 +172,14 @@ pub fn reads_and_changes(operation: &Operation) -> Option<Vec<(Value, Option<Cha
     })
 }
 
-/// The answer to a client's request, from the results of its steps in order.
-pub fn answer(operation: &Operation, results: impl Iterator<Item = Value>) -> Value {
-    let Value::List(asked) = &operation.value else {
+/// The value in the reply to a client, from the results of its steps in order.
+pub fn reply_value(operation: &Operation, results: impl Iterator<Item = Value>) -> Value {
+    let Value::List(arguments) = &operation.value else {
         return results.last().unwrap_or_default();
     };
     match operation.function.as_ref() {
         functions::TRANSACTION => {
-            Value::list(asked.iter().zip(results).map(|(part, result)| match part {
+            Value::list(arguments.iter().zip(results).map(|(part, result)| match part {
                 Value::List(part) if part[0] == "r".into() => {
                     Value::list([part[0].clone(), part[1].clone(), result])
                 }
@@ -187,7 +187,7 @@ pub fn answer(operation: &Operation, results: impl Iterator<Item = Value>) -> Va
             }))
         }
         functions::BALANCES => {
-            let pairs = asked.iter().cloned().zip(results);
+            let pairs = arguments.iter().cloned().zip(results);
             Value::list(pairs.map(|(account, balance)| Value::list([account, balance])))
         }
         functions::TRANSFER => Value::Nil,

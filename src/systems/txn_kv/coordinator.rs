@@ -1,4 +1,4 @@
-//! The coordinator of a transaction: asks the groups, decides, and answers the client.
+//! The coordinator of a transaction: it drives the phases, and replies to the client.
 
 use std::time::Duration;
 
@@ -7,77 +7,83 @@ use crate::node::Reply;
 use crate::node::disk::DiskResult;
 use crate::node::note::Note;
 use crate::patterns::hybrid_clock::HybridTime;
-use crate::txn_kv::command::{TransactionId, answer};
-use crate::txn_kv::store::{CommandResult, Commitment};
+use crate::txn_kv::command::{TransactionId, reply_value};
+use crate::txn_kv::store::{ApplyRule, CommandResult};
 use crate::txn_kv::transaction::{Phase, Transaction};
 use crate::txn_kv::{Ctx, Timer, TxnKv, TxnMessage};
 
 impl TxnKv {
-    /// Asks the groups whose answers are missing. A group without a leader is asked later.
-    pub(super) fn ask(&mut self, id: TransactionId, ctx: &mut Ctx<'_>) {
+    /// Sends the request of the current phase to the groups that have not responded. A group without a leader gets it at the next
+    /// retry.
+    pub(super) fn send_requests(&mut self, id: TransactionId, ctx: &mut Ctx<'_>) {
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
-        transaction.ask_again = ctx.now() + self.settings.deadline / 5;
+        transaction.retry_at = ctx.now() + self.settings.retry_interval();
         for &group in transaction.coordinator.missing() {
             if let Some(leader) = self.groups[group.0 as usize].leader() {
-                ctx.send(leader, TxnMessage::Ask(id, group, transaction.question(id, group)));
+                ctx.send(leader, TxnMessage::Ask(id, group, transaction.command_for(id, group)));
             }
         }
     }
 
-    pub(super) fn on_answer(
+    pub(super) fn on_response(
         &mut self,
         id: TransactionId,
-        (group, answer): (GroupId, CommandResult),
+        group: GroupId,
+        answer: CommandResult,
         ctx: &mut Ctx<'_>,
     ) -> DiskResult {
         let Some(transaction) = self.transactions.get_mut(&id) else { return Ok(()) };
         match (transaction.phase.clone(), answer) {
             (Phase::Read, CommandResult::Values(results)) => {
-                let is_last = transaction.answered(group, results);
+                let is_last = transaction.record_response(group, results);
                 if is_last {
-                    self.succeed(id, id.began, ctx);
+                    self.reply_ok(id, id.began, ctx);
                     self.transactions.remove(&id);
                 }
             }
             (Phase::Read, CommandResult::InDoubt) => {
                 ctx.mark("txn.read-waited");
-                transaction.ask_again = ctx.now();
+                transaction.retry_at = ctx.now();
             }
             (Phase::Prepare, CommandResult::Yes(at, results)) => {
                 let Some(clock) = &mut self.clock else { return Ok(()) };
-                if !clock.observe(at, ctx.machine()) || !transaction.answered(group, results) {
+                if !clock.observe(at, ctx.machine()) || !transaction.record_response(group, results)
+                {
                     return Ok(());
                 }
                 let at = clock.now(ctx.machine())?;
-                if self.parts.commitment == Commitment::AtOnce {
-                    self.succeed(id, at, ctx);
+                if self.parts.apply_rule == ApplyRule::AtOnce {
+                    self.reply_ok(id, at, ctx);
                     self.transactions.remove(&id);
                     return Ok(());
                 }
                 transaction.enter(Phase::Decide(Some(at)));
-                self.ask(id, ctx);
+                self.send_requests(id, ctx);
             }
             (Phase::Read | Phase::Prepare | Phase::Place { .. }, CommandResult::No(reply)) => {
                 self.abort(id, reply, ctx);
             }
             (Phase::Decide(_), CommandResult::Decided(Some(at))) => {
-                transaction.enter(Phase::Hidden);
-                self.hidden.add((self.parts.hidden_until)(at), (id, at));
+                transaction.enter(Phase::CommitWait);
+                self.commit_waits.add((self.parts.commit_wait_until)(at), (id, at));
                 self.end_commit_waits(ctx);
             }
             (Phase::Decide(_), CommandResult::Decided(None)) => {
-                // Another node has aborted it, or has committed and finished it, and the decision is forgotten.
+                // Either another node has aborted the transaction, or it has committed and finished it, and the decision is
+                // forgotten.
                 self.abort(id, Reply::Unknown("others have ended the transaction"), ctx);
             }
-            (Phase::Finish(_), CommandResult::Done) if transaction.answered(group, Vec::new()) => {
-                if transaction.finish_last(group) {
-                    self.ask(id, ctx);
+            (Phase::Finish(_), CommandResult::Done)
+                if transaction.record_response(group, Vec::new()) =>
+            {
+                if transaction.wait_for_decider(group) {
+                    self.send_requests(id, ctx);
                 } else {
                     self.transactions.remove(&id);
                 }
             }
             (Phase::Place { .. }, CommandResult::Done) => {
-                self.succeed(id, id.began, ctx);
+                self.reply_ok(id, id.began, ctx);
                 self.transactions.remove(&id);
             }
             _ => {} // a late answer to a request of an earlier phase
@@ -88,10 +94,11 @@ impl TxnKv {
     /// Makes transactions visible once their time has passed on every clock, and answers their clients.
     pub(super) fn end_commit_waits(&mut self, ctx: &mut Ctx<'_>) {
         let earliest = ctx.wall_clock().earliest;
-        while let Some((id, at)) = self.hidden.pop_passed(earliest) {
+        while let Some((id, at)) = self.commit_waits.pop_passed(earliest) {
             ctx.mark("txn.committed");
-            let steps = self.transactions.get(&id).map(|it| it.steps.values().flatten());
-            if let Some(step) = steps.filter(|_| at.time() > earliest).and_then(|mut it| it.next())
+            if at.time() > earliest
+                && let Some(transaction) = self.transactions.get(&id)
+                && let Some(step) = transaction.steps.values().flatten().next()
             {
                 let (key, earliest) = (&step.key.1, HybridTime::at(earliest));
                 ctx.note(|| {
@@ -101,13 +108,13 @@ impl TxnKv {
                     Note::from(text).contradicted_by(contradicted_by).about(key.clone())
                 });
             }
-            self.succeed(id, at, ctx);
+            self.reply_ok(id, at, ctx);
             self.next_phase(id, Phase::Finish(Some(at)), ctx);
         }
-        if let Some(remaining) = self.hidden.remaining(earliest) {
+        if let Some(remaining) = self.commit_waits.remaining(earliest) {
             ctx.mark("txn.hidden");
             // The earliest possible time advances more slowly than the clock, because the clock's error grows.
-            ctx.set_timer(Timer::Passed, remaining.max(Duration::from_micros(100)));
+            ctx.set_timer(Timer::CommitWait, remaining.max(Duration::from_micros(100)));
         }
     }
 
@@ -115,16 +122,16 @@ impl TxnKv {
         if let Some(transaction) = self.transactions.get_mut(&id) {
             transaction.deadline = ctx.now() + self.settings.deadline;
             transaction.enter(phase);
-            self.ask(id, ctx);
+            self.send_requests(id, ctx);
         }
     }
 
     /// Sends the results to the client.
-    fn succeed(&mut self, id: TransactionId, at: HybridTime, ctx: &mut Ctx<'_>) {
+    fn reply_ok(&mut self, id: TransactionId, at: HybridTime, ctx: &mut Ctx<'_>) {
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
         let results = std::mem::take(&mut transaction.results).into_values();
         if let Some(client) = transaction.client.take() {
-            let value = answer(&client.operation, results);
+            let value = reply_value(&client.operation, results);
             ctx.reply(client.token, Reply::Ok { value, version: at.0 });
         }
     }
@@ -143,47 +150,45 @@ impl TxnKv {
         self.next_phase(id, Phase::Finish(None), ctx);
     }
 
-    /// Ends a transaction whose deadline has passed.
-    fn give_up(&mut self, id: TransactionId, phase: &Phase, ctx: &mut Ctx<'_>) {
+    fn on_deadline(&mut self, id: TransactionId, phase: &Phase, ctx: &mut Ctx<'_>) {
         match phase {
             Phase::Read | Phase::Prepare => {
                 self.abort(id, Reply::Refused("a partition does not answer"), ctx);
             }
-            Phase::Hidden => {}
+            Phase::CommitWait => {}
             // The groups look up the decision themselves.
             Phase::Decide(_) | Phase::Finish(_) | Phase::Place { .. } => {
-                if let Some(client) = self.transactions.remove(&id).and_then(|it| it.client) {
+                if let Some(client) = self.transactions.remove(&id).and_then(|txn| txn.client) {
                     ctx.reply(client.token, Reply::Unknown("the decision is not known in time"));
                 }
             }
         }
     }
 
-    /// Repeats unanswered requests, and gives up transactions that take too long.
+    /// Retries unanswered requests, and ends the transactions whose deadline has passed.
     pub(super) fn check_deadlines(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now();
-        let all = self.transactions.iter();
-        let due = all.filter(|(_, it)| it.deadline.min(it.ask_again) <= now);
-        for (id, phase, deadline) in
-            due.map(|(id, it)| (*id, it.phase.clone(), it.deadline)).collect::<Vec<_>>()
-        {
+        let due = self.transactions.iter().filter(|(_, txn)| txn.deadline.min(txn.retry_at) <= now);
+        let due: Vec<_> = due.map(|(id, txn)| (*id, txn.phase.clone(), txn.deadline)).collect();
+        for (id, phase, deadline) in due {
             if deadline <= now {
-                self.give_up(id, &phase, ctx);
+                self.on_deadline(id, &phase, ctx);
             } else {
-                self.ask(id, ctx);
+                self.send_requests(id, ctx);
             }
         }
     }
 
-    /// Finishes the transactions of coordinators that have failed: asks for the decision, and aborts them if there is none.
-    pub(super) fn take_over(&mut self, ctx: &mut Ctx<'_>) {
-        let patience = 2 * self.settings.deadline;
-        let before = HybridTime::at(ctx.wall_clock().earliest).minus(patience);
+    /// Takes over the transactions of failed coordinators. It proposes to abort them, which returns the logged decision if there
+    /// is one.
+    pub(super) fn recover_abandoned(&mut self, ctx: &mut Ctx<'_>) {
+        let grace_period = 2 * self.settings.deadline;
+        let cutoff = HybridTime::at(ctx.wall_clock().earliest).minus(grace_period);
         let led = self.groups.iter().filter(|group| group.leader() == Some(ctx.id()));
-        let left =
-            led.filter_map(|group| group.state()).flat_map(|state| state.left_behind(before));
+        let abandoned =
+            led.filter_map(|group| group.state()).flat_map(|state| state.prepared_before(cutoff));
         let deadline = ctx.now() + self.settings.deadline;
-        let new: Vec<(TransactionId, Transaction)> = left
+        let new: Vec<(TransactionId, Transaction)> = abandoned
             .filter(|(id, _)| !self.transactions.contains_key(id))
             .map(|(id, participants)| {
                 let steps = participants.iter().map(|group| (*group, Vec::new())).collect();
@@ -193,7 +198,7 @@ impl TxnKv {
         for (id, transaction) in new {
             ctx.mark("txn.left-behind");
             self.transactions.insert(id, transaction);
-            self.ask(id, ctx);
+            self.send_requests(id, ctx);
         }
     }
 }

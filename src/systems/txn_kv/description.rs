@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use crate::components::engine::EngineOptions;
 use crate::components::raft::{self, RaftSettings};
 use crate::components::storage;
 use crate::history::functions;
 use crate::kernel::ids::NodeId;
 use crate::options;
 use crate::system::{
-    self, Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig, TimeBounds,
+    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig,
+    TimeBounds,
 };
-use crate::txn_kv::ablations::{self, ABLATIONS};
+use crate::txn_kv::ablations;
 use crate::txn_kv::ownership::Partitioning;
 use crate::txn_kv::{self, Settings, TxnKv};
 
@@ -45,7 +45,6 @@ pub static DESCRIPTION: Description = Description {
     ],
     functions: &[functions::TRANSFER, functions::BALANCES],
     options: &OPTIONS,
-    sessions: system::SessionSupport::None,
     promises: Some(&["state-machine-safety", "progress"]),
     invariants: &[
         "strict-serializable",
@@ -56,27 +55,28 @@ pub static DESCRIPTION: Description = Description {
         "leader-completeness",
     ],
     relies_on: &[Assumption::BoundedClockError],
-    survives: &[],
-    fault_points: &[],
-    // A node that was cut off begins an election within four election timeouts. Three more are for elections that nobody wins.
-    // Unfinished transactions keep their locks until a leader looks up the decision, which may take two attempts.
-    times: |config, pace| TimeBounds {
-        recovery: 7 * config.duration_range("election-timeout").1
+    // After the election, unfinished transactions keep their locks until a leader looks up the decision. That may take two
+    // attempts.
+    times: |config, latencies| TimeBounds {
+        recovery: options::election_time(config)
             + 4 * config.duration("transaction-deadline")
-            + 16 * pace.exchange(),
+            + 16 * latencies.exchange(),
         staleness: Duration::ZERO,
     },
     marks: &[storage::MARKS, raft::MARKS, txn_kv::MARKS],
-    ablations: ABLATIONS,
+    ablations: &Ablation::list(&ablations::TABLE),
+    ..Description::new("txn-kv")
 };
 
-const OPTIONS: [OptionSchema; 14] = {
-    let [a, b, c, d, e, f, g, h] = options::ENGINE;
-    let [i, j, k, l, m, n] = OWN;
-    [a, b, c, d, e, f, g, h, i, j, k, l, m, n]
-};
-
-const OWN: [OptionSchema; 6] = [
+const OPTIONS: [OptionSchema; 14] = [
+    options::ELECTION_TIMEOUT,
+    options::HEARTBEAT,
+    options::BATCH_MAX,
+    options::WINDOW,
+    options::SEGMENT_BYTES,
+    options::SNAPSHOT_EVERY,
+    options::LOG_KEPT,
+    options::FIRST_LEADER,
     OptionSchema {
         name: "groups",
         kind: OptionKind::Count(3),
@@ -124,15 +124,14 @@ pub fn node(_: NodeId, config: &SystemConfig) -> TxnKv {
 /// The settings of a node.
 #[must_use]
 pub fn settings(config: &SystemConfig) -> Settings {
-    let options: EngineOptions = options::engine(config);
     Settings {
         groups: config.number("groups") as u32,
         partitioning: match config.word("partitioning") {
             "ranges" => Partitioning::Ranges(config.number("range-keys") as usize),
             _ => Partitioning::Fixed(config.number("partitions") as usize),
         },
-        founding_groups: config.number("founding-groups") as u32,
-        engine: RaftSettings { options, ..RaftSettings::default() },
+        initial_groups: config.number("founding-groups") as u32,
+        engine: RaftSettings { options: options::engine(config), ..RaftSettings::default() },
         deadline: config.duration("transaction-deadline"),
     }
 }

@@ -1,6 +1,6 @@
 //! Moves and splits of partitions, which the leaders of the groups perform in the background.
 //!
-//! At each tick, a leader looks at its group and asks for the next step. It keeps no plan: every step is an idempotent command,
+//! At each tick, a leader inspects its group and requests the next step. It keeps no plan: every step is an idempotent command,
 //! and the states of the groups show which steps are done. So a new leader continues where the last one stopped.
 
 use crate::claim::ownership::{KeyRange, Ownership};
@@ -17,8 +17,7 @@ use crate::txn_kv::{Ctx, TxnGroup, TxnKv, TxnMessage};
 const GENERATIONS_MAX: u64 = 1_000_000;
 
 impl TxnKv {
-    /// The groups for a reconfiguration, which names nodes. Each node stands for the group with its number, modulo the number of
-    /// groups.
+    /// The groups that a reconfiguration names. It lists nodes, and node `n` stands for group `n` modulo the number of groups.
     pub(super) fn groups_of(&self, nodes: &Value) -> Option<Vec<GroupId>> {
         let Value::List(nodes) = nodes else { return None };
         let count = i64::from(self.settings.groups);
@@ -33,40 +32,39 @@ impl TxnKv {
         self.groups[group.0 as usize].state()
     }
 
-    /// Requests the next step for each group that this node leads: at once if the last step is done, otherwise again after a
-    /// while.
+    /// Requests the next step for each group that this node leads, or retries the last step if it has not taken effect.
     pub(super) fn move_ranges(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now();
         for group in (0..self.settings.groups).map(GroupId) {
             let Some(state) = self.state(group) else { continue };
-            let is_asked = self.moving.get(&group).is_some_and(|(before, at)| {
-                *before == state.ownership && now.since(*at) < self.settings.deadline / 5
+            let is_in_flight = self.last_move_requests.get(&group).is_some_and(|(before, at)| {
+                *before == state.ownership && now.since(*at) < self.settings.retry_interval()
             });
-            if is_asked || self.groups[group.0 as usize].leader() != Some(ctx.id()) {
+            if is_in_flight || self.groups[group.0 as usize].leader() != Some(ctx.id()) {
                 continue;
             }
             let Some((to, command)) = self.next_step(group, state) else { continue };
             if let Some(leader) = self.groups[to.0 as usize].leader() {
                 ctx.send(leader, TxnMessage::Ask(TransactionId::default(), to, command));
             }
-            self.moving.insert(group, (state.ownership.clone(), now));
+            self.last_move_requests.insert(group, (state.ownership.clone(), now));
         }
     }
 
     /// The next step, and the group that must execute it. One range moves at a time.
     fn next_step(&self, group: GroupId, state: &Store) -> Option<(GroupId, TxnCommand)> {
-        if let Some(&ReleasedRange { range, to }) = state.ready_to_leave() {
-            let has_come = self.state(to)?.ownership.has_come(&range);
-            return Some(if has_come {
+        if let Some(&ReleasedRange { range, to }) = state.range_to_hand_over() {
+            let has_adopted = self.state(to)?.ownership.has_adopted(&range);
+            return Some(if has_adopted {
                 (group, TxnCommand::Released { range })
             } else {
-                (to, state.hand_over(range))
+                (to, state.adopt_command(range))
             });
         }
         if !state.ownership.leaving.is_empty() {
             return None;
         }
-        if let Some((first, to)) = self.misplaced(group, state) {
+        if let Some((first, to)) = self.range_to_move(group, state) {
             return Some((group, TxnCommand::Release { first, to }));
         }
         let Partitioning::Ranges(keys_max) = self.settings.partitioning else { return None };
@@ -75,11 +73,11 @@ impl TxnKv {
     }
 
     /// A range that should move, and its target: the owner in the table or, without a table, the group with the fewest ranges.
-    fn misplaced(&self, group: GroupId, state: &Store) -> Option<(u64, GroupId)> {
+    fn range_to_move(&self, group: GroupId, state: &Store) -> Option<(u64, GroupId)> {
         let owned = &state.ownership.owned.ranges;
         if let Some(table) = &self.state(GroupId(0))?.ownership.table {
-            let placed = owned.keys().map(|&partition| (partition, table.owner(partition)));
-            return placed.into_iter().find(|(_, owner)| *owner != group);
+            let mut placed = owned.keys().map(|&partition| (partition, table.owner(partition)));
+            return placed.find(|(_, owner)| *owner != group);
         }
         let states = self.groups.iter().map(TxnGroup::state);
         let counts = (0..).map(GroupId).zip(states).filter_map(|(group, state)| {
@@ -91,29 +89,28 @@ impl TxnKv {
         Some((*last, target))
     }
 
-    /// Claims the keys that this node serves: those of the groups that it leads. The epoch in a claim consists of the range's
-    /// number and, in the lower digits, the leader's generation. So each new owner has a higher epoch, in the same group or in
-    /// another one.
+    /// Claims the ranges of the groups that this node leads. The claimed epoch has the range's epoch in the upper digits and the
+    /// leader's generation in the lower ones. So each new owner has a higher epoch, in the same group or in another one.
     pub(super) fn claim_owned(&mut self, ctx: &mut Ctx<'_>) {
         let mut served: SortedMap<u64, KeyInterval> = SortedMap::new();
         for group in self.groups.iter().filter(|group| group.leader() == Some(ctx.id())) {
             let ranges =
-                group.state().into_iter().flat_map(|it| it.ownership.owned.ranges.values());
+                group.state().into_iter().flat_map(|state| state.ownership.owned.ranges.values());
             for range in ranges {
                 let epoch = Generation(range.epoch.0 * GENERATIONS_MAX + group.generation().0);
                 served.insert(range.first, KeyInterval { epoch, ..*range });
             }
         }
-        if served == self.served {
+        if served == self.claimed_ranges {
             return;
         }
         let keys = |range: &KeyInterval| KeyRange { first: range.first, last: range.last };
-        for before in self.served.values() {
-            ctx.claim(Ownership::Disowns { range: keys(before) });
+        for old in self.claimed_ranges.values() {
+            ctx.claim(Ownership::Disowns { range: keys(old) });
         }
         for range in served.values() {
             ctx.claim(Ownership::Owns { range: keys(range), epoch: range.epoch });
         }
-        self.served = served;
+        self.claimed_ranges = served;
     }
 }

@@ -1,11 +1,11 @@
-//! The keys that a group has, and how they move to another one.
+//! The keys that a group owns, and how they move to another group.
 //!
 //! A key lies at a *point*: the number of its partition if partitions are fixed, or its position in the order of keys if they are
 //! ranges. A group owns ranges of points, and a move is a sequence of idempotent commands:
 //!
 //! ```text
-//! source:  Release: serves these keys no longer. Promises to transactions are still kept.
-//! target:  Adopt: has the data, and serves the keys under a new number.
+//! source:  Release: stops serving the keys. Prepared transactions still finish.
+//! target:  Adopt: stores the data, and serves the keys in a new epoch.
 //! source:  Released: deletes its copy.
 //! ```
 //!
@@ -43,34 +43,34 @@ pub fn point_in_order(key: &Value) -> u64 {
     }
 }
 
-/// A range that was given up, and the group that will have it.
+/// A range that its owner has released, and its target.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReleasedRange {
-    /// The range, with the number that it will have at the target.
+    /// The range, with the epoch that it will have at the target.
     pub range: KeyInterval,
     /// The target.
     pub to: GroupId,
 }
 impl_encodable!(struct ReleasedRange { range, to });
 
-/// The keys of one group.
+/// The ranges of one group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Ownership {
+pub struct GroupRanges {
     /// The ranges that it serves.
     pub owned: KeyRanges,
-    /// The ranges that it has given up, until their targets have them.
+    /// The ranges that it has released, until their targets have adopted them.
     pub leaving: SortedMap<u64, ReleasedRange>,
-    /// The numbers of the ranges that have arrived, by their first points. They identify a late copy of an `Adopt` command.
-    came: SortedMap<u64, Generation>,
+    /// The epochs of the adopted ranges, by first point. They detect a late duplicate of an `Adopt` command.
+    adopted: SortedMap<u64, Generation>,
     /// The group that should own each fixed partition. Only the table of the first group is used.
     pub table: Option<FixedPartitions<GroupId>>,
 }
-impl_encodable!(struct Ownership { owned, leaving, came, table });
+impl_encodable!(struct GroupRanges { owned, leaving, adopted, table });
 
-impl Ownership {
-    /// The keys of a group in a new cluster.
+impl GroupRanges {
+    /// The ranges of a group in a new cluster.
     #[must_use]
-    pub fn founded(group: GroupId, partitioning: Partitioning, groups: &[GroupId]) -> Self {
+    pub fn initial(group: GroupId, partitioning: Partitioning, groups: &[GroupId]) -> Self {
         let (mut owned, epoch) = (KeyRanges::default(), Generation(1));
         let table = match partitioning {
             Partitioning::Fixed(count) => Some(FixedPartitions::new(count, groups)),
@@ -82,17 +82,17 @@ impl Ownership {
         } else if groups.first() == Some(&group) {
             owned.insert(KeyInterval { first: 0, last: u64::MAX, epoch });
         }
-        Self { owned, leaving: SortedMap::new(), came: SortedMap::new(), table }
+        Self { owned, leaving: SortedMap::new(), adopted: SortedMap::new(), table }
     }
 
     /// Whether the group serves a point, or keeps the data until the next owner has it.
     #[must_use]
-    pub fn has(&self, point: u64) -> bool {
+    pub fn stores(&self, point: u64) -> bool {
         let mut leaving = self.leaving.values();
-        self.owned.find(point).is_some() || leaving.any(|it| it.range.contains(point))
+        self.owned.find(point).is_some() || leaving.any(|released| released.range.contains(point))
     }
 
-    /// Gives up a range.
+    /// Stops serving the range that starts at `first`.
     pub fn release(&mut self, first: u64, to: GroupId) {
         if let Some(range) = self.owned.remove(first) {
             let range = KeyInterval { epoch: range.epoch.next(), ..range };
@@ -100,17 +100,17 @@ impl Ownership {
         }
     }
 
-    /// Whether this range, or a newer one at its first point, has arrived.
+    /// Whether the group has adopted this range, or a newer one with the same first point.
     #[must_use]
-    pub fn has_come(&self, range: &KeyInterval) -> bool {
-        self.came.get(&range.first).is_some_and(|&came| came >= range.epoch)
+    pub fn has_adopted(&self, range: &KeyInterval) -> bool {
+        self.adopted.get(&range.first).is_some_and(|&adopted| adopted >= range.epoch)
     }
 
-    /// Takes over a range. Returns `false` if it has arrived before.
+    /// Takes over a range. Returns `false` for a duplicate.
     pub fn adopt(&mut self, range: KeyInterval) -> bool {
-        let is_new = !self.has_come(&range);
+        let is_new = !self.has_adopted(&range);
         if is_new {
-            self.came.insert(range.first, range.epoch);
+            self.adopted.insert(range.first, range.epoch);
             // If any part of a range comes back, its move to another group is over.
             self.leaving.retain(|_, leaving| !leaving.range.overlaps(&range));
             self.owned.insert(range);
@@ -119,7 +119,7 @@ impl Ownership {
     }
 
     /// Forgets a range that its target has taken over.
-    pub fn released(&mut self, range: &KeyInterval) {
+    pub fn finish_release(&mut self, range: &KeyInterval) {
         self.leaving.retain(|_, leaving| leaving.range != *range);
     }
 
@@ -143,8 +143,8 @@ mod tests {
 
     #[test]
     fn a_range_moves_there_and_back_and_late_copies_of_the_commands_do_nothing() {
-        let founded = |group| Ownership::founded(group, Partitioning::Fixed(4), &[ONE, TWO]);
-        let (mut one, mut two) = (founded(ONE), founded(TWO));
+        let initial = |group| GroupRanges::initial(group, Partitioning::Fixed(4), &[ONE, TWO]);
+        let (mut one, mut two) = (initial(ONE), initial(TWO));
         one.release(2, TWO);
         assert_eq!((one.owned.find(2), one.owned.find(0).is_some()), (None, true));
         let first = one.leaving[&2].range;
@@ -152,30 +152,30 @@ mod tests {
         two.release(2, ONE);
         let second = two.leaving[&2].range;
         assert!(one.adopt(second), "it is back before the first move was finished");
-        one.released(&first);
-        assert!(one.has(2), "its data is needed");
-        assert!(!two.adopt(first) && two.has(2));
-        two.released(&second);
-        assert!(!two.has(2) && one.owned.find(2) == Some(second));
+        one.finish_release(&first);
+        assert!(one.stores(2), "its data is needed");
+        assert!(!two.adopt(first) && two.stores(2));
+        two.finish_release(&second);
+        assert!(!two.stores(2) && one.owned.find(2) == Some(second));
     }
 
     #[test]
     fn half_a_range_comes_back_and_a_late_copy_of_a_command_does_not_delete_it() {
-        let founded = |group| Ownership::founded(group, Partitioning::Ranges(3), &[ONE, TWO]);
-        let (mut one, mut two) = (founded(ONE), founded(TWO));
+        let initial = |group| GroupRanges::initial(group, Partitioning::Ranges(3), &[ONE, TWO]);
+        let (mut one, mut two) = (initial(ONE), initial(TWO));
         one.release(0, TWO);
         let whole = one.leaving[&0].range;
         assert!(two.adopt(whole) && two.owned.split(50));
         two.release(50, ONE);
         assert!(one.adopt(two.leaving[&50].range));
         assert!(one.leaving.is_empty(), "the other group has had all of it");
-        one.released(&whole);
-        assert!(one.has(50) && !one.has(49));
+        one.finish_release(&whole);
+        assert!(one.stores(50) && !one.stores(49));
     }
 
     #[test]
     fn a_range_is_split_in_the_middle_of_its_keys() {
-        let ranges = Ownership::founded(ONE, Partitioning::Ranges(3), &[ONE, TWO]);
+        let ranges = GroupRanges::initial(ONE, Partitioning::Ranges(3), &[ONE, TWO]);
         let points = |keys: &[u64]| keys.iter().copied().collect::<SortedSet<u64>>();
         assert_eq!(ranges.split_point(&points(&[5, 6, 7]), 3), None);
         assert_eq!(ranges.split_point(&points(&[5, 6, 7, 90]), 3), Some(7));

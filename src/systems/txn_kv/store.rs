@@ -1,12 +1,13 @@
 //! The state of one group: its values with their versions, and the transactions that have prepared here.
 //!
-//! Only the group's log changes it, so all replicas are equal, and a new leader knows all promises and locks. Reads go through
-//! the log too: then every later leader knows the time of the latest read, and commits nothing before it.
+//! Only the group's log changes this state, so all replicas are equal, and a new leader knows all prepared transactions and their
+//! locks. Reads go through the log too. So every later leader knows the timestamp of the latest read, and commits nothing before
+//! it.
 
 use std::time::Duration;
 
 use crate::claim::agreement::{Agreement, CommitVote, Decision};
-use crate::claim::ownership::Ownership as OwnershipClaim;
+use crate::claim::ownership::Ownership;
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::group::GroupState;
@@ -22,21 +23,22 @@ use crate::patterns::key_range_partitions::KeyInterval;
 use crate::patterns::two_phase_commit::Participant;
 use crate::patterns::versioned_value::VersionedStore;
 use crate::txn_kv::Parts;
-use crate::txn_kv::command::{PointedKey, Results, TransactionId, TransactionStep, TxnCommand};
-use crate::txn_kv::ownership::{Ownership, ReleasedRange};
+use crate::txn_kv::command::{Results, RoutedKey, TransactionId, TransactionStep, TxnCommand};
+use crate::txn_kv::ownership::{GroupRanges, ReleasedRange};
 
 /// How long old versions and the ids of finished transactions are kept.
 const RETENTION: Duration = Duration::from_secs(5);
 const LOCKED: CommandResult =
     CommandResult::No(Reply::Refused("another transaction has locked a key"));
 const MOVED: CommandResult = CommandResult::No(Reply::Refused("the partition has moved"));
-const OLD: CommandResult = CommandResult::No(Reply::Refused("the time is too long ago"));
-const OVER: CommandResult = CommandResult::No(Reply::Refused("the transaction is over"));
+const TOO_OLD: CommandResult = CommandResult::No(Reply::Refused("the time is too long ago"));
+const ALREADY_FINISHED: CommandResult =
+    CommandResult::No(Reply::Refused("the transaction is over"));
 
 /// When a group applies its part of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Commitment {
-    /// Once it is decided, because all groups can commit.
+pub enum ApplyRule {
+    /// After all groups have voted yes and the decision is logged.
     WhenDecided,
     /// At once, before there is a decision.
     AtOnce,
@@ -49,30 +51,29 @@ pub enum CommandResult {
     Values(Results),
     /// An undecided transaction may change the snapshot that the reader must see.
     InDoubt,
-    /// Yes: the group can commit, at this time or later.
+    /// A vote to commit, at this time or later.
     Yes(HybridTime, Results),
-    /// No. The client gets this reply.
+    /// A vote to abort, or a refused request. The client gets this reply.
     No(Reply),
-    /// The decision, with its time if it is to commit.
+    /// The decision: the commit timestamp, or `None` for an abort.
     Decided(Option<HybridTime>),
-    /// It is done.
+    /// The command has no result.
     Done,
 }
 
-/// A group's promise to apply its part of a transaction.
+/// A group's part of a prepared transaction: its locks and write intents.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Promise {
-    /// The earliest time at which it may be committed.
-    at: HybridTime,
-    locked: SortedSet<PointedKey>,
-    writes: SortedMap<PointedKey, Value>,
+struct Prepared {
+    earliest_commit: HybridTime,
+    locked: SortedSet<RoutedKey>,
+    writes: SortedMap<RoutedKey, Value>,
     results: Results,
     participants: Vec<GroupId>,
 }
-impl_encodable!(struct Promise { at, locked, writes, results, participants });
+impl_encodable!(struct Prepared { earliest_commit, locked, writes, results, participants });
 
-impl_encodable!(struct VersionedStore<PointedKey, HybridTime, Value> { versions });
-impl_encodable!(struct Participant<TransactionId, Promise, HybridTime> { prepared, decided, ended, oldest });
+impl_encodable!(struct VersionedStore<RoutedKey, HybridTime, Value> { versions });
+impl_encodable!(struct Participant<TransactionId, Prepared, HybridTime> { prepared, decided, ended, oldest });
 
 /// The state of one group.
 #[derive(Clone)]
@@ -80,33 +81,34 @@ pub struct Store {
     parts: Parts,
     /// Its last timestamp is at least that of every read and write.
     clock: HybridClock,
-    values: VersionedStore<PointedKey, HybridTime, Value>,
-    transactions: Participant<TransactionId, Promise, HybridTime>,
-    /// The keys of the group.
-    pub ownership: Ownership,
+    values: VersionedStore<RoutedKey, HybridTime, Value>,
+    transactions: Participant<TransactionId, Prepared, HybridTime>,
+    /// The ranges of the group.
+    pub ownership: GroupRanges,
 }
 
 impl Store {
-    /// An empty store for these keys.
+    /// An empty store for these ranges.
     #[must_use]
-    pub fn new(parts: Parts, ownership: Ownership) -> Self {
+    pub fn new(parts: Parts, ownership: GroupRanges) -> Self {
         let (values, transactions) = (VersionedStore::default(), Participant::default());
         Self { parts, clock: HybridClock::without_reservations(), values, transactions, ownership }
     }
 
-    /// A range that was given up, and is no longer locked.
+    /// A released range in which no key is locked any more.
     #[must_use]
-    pub fn ready_to_leave(&self) -> Option<&ReleasedRange> {
-        let promises = || self.transactions.prepared.values();
+    pub fn range_to_hand_over(&self) -> Option<&ReleasedRange> {
+        let all_prepared = || self.transactions.prepared.values();
         let is_locked = |range: &KeyInterval| {
-            promises().any(|it| it.locked.iter().any(|&(point, _)| range.contains(point)))
+            all_prepared()
+                .any(|prepared| prepared.locked.iter().any(|&(point, _)| range.contains(point)))
         };
         self.ownership.leaving.values().find(|leaving| !is_locked(&leaving.range))
     }
 
     /// The command that gives a range to another group.
     #[must_use]
-    pub fn hand_over(&self, range: KeyInterval) -> TxnCommand {
+    pub fn adopt_command(&self, range: KeyInterval) -> TxnCommand {
         let rows = self.values.versions.iter();
         let rows = rows.filter(|(((point, _), _), _)| range.contains(*point));
         let rows = rows.map(|(version, value)| (version.clone(), value.clone())).collect();
@@ -123,32 +125,32 @@ impl Store {
         let find = |step: &TransactionStep| self.ownership.owned.find(step.key.0);
         let serves = steps.iter().all(|step| (self.parts.serves)(find(step), step.epoch));
         if let Some(step) = steps.iter().find(|step| serves && find(step).is_none()) {
-            let (own, key) = (machine.group(), &step.key.1);
+            let (group, key) = (machine.group(), &step.key.1);
             note(machine, key, || {
-                let text = format!("serves key {key} in {own}");
+                let text = format!("serves key {key} in {group}");
                 Note::from(text)
-                    .contradicted_by(format!("{own} has given this key to another group"))
+                    .contradicted_by(format!("{group} has given this key to another group"))
             });
         }
         serves
     }
 
-    /// The partition that contains a key, if it is not `point`.
+    /// The partition that stores a key, if it is not `point`.
     #[must_use]
-    pub fn other_partition(&self, (point, key): &PointedKey) -> Option<u64> {
+    pub fn other_partition(&self, (point, key): &RoutedKey) -> Option<u64> {
         let mut keys = self.values.versions.keys().map(|(pointed, _)| pointed);
         keys.find(|(other, same)| same == key && other != point).map(|(other, _)| *other)
     }
 
     /// The transactions that began before this time and are prepared but not finished here, with their participants.
-    pub fn left_behind(
+    pub fn prepared_before(
         &self,
         before: HybridTime,
     ) -> impl Iterator<Item = (TransactionId, &[GroupId])> {
         let prepared = self.transactions.prepared.iter();
         prepared
             .filter(move |(id, _)| id.began < before)
-            .map(|(id, promise)| (*id, &promise.participants[..]))
+            .map(|(id, prepared)| (*id, &prepared.participants[..]))
     }
 
     fn read(
@@ -158,48 +160,53 @@ impl Store {
         machine: &mut Machine<'_>,
     ) -> CommandResult {
         if at < self.clock.last().minus(RETENTION) {
-            return OLD;
+            return TOO_OLD;
         }
         if !self.serves(steps, machine) {
             return MOVED;
         }
         self.clock.observe(at);
-        let mut promises = self.transactions.prepared.values().filter(|promise| promise.at <= at);
-        if promises.any(|it| steps.iter().any(|step| it.writes.contains_key(&step.key))) {
+        let mut all_prepared =
+            self.transactions.prepared.values().filter(|prepared| prepared.earliest_commit <= at);
+        if all_prepared
+            .any(|prepared| steps.iter().any(|step| prepared.writes.contains_key(&step.key)))
+        {
             return CommandResult::InDoubt;
         }
-        let seen_at = (self.parts.read_at)(at);
-        let value = |key: &PointedKey, at| self.values.get(key, at).cloned().unwrap_or_default();
+        let snapshot = (self.parts.read_at)(at);
+        let value = |key: &RoutedKey, at| self.values.get(key, at).cloned().unwrap_or_default();
         let is_newer = |step: &&TransactionStep| {
-            seen_at != at && value(&step.key, seen_at) != value(&step.key, at)
+            snapshot != at && value(&step.key, snapshot) != value(&step.key, at)
         };
         if let Some(step) = steps.iter().find(is_newer) {
-            let (key, value) = (&step.key.1, value(&step.key, seen_at));
+            let (key, value) = (&step.key.1, value(&step.key, snapshot));
             note(machine, key, || {
                 let contradicted_by = format!("this value is newer than the read's timestamp {at}");
                 Note::from(format!("reads {value} from key {key}")).contradicted_by(contradicted_by)
             });
         }
         CommandResult::Values(
-            steps.iter().map(|step| (step.index, value(&step.key, seen_at))).collect(),
+            steps.iter().map(|step| (step.index, value(&step.key, snapshot))).collect(),
         )
     }
 
     /// Locks the keys of a transaction, and computes its writes.
-    fn promise(
+    fn lock_and_execute(
         &self,
-        (steps, participants): (&[TransactionStep], &[GroupId]),
+        steps: &[TransactionStep],
+        participants: &[GroupId],
         machine: &mut Machine<'_>,
-    ) -> Result<Promise, CommandResult> {
+    ) -> Result<Prepared, CommandResult> {
         if !self.serves(steps, machine) {
             return Err(MOVED);
         }
-        let is_locked = |key| self.transactions.prepared.values().any(|it| it.locked.contains(key));
+        let is_locked =
+            |key| self.transactions.prepared.values().any(|prepared| prepared.locked.contains(key));
         if steps.iter().any(|step| is_locked(&step.key)) {
             return Err(LOCKED);
         }
-        let mut promise = Promise {
-            at: HybridTime::default(),
+        let mut prepared = Prepared {
+            earliest_commit: HybridTime::default(),
             locked: steps.iter().map(|step| step.key.clone()).collect(),
             writes: SortedMap::new(),
             results: Results::new(),
@@ -207,51 +214,52 @@ impl Store {
         };
         for TransactionStep { index, key, change, .. } in steps {
             let newest = || self.values.get(key, HybridTime::MAX).cloned().unwrap_or_default();
-            let present = promise.writes.get(key).cloned().unwrap_or_else(newest);
+            let current = prepared.writes.get(key).cloned().unwrap_or_else(newest);
             let result = match change {
-                None => present,
+                None => current,
                 Some(change) => {
                     let (new, result) = change
-                        .apply(&present)
-                        .map_err(|why| CommandResult::No(Reply::Fail(why)))?;
-                    promise.writes.insert(key.clone(), new);
+                        .apply(&current)
+                        .map_err(|reason| CommandResult::No(Reply::Fail(reason)))?;
+                    prepared.writes.insert(key.clone(), new);
                     result
                 }
             };
-            promise.results.push((*index, result));
+            prepared.results.push((*index, result));
         }
-        Ok(promise)
+        Ok(prepared)
     }
 
     fn prepare(
         &mut self,
         id: TransactionId,
-        (steps, participants): (&[TransactionStep], &[GroupId]),
+        steps: &[TransactionStep],
+        participants: &[GroupId],
         machine: &mut Machine<'_>,
     ) -> CommandResult {
-        if let Some(promise) = self.transactions.prepared.get(&id) {
-            return CommandResult::Yes(promise.at, promise.results.clone()); // asked again
+        if let Some(prepared) = self.transactions.prepared.get(&id) {
+            return CommandResult::Yes(prepared.earliest_commit, prepared.results.clone()); // a retry
         }
         if self.transactions.has_ended(&id) {
-            return OVER;
+            return ALREADY_FINISHED;
         }
-        let promise = self.promise((steps, participants), machine);
-        let vote = if promise.is_ok() { CommitVote::Yes } else { CommitVote::No };
+        let prepared = self.lock_and_execute(steps, participants, machine);
+        let vote = if prepared.is_ok() { CommitVote::Yes } else { CommitVote::No };
         let (transaction, participant) = (id.number, u64::from(machine.group().0));
         machine.claim(Agreement::Voted { transaction, participant, vote });
-        let mut promise = match promise {
-            Ok(promise) => promise,
-            Err(no) => {
+        let mut prepared = match prepared {
+            Ok(prepared) => prepared,
+            Err(refusal) => {
                 self.transactions.refuse(id);
-                return no;
+                return refusal;
             }
         };
         self.clock.observe(id.began);
-        promise.at = self.clock.now(id.began.time());
-        let yes = CommandResult::Yes(promise.at, promise.results.clone());
-        let at = promise.at;
-        self.transactions.prepare(id, promise);
-        if self.parts.commitment == Commitment::AtOnce {
+        prepared.earliest_commit = self.clock.now(id.began.time());
+        let yes = CommandResult::Yes(prepared.earliest_commit, prepared.results.clone());
+        let at = prepared.earliest_commit;
+        self.transactions.prepare(id, prepared);
+        if self.parts.apply_rule == ApplyRule::AtOnce {
             self.finish(id, Some(at), machine);
         }
         yes
@@ -260,11 +268,12 @@ impl Store {
     fn decide(
         &mut self,
         id: TransactionId,
-        (commit, request): (Option<HybridTime>, Option<RequestId>),
+        commit: Option<HybridTime>,
+        request: Option<RequestId>,
         machine: &mut Machine<'_>,
     ) -> (CommandResult, Option<RequestId>) {
-        let is_open = self.transactions.prepared.contains_key(&id);
-        let is_new = is_open && !self.transactions.decided.contains_key(&id);
+        let is_prepared = self.transactions.prepared.contains_key(&id);
+        let is_new = is_prepared && !self.transactions.decided.contains_key(&id);
         let decision = self.transactions.decide(id, commit);
         if is_new {
             claim_decided(id, decision, machine);
@@ -277,28 +286,28 @@ impl Store {
         self.transactions
             .forget_before(TransactionId { began: self.clock.last().minus(RETENTION), number: 0 });
         self.transactions.forget(id);
-        let Some(promise) = self.transactions.finish(id) else { return };
+        let Some(prepared) = self.transactions.finish(id) else { return };
         claim_decided(id, commit, machine);
         let Some(at) = commit else { return };
-        if let Some(((_, key), _)) = promise.writes.iter().find(|_| at < promise.at) {
+        if let Some(((_, key), _)) = prepared.writes.iter().find(|_| at < prepared.earliest_commit)
+        {
             note(machine, key, || {
                 let text = format!("gives the change of key {key} the timestamp {at}");
-                let fact = format!("reads may have been answered as of {}", promise.at);
+                let fact =
+                    format!("reads may have been answered as of {}", prepared.earliest_commit);
                 Note::from(text).contradicted_by(fact)
             });
         }
         self.clock.observe(at);
         let horizon = self.clock.last().minus(RETENTION);
-        for (key, value) in promise.writes {
+        for (key, value) in prepared.writes {
             self.values.put(key.clone(), at, (value != Value::Nil).then_some(value));
             self.values.compact(&key, horizon);
         }
     }
-}
 
-impl Store {
-    /// Assigns the partitions to these groups. If the table has changed since the coordinator saw it, this is a repeated request,
-    /// or another administrator was first.
+    /// Assigns the partitions to these groups. If the table is newer than `after`, the request is a duplicate, or it has lost a
+    /// race with another one.
     fn place(
         &mut self,
         groups: &[GroupId],
@@ -329,7 +338,7 @@ impl Store {
                     self.values.versions.extend(rows.iter().cloned());
                 }
             }
-            TxnCommand::Released { range } => self.ownership.released(range),
+            TxnCommand::Released { range } => self.ownership.finish_release(range),
             TxnCommand::Split { at } => {
                 if self.ownership.owned.split(*at) {
                     machine.mark("txn.range-split");
@@ -337,14 +346,14 @@ impl Store {
             }
             _ => unreachable!("the other commands are about transactions"),
         }
-        self.values.versions.retain(|((point, _), _), _| self.ownership.has(*point));
+        self.values.versions.retain(|((point, _), _), _| self.ownership.stores(*point));
     }
 }
 
 fn claim_placed(table: &FixedPartitions<GroupId>, machine: &mut Machine<'_>) {
     for (partition, owner) in (0..).zip(&table.owners) {
         let (on, epoch) = (NodeId(owner.0), table.epoch);
-        machine.claim(OwnershipClaim::Placed { partition, on, epoch });
+        machine.claim(Ownership::Placed { partition, on, epoch });
     }
 }
 
@@ -371,10 +380,10 @@ impl GroupState for Store {
         let answer = match command {
             TxnCommand::Read { at, steps } => self.read(*at, steps, machine),
             TxnCommand::Prepare { transaction, steps, participants } => {
-                self.prepare(*transaction, (steps, participants), machine)
+                self.prepare(*transaction, steps, participants, machine)
             }
             TxnCommand::Decide { transaction, commit, request } => {
-                return self.decide(*transaction, (*commit, *request), machine);
+                return self.decide(*transaction, *commit, *request, machine);
             }
             TxnCommand::Finish { transaction, commit } => {
                 self.finish(*transaction, *commit, machine);
@@ -416,7 +425,7 @@ mod tests {
     #[test]
     fn a_late_placement_does_not_replace_a_newer_one() {
         let groups = [GroupId(0), GroupId(1), GroupId(2)];
-        let ownership = Ownership::founded(groups[0], Partitioning::Fixed(6), &groups[..1]);
+        let ownership = GroupRanges::initial(groups[0], Partitioning::Fixed(6), &groups[..1]);
         let mut store = Store::new(Parts::default(), ownership);
         on_machine(&mut MemoryDisk::default(), |machine| {
             let place = |groups: &[GroupId], after| TxnCommand::Place {

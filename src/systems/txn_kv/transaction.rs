@@ -1,10 +1,10 @@
-//! A client's request on its way through the groups that have its keys.
+//! The state of a transaction at its coordinator.
 //!
 //! ```text
-//! reads only:  Read -----------------------------------------------------> answer
-//! otherwise:   Prepare --all say yes--> Decide --> Hidden --clocks--> Finish
-//!                 |                       |                   |
-//!                 +--a no, or no answer---+--> Finish         +-> answer
+//! reads only:  Read --> answer
+//! otherwise:   Prepare --all say yes--> Decide --commit--> CommitWait --> answer, Finish
+//!                 |                       |
+//!                 +--a no, or a timeout---+--abort--> answer, Finish
 //! ```
 //!
 //! An administrator's request to place partitions has only one phase, `Place`.
@@ -23,19 +23,19 @@ use crate::txn_kv::command::{Results, TransactionId, TransactionStep, TxnCommand
 pub enum Phase {
     /// The groups read the snapshot at the time when the transaction began.
     Read,
-    /// The groups promise that they can commit.
+    /// The groups lock the keys, and vote.
     Prepare,
     /// The first group logs the decision. The proposal is to commit at this time, or to abort.
     Decide(Option<HybridTime>),
-    /// It is committed, and hidden until its time has passed on every clock.
-    Hidden,
+    /// The transaction is committed, but hidden until its timestamp has passed on every clock.
+    CommitWait,
     /// The groups apply the decision. The group that logged it is last, because the others may need it until then.
     Finish(Option<HybridTime>),
-    /// The first group logs that these groups get the partitions.
+    /// The first group logs a new partition table.
     Place {
-        /// These groups.
+        /// The groups that get the partitions.
         groups: Vec<GroupId>,
-        /// The number of the table that the coordinator knows.
+        /// The epoch of the table that the coordinator saw.
         after: Generation,
     },
 }
@@ -53,8 +53,8 @@ pub struct Transaction {
     pub coordinator: Coordinator<GroupId>,
     /// The results so far.
     pub results: SortedMap<u64, Value>,
-    /// When the requests to the missing groups are repeated.
-    pub ask_again: LocalTime,
+    /// When the unanswered requests are retried.
+    pub retry_at: LocalTime,
     /// When this node gives up. The groups then find the decision without it.
     pub deadline: LocalTime,
 }
@@ -74,7 +74,7 @@ impl Transaction {
             phase: phase.clone(),
             coordinator: Coordinator::new([]),
             results: SortedMap::new(),
-            ask_again: LocalTime::ZERO,
+            retry_at: LocalTime::ZERO,
             deadline,
         };
         transaction.enter(phase);
@@ -87,7 +87,7 @@ impl Transaction {
         // The first group has the decision, so it finishes a commit after the others.
         let (first, count) = match phase {
             Phase::Decide(_) => (0, 1),
-            Phase::Hidden => (0, 0),
+            Phase::CommitWait => (0, 0),
             Phase::Finish(Some(_)) if all > 1 => (1, all),
             Phase::Read | Phase::Prepare | Phase::Finish(_) | Phase::Place { .. } => (0, all),
         };
@@ -95,24 +95,25 @@ impl Transaction {
         self.coordinator = Coordinator::new(self.steps.keys().copied().skip(first).take(count));
     }
 
-    /// All groups of this phase have finished, `finished` as the last one. Returns whether the group with the decision must still
-    /// finish.
-    pub fn finish_last(&mut self, finished: GroupId) -> bool {
+    /// Call this when all groups of a `Finish` phase have responded, `finished` last. Returns whether the group with the decision
+    /// must still finish.
+    pub fn wait_for_decider(&mut self, finished: GroupId) -> bool {
         let decider = self.steps.keys().next().copied();
-        let is_left = matches!(self.phase, Phase::Finish(Some(_))) && decider != Some(finished);
+        let is_decider_left =
+            matches!(self.phase, Phase::Finish(Some(_))) && decider != Some(finished);
         self.coordinator = Coordinator::new(decider);
-        is_left
+        is_decider_left
     }
 
-    /// Takes in the results of a group. Returns whether all groups have answered.
-    pub fn answered(&mut self, group: GroupId, results: Results) -> bool {
+    /// Records the results of a group. Returns whether all groups have responded.
+    pub fn record_response(&mut self, group: GroupId, results: Results) -> bool {
         self.results.extend(results);
         self.coordinator.on_response(&group)
     }
 
-    /// The request to a group in this phase. It may be sent twice.
+    /// The command for a group in this phase. It is idempotent.
     #[must_use]
-    pub fn question(&self, transaction: TransactionId, group: GroupId) -> TxnCommand {
+    pub fn command_for(&self, transaction: TransactionId, group: GroupId) -> TxnCommand {
         let steps = || self.steps.get(&group).cloned().unwrap_or_default();
         match &self.phase {
             Phase::Read => TxnCommand::Read { at: transaction.began, steps: steps() },
@@ -129,7 +130,7 @@ impl Transaction {
             Phase::Place { groups, after } => {
                 TxnCommand::Place { groups: groups.clone(), after: *after }
             }
-            Phase::Hidden => unreachable!("nobody is asked while a result is hidden"),
+            Phase::CommitWait => unreachable!("a commit wait sends no requests"),
         }
     }
 }
