@@ -102,7 +102,7 @@ impl Node for Register {
 
 #[test]
 fn a_system_that_says_nothing_is_judged_by_what_clients_see() {
-    let scenario = scenario(&elara::system::OWN);
+    let scenario = scenario(&elara::system::DEFAULT_DESCRIPTION);
     let correct = run(&OwnSystem::new(|_| Register::new(true)), &scenario);
     assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
     let broken = run(&OwnSystem::new(|_| Register::new(false)), &scenario);
@@ -133,7 +133,7 @@ impl Checker for Content {
 #[test]
 fn a_checker_of_ones_own_is_added_to_the_others() {
     let system = OwnSystem::new(|_| Register::new(false)).checker(|| Content);
-    let broken = run(&system, &scenario(&elara::system::OWN));
+    let broken = run(&system, &scenario(&elara::system::DEFAULT_DESCRIPTION));
     assert_eq!(objecting(&broken), ["linearizability"], "{broken}");
 }
 
@@ -179,7 +179,8 @@ impl Node for Decree {
 
 #[test]
 fn a_system_that_says_nothing_is_judged_by_what_it_claims() {
-    let calm = Scenario { workload: Workload::default(), ..scenario(&elara::system::OWN) };
+    let calm =
+        Scenario { workload: Workload::default(), ..scenario(&elara::system::DEFAULT_DESCRIPTION) };
     let decree = |chooses| OwnSystem::new(move |_| Decree { chooses, chosen: None });
     let correct = run(&decree(true), &calm);
     assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
@@ -210,7 +211,10 @@ impl Node for Slots {
 fn only_who_promises_the_invariants_of_one_design_is_held_to_them() {
     static STRICT: Description =
         Description { invariants: &["log-matching"], ..Description::new("strict") };
-    let slots = run(&OwnSystem::new(|_| Slots), &scenario_without_clients(&elara::system::OWN));
+    let slots = run(
+        &OwnSystem::new(|_| Slots),
+        &scenario_without_clients(&elara::system::DEFAULT_DESCRIPTION),
+    );
     assert_eq!(slots.verdict, RunVerdict::Ok, "{slots}");
     let strict = OwnSystem::described(&STRICT, |_, _| Slots);
     let strict = run(&strict, &scenario_without_clients(&STRICT));

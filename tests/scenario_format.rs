@@ -270,7 +270,7 @@ fn nemesis() -> BoxedStrategy<Nemesis> {
     ]
     .prop_filter("a fault every 0s is refused", |nemesis| match nemesis {
         Nemesis::Swarm(_) => true,
-        Nemesis::Generators(all) => all.iter().all(|one| !one.every.upper().is_zero()),
+        Nemesis::Generators(all) => all.iter().all(|one| !one.every.upper_bound().is_zero()),
     })
     .boxed()
 }

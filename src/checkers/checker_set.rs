@@ -153,7 +153,7 @@ impl Checkers {
     ) {
         let Self { run, active, by_class, .. } = self;
         let changes_state =
-            !active.is_empty() && class.meets(Interest::CLAIMS.and(Interest::FAULTS));
+            !active.is_empty() && class.intersects(Interest::CLAIMS.and(Interest::FAULTS));
         if changes_state {
             run.select_group(event);
         }

@@ -167,14 +167,14 @@ pub fn command(name: &'static str, systems: &[&'static Description]) -> Command 
 mod tests {
     use super::*;
     use crate::run::systems;
-    use crate::system::OWN;
+    use crate::system::DEFAULT_DESCRIPTION;
 
     #[test]
     fn your_own_program_only_shows_examples_that_it_can_run() {
         let help = |mut command: Command| command.render_long_help().to_string();
         let ours = help(command("elara", &descriptions(&systems::all())));
         assert!(ours.contains("  elara run west-coast-partition  "), "{ours}");
-        let own = help(command("counters", &[&OWN]));
+        let own = help(command("counters", &[&DEFAULT_DESCRIPTION]));
         assert!(own.contains("  counters run my.json --seed 7  "), "{own}");
         assert!(!own.contains("west-coast") && !own.contains("majority-quorum"), "{own}");
     }

@@ -78,7 +78,7 @@ pub struct Description {
 }
 
 /// The default description, for a custom system that has none.
-pub static OWN: Description = Description::new("own");
+pub static DEFAULT_DESCRIPTION: Description = Description::new("own");
 
 impl Description {
     /// A description with defaults for everything but the name. The system is expected to be linearizable and durable, to have
@@ -109,7 +109,7 @@ impl Description {
     }
 
     /// The coverage marks that a run can reach; none if the description lists none.
-    pub fn reachable(&self) -> impl Iterator<Item = &'static str> + use<> {
+    pub fn reachable_marks(&self) -> impl Iterator<Item = &'static str> + use<> {
         let always = if self.marks.is_empty() { None } else { Some(RECOVERY_INTERRUPTED) };
         self.marks.iter().copied().flatten().copied().chain(always)
     }

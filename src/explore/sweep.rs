@@ -135,7 +135,7 @@ pub fn sweep_with_observer(
 
 fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions) -> SweepReport {
     let description = system.description();
-    let marks = description.reachable().map(str::to_owned);
+    let marks = description.reachable_marks().map(str::to_owned);
     let declared = description.promises.into_iter().flatten().chain(description.invariants);
     let declared = declared.map(|checker| {
         let runs = CheckerRuns { is_declared: true, ..CheckerRuns::default() };

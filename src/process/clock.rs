@@ -139,7 +139,7 @@ impl Clock {
         let now = machine.now().as_nanos();
         self.now = self.now().max(now);
         let ahead = (self.now - now) as i64;
-        self.wall = EPOCH + machine.wall_clock().shown.as_nanos() + self.error + ahead;
+        self.wall = EPOCH + machine.wall_clock().time.as_nanos() + self.error + ahead;
     }
 
     /// The program has made a system call that does not read the clock.

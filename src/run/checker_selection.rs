@@ -186,9 +186,9 @@ pub(super) fn progress_within(scenario: &Scenario, config: &SystemConfig) -> Dur
 /// The system's recovery time and staleness on these machines.
 fn time_bounds(scenario: &Scenario, config: &SystemConfig) -> TimeBounds {
     let delays = scenario.network.regions.iter().filter_map(|region| region.change.delay);
-    let delays = delays.chain([scenario.network.link.delay]).map(|delay| delay.upper());
+    let delays = delays.chain([scenario.network.link.delay]).map(|delay| delay.upper_bound());
     let delay = delays.max().expect("there is at least the default link");
-    let write = scenario.disk.sync.upper() + scenario.disk.access.upper();
+    let write = scenario.disk.sync.upper_bound() + scenario.disk.access.upper_bound();
     (scenario.system.description.times)(
         config,
         LatencyBounds { nodes: scenario.cluster.size(), round_trip: 2 * delay, write },

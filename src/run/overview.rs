@@ -63,7 +63,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
     let nothing_to_check = outcome.vacuous.iter();
     let nothing_to_check = nothing_to_check
         .map(|(checker, reason)| ((*checker).to_owned(), overview.with_names(reason)));
-    let marks = scenario.system.description.reachable();
+    let marks = scenario.system.description.reachable_marks();
     let never_reached = marks.filter(|mark| !outcome.coverage.contains_key(mark));
     RunReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),

@@ -10,7 +10,7 @@ use crate::node::Node;
 use crate::node::host::{Host, Nodes};
 use crate::run::RunError;
 use crate::scenario::systems::SystemChoice;
-use crate::system::{Description, OWN, SystemConfig};
+use crate::system::{DEFAULT_DESCRIPTION, Description, SystemConfig};
 use crate::systems::{SYSTEMS, ShippedSystem};
 
 /// A system under test. One value serves many runs, on several threads.
@@ -72,7 +72,7 @@ impl<N: Node> OwnSystem<N> {
     /// A system without a description. `factory` builds a node each time it starts.
     #[must_use]
     pub fn new(factory: impl Fn(NodeId) -> N + Send + Sync + 'static) -> Self {
-        Self::described(&OWN, move |node, _| factory(node))
+        Self::described(&DEFAULT_DESCRIPTION, move |node, _| factory(node))
     }
 
     /// A system with this description. `factory` also gets the settings of the scenario.

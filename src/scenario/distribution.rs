@@ -160,7 +160,7 @@ mod tests {
             Distribution::LogNormal { median: TAIL_MAX, sigma: SIGMA_MAX },
         ];
         for distribution in extremes {
-            assert!(distribution.upper() >= TAIL_MAX, "{distribution:?}");
+            assert!(distribution.upper_bound() >= TAIL_MAX, "{distribution:?}");
             assert!(nanos(distribution.sample(u64::MAX)) < u64::MAX / 2, "{distribution:?}");
         }
     }

@@ -23,7 +23,7 @@ use crate::scenario::schema;
 use crate::scenario::suggest::{KnownName, one_of};
 use crate::scenario::unknown_key::unknown_key;
 use crate::scenario::workload::Functions;
-use crate::system::{Description, OWN};
+use crate::system::{DEFAULT_DESCRIPTION, Description};
 use crate::world::cluster::Cluster;
 
 /// The parts of the scenario that have been read so far. Later keys are validated against them.
@@ -46,7 +46,7 @@ impl<'a> Context<'a> {
     pub const fn new(systems: &'a [&'static Description]) -> Self {
         Self {
             systems,
-            system: Cell::new(&OWN),
+            system: Cell::new(&DEFAULT_DESCRIPTION),
             functions: Cell::new(Functions::Any),
             client_count: Cell::new(0),
             duration: Cell::new(Duration::ZERO),

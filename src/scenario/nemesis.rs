@@ -87,7 +87,7 @@ fn swarm_kinds() -> Vec<&'static str> {
 const EVERY: Codec<Distribution> = Codec {
     read: |json, context| {
         let every = (DISTRIBUTION.read)(json, context)?;
-        if every.upper() > Duration::ZERO {
+        if every.upper_bound() > Duration::ZERO {
             return Ok(every);
         }
         let problem = "a fault every 0s would stop the virtual time";

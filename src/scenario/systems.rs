@@ -19,7 +19,9 @@ use crate::scenario::values::{
     size_value, text,
 };
 use crate::scenario::workload::Functions;
-use crate::system::{Description, OWN, OptionKind, OptionSchema, OptionValue, SystemConfig};
+use crate::system::{
+    DEFAULT_DESCRIPTION, Description, OptionKind, OptionSchema, OptionValue, SystemConfig,
+};
 use crate::systems::descriptions;
 use crate::world::cluster::Cluster;
 
@@ -42,7 +44,7 @@ impl SystemChoice {
     /// A system that is built in code and has no description.
     #[must_use]
     pub const fn own() -> Self {
-        Self::of(&OWN)
+        Self::of(&DEFAULT_DESCRIPTION)
     }
 
     /// The system of this name that comes with elara, with default options.
@@ -88,7 +90,7 @@ impl SystemChoice {
 /// Whether a system comes with elara. Any other may have its own functions and checkers.
 pub(crate) fn is_built_in(system: &Description) -> bool {
     // Your own system may have the same name as one of elara's, so this compares addresses.
-    *system != OWN && descriptions().iter().any(|built_in| std::ptr::eq(*built_in, system))
+    *system != DEFAULT_DESCRIPTION && descriptions().iter().any(|built_in| std::ptr::eq(*built_in, system))
 }
 
 pub(super) const SYSTEM: Codec<SystemChoice> = Codec { schema: || reference("system"), ..object() };
@@ -255,14 +257,16 @@ fn check_pattern(system: &Description, name: &str) -> Result<(), UnknownName> {
 
 /// Accepts the marks that the system lists, or any text in the form of a mark if it lists none.
 fn check_mark(system: &Description, name: &str) -> Result<(), UnknownName> {
-    if system.marks.is_empty() && is_mark(name) || system.reachable().any(|known| known == name) {
+    if system.marks.is_empty() && is_mark(name)
+        || system.reachable_marks().any(|known| known == name)
+    {
         return Ok(());
     }
     let problem = format!("{} has no coverage mark `{}`", system.name, shorten(name));
     let hint = if system.marks.is_empty() {
         "write two words, such as \"log.truncated\"".into()
     } else {
-        suggest::name_hint(name, system.reachable())
+        suggest::name_hint(name, system.reachable_marks())
     };
     Err(UnknownName { problem, hint })
 }

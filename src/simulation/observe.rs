@@ -90,7 +90,7 @@ impl Observer {
 
     /// Whether a checker or the trace sees messages.
     pub const fn sees_messages(&self) -> bool {
-        self.interest.meets(Interest::SENT.and(Interest::ARRIVALS))
+        self.interest.intersects(Interest::SENT.and(Interest::ARRIVALS))
     }
 
     /// Records one fact; returns its number.
@@ -99,7 +99,7 @@ impl Observer {
         let class = fact.class();
         let number = self.trace.fold(at, origin, &fact);
         let (node, group) = origin;
-        if self.interest.meets(class) {
+        if self.interest.intersects(class) {
             let event = Event { at, number, cause, node, group, fact };
             self.trace.keep(&event);
             self.notify(&event, class);

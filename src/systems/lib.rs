@@ -20,7 +20,7 @@ pub mod txn_kv;
 use crate::kernel::ids::NodeId;
 use crate::node::Node;
 use crate::node::host::{Host, Nodes};
-use crate::system::{Description, OWN, SystemConfig};
+use crate::system::{DEFAULT_DESCRIPTION, Description, SystemConfig};
 
 /// A shipped system.
 #[derive(Clone, Copy, Debug)]
@@ -81,5 +81,5 @@ fn nodes<N: Node>(node: fn(NodeId, &SystemConfig) -> N, config: SystemConfig) ->
 /// The descriptions of all shipped systems, and the default one for custom systems.
 #[must_use]
 pub fn descriptions() -> Vec<&'static Description> {
-    SYSTEMS.iter().map(|system| system.description).chain([&OWN]).collect()
+    SYSTEMS.iter().map(|system| system.description).chain([&DEFAULT_DESCRIPTION]).collect()
 }

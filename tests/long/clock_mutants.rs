@@ -62,7 +62,7 @@ impl Clocked {
     }
 
     fn stamp(&mut self, ctx: &mut Context<'_, Self>) -> HybridTime {
-        let shown = ctx.wall_clock().shown;
+        let shown = ctx.wall_clock().time;
         if let Some(until) = self.clock.reservation(shown) {
             let is_snapshot = self.mistake == Mistake::RestartFromSnapshotStamp;
             Self::save(if is_snapshot { self.clock.last() } else { until }, ctx);
@@ -98,7 +98,7 @@ impl Node for Clocked {
 
     fn on_message(&mut self, from: NodeId, message: Stamped, ctx: &mut Context<'_, Self>) {
         let (Stamped::Question(seen) | Stamped::Answer(seen)) = message;
-        let limit = HybridTime::at(ctx.wall_clock().shown).plus(FAR);
+        let limit = HybridTime::at(ctx.wall_clock().time).plus(FAR);
         if seen > limit && self.mistake != Mistake::NoLimitAhead {
             return;
         }
@@ -194,7 +194,7 @@ struct Server {
 impl Server {
     fn release(&mut self, ctx: &mut Context<'_, Self>) {
         let wall = ctx.wall_clock();
-        let passed = if self.wait == Wait::UntilShown { wall.shown } else { wall.earliest };
+        let passed = if self.wait == Wait::UntilShown { wall.time } else { wall.earliest };
         while let Some((client, version, value)) = self.hidden.pop_passed(passed) {
             match value {
                 Some(value) => ctx.send(NodeId(0), Wire::Put(client, version, value)),

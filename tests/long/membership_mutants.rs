@@ -122,7 +122,7 @@ impl Node for Teller {
     type Timer = ();
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        let clock = ctx.wall_clock().shown.as_nanos() as u64 + 1;
+        let clock = ctx.wall_clock().time.as_nanos() as u64 + 1;
         let resets = self.mistake != Mistake::VersionNotResetWithGeneration;
         let number = ctx.random().word();
         self.records = Records::new(ctx.id(), if resets { clock } else { 1 }, number);
@@ -130,7 +130,7 @@ impl Node for Teller {
     }
 
     fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
-        let is_early = ctx.wall_clock().shown < WallTime::from_nanos(7_800_000_000);
+        let is_early = ctx.wall_clock().time < WallTime::from_nanos(7_800_000_000);
         let changes = is_early && ctx.random().below(10) == 0;
         let number = if changes { ctx.random().word() } else { self.records.own().state };
         self.records.update(number);
@@ -276,7 +276,7 @@ impl Node for Greeter {
     type Timer = ();
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        self.life = ctx.wall_clock().shown.as_nanos() as u64;
+        self.life = ctx.wall_clock().time.as_nanos() as u64;
         self.split = SplitRule::new(ctx.nodes().collect(), STABLE_AFTER, ctx.now());
         if ctx.is_first_start() {
             let members: Vec<Member> =

@@ -20,14 +20,14 @@ use elara::scenario::Scenario;
 use elara::scenario::systems::SystemChoice;
 use elara::simulation::Simulation;
 use elara::simulation::options::RecordingLevel;
-use elara::system::{Description, OWN};
+use elara::system::{DEFAULT_DESCRIPTION, Description};
 use elara::trace::{Event, Fact, Interest};
 use elara::world::cluster::Cluster;
 use elara::world::fault::{Fault, Partition, PartitionMode, Split, Target};
 use elara::world::nemesis::Nemesis;
 use elara::world::options::{LinkOptions, NetworkOptions};
 
-static STREAMS: Description = Description { promises: Some(&[]), ..OWN };
+static STREAMS: Description = Description { promises: Some(&[]), ..DEFAULT_DESCRIPTION };
 
 #[derive(Clone, Debug, Hash)]
 struct Numbered(u64);

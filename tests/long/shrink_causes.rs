@@ -110,7 +110,7 @@ impl Node for LastWriteWins {
         let (stamp, value) = if reads {
             self.held(&operation.key)
         } else {
-            (Some((ctx.wall_clock().shown, ctx.id())), operation.value)
+            (Some((ctx.wall_clock().time, ctx.id())), operation.value)
         };
         self.begin(Pending { token, key: operation.key, stamp, value, answers: 0, reads }, ctx);
     }

@@ -99,7 +99,7 @@ impl Distribution {
     /// A duration that samples never exceed (constant, uniform, Pareto) or rarely do (exponential, log-normal: about
     /// once in a thousand). Liveness bounds are computed from it.
     #[must_use]
-    pub fn upper(&self) -> Duration {
+    pub fn upper_bound(&self) -> Duration {
         match *self {
             Self::Constant(duration) => duration,
             Self::Uniform(_, high) => high,

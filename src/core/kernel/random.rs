@@ -79,7 +79,7 @@ impl Probability {
     /// Whether an event of this probability happens for a uniform 32-bit draw.
     #[must_use]
     #[inline]
-    pub const fn holds(self, draw: u32) -> bool {
+    pub const fn happens(self, draw: u32) -> bool {
         (draw as u64) < self.0
     }
 
@@ -169,7 +169,7 @@ impl Stream {
 
     /// Whether an event of this probability happens. Draws once, whatever the probability.
     pub fn chance(&mut self, probability: Probability) -> bool {
-        probability.holds((self.word() >> 32) as u32)
+        probability.happens((self.word() >> 32) as u32)
     }
 
     /// A uniformly chosen element; `None` if the slice is empty.

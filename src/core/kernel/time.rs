@@ -120,7 +120,7 @@ pub struct WallReading {
     /// The lower end of the interval.
     pub earliest: WallTime,
     /// The clock's reading.
-    pub shown: WallTime,
+    pub time: WallTime,
     /// The upper end of the interval.
     pub latest: WallTime,
 }
@@ -178,12 +178,12 @@ impl ClockLine {
     /// The wall clock's reading at true time `at`, with its error bound.
     #[must_use]
     pub fn wall(&self, at: Instant) -> WallReading {
-        let shown = self.wall.0 + self.elapsed(at) as i64;
+        let time = self.wall.0 + self.elapsed(at) as i64;
         let bound = self.bound_at(at) as i64;
         WallReading {
-            earliest: WallTime(shown - bound),
-            shown: WallTime(shown),
-            latest: WallTime(shown + bound),
+            earliest: WallTime(time - bound),
+            time: WallTime(time),
+            latest: WallTime(time + bound),
         }
     }
 
@@ -229,7 +229,7 @@ mod tests {
         let line = ClockLine { wall: WallTime(-5), bound: 10, ..ClockLine::default() };
         let reading = line.wall(Instant::from_nanos(100));
         assert_eq!(reading.earliest, WallTime(85));
-        assert_eq!(reading.shown, WallTime(95));
+        assert_eq!(reading.time, WallTime(95));
         assert_eq!(reading.latest, WallTime(105));
     }
 

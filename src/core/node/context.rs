@@ -307,7 +307,7 @@ enum Subject<'a> {
 
 impl<'a> Disk<'a> {
     /// A disk outside a simulation, for tests of code that stores something.
-    pub fn over(driver: &'a mut dyn DiskDriver, effects: &'a mut Effects) -> Self {
+    pub fn new(driver: &'a mut dyn DiskDriver, effects: &'a mut Effects) -> Self {
         Self { driver, effects, group: GroupId(0) }
     }
 

@@ -206,7 +206,7 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn clear(&mut self) {
-        let messages = std::mem::consume(&mut self.messages).into_values();
+        let messages = std::mem::take(&mut self.messages).into_values();
         self.outbox.messages.extend(messages);
         // One at a time: if dropping one panics, the others remain for the next call.
         while self.outbox.messages.pop().is_some() {}

@@ -98,7 +98,7 @@ impl Timers {
     }
 
     /// Reschedules all timers that are set.
-    pub fn move_all(&mut self, to: impl Fn(Instant) -> Instant) {
+    pub fn reschedule_all(&mut self, to: impl Fn(Instant) -> Instant) {
         for key in 0..self.entries.len() {
             let TimerEntry { deadline, cause, .. } = self.entries[key];
             if deadline != Instant::MAX {

@@ -62,7 +62,7 @@ impl Interest {
 
     /// Whether the sets overlap.
     #[must_use]
-    pub const fn meets(self, other: Self) -> bool {
+    pub const fn intersects(self, other: Self) -> bool {
         self.0 & other.0 != 0
     }
 }

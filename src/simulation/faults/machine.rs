@@ -83,7 +83,7 @@ impl Simulation {
         if before.rate == after.rate {
             return;
         }
-        machine.timers.move_all(|deadline| {
+        machine.timers.reschedule_all(|deadline| {
             if deadline <= at {
                 return deadline;
             }

@@ -157,7 +157,7 @@ impl Clocks {
         clock.line = ClockLine {
             origin: at,
             local: clock.line.local(at),
-            wall: clock.line.wall(at).shown,
+            wall: clock.line.wall(at).time,
             rate: rate.unsigned_abs(),
             bound,
             bound_growth,
@@ -198,10 +198,10 @@ fn true_wall(at: Instant) -> i64 {
 /// interrupted handler would have ended.
 fn wall_at(line: &ClockLine, at: Instant) -> i64 {
     if at >= line.origin {
-        return line.wall(at).shown.as_nanos();
+        return line.wall(at).time.as_nanos();
     }
     let back = ClockLine { origin: at, wall: WallTime::default(), ..*line }.wall(line.origin);
-    line.wall.as_nanos() - back.shown.as_nanos()
+    line.wall.as_nanos() - back.time.as_nanos()
 }
 
 #[cfg(test)]
@@ -229,7 +229,7 @@ mod tests {
     }
 
     fn shown(clocks: &Clocks, at: Instant) -> i64 {
-        clocks.line(NODE).wall(at).shown.as_nanos()
+        clocks.line(NODE).wall(at).time.as_nanos()
     }
 
     #[test]

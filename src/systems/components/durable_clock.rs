@@ -66,7 +66,7 @@ impl DurableClock {
         }
         let now = (self.issue_timestamp)(&mut self.clock, wall.latest);
         let (stamp, after) = (to_stamp(now), to_stamp(previous));
-        machine.claim(Claim::Stamped { stamp, after, clock: wall.shown });
+        machine.claim(Claim::Stamped { stamp, after, clock: wall.time });
         Ok(now)
     }
 

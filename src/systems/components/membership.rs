@@ -397,7 +397,7 @@ impl Membership {
 /// generations even if the clock is reset each time.
 fn new_generation(ctx: &mut Ctx<'_>) -> u64 {
     // The clock may show a negative time. Flipping the highest bit keeps the order of signed numbers.
-    let clock = (ctx.wall_clock().shown.as_nanos() as u64) ^ (1 << 63);
+    let clock = (ctx.wall_clock().time.as_nanos() as u64) ^ (1 << 63);
     (clock & !0xffff) | ctx.random().below(1 << 16)
 }
 

@@ -27,7 +27,7 @@ pub const TABLE: [Replacement<Parts>; 2] = [
         |parts| {
             parts.timestamp = |clock, reading| {
                 // With the sign bit flipped, negative times keep their order as unsigned numbers.
-                let counter = reading.shown.as_nanos().cast_unsigned() ^ (1 << 63);
+                let counter = reading.time.as_nanos().cast_unsigned() ^ (1 << 63);
                 Timestamp { counter, ..clock.tick() }
             };
         },

@@ -158,7 +158,7 @@ impl OperationDraws {
 }
 
 fn holds(probability: Option<Probability>, draw: u32) -> bool {
-    probability.is_some_and(|probability| probability.holds(draw))
+    probability.is_some_and(|probability| probability.happens(draw))
 }
 
 #[cfg(test)]

@@ -81,10 +81,10 @@ enum Delay {
 impl PlannedFate {
     #[inline]
     fn random(options: &LinkOptions, [chances, damage, delay, again]: Draws) -> Self {
-        let damaged = options.corruption.holds(damage as u32);
-        let duplicate = options.duplication.holds((chances >> 32) as u32);
+        let damaged = options.corruption.happens(damage as u32);
+        let duplicate = options.duplication.happens((chances >> 32) as u32);
         Self {
-            lost: options.loss.holds(chances as u32),
+            lost: options.loss.happens(chances as u32),
             retransmitted: false,
             frame: if damaged { Frame::Damaged((damage >> 32) as u32) } else { Frame::Intact },
             delay: Delay::Drawn(delay),

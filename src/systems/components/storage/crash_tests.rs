@@ -360,14 +360,14 @@ mod simulated {
         disk.begin_handler();
         let mut model = StoreModel::default();
         let mut steps = Vec::new();
-        let mut view = Disk::over(disk, &mut effects);
+        let mut view = Disk::new(disk, &mut effects);
         let opened = Storage::open(&mut view, options(), FIRST).expect("the disk works");
         let mut storage = opened.storage;
         let unformatted =
             AllowedStates { before: model.clone(), after: model.clone(), is_unformatted: true };
         steps.push((effects.now, unformatted));
         for &step in SCRIPT {
-            let mut view = Disk::over(disk, &mut effects);
+            let mut view = Disk::new(disk, &mut effects);
             call(&mut view, &mut storage, (step, &model)).expect("the disk works");
             let after = model.after(step);
             let allowed =
@@ -381,7 +381,7 @@ mod simulated {
     fn reopen(disk: &mut SimulatedDisk, at: Instant) -> OpenedStorage {
         let mut effects = Effects { now: at, ..Effects::default() };
         disk.begin_handler();
-        let mut view = Disk::over(disk, &mut effects);
+        let mut view = Disk::new(disk, &mut effects);
         Storage::open(&mut view, options(), AGAIN).expect("the disk works")
     }
 

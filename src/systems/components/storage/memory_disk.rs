@@ -28,7 +28,7 @@ impl TestMachine {
 
     /// Calls the disk as a handler does.
     pub(crate) fn with<T>(&mut self, use_disk: impl FnOnce(&mut Disk<'_>) -> T) -> T {
-        use_disk(&mut Disk::over(&mut self.disk, &mut self.effects))
+        use_disk(&mut Disk::new(&mut self.disk, &mut self.effects))
     }
 
     /// Whether the coverage mark was reached since the last call.
