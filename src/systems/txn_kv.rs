@@ -258,10 +258,9 @@ impl TxnKv {
             let steps = [(GroupId(0), Vec::new())].into_iter().collect();
             return Ok((Phase::Place { groups, after }, steps));
         }
-        let accesses = reads_and_changes(operation)
-            .filter(|accesses| !accesses.is_empty())
-            .ok_or(MALFORMED)?;
-        let is_read_only = accesses.iter().accesses(|(_, change)| change.is_none());
+        let accesses = reads_and_changes(operation).filter(|list| !list.is_empty());
+        let accesses = accesses.ok_or(MALFORMED)?;
+        let is_read_only = accesses.iter().all(|(_, change)| change.is_none());
         let mut steps: SortedMap<GroupId, Vec<TransactionStep>> = SortedMap::new();
         for (index, (key, change)) in (0..).zip(accesses) {
             let point = self.point_of(&key, ctx);

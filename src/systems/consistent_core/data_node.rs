@@ -106,12 +106,9 @@ impl DataNode {
             self.core_index = (self.core_index + 1) % self.roles.core.len();
             self.core_contact = now;
         }
-        let (position, table_age) = (self.position, now.since(self.table_requested_at));
-        let subscription = (self.settings.parts.subscription)(&WatchState {
-            position,
-            table_age,
-            has_switched_node,
-        });
+        let table_age = now.since(self.table_requested_at);
+        let watch = WatchState { position: self.position, table_age, has_switched_node };
+        let subscription = (self.settings.parts.subscription)(&watch);
         if subscription == Subscription::Owners {
             self.table_requested_at = now;
         }

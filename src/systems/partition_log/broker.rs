@@ -234,15 +234,14 @@ impl Broker {
         let from = request.operation.value.as_int().unwrap_or_default();
         let from = LogIndex(u64::try_from(from).unwrap_or_default());
         let last = self.log.last_index();
-        let mark =
-            (self.settings.parts.visible_through)(self.high_water_mark.get(), last).min(last);
+        let committed = self.high_water_mark.get();
+        let mark = (self.settings.parts.visible_through)(committed, last).min(last);
+        let visible = self.log.entries_from(from, POLL_EVENTS_MAX).take_while(|(index, _)| *index <= mark);
         let mut events = Vec::new();
-        for (index, entry) in
-            self.log.entries_from(from, POLL_EVENTS_MAX).take_while(|(index, _)| *index <= mark)
-        {
+        for (index, entry) in visible {
             let EntryContent::Command(event) = entry.command.content() else { continue };
             ctx.claim(Claim::Shown { index, digest: entry.command.digest(), mark });
-            if index > self.high_water_mark.get() {
+            if index > committed {
                 let text = format!("shows a consumer event {} at offset {}", event.value, index.0);
                 let note = Note::from(text).contradicted_by("it is not committed yet");
                 ctx.note(|| note.about(request.operation.key.clone()));

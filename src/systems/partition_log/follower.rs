@@ -76,9 +76,8 @@ impl Broker {
     ) -> DiskResult {
         let (parts, last) = (self.settings.parts, self.log.last_index());
         let common = last_common(&generation_ends(&self.log), leader_ends);
-        self.advance_high_water_mark(ctx, |local| {
-            local.learn(mark, (parts.verified_through)(common, last))
-        });
+        let verified = (parts.verified_through)(common, last);
+        self.advance_high_water_mark(ctx, |local| local.learn(mark, verified));
         let last_kept = (parts.truncate_after)(common, self.high_water_mark.get());
         if last_kept < last {
             ctx.mark("partition.log-cut");

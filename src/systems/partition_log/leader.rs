@@ -9,9 +9,9 @@ use crate::kernel::time::LocalTime;
 use crate::node::disk::DiskResult;
 use crate::partition_log::broker::Broker;
 use crate::partition_log::follower::{channel_frame, generation_ends};
-use crate::partition_log::{Batch, Ctx, PartitionMessage, ProducedEvent};
+use crate::partition_log::{Batch, Ctx, PartitionMessage};
 use crate::patterns::majority_quorum::{Voters, majority};
-use crate::patterns::replicated_log::{LogEntry, Position};
+
 use crate::patterns::single_socket_channel::ChannelSender;
 
 /// The state of a leader.
@@ -70,17 +70,20 @@ impl Broker {
             follower.channel = ChannelSender::open(leadership.epoch);
             follower.next = None;
         }
-        self.send(to, generation_ends(&self.log), Vec::new(), ctx);
+        self.send(
+            to,
+            Batch { generation_ends: generation_ends(&self.log), ..self.heartbeat() },
+            ctx,
+        );
     }
 
-    fn send(
-        &mut self,
-        to: NodeId,
-        generation_ends: Vec<Position>,
-        entries: Vec<LogEntry<Payload<ProducedEvent>>>,
-        ctx: &mut Ctx<'_>,
-    ) {
-        let batch = Batch { generation_ends, entries, high_water_mark: self.high_water_mark.get() };
+    /// A batch without entries.
+    fn heartbeat(&self) -> Batch {
+        let high_water_mark = self.high_water_mark.get();
+        Batch { generation_ends: Vec::new(), entries: Vec::new(), high_water_mark }
+    }
+
+    fn send(&mut self, to: NodeId, batch: Batch, ctx: &mut Ctx<'_>) {
         let Some(follower) = self.follower(to) else { return };
         let frame = follower.channel.send(batch, ctx.now());
         ctx.claim(Delivery::FrameSent(channel_frame(ctx.id(), to, &frame)));
@@ -102,7 +105,7 @@ impl Broker {
             follower.next = Some(LogIndex(last.0.min(next.0 + batch_max as u64 - 1) + 1));
             let entries =
                 self.log.entries_from(next, batch_max).map(|(_, entry)| entry.clone()).collect();
-            self.send(to, Vec::new(), entries, ctx);
+            self.send(to, Batch { entries, ..self.heartbeat() }, ctx);
         }
     }
 
@@ -134,8 +137,8 @@ impl Broker {
         through: LogIndex,
         ctx: &mut Ctx<'_>,
     ) {
-        let (now, last, resume_after) =
-            (ctx.now(), self.log.last_index(), self.settings.parts.resume_after);
+        let (now, last) = (ctx.now(), self.log.last_index());
+        let resume_after = self.settings.parts.resume_after;
         let Some(follower) = self.follower(from) else { return };
         if !follower.channel.on_ack(epoch, sequence, now) {
             return;
@@ -168,18 +171,16 @@ impl Broker {
         let is_broken = self.settings.parts.is_broken;
         for peer in ctx.peers() {
             let now = ctx.now();
-            if self
-                .follower(peer)
-                .is_some_and(|follower| is_broken(&follower.channel, now, timeout_min))
-            {
+            let channel = self.follower(peer).map(|follower| &follower.channel);
+            if channel.is_some_and(|channel| is_broken(channel, now, timeout_min)) {
                 ctx.mark("partition.channel-reopened");
                 self.connect(peer, ctx);
             } else {
-                self.send(peer, Vec::new(), Vec::new(), ctx); // a heartbeat
+                self.send(peer, self.heartbeat(), ctx);
             }
         }
-        let (now, mark, quorum) =
-            (ctx.now(), self.high_water_mark.get(), majority(ctx.cluster_size()));
+        let (now, mark) = (ctx.now(), self.high_water_mark.get());
+        let quorum = majority(ctx.cluster_size());
         let Some(Leadership { followers, required, .. }) = &mut self.leadership else {
             return Ok(());
         };

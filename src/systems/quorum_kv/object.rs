@@ -31,7 +31,7 @@ impl Key {
         match self {
             Self::Register(Value::Int(name @ 0..)) => 2 * name.unsigned_abs(),
             Self::Cart(Value::Int(name @ 0..)) => 2 * name.unsigned_abs() + 1,
-            named => Digest::version(named),
+            named => Digest::of(named),
         }
     }
 }
