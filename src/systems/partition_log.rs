@@ -275,7 +275,7 @@ impl Node for PartitionLog {
             }
             PartitionMessage::Frame(frame) => broker.on_frame(from, frame, ctx),
             PartitionMessage::Acknowledge { epoch, sequence, through } => {
-                broker.on_acknowledgement(from, epoch, sequence, through, ctx);
+                broker.on_acknowledgement(from, (epoch, sequence), through, ctx);
                 Ok(())
             }
         });

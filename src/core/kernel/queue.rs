@@ -35,7 +35,6 @@ pub struct EventQueue<T> {
     /// How many items of bucket 0 have been popped.
     front: usize,
     last: Instant,
-    len: usize,
 }
 
 impl<T> Default for EventQueue<T> {
@@ -45,24 +44,11 @@ impl<T> Default for EventQueue<T> {
             occupied: 0,
             front: 0,
             last: Instant::ZERO,
-            len: 0,
         }
     }
 }
 
 impl<T: Copy> EventQueue<T> {
-    /// How many items are queued.
-    #[must_use]
-    pub const fn len(&self) -> usize {
-        self.len
-    }
-
-    /// Whether the queue is empty.
-    #[must_use]
-    pub const fn is_empty(&self) -> bool {
-        self.len == 0
-    }
-
     /// Inserts an item, after all items of the same time.
     ///
     /// # Panics
@@ -70,7 +56,6 @@ impl<T: Copy> EventQueue<T> {
     #[inline]
     pub fn push(&mut self, at: Instant, item: T) {
         assert!(at >= self.last, "an event at {at} is before now, {}", self.last);
-        self.len += 1;
         self.push_to_bucket(at, item);
     }
 
@@ -90,7 +75,6 @@ impl<T: Copy> EventQueue<T> {
         self.refill()?;
         let item = self.buckets[0][self.front];
         self.front += 1;
-        self.len -= 1;
         Some(item)
     }
 
@@ -167,8 +151,9 @@ mod tests {
                 assert_eq!(queue.pop(), Some(first));
                 now = first.0;
             }
-            assert_eq!(queue.len(), model.len());
         }
+        model.sort_unstable();
+        assert!(std::iter::from_fn(|| queue.pop()).eq(model));
     }
 
     #[test]

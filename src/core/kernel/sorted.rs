@@ -317,11 +317,6 @@ impl<K: Ord, V> SortedMap<K, V> {
         self.chunks.retain(|chunk| !chunk.is_empty());
         Self { chunks }
     }
-
-    /// Moves all entries of `other` into this map.
-    pub fn append(&mut self, other: &mut Self) {
-        self.extend(mem::take(other));
-    }
 }
 
 /// The number of indices below `count` for which `predicate` is true. They must come before all others.
@@ -366,15 +361,6 @@ impl<'a, K: Ord, V> Entry<'a, K, V> {
         V: Default,
     {
         self.or_insert_with(V::default)
-    }
-
-    /// Changes the value, if there is one.
-    #[must_use]
-    pub fn and_modify(self, change: impl FnOnce(&mut V)) -> Self {
-        if let Ok((chunk, index)) = self.at {
-            change(&mut self.map.chunks[chunk][index].1);
-        }
-        self
     }
 }
 
@@ -638,16 +624,6 @@ impl<T> SortedSet<T> {
         self.elements.last_key_value().map(|(element, ())| element)
     }
 
-    /// Removes the smallest element.
-    pub fn pop_first(&mut self) -> Option<T> {
-        self.elements.pop_first().map(|(element, ())| element)
-    }
-
-    /// Removes the greatest element.
-    pub fn pop_last(&mut self) -> Option<T> {
-        self.elements.pop_last().map(|(element, ())| element)
-    }
-
     /// Keeps the elements for which `keep` returns true.
     pub fn retain(&mut self, mut keep: impl FnMut(&T) -> bool) {
         self.elements.retain(|element, ()| keep(element));
@@ -694,18 +670,9 @@ impl<T: Ord> SortedSet<T> {
         Keys(self.elements.range(range))
     }
 
-    /// Removes the elements from this one on; returns them.
-    #[must_use]
-    pub fn split_off<Q: Ord + ?Sized>(&mut self, element: &Q) -> Self
-    where
-        T: Borrow<Q>,
-    {
-        Self { elements: self.elements.split_off(element) }
-    }
-
     /// Moves all elements of `other` into this set.
     pub fn append(&mut self, other: &mut Self) {
-        self.elements.append(&mut other.elements);
+        self.extend(mem::take(other));
     }
 
     /// The elements that are in both sets.
@@ -813,8 +780,8 @@ mod tests {
                     6 => prop_assert_eq!(map.pop_first(), model.pop_first()),
                     7 => prop_assert_eq!(map.pop_last(), model.pop_last()),
                     8 => {
-                        *map.entry(key).and_modify(|value| *value += 1).or_default() += 1;
-                        *model.entry(key).and_modify(|value| *value += 1).or_default() += 1;
+                        *map.entry(key).or_default() += 1;
+                        *model.entry(key).or_default() += 1;
                     }
                     _ if key < other => {
                         prop_assert!(map.range(key..other).eq(model.range(key..other)));

@@ -62,18 +62,18 @@ pub struct Effects {
 
 impl Effects {
     /// Adds an effect at the current time.
-    pub fn push(&mut self, effect: Effect) {
+    pub(super) fn push(&mut self, effect: Effect) {
         assert!(self.list.last().is_none_or(|last| last.0 <= self.now), "effects are in order");
         self.list.push((self.now, effect));
     }
 
     /// Adds a note to the trace. `note` is only called if a trace is kept.
-    pub fn note<N: Into<Note>>(&mut self, group: GroupId, note: impl FnOnce() -> N) {
+    pub(super) fn note<N: Into<Note>>(&mut self, group: GroupId, note: impl FnOnce() -> N) {
         self.note_if(group, || Some(note().into()));
     }
 
     /// Adds the note that `note` returns, if any. `note` is only called if a trace is kept.
-    pub fn note_if(&mut self, group: GroupId, note: impl FnOnce() -> Option<Note>) {
+    pub(super) fn note_if(&mut self, group: GroupId, note: impl FnOnce() -> Option<Note>) {
         if let Some(note) = self.tracing.then(note).flatten() {
             self.push(Effect::Note(group, Box::new(note)));
         }

@@ -86,7 +86,7 @@ impl Timers {
     }
 
     /// Sets or reschedules a timer.
-    pub fn set(&mut self, key: TimerKey, deadline: Instant) {
+    pub(super) fn set(&mut self, key: TimerKey, deadline: Instant) {
         let entry = &mut self.entries[key as usize];
         entry.cause = self.cause;
         entry.deadline = deadline;

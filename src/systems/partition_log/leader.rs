@@ -132,8 +132,7 @@ impl Broker {
     pub fn on_acknowledgement(
         &mut self,
         from: NodeId,
-        epoch: u64,
-        sequence: u64,
+        (epoch, sequence): (u64, u64),
         through: LogIndex,
         ctx: &mut Ctx<'_>,
     ) {
