@@ -1,4 +1,4 @@
-//! The ablations of gossip-membership: each replaces a pattern with the design of a reasonable engineer who does not know the pattern.
+//! The ablations of gossip-membership: each replaces a pattern with the design of a reasonable engineer who does not know it.
 
 use crate::components::membership::options::{
     LeaderRule, OnPingTimeout, OnSuspicion, Refutation, Spreading, TimeoutRule,
@@ -6,7 +6,7 @@ use crate::components::membership::options::{
 use crate::gossip_membership::Parts;
 use crate::system::{Ablation, Replacement};
 
-/// Each ablation, and the part that it replaces. First the patterns, in the order of the book, then the rules of failure detectors.
+/// Each ablation, and the part that it replaces: the patterns in the order of the book, then the rules of failure detectors.
 pub const TABLE: [Replacement<Parts>; 7] = [
     (
         Ablation {

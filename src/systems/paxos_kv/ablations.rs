@@ -5,7 +5,7 @@ use crate::components::storage::WritePolicy;
 use crate::paxos_kv::Parts;
 use crate::system::{Ablation, Replacement};
 
-/// Each ablation, and the part that it replaces. First the patterns, in the order of the book, then the further rules of Paxos.
+/// Each ablation, and the part that it replaces: the patterns in the order of the book, then the further rules of Paxos.
 pub const TABLE: [Replacement<Parts>; 4] = [
     (
         Ablation {

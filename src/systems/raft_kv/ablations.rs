@@ -19,7 +19,7 @@ use crate::patterns::replicated_log::{Mismatch, Position};
 use crate::raft_kv::Parts;
 use crate::system::{Ablation, Replacement};
 
-/// Each ablation, and the part that it replaces. First the patterns, in the order of the book, then the further rules of Raft.
+/// Each ablation, and the part that it replaces: the patterns in the order of the book, then the further rules of Raft.
 pub const TABLE: [Replacement<Parts>; 23] = [
     (
         Ablation {
