@@ -44,7 +44,7 @@ pub struct WatchState {
 pub struct DataNode {
     pub(super) settings: Settings,
     pub(super) roles: Rc<Roles>,
-    /// This node. Its random `life` tells responses to this incarnation from those to an earlier one.
+    /// This node. Its random `generation` tells responses to this incarnation from those to an earlier one.
     pub(super) me: Member,
     pub(super) lease: HeldLease,
     /// The owners of all partitions, as of the last change that this node knows.
@@ -68,10 +68,10 @@ pub struct DataNode {
 
 impl DataNode {
     pub(super) fn new(settings: Settings, roles: Rc<Roles>, ctx: &mut Ctx<'_>) -> Self {
-        let (now, life) = (ctx.now(), ctx.random().word());
+        let (now, generation) = (ctx.now(), ctx.random().word());
         let core_index = ctx.random().below(roles.core.len() as u64) as usize;
         Self {
-            me: Member { node: ctx.id(), generation: life },
+            me: Member { node: ctx.id(), generation },
             lease: HeldLease::new(settings.lease),
             owners: Owners::new(),
             position: None,

@@ -236,7 +236,8 @@ impl Broker {
         let last = self.log.last_index();
         let committed = self.high_water_mark.get();
         let mark = (self.settings.parts.visible_through)(committed, last).min(last);
-        let visible = self.log.entries_from(from, POLL_EVENTS_MAX).take_while(|(index, _)| *index <= mark);
+        let visible =
+            self.log.entries_from(from, POLL_EVENTS_MAX).take_while(|(index, _)| *index <= mark);
         let mut events = Vec::new();
         for (index, entry) in visible {
             let EntryContent::Command(event) = entry.command.content() else { continue };
