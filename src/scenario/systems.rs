@@ -90,7 +90,8 @@ impl SystemChoice {
 /// Whether a system comes with elara. Any other may have its own functions and checkers.
 pub(crate) fn is_built_in(system: &Description) -> bool {
     // Your own system may have the same name as one of elara's, so this compares addresses.
-    *system != DEFAULT_DESCRIPTION && descriptions().iter().any(|built_in| std::ptr::eq(*built_in, system))
+    *system != DEFAULT_DESCRIPTION
+        && descriptions().iter().any(|built_in| std::ptr::eq(*built_in, system))
 }
 
 pub(super) const SYSTEM: Codec<SystemChoice> = Codec { schema: || reference("system"), ..object() };
