@@ -3,7 +3,6 @@
 //! The builder returns everything that the simulation knows about the run. To run many seeds, to record failures and to replay
 //! them, describe a `Scenario` (`elara::scenario`) instead, with the node as an `OwnSystem` (`elara::run::systems`).
 
-use crate::kernel::sorted::SortedMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -36,14 +35,14 @@ pub struct SimulationBuilder {
 pub struct Difference {
     /// The event of the first run.
     pub first: Option<Event>,
-    /// The event of the second run instead.
+    /// The event of the second run.
     pub second: Option<Event>,
     /// The nodes' descriptions of the two events: the content of a message, the name of a timer.
     pub texts: [String; 2],
 }
 
 impl Simulation {
-    /// Describes a run of three nodes. `factory` builds a node at each of its starts.
+    /// Describes a run of three nodes. `factory` builds a node at each start and restart.
     ///
     /// ```
     /// # mod elara {
@@ -86,10 +85,7 @@ impl Simulation {
         };
         SimulationBuilder {
             host: Box::new(move || Box::new(nodes())),
-            options: SimulationOptions {
-                workload: Workload { clients: Vec::new(), ..Workload::default() },
-                ..SimulationOptions::default()
-            },
+            options: SimulationOptions::default(),
             checkers: Checkers::default(),
         }
     }
@@ -124,7 +120,7 @@ impl SimulationBuilder {
         self
     }
 
-    /// Loses this share of the messages.
+    /// Drops each message with this probability.
     #[must_use]
     pub fn loss(mut self, loss: Probability) -> Self {
         self.options.network.link.loss = loss;
@@ -145,7 +141,7 @@ impl SimulationBuilder {
         self
     }
 
-    /// Sets the workload: `count` clients that draw these operations, by weight.
+    /// Sets the workload: `count` clients that choose among these weighted operations.
     #[must_use]
     pub fn clients(mut self, count: u32, operations: &[(&str, u32)]) -> Self {
         self.options.workload = Workload::of(count, operations);
@@ -210,7 +206,7 @@ impl SimulationBuilder {
         self
     }
 
-    /// Adds checkers of elara, with their options. Call it before [`checker`](Self::checker).
+    /// Adds built-in checkers, with their options. Call it before [`checker`](Self::checker).
     #[must_use]
     pub fn checkers(mut self, names: &[&str], options: CheckerOptions) -> Self {
         assert!(self.checkers.names().next().is_none(), "call `checkers` before `checker`");
@@ -218,7 +214,7 @@ impl SimulationBuilder {
         self
     }
 
-    /// Keeps the history, or every event of the trace.
+    /// Sets how much of the run is recorded.
     #[must_use]
     pub fn recording(mut self, recording: RecordingLevel) -> Self {
         self.options.recording = recording;
@@ -228,7 +224,7 @@ impl SimulationBuilder {
     /// Runs the simulation.
     #[must_use]
     pub fn simulate(self) -> Outcome {
-        Simulation::of(self.options, (self.host)(), self.checkers).run()
+        Simulation::with_host(self.options, (self.host)(), self.checkers).run()
     }
 
     /// Runs twice without checkers, and compares the runs event by event. Returns the digest if they are equal.
@@ -239,19 +235,16 @@ impl SimulationBuilder {
         let run = || {
             let options =
                 SimulationOptions { recording: RecordingLevel::Trace, ..self.options.clone() };
-            Simulation::of(options, (self.host)(), Checkers::default()).run()
+            Simulation::with_host(options, (self.host)(), Checkers::default()).run()
         };
-        let (one, other) = (run(), run());
-        match first_difference(&one.trace, &other.trace) {
-            None => Ok(one.digest),
-            Some((first, second)) => {
-                let text = |event: Option<&Event>, texts: &SortedMap<u64, String>| {
-                    event.and_then(|event| texts.get(&event.number)).cloned().unwrap_or_default()
-                };
-                let texts = [text(first, &one.texts), text(second, &other.texts)];
-                let (first, second) = (first.cloned(), second.cloned());
-                Err(Box::new(Difference { first, second, texts }))
-            }
-        }
+        let (first_run, second_run) = (run(), run());
+        let Some((first, second)) = first_difference(&first_run.trace, &second_run.trace) else {
+            return Ok(first_run.digest);
+        };
+        let text = |event: Option<&Event>, run: &Outcome| {
+            event.and_then(|event| run.texts.get(&event.number)).cloned().unwrap_or_default()
+        };
+        let texts = [text(first, &first_run), text(second, &second_run)];
+        Err(Box::new(Difference { first: first.cloned(), second: second.cloned(), texts }))
     }
 }

@@ -1,17 +1,17 @@
 //! The workload: clients that invoke operations, retry them, and record their outcomes.
 //!
-//! A client is a state machine that returns actions; the simulation carries them out. It is the client library and its user in
-//! one: it finds the leader, retries an unanswered request with the *same* request id, and records the outcome:
+//! A client is a state machine that returns actions; the simulation carries them out. It plays both the client library and the
+//! application: it finds the leader, retries an unanswered request with the *same* request id, and records the outcome:
 //!
-//! - `ok` or `fail` if a node answered so; `fail` also if every attempt was refused, so that none can take effect;
+//! - `ok` or `fail` if a node replied with that result; `fail` also if every attempt was refused, so that none can take effect;
 //! - `info` if an attempt was not answered, or its outcome is unknown to the node: it may take effect at any later time.
 //!
-//! While faults happen, a client gives up an operation after a timeout. From the quiet phase on it is *persistent*: it repeats
-//! the operation until the system answers. A lost message or a leader change then only delays the answer. So the checker
+//! While faults happen, a client gives up an operation after a timeout. From the quiet phase on it retries until the system
+//! answers. A lost message or a leader change then only delays the answer. So the checker
 //! `progress` can demand that every operation is answered, and the final reads can wait for their answers.
 
-pub mod draw;
-pub mod final_reads;
+pub(crate) mod final_reads;
+mod generator;
 mod operation;
 pub mod script;
 pub mod workload;
@@ -19,8 +19,8 @@ pub mod workload;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::client::draw::OperationGenerator;
-use crate::client::script::{ScriptedOperation, of_client};
+use crate::client::generator::OperationGenerator;
+use crate::client::script::ScriptedOperation;
 use crate::client::workload::{Routing, Workload};
 use crate::history::{HistoryEvent, Operation, Value, functions};
 use crate::kernel::ids::{ClientId, NodeId};
@@ -32,7 +32,7 @@ use crate::world::cluster::Cluster;
 
 /// An action that the simulation carries out for a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
+pub(crate) enum Action {
     /// Send this request to this node.
     Send(NodeId, Request),
     /// Call [`Client::wake`] at this time. It replaces the previous wake-up.
@@ -43,27 +43,25 @@ pub enum Action {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum State {
-    /// Pauses until it wakes.
+    /// Idle between two operations.
     Thinking,
     /// Waits for the outcome of an operation.
-    Waiting { operation: Operation, invoked_at: Instant, step: Step },
+    Waiting { operation: Operation, invoked_at: Instant, request_state: RequestState },
     /// Has no operation left to invoke.
     Done,
 }
 
-/// The progress of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Step {
-    /// Its session is being opened; the operation itself has not been sent.
+enum RequestState {
+    /// The client is opening a session; the operation itself has not been sent.
     OpeningSession,
-    /// It has been sent.
     Sent,
     /// An unanswered attempt may still take effect.
     InDoubt,
 }
 
-impl Step {
-    /// The current attempt may take effect: it was not answered, or the answer was `Unknown`.
+impl RequestState {
+    /// Records that the current attempt timed out or was answered with `Unknown`.
     fn mark_in_doubt(&mut self) {
         if *self == Self::Sent {
             *self = Self::InDoubt;
@@ -71,20 +69,19 @@ impl Step {
     }
 }
 
-/// The source of a client's operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Plan {
-    /// Drawn from the workload.
-    Drawn,
+enum OperationSource {
+    /// From the generator.
+    Random,
     /// From a script, in order, each not before its time.
-    Scripted(VecDeque<ScriptedOperation>),
+    Script(VecDeque<ScriptedOperation>),
     /// From this list, last one first.
-    Listed(Vec<Operation>),
+    List(Vec<Operation>),
 }
 
 /// One client: a sequential thread of operations.
 #[derive(Clone, Debug)]
-pub struct Client {
+pub(crate) struct Client {
     id: ClientId,
     endpoint: u32,
     /// Draws the operations, and the pauses between them.
@@ -92,25 +89,25 @@ pub struct Client {
     /// Draws everything else: the nodes for requests, and the pauses between listed operations. It is separate, so that a client
     /// that follows a script sends to the same nodes as the client that drew the script.
     stream: Stream,
-    draw: OperationGenerator,
-    plan: Plan,
+    generator: OperationGenerator,
+    source: OperationSource,
     routing: Routing,
     sessions: SessionSupport,
-    /// Whether it repeats an operation until the system answers, instead of giving up.
-    persistent: bool,
-    /// The operation that a persistent client invokes again, because it ended neither `ok` nor with a node's `fail`.
-    to_repeat: Option<Operation>,
-    /// The number of the first attempt of the operation that was invoked again last.
-    repetition: u64,
+    /// Set from the quiet phase on, and always for the administrator.
+    retries_forever: bool,
+    /// An operation that ended without a definite reply while `retries_forever` was set. It is the next one invoked.
+    to_reinvoke: Option<Operation>,
+    /// The first attempt of the latest reinvocation.
+    reinvoked_attempt: u64,
     /// The nodes, near ones first.
     nodes: Vec<NodeId>,
     /// The number of near nodes; if no node is near, all count as near.
-    near: usize,
+    near_count: usize,
     leader: Option<NodeId>,
     /// The node to which the script sends the next request.
     scripted_node: Option<NodeId>,
+    /// The process number in the history. As in Jepsen, it grows by `process_stride` after each `info`.
     process: u64,
-    /// The increment for the client's next process number.
     process_stride: u64,
     session: u64,
     session_open: bool,
@@ -118,34 +115,32 @@ pub struct Client {
     /// The newest version of the state that the client has seen, for `read-session`.
     version: u64,
     state: State,
-    /// The number of the current attempt. It increases over the client's life.
+    /// The number of the current attempt, counted over all operations.
     attempt: u64,
-    /// The first attempt of the current operation.
+    /// The first attempt of the current operation. Replies to earlier ones are ignored.
     first_attempt: u64,
     /// Consecutive refusals of the current operation.
     refusals: usize,
-    /// Refusals while persistent, modulo the number of nodes: they select the next node.
-    persistent_refusals: usize,
+    /// An index into `nodes`. While `retries_forever` is set, each refusal advances it.
+    round_robin_index: usize,
     /// Whether the current attempt is over. The next one follows when the client wakes.
     backing_off: bool,
-    /// The number of invoked operations.
-    invoked: u64,
-    times: Times,
+    invocations: u64,
+    options: ClientOptions,
 }
 
+/// Copies of the [`Workload`] fields of the same names.
 #[derive(Clone, Copy, Debug)]
-struct Times {
+struct ClientOptions {
     timeout: Duration,
     retry: Duration,
     backoff: Duration,
     limit: Option<u64>,
-    /// Whether an update in doubt is never invoked again.
     once: bool,
 }
 
-/// The clients of a workload, followed by the administrator, which changes the members.
-#[must_use]
-pub fn clients(
+/// The clients of a workload, followed by the administrator, a client that only sends reconfigurations.
+pub(crate) fn create_clients(
     seed: u64,
     cluster: &Cluster,
     workload: &Workload,
@@ -158,25 +153,26 @@ pub fn clients(
         for _ in 0..group.count {
             let id = ClientId(clients.len() as u32);
             let mut client = Client::new(seed, id, cluster, workload);
-            client.draw = OperationGenerator::new(id, operations, workload);
+            client.generator = OperationGenerator::new(id, operations, workload);
             client.routing = group.routing.unwrap_or(workload.routing);
             client.sessions = sessions;
             client.process_stride = total + 1;
-            client.prefer(cluster, group.near);
+            client.order_nodes(cluster, group.near);
             if let Some(script) = &workload.script {
-                client.plan = Plan::Scripted(of_client(script, id));
+                let entries = script.iter().filter(|entry| entry.client == id.0);
+                client.source = OperationSource::Script(entries.cloned().collect());
             }
             clients.push(client);
         }
     }
     let id = ClientId(clients.len() as u32);
     let mut administrator = Client::new(seed, id, cluster, workload);
-    administrator.plan = Plan::Listed(Vec::new());
+    administrator.source = OperationSource::List(Vec::new());
     administrator.state = State::Done;
-    administrator.persistent = true;
-    administrator.times.once = false;
+    administrator.retries_forever = true;
+    administrator.options.once = false;
     administrator.process_stride = total + 1;
-    administrator.prefer(cluster, None);
+    administrator.order_nodes(cluster, None);
     clients.push(administrator);
     clients
 }
@@ -188,15 +184,15 @@ impl Client {
             endpoint: cluster.size() as u32 + id.0,
             workload_stream: Stream::new(seed, Purpose::Client, u64::from(id.0), 0),
             stream: Stream::new(seed, Purpose::Client, u64::from(id.0), 1),
-            draw: OperationGenerator::new(id, &[], workload),
-            plan: Plan::Drawn,
+            generator: OperationGenerator::new(id, &[], workload),
+            source: OperationSource::Random,
             routing: workload.routing,
             sessions: SessionSupport::None,
-            persistent: false,
-            to_repeat: None,
-            repetition: 0,
+            retries_forever: false,
+            to_reinvoke: None,
+            reinvoked_attempt: 0,
             nodes: cluster.nodes().collect(),
-            near: 0,
+            near_count: 0,
             leader: None,
             scripted_node: None,
             process: u64::from(id.0),
@@ -209,10 +205,10 @@ impl Client {
             attempt: 0,
             first_attempt: 0,
             refusals: 0,
-            persistent_refusals: 0,
+            round_robin_index: 0,
             backing_off: false,
-            invoked: 0,
-            times: Times {
+            invocations: 0,
+            options: ClientOptions {
                 timeout: workload.timeout,
                 retry: workload.retry,
                 backoff: workload.backoff,
@@ -223,7 +219,7 @@ impl Client {
     }
 
     /// Puts the nodes of the region first. Near and far nodes are shuffled, so that clients start with different nodes.
-    fn prefer(&mut self, cluster: &Cluster, region: Option<usize>) {
+    fn order_nodes(&mut self, cluster: &Cluster, region: Option<usize>) {
         let (mut near, mut far): (Vec<_>, Vec<_>) = cluster
             .nodes()
             .partition(|&node| region.is_some() && cluster.region_of(node) == region);
@@ -232,15 +228,9 @@ impl Client {
         }
         self.stream.shuffle(&mut near);
         self.stream.shuffle(&mut far);
-        self.near = near.len();
+        self.near_count = near.len();
         self.nodes = near;
         self.nodes.append(&mut far);
-    }
-
-    /// The client's number.
-    #[must_use]
-    pub const fn id(&self) -> ClientId {
-        self.id
     }
 
     /// Starts the workload: after a first pause, or at the first time in the script.
@@ -252,11 +242,11 @@ impl Client {
 
     /// Pauses until the next operation is due. A client at the end of its script is done.
     fn think(&mut self, now: Instant, actions: &mut Vec<Action>) {
-        let due = match &self.plan {
-            _ if self.to_repeat.is_some() => now + self.times.backoff,
-            Plan::Drawn => now + self.draw.think(&mut self.workload_stream),
-            Plan::Listed(_) => now + self.draw.think(&mut self.stream),
-            Plan::Scripted(script) => {
+        let due = match &self.source {
+            _ if self.to_reinvoke.is_some() => now + self.options.backoff,
+            OperationSource::Random => now + self.generator.think_time(&mut self.workload_stream),
+            OperationSource::List(_) => now + self.generator.think_time(&mut self.stream),
+            OperationSource::Script(script) => {
                 let Some(&ScriptedOperation { at, .. }) = script.front() else {
                     self.state = State::Done;
                     return;
@@ -267,35 +257,39 @@ impl Client {
         actions.push(Action::Wake(due));
     }
 
-    /// Makes the client repeat each operation until the system answers.
-    pub fn persist(&mut self) {
-        self.persistent = true;
+    pub fn retry_forever(&mut self) {
+        self.retries_forever = true;
     }
 
     /// Ends the workload. The client finishes its current operation and then executes `reads`, so that the history ends with the
     /// final state.
-    pub fn read_finally(&mut self, reads: Vec<Operation>, now: Instant, actions: &mut Vec<Action>) {
-        assert!(self.persistent, "the final reads follow the quiet phase");
-        self.plan = Plan::Listed(reads.into_iter().rev().collect());
-        if self.to_repeat.is_none() && matches!(self.state, State::Thinking | State::Done) {
+    pub fn start_final_reads(
+        &mut self,
+        reads: Vec<Operation>,
+        now: Instant,
+        actions: &mut Vec<Action>,
+    ) {
+        assert!(self.retries_forever, "the final reads follow the quiet phase");
+        self.source = OperationSource::List(reads.into_iter().rev().collect());
+        if self.to_reinvoke.is_none() && matches!(self.state, State::Thinking | State::Done) {
             self.state = State::Thinking;
             actions.push(Action::Wake(now));
         }
     }
 
     /// The final reads of all keys that the client's drawn operations use.
-    pub fn final_reads(&self) -> impl Iterator<Item = Operation> + '_ {
-        self.draw.final_reads()
+    pub fn final_reads(&self) -> Vec<Operation> {
+        self.generator.final_reads()
     }
 
     /// A poll of each log that the client used, from the last event that it sent or saw.
     pub fn final_polls(&self) -> impl Iterator<Item = Operation> + '_ {
-        self.draw.final_polls()
+        self.generator.final_polls()
     }
 
     /// Adds an operation to the administrator's list.
-    pub fn administer(&mut self, operation: Operation, now: Instant, actions: &mut Vec<Action>) {
-        let Plan::Listed(operations) = &mut self.plan else {
+    pub fn enqueue(&mut self, operation: Operation, now: Instant, actions: &mut Vec<Action>) {
+        let OperationSource::List(operations) = &mut self.source else {
             unreachable!("the administrator has a list");
         };
         operations.insert(0, operation);
@@ -306,17 +300,14 @@ impl Client {
     }
 
     /// The number of unfinished operations in its list, including the current one.
-    #[must_use]
-    pub fn listed(&self) -> usize {
-        let is_busy = self.to_repeat.is_some() || matches!(self.state, State::Waiting { .. });
-        match &self.plan {
-            Plan::Listed(operations) => operations.len() + usize::from(is_busy),
-            Plan::Drawn | Plan::Scripted(_) => 0,
+    pub fn remaining_operations(&self) -> usize {
+        let is_busy = self.to_reinvoke.is_some() || matches!(self.state, State::Waiting { .. });
+        match &self.source {
+            OperationSource::List(operations) => operations.len() + usize::from(is_busy),
+            OperationSource::Random | OperationSource::Script(_) => 0,
         }
     }
 
-    /// Whether the client has no operation left.
-    #[must_use]
     pub fn is_done(&self) -> bool {
         self.state == State::Done
     }
@@ -325,13 +316,12 @@ impl Client {
     pub fn wake(&mut self, now: Instant, actions: &mut Vec<Action>) {
         match &self.state {
             State::Done => {}
-            State::Thinking => self.next_operation(now, actions),
+            State::Thinking => self.invoke_next(now, actions),
             State::Waiting { .. } => self.retry(now, actions),
         }
     }
 
-    /// Handles a node's reply to an attempt.
-    pub fn reply(
+    pub fn on_reply(
         &mut self,
         token: ReplyToken,
         reply: Reply,
@@ -342,12 +332,12 @@ impl Client {
             return; // the operation has ended
         }
         match self.state {
-            State::Waiting { step: Step::OpeningSession, .. }
+            State::Waiting { request_state: RequestState::OpeningSession, .. }
                 if matches!(reply, Reply::Ok { .. }) =>
             {
-                self.session_opened(now, actions);
+                self.on_session_opened(now, actions);
             }
-            State::Waiting { .. } => self.answered(reply, token, now, actions),
+            State::Waiting { .. } => self.on_operation_reply(reply, token, now, actions),
             State::Thinking | State::Done => {}
         }
     }
@@ -355,11 +345,11 @@ impl Client {
 
 /// Whether an operation changes nothing, so that it can be retried and invoked again.
 fn is_read(operation: &Operation) -> bool {
-    let reads =
+    let is_micro_read =
         |part: &Value| matches!(part, Value::List(part) if part.first() == Some(&"r".into()));
     match &operation.value {
         Value::List(parts) if operation.function == functions::TRANSACTION => {
-            parts.iter().all(reads)
+            parts.iter().all(is_micro_read)
         }
         _ => {
             let reads = [functions::POLL, functions::BALANCES];

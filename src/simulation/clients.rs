@@ -8,20 +8,19 @@ use crate::node::{Reply, ReplyToken};
 use crate::trace::{Endpoint, Fact};
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
-/// A client and its wake-up.
 pub(super) struct ClientSlot {
     pub client: Client,
-    /// The number of the last wake-up; earlier ones are stale.
-    wake: u32,
-    /// The fact that caused the last wake-up.
+    /// Identifies the last wake-up; earlier ones are stale.
+    wake_id: u32,
+    /// The trace event that caused the last wake-up.
     cause: u64,
     /// The number of unfinished final reads when the audit's progress was last checked.
-    unread: usize,
+    reads_left: usize,
 }
 
 impl ClientSlot {
     pub const fn new(client: Client) -> Self {
-        Self { client, wake: 0, cause: 0, unread: 0 }
+        Self { client, wake_id: 0, cause: 0, reads_left: 0 }
     }
 }
 
@@ -32,9 +31,9 @@ impl Simulation {
         }
     }
 
-    pub(super) fn wake_client(&mut self, client: u32, wake: u32) {
+    pub(super) fn wake_client(&mut self, client: u32, wake_id: u32) {
         let slot = &self.clients[client as usize];
-        if slot.wake != wake {
+        if slot.wake_id != wake_id {
             return;
         }
         let cause = slot.cause;
@@ -42,7 +41,7 @@ impl Simulation {
         self.end_if_audit_is_done();
     }
 
-    pub(super) fn client_answered(
+    pub(super) fn on_client_reply(
         &mut self,
         to: Endpoint,
         token: ReplyToken,
@@ -51,20 +50,20 @@ impl Simulation {
     ) {
         let index = to.0 as usize - self.machines.len();
         self.with_client(index, cause, |client, now, actions| {
-            client.reply(token, reply, now, actions);
+            client.on_reply(token, reply, now, actions);
         });
     }
 
     /// Makes the administrator repeat this operation until it succeeds.
-    pub(super) fn administer(&mut self, operation: Operation, cause: u64) {
+    pub(super) fn enqueue_admin_operation(&mut self, operation: Operation, cause: u64) {
         let administrator = self.clients.len() - 1;
         self.with_client(administrator, cause, |client, now, actions| {
-            client.administer(operation, now, actions);
+            client.enqueue(operation, now, actions);
         });
     }
 
-    pub(super) fn make_clients_persistent(&mut self) {
-        self.clients.iter_mut().for_each(|slot| slot.client.persist());
+    pub(super) fn make_clients_retry_forever(&mut self) {
+        self.clients.iter_mut().for_each(|slot| slot.client.retry_forever());
     }
 
     /// Distributes the final reads of all keys among the clients.
@@ -76,17 +75,19 @@ impl Simulation {
         }
         let mut reads: Vec<Operation> = match &self.options.workload.script {
             Some(script) => script.iter().flat_map(|entry| final_reads(&entry.operation)).collect(),
-            None => self.clients[..count].iter().flat_map(|it| it.client.final_reads()).collect(),
+            None => {
+                self.clients[..count].iter().flat_map(|slot| slot.client.final_reads()).collect()
+            }
         };
-        reads.extend(self.clients[..count].iter().flat_map(|it| it.client.final_polls()));
+        reads.extend(self.clients[..count].iter().flat_map(|slot| slot.client.final_polls()));
         reads.sort_unstable();
         reads.dedup();
         for index in 0..count {
             let share = reads.iter().skip(index).step_by(count).cloned().collect();
             self.with_client(index, 0, |client, now, actions| {
-                client.read_finally(share, now, actions);
+                client.start_final_reads(share, now, actions);
             });
-            self.clients[index].unread = self.clients[index].client.listed();
+            self.clients[index].reads_left = self.clients[index].client.remaining_operations();
         }
     }
 
@@ -94,9 +95,9 @@ impl Simulation {
     pub(super) fn audit_makes_progress(&mut self) -> bool {
         let mut all_progress = true;
         for slot in self.clients.iter_mut().filter(|slot| !slot.client.is_done()) {
-            let unread = slot.client.listed();
-            all_progress &= unread < slot.unread;
-            slot.unread = unread;
+            let reads_left = slot.client.remaining_operations();
+            all_progress &= reads_left < slot.reads_left;
+            slot.reads_left = reads_left;
         }
         all_progress
     }
@@ -116,7 +117,7 @@ impl Simulation {
         mut cause: u64,
         act: impl FnOnce(&mut Client, Instant, &mut Vec<Action>),
     ) {
-        let mut actions = std::mem::take(&mut self.observer.actions);
+        let mut actions = std::mem::take(&mut self.client_actions);
         act(&mut self.clients[index].client, self.now, &mut actions);
         for action in actions.drain(..) {
             match action {
@@ -126,16 +127,16 @@ impl Simulation {
                 }
                 Action::Wake(at) => {
                     let slot = &mut self.clients[index];
-                    slot.wake = slot.wake.wrapping_add(1);
+                    slot.wake_id = slot.wake_id.wrapping_add(1);
                     slot.cause = cause;
-                    let event = QueuedEvent::Client { client: index as u32, wake: slot.wake };
+                    let event = QueuedEvent::Client { client: index as u32, wake_id: slot.wake_id };
                     self.queue.push(at, event);
                 }
                 Action::Record(event) => {
-                    cause = self.observe(cause, None, Fact::History(Box::new(event)));
+                    cause = self.record(cause, None, Fact::History(Box::new(event)));
                 }
             }
         }
-        self.observer.actions = actions;
+        self.client_actions = actions;
     }
 }

@@ -10,13 +10,13 @@ use crate::observe::Observer;
 use crate::panics::run_node_code;
 use crate::trace::excerpt::TraceText;
 use crate::trace::{Endpoint, Fact, LossReason};
-use crate::world::network::{Envelope, Fate, Frame, NetworkStatistics, Receipt};
+use crate::world::network::{ArrivalFate, Envelope, Fate, Frame, NetworkStatistics};
 use crate::{QueuedEvent, Simulation};
 
 /// The size of a client's request or reply on the wire, in bytes.
 const REQUEST_BYTES: usize = 128;
 
-/// The content of a message between any two endpoints. It is small, because each message moves it several times.
+/// The payload of a packet. Large variants are boxed, because each packet is moved several times.
 pub(super) enum PacketContent {
     Message(MessageKey),
     Request(Box<Request>),
@@ -30,10 +30,11 @@ pub(super) struct Packet {
     pub from: Endpoint,
     pub to: Endpoint,
     pub number: u64,
-    /// The link's epoch at the send: see [`Sent::epoch`](crate::world::network::Sent::epoch).
+    /// The link's epoch at the send: see [`SendResult::epoch`](crate::world::network::SendResult::epoch).
     pub epoch: u32,
     /// The name of the content's type; empty if it was not needed yet.
     pub kind: &'static str,
+    /// The trace event of the send.
     pub cause: u64,
     pub frame: Frame,
     pub content: PacketContent,
@@ -48,11 +49,12 @@ impl Simulation {
         cause: u64,
     ) {
         let MessageHandle { message, size, digest } = message;
-        // Finding the name of a message's type takes a fifth of the time of a delivery, so it is done only if the name is used.
-        let is_known = to.index() < self.machines.len();
-        let needs_kind = !is_known || self.network.has_aims() || self.observer.sees_messages();
+        let receiver_exists = to.index() < self.machines.len();
+        // Looking up the type name costs a fifth of a delivery, so skip it unless it is used.
+        let needs_kind =
+            !receiver_exists || self.network.has_pending_drops() || self.observer.sees_messages();
         let kind = if needs_kind { run_node_code(from, || self.host.kind(message)) } else { "" };
-        if !is_known {
+        if !receiver_exists {
             run_node_code(from, || self.host.discard(message));
             self.observer.misaddressed += 1;
             self.record(cause, Some(from), Fact::Misaddressed { to, kind, digest });
@@ -95,9 +97,9 @@ impl Simulation {
         let Envelope { from, to, kind, .. } = envelope;
         let sender = self.node_of(from);
         if from == to {
-            self.observer.to_itself += 1;
+            self.observer.loopback += 1;
             let fact = Fact::Sent { from, to, number: 0, kind, digest };
-            let cause = self.observe(cause, sender, fact);
+            let cause = self.record(cause, sender, fact);
             self.describe_content(from, &content);
             let frame = Frame::Intact;
             let packet = Packet { from, to, number: 0, epoch: 0, kind, cause, frame, content };
@@ -107,7 +109,7 @@ impl Simulation {
         }
         let sent = self.network.send(self.now, envelope);
         let (number, epoch) = (sent.number, sent.epoch);
-        let cause = self.observe(cause, sender, Fact::Sent { from, to, number, kind, digest });
+        let cause = self.record(cause, sender, Fact::Sent { from, to, number, kind, digest });
         self.describe_content(from, &content);
         let (at, frame) = match sent.fate {
             Fate::Lost(reason) => {
@@ -132,20 +134,20 @@ impl Simulation {
         let key = self.packets.insert(packet);
         match at {
             Some(at) => self.queue.push(at, QueuedEvent::Arrive(key)),
-            None => self.hold(key),
+            None => self.hold_packet(key),
         }
     }
 
-    fn hold(&mut self, key: u32) {
+    fn hold_packet(&mut self, key: u32) {
         let packet = self.packets.get(key);
         let (from, to, number, cause) = (packet.from, packet.to, packet.number, packet.cause);
         self.record(cause, self.node_of(from), Fact::Held { to, number });
-        self.faults.hold((from, to), key);
+        self.held_packets.entry((from, to)).or_default().push(key);
     }
 
     /// Releases a stalled link: its held messages arrive now, in the order in which they were sent.
     pub(super) fn release(&mut self, from: Endpoint, to: Endpoint) {
-        let mut held = self.faults.released((from, to));
+        let mut held = self.held_packets.remove(&(from, to)).unwrap_or_default();
         held.sort_by_key(|&key| self.packets.get(key).number);
         for key in held {
             self.queue.push(self.now, QueuedEvent::Arrive(key));
@@ -153,73 +155,73 @@ impl Simulation {
     }
 
     /// Handles a message that reaches the end of its link.
-    pub(super) fn arrive(&mut self, key: u32) {
+    pub(super) fn on_arrival(&mut self, key: u32) {
         let packet = self.packets.get(key);
         let (from, to, epoch) = (packet.from, packet.to, packet.epoch);
         if from != to {
-            if self.is_early(key) {
+            if self.buffer_if_out_of_order(key) {
                 return;
             }
             match self.network.arrives(from, to, epoch) {
-                Receipt::Received => {}
-                Receipt::Held => return self.hold(key),
-                Receipt::Lost(reason) => return self.lose(key, reason),
+                ArrivalFate::Received => {}
+                ArrivalFate::Held => return self.hold_packet(key),
+                ArrivalFate::Lost(reason) => return self.drop_packet(key, reason),
             }
         }
         if let Frame::Damaged(bits) = self.packets.get(key).frame
             && self.checksum_detects_damage(key, bits)
         {
-            return self.refuse(key, LossReason::Damaged);
+            return self.drop_at_receiver(key, LossReason::Damaged);
         }
         let receiver = self.node_of(to);
         if let Some(node) = receiver {
             let machine = &self.machines[node.index()];
             if !machine.is_up {
-                return self.refuse(key, LossReason::ReceiverDown);
+                return self.drop_at_receiver(key, LossReason::ReceiverDown);
             }
             // On a connection, the sender buffers what the receiver cannot take.
-            if machine.is_full() && !self.is_ordered(from, to) {
-                return self.refuse(key, LossReason::MailboxFull);
+            if machine.is_mailbox_full() && !self.is_ordered(from, to) {
+                return self.drop_at_receiver(key, LossReason::MailboxFull);
             }
         }
         let Packet { number, kind, cause, content, .. } = self.packets.remove(key);
         self.remove_from_stream(from, to, number);
-        let cause = self.observe(cause, receiver, Fact::Delivered { from, number, kind });
+        let cause = self.record(cause, receiver, Fact::Delivered { from, number, kind });
         self.observer.delivered += 1;
         match (content, receiver) {
             (PacketContent::Message(message), Some(node)) => {
-                self.offer(node, cause, Input::Message(NodeId(from.0), message));
+                self.deliver_input(node, cause, Input::Message(NodeId(from.0), message));
             }
-            (PacketContent::Hello, Some(node)) => self.connected(node, NodeId(from.0), cause),
+            (PacketContent::Hello, Some(node)) => self.on_hello(node, NodeId(from.0), cause),
             (PacketContent::Request(request), Some(node)) => {
                 self.record(cause, Some(node), Fact::Requested(request.id));
-                self.offer(node, cause, Input::Request(request));
+                self.deliver_input(node, cause, Input::Request(request));
             }
             (PacketContent::Reply(token, reply), None) => {
-                self.client_answered(to, token, *reply, cause);
+                self.on_client_reply(to, token, *reply, cause);
             }
             _ => unreachable!("requests go to nodes and replies to clients"),
         }
     }
 
     /// Asserts that each sent packet was delivered once, was lost, or is still in flight.
-    pub(super) fn account_for_packets(&self) {
+    pub(super) fn assert_packets_accounted_for(&self) {
         let NetworkStatistics { sent, lost, duplicated, cut } = self.network.statistics();
-        let Observer { to_itself, delivered, refused, .. } = self.observer;
+        let Observer { loopback, delivered, dropped_at_receiver, .. } = self.observer;
         assert_eq!(
-            sent + duplicated + to_itself,
-            delivered + refused + lost + cut + self.packets.len() as u64,
+            sent + duplicated + loopback,
+            delivered + dropped_at_receiver + lost + cut + self.packets.len() as u64,
             "a packet got lost, or left the network twice"
         );
     }
 
-    /// Loses a message that reached the end of its link, but not its receiver.
-    fn refuse(&mut self, key: u32, reason: LossReason) {
-        self.observer.refused += 1;
-        self.lose(key, reason);
+    /// Drops a message that the network delivered, but that its receiver cannot take.
+    fn drop_at_receiver(&mut self, key: u32, reason: LossReason) {
+        self.observer.dropped_at_receiver += 1;
+        self.drop_packet(key, reason);
     }
 
-    fn lose(&mut self, key: u32, reason: LossReason) {
+    fn drop_packet(&mut self, key: u32, reason: LossReason) {
         let Packet { from, to, number, kind, cause, content, .. } = self.packets.remove(key);
         let kind = content.kind(kind, from, &*self.host);
         content.discard(from, &mut *self.host);
@@ -239,12 +241,12 @@ impl Simulation {
             PacketContent::Reply(_, reply) => frame.extend(format!("{reply:?}").bytes()),
             PacketContent::Hello => frame.extend(b"hello"),
         }
-        let sound = Digest::of(frame.as_slice());
+        let checksum = Digest::of(frame.as_slice());
         let bit = bits as usize % (8 * frame.len().max(1));
         if let Some(byte) = frame.get_mut(bit / 8) {
             *byte ^= 1 << (bit % 8);
         }
-        Digest::of(frame.as_slice()) != sound
+        Digest::of(frame.as_slice()) != checksum
     }
 
     /// The node at an endpoint; `None` for a client.
@@ -252,7 +254,7 @@ impl Simulation {
         ((endpoint.0 as usize) < self.machines.len()).then_some(NodeId(endpoint.0))
     }
 
-    /// Describes the last fact by the content of the message.
+    /// Attaches the text of a message to the last trace event.
     #[inline]
     fn describe_content(&mut self, from: Endpoint, content: &PacketContent) {
         self.describe(NodeId(from.0), |host, text| match content {
@@ -266,7 +268,7 @@ impl Simulation {
         });
     }
 
-    /// Adds the node's description of the last fact, if a trace is kept.
+    /// Attaches a text from node code to the last trace event, if a trace is kept.
     #[inline]
     pub(super) fn describe(
         &mut self,
@@ -283,13 +285,13 @@ impl Simulation {
 }
 
 impl PacketContent {
-    /// The name of its type; `known` if that is not empty.
-    fn kind(&self, known: &'static str, from: Endpoint, host: &dyn Host) -> &'static str {
+    /// The name of the payload's type. It is looked up only if `cached` is empty.
+    fn kind(&self, cached: &'static str, from: Endpoint, host: &dyn Host) -> &'static str {
         match self {
-            &Self::Message(message) if known.is_empty() => {
+            &Self::Message(message) if cached.is_empty() => {
                 run_node_code(NodeId(from.0), || host.kind(message))
             }
-            _ => known,
+            _ => cached,
         }
     }
 

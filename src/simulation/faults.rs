@@ -17,23 +17,25 @@ use crate::kernel::ids::{Generation, NodeId};
 use crate::kernel::random::{Purpose, Stream};
 use crate::kernel::time::Instant;
 use crate::outcome::{FaultSpan, HeldBackFault, MissedFault};
-use crate::trace::{Endpoint, Fact, Stop};
+use crate::trace::{Fact, Stop};
 use crate::world::assumptions::SilentLoss;
 use crate::world::fault::{Fault, MachineFault, ScheduledFault, Target};
 use crate::world::network::effect::LinkEffect;
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
-/// The interval at which a fault without a target (no leader, say) looks for one.
-const TARGET_RETRY: Duration = Duration::from_millis(10);
-/// The time after which such a fault is given up.
-const TARGET_RETRY_MAX: Duration = Duration::from_secs(5);
+/// A fault whose target does not exist yet (no leader, say) is retried at this interval, until the timeout.
+const TARGET_RETRY_INTERVAL: Duration = Duration::from_millis(10);
+const TARGET_RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A fault that has begun.
-struct ActiveFault {
-    /// Its index in the schedule.
-    entry: u32,
-    /// The fact that recorded its start.
-    began: u64,
+/// An index into the fault schedule.
+pub(super) type ScheduleIndex = u32;
+/// Identifies a fault that has begun: an index into `Faults::injected` and `Faults::spans`.
+pub(super) type FaultId = u32;
+
+struct InjectedFault {
+    index: ScheduleIndex,
+    /// The trace event of its start.
+    start_event: u64,
     nodes: Vec<NodeId>,
     state: FaultState,
     /// Its effect on links. A flapping partition applies it repeatedly.
@@ -43,43 +45,31 @@ struct ActiveFault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FaultState {
     On,
-    /// It is a flapping partition, and off at the moment.
+    /// A flapping partition between two of its on periods.
     Off,
     Ended,
 }
 
 #[derive(Default)]
 pub(super) struct Faults {
-    /// All faults that have begun, in order. Those that have ended stay, so that an index (`active: u32`) stays valid.
-    active: Vec<ActiveFault>,
+    /// All faults that have begun, in order. Ended ones are not removed, so that ids stay valid.
+    injected: Vec<InjectedFault>,
     pub armed: Vec<ArmedFault>,
     /// The node at which the trigger of the current fault occurred.
     trigger_node: Option<NodeId>,
-    /// The newest generation with a leader.
-    newest_led: Option<Generation>,
+    newest_leader_generation: Option<Generation>,
     spans: Vec<FaultSpan>,
     /// Whether each due entry of the schedule has taken effect.
-    took_effect: SortedMap<u32, bool>,
+    took_effect: SortedMap<ScheduleIndex, bool>,
     pub held_back: Vec<HeldBackFault>,
     pub silent_losses: Vec<SilentLoss>,
     /// The nodes that the quiet phase heals; `None`: all.
     pub core: Option<Vec<NodeId>>,
-    /// The messages held by stalled links, in order.
-    held: SortedMap<(Endpoint, Endpoint), Vec<u32>>,
 }
 
 impl Faults {
-    pub fn hold(&mut self, link: (Endpoint, Endpoint), packet: u32) {
-        self.held.entry(link).or_default().push(packet);
-    }
-
-    pub fn released(&mut self, link: (Endpoint, Endpoint)) -> Vec<u32> {
-        self.held.remove(&link).unwrap_or_default()
-    }
-
-    /// Records that a fault affected a node or a link.
-    fn mark_effective(&mut self, active: u32) {
-        self.took_effect.insert(self.active[active as usize].entry, true);
+    fn mark_effective(&mut self, fault_id: FaultId) {
+        self.took_effect.insert(self.injected[fault_id as usize].index, true);
     }
 
     /// The spans of all faults. Active faults end with the run.
@@ -93,202 +83,205 @@ impl Faults {
 }
 
 impl Simulation {
+    fn scheduled_fault(&self, fault_id: FaultId) -> &ScheduledFault {
+        &self.options.faults[self.faults.injected[fault_id as usize].index as usize]
+    }
+
     /// Begins a fault that is due, or arms it if it has a trigger. No fault begins in the quiet phase, because nothing would heal
     /// it.
-    pub(super) fn fault_is_due(&mut self, entry: u32) {
-        self.faults.took_effect.entry(entry).or_insert(false);
+    pub(super) fn on_fault_due(&mut self, index: ScheduleIndex) {
+        self.faults.took_effect.entry(index).or_insert(false);
         if self.phase >= SimulationPhase::Quiet {
             return;
         }
-        let ScheduledFault { at, trigger, .. } = self.options.faults[entry as usize];
+        let ScheduledFault { at, trigger, .. } = self.options.faults[index as usize];
         if let Some(trigger) = trigger {
-            self.faults.armed.push(ArmedFault::new(entry, trigger));
-        } else if !self.begin_fault(entry) && self.now.since(at) < TARGET_RETRY_MAX {
-            self.queue.push(self.now + TARGET_RETRY, QueuedEvent::FaultIsDue(entry));
+            self.faults.armed.push(ArmedFault::new(index, trigger));
+        } else if !self.begin_fault(index) && self.now.since(at) < TARGET_RETRY_TIMEOUT {
+            self.queue.push(self.now + TARGET_RETRY_INTERVAL, QueuedEvent::FaultDue(index));
         }
     }
 
     /// Begins a fault, or holds it back if it would violate an assumption. Returns false if its target does not exist now.
-    fn begin_fault(&mut self, entry: u32) -> bool {
-        let Some((fault, nodes)) = self.resolve_targets(entry) else { return false };
-        if self.is_held_back(entry, &nodes) {
+    fn begin_fault(&mut self, index: ScheduleIndex) -> bool {
+        let Some((fault, nodes)) = self.resolve_targets(index) else { return false };
+        if self.try_hold_back(index, &nodes) {
             return true;
         }
         let kind = fault.kind();
-        let began = self.observe(0, None, Fact::FaultBegan { index: entry, kind });
-        let active = self.faults.active.len() as u32;
+        let start_event = self.record(0, None, Fact::FaultBegan { index, kind });
+        let fault_id = self.faults.injected.len() as u32;
         self.faults.spans.push(FaultSpan {
-            index: entry,
+            index,
             fault: fault.clone(),
             nodes: nodes.clone(),
             cut_off: Vec::new(),
             from: self.now,
             to: Instant::MAX,
         });
-        self.faults.active.push(ActiveFault {
-            entry,
-            began,
+        self.faults.injected.push(InjectedFault {
+            index,
+            start_event,
             nodes: nodes.clone(),
             state: FaultState::On,
             effect: None,
         });
-        if let Some(lasts) = self.options.faults[entry as usize].lasts {
-            self.queue.push(self.now + lasts, QueuedEvent::FaultEnds(active));
+        if let Some(lasts) = self.options.faults[index as usize].lasts {
+            self.queue.push(self.now + lasts, QueuedEvent::FaultEnds(fault_id));
         }
-        let before = std::mem::replace(&mut self.cause, began);
-        self.start_fault(active, &fault, &nodes);
-        self.cause = before;
-        if !lasts(&fault) {
-            self.end_span(active);
+        let outer_cause = std::mem::replace(&mut self.cause, start_event);
+        self.apply_fault(fault_id, &fault, &nodes);
+        self.cause = outer_cause;
+        if is_instantaneous(&fault) {
+            self.end_span(fault_id);
         }
         true
     }
 
-    fn start_fault(&mut self, active: u32, fault: &Fault, nodes: &[NodeId]) {
+    fn apply_fault(&mut self, fault_id: FaultId, fault: &Fault, nodes: &[NodeId]) {
         if always_takes_effect(fault) {
-            self.faults.mark_effective(active);
+            self.faults.mark_effective(fault_id);
         }
-        let entry = self.faults.active[active as usize].entry;
-        let stream = &mut Stream::new(self.options.seed, Purpose::Fault, self.stream_id(entry), 0);
+        let index = self.faults.injected[fault_id as usize].index;
+        let stream = &mut Stream::new(self.options.seed, Purpose::Fault, self.stream_id(index), 0);
         match fault {
             Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => {
-                self.begin_network_fault(active, fault);
+                self.begin_network_fault(fault_id, fault);
             }
             Fault::Crash { restart, .. } => {
                 for &node in nodes {
-                    if self.stop_node(node, Stop::Crash, Some(active)) {
-                        self.faults.mark_effective(active);
+                    if self.stop_node(node, Stop::Crash, Some(fault_id)) {
+                        self.faults.mark_effective(fault_id);
                         self.restart_after(node, *restart, stream);
                     }
                 }
-                self.end_span_if_all_up(Some(active));
+                self.end_span_if_all_up(Some(fault_id));
             }
             Fault::PowerFailure(failure) => {
-                self.begin_power_failure(nodes, failure, active, stream);
+                self.begin_power_failure(nodes, failure, fault_id, stream);
             }
             Fault::Restart { .. } => {
                 self.end_due_faults();
-                self.start_all(nodes);
+                self.start_nodes(nodes);
             }
             Fault::Wipe { restart, .. } => {
                 for &node in nodes {
-                    let losses = self.faults.silent_losses.len();
-                    self.lose_power(node, active);
-                    self.faults.silent_losses.truncate(losses); // a node notices that its disk is empty
+                    let losses_before = self.faults.silent_losses.len();
+                    self.lose_power(node, fault_id);
+                    self.faults.silent_losses.truncate(losses_before); // not silent: a node notices an empty disk
                     self.machines[node.index()].disk.wipe();
                     self.record(self.cause, Some(node), Fact::Wiped);
                     self.restart_after(node, *restart, stream);
                 }
             }
-            Fault::Machine { effect, .. } => self.begin_machine_fault(active, effect, nodes),
+            Fault::Machine { effect, .. } => self.begin_machine_fault(fault_id, effect, nodes),
             Fault::Swizzle { .. } => unreachable!("swizzles are expanded before the run"),
             Fault::Reconfigure { .. } => {
                 let members = nodes.iter().map(|node| Value::Int(i64::from(node.0)));
                 let operation = Operation::new("reconfigure", Value::Nil, Value::list(members));
-                self.administer(operation, self.cause);
+                self.enqueue_admin_operation(operation, self.cause);
             }
             Fault::Heal { target } => match target {
                 Target::All => self.heal_everything(),
-                _ => self.heal(nodes),
+                _ => self.heal_nodes(nodes),
             },
         }
     }
 
-    pub(super) fn fault_ends(&mut self, active: u32) {
-        let ActiveFault { entry, began, nodes, state, .. } =
-            &mut self.faults.active[active as usize];
+    pub(super) fn end_fault(&mut self, fault_id: FaultId) {
+        let InjectedFault { index, start_event, nodes, state, .. } =
+            &mut self.faults.injected[fault_id as usize];
         if *state == FaultState::Ended {
             return;
         }
         *state = FaultState::Ended;
-        let (entry, began, nodes) = (*entry, *began, nodes.clone());
-        let fault = self.options.faults[entry as usize].fault.clone();
-        let ended =
-            self.observe(began, None, Fact::FaultEnded { index: entry, kind: fault.kind() });
-        let before = std::mem::replace(&mut self.cause, ended);
-        self.end_span(active);
+        let (index, start_event, nodes) = (*index, *start_event, nodes.clone());
+        let fault = self.options.faults[index as usize].fault.clone();
+        let ended = self.record(start_event, None, Fact::FaultEnded { index, kind: fault.kind() });
+        let outer_cause = std::mem::replace(&mut self.cause, ended);
+        self.end_span(fault_id);
         match fault {
             Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => {
-                self.end_network_fault(active);
+                self.end_network_fault(fault_id);
             }
-            Fault::Machine { effect, .. } => self.end_machine_fault(active, &effect, &nodes),
+            Fault::Machine { effect, .. } => self.end_machine_fault(fault_id, &effect, &nodes),
             Fault::Crash { .. } | Fault::PowerFailure(_) | Fault::Wipe { .. } => {
-                let is_held =
-                    |node: &NodeId| self.machines[node.index()].stopped_by == Some(active);
-                let held: Vec<NodeId> = nodes.into_iter().filter(is_held).collect();
-                self.start_all(&held);
+                let is_kept_down =
+                    |node: &NodeId| self.machines[node.index()].stopped_by == Some(fault_id);
+                let kept_down: Vec<NodeId> = nodes.into_iter().filter(is_kept_down).collect();
+                self.start_nodes(&kept_down);
             }
             Fault::Swizzle { .. }
             | Fault::Restart { .. }
             | Fault::Reconfigure { .. }
             | Fault::Heal { .. } => {}
         }
-        self.cause = before;
+        self.cause = outer_cause;
     }
 
     /// The faults that were due but never took effect, except those that the nemesis drew and those that only undo others.
     pub(super) fn missed_faults(&self) -> Vec<MissedFault> {
-        let never = self.faults.took_effect.iter().filter(|&(_, took_effect)| !took_effect);
-        let has_hit = |entry: u32| {
-            let mut active = (0..).zip(&self.faults.active);
-            active.any(|(id, fault)| fault.entry == entry && self.network.has_hit(id))
-        };
-        let never = never.filter(|&(&entry, _)| !has_hit(entry));
-        let all = never.map(|(&entry, _)| (entry, &self.options.faults[entry as usize]));
-        all.filter(|(_, scheduled)| {
-            !scheduled.can_be_held_back && !only_undoes_faults(&scheduled.fault)
-        })
-        .map(|(entry, scheduled)| MissedFault { index: entry, kind: scheduled.fault.kind() })
-        .collect()
+        let mut missed = Vec::new();
+        for (&index, &took_effect) in &self.faults.took_effect {
+            let ScheduledFault { fault, can_be_held_back, .. } =
+                &self.options.faults[index as usize];
+            let dropped_a_message = (0..)
+                .zip(&self.faults.injected)
+                .any(|(id, injected)| injected.index == index && self.network.has_dropped(id));
+            if !(took_effect || dropped_a_message || *can_be_held_back || only_undoes_faults(fault))
+            {
+                missed.push(MissedFault { index, kind: fault.kind() });
+            }
+        }
+        missed
     }
 
-    fn end_span(&mut self, active: u32) {
-        let span = &mut self.faults.spans[active as usize];
+    fn end_span(&mut self, fault_id: FaultId) {
+        let span = &mut self.faults.spans[fault_id as usize];
         span.to = span.to.min(self.now);
     }
 
     /// Ends all faults and starts all nodes that are down.
     pub(super) fn heal_everything(&mut self) {
-        for active in self.healing_order() {
-            self.fault_ends(active);
+        for fault_id in self.healing_order() {
+            self.end_fault(fault_id);
         }
         let nodes: Vec<NodeId> = self.options.cluster.nodes().collect();
-        self.start_all(&nodes);
+        self.start_nodes(&nodes);
     }
 
     /// All faults in the order of healing. Those that stop or pause nodes come last, so that a node finds its disk and network
     /// healed.
-    fn healing_order(&self) -> Vec<u32> {
-        let stops = |active: &u32| {
-            let entry = self.faults.active[*active as usize].entry;
-            let fault = &self.options.faults[entry as usize].fault;
+    fn healing_order(&self) -> Vec<FaultId> {
+        let stops_or_pauses = |&fault_id: &FaultId| {
+            let fault = &self.scheduled_fault(fault_id).fault;
             stops_nodes(fault)
                 || matches!(fault, Fault::Machine { effect: MachineFault::Pause, .. })
         };
-        let (last, first): (Vec<u32>, Vec<u32>) =
-            (0..self.faults.active.len() as u32).partition(stops);
+        let (last, first): (Vec<FaultId>, Vec<FaultId>) =
+            (0..self.faults.injected.len() as u32).partition(stops_or_pauses);
         [first, last].concat()
     }
 
     /// Ends all faults that affect these nodes, and starts the nodes. A fault that also stopped other nodes continues for those.
-    fn heal(&mut self, nodes: &[NodeId]) {
-        for active in self.healing_order() {
-            let fault = &mut self.faults.active[active as usize];
+    fn heal_nodes(&mut self, nodes: &[NodeId]) {
+        for fault_id in self.healing_order() {
+            let fault = &mut self.faults.injected[fault_id as usize];
             if !fault.nodes.iter().any(|node| nodes.contains(node)) {
                 continue;
             }
-            if stops_nodes(&self.options.faults[fault.entry as usize].fault) {
+            if stops_nodes(&self.options.faults[fault.index as usize].fault) {
                 fault.nodes.retain(|node| !nodes.contains(node));
                 if !fault.nodes.is_empty() {
                     continue;
                 }
             }
-            self.fault_ends(active);
+            self.end_fault(fault_id);
         }
-        self.start_all(nodes);
+        self.start_nodes(nodes);
     }
 
-    fn start_all(&mut self, nodes: &[NodeId]) {
+    fn start_nodes(&mut self, nodes: &[NodeId]) {
         for &node in nodes {
             if !self.machines[node.index()].is_up {
                 self.start_node(node);
@@ -297,17 +290,16 @@ impl Simulation {
     }
 }
 
-/// Whether this kind of fault lasts, rather than happening at one moment.
-const fn lasts(fault: &Fault) -> bool {
-    !matches!(fault, Fault::Restart { .. } | Fault::Reconfigure { .. } | Fault::Heal { .. })
+const fn is_instantaneous(fault: &Fault) -> bool {
+    matches!(fault, Fault::Restart { .. } | Fault::Reconfigure { .. } | Fault::Heal { .. })
 }
 
 const fn stops_nodes(fault: &Fault) -> bool {
     matches!(fault, Fault::Crash { .. } | Fault::PowerFailure(_) | Fault::Wipe { .. })
 }
 
-/// Whether a fault affects each of its targets, whatever the node's state. The other faults call `mark_effective`; for an aimed
-/// loss, the network knows whether it dropped its message.
+/// Whether a fault affects each of its targets, whatever the node's state. The other faults call `mark_effective`; for
+/// `DropMessage`, the network records whether a message was dropped.
 const fn always_takes_effect(fault: &Fault) -> bool {
     !matches!(
         fault,
@@ -320,7 +312,6 @@ const fn always_takes_effect(fault: &Fault) -> bool {
     )
 }
 
-/// Whether it only undoes other faults, so that it may have nothing to do.
 const fn only_undoes_faults(fault: &Fault) -> bool {
     matches!(fault, Fault::Restart { .. } | Fault::Heal { .. })
 }

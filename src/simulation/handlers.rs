@@ -4,24 +4,23 @@ use std::time::Duration;
 
 use crate::claim::Claim;
 use crate::kernel::ids::{GroupId, NodeId};
-use crate::kernel::time::Instant;
-use crate::machine::QueuedInput;
+use crate::machine::{PendingEffect, QueuedInput};
 use crate::node::context::{Machine, MachineParts};
-use crate::node::disk::DiskTicket;
+use crate::node::disk::{DiskAction, DiskTicket};
 use crate::node::effects::Effect;
-use crate::node::host::{Input, MessageHandle};
+use crate::node::host::Input;
 use crate::node::timers::TimerKey;
 use crate::panics::run_node_code;
 use crate::trace::{Fact, Stop};
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
 /// The delay after which an operator restarts a node that stopped itself in the quiet phase because of an earlier disk fault.
-const OPERATOR_RESTARTS_AFTER: Duration = Duration::from_millis(10);
+const OPERATOR_RESTART_DELAY: Duration = Duration::from_millis(10);
 
 impl Simulation {
     /// Passes an input to a running process, or queues it while the process is busy. Queued inputs come first, even if the
     /// process has just become idle.
-    pub(super) fn offer(&mut self, node: NodeId, cause: u64, input: Input) {
+    pub(super) fn deliver_input(&mut self, node: NodeId, cause: u64, input: Input) {
         let machine = &mut self.machines[node.index()];
         if machine.is_busy(self.now) || !machine.mailbox.is_empty() {
             if let Input::Timer(timer) = input {
@@ -30,14 +29,14 @@ impl Simulation {
             machine.mailbox.push_back(QueuedInput { cause, input });
             return;
         }
-        self.handle(node, cause, input);
+        self.run_handler(node, cause, input);
     }
 
     /// Runs one handler now. Its effects start after the handler's processor time.
-    fn handle(&mut self, node: NodeId, cause: u64, input: Input) {
+    fn run_handler(&mut self, node: NodeId, cause: u64, input: Input) {
         let machine = &mut self.machines[node.index()];
         machine.disk.begin_handler();
-        self.effects.now = self.now + machine.handler;
+        self.effects.now = self.now + machine.handler_time;
         machine.timers.cause = cause;
         let parts = MachineParts {
             node,
@@ -52,7 +51,7 @@ impl Simulation {
         run_node_code(node, || self.host.handle(input, Machine::new(parts), &mut machine.timers));
         machine.busy_until = self.effects.now;
         self.queue_timers(node);
-        self.perform_all(node, cause);
+        self.perform_effects(node, cause);
     }
 
     /// Queues the events of the timers that were set or rescheduled.
@@ -65,7 +64,7 @@ impl Simulation {
     }
 
     /// Performs the effects that are due, and keeps the others pending on the machine.
-    fn perform_all(&mut self, node: NodeId, cause: u64) {
+    fn perform_effects(&mut self, node: NodeId, cause: u64) {
         if self.effects.list.is_empty() {
             self.schedule_wake(node);
             return;
@@ -83,27 +82,27 @@ impl Simulation {
         }
         let mut list = std::mem::take(&mut self.effects.list);
         let mut messages = std::mem::take(&mut self.effects.messages);
-        let mut sent = messages.drain(..);
-        let mut next = || sent.next().expect("the host has kept a message for each send");
+        let mut unsent = messages.drain(..);
+        let mut next_message = || unsent.next().expect("the host has kept a message for each send");
         let incarnation = self.machines[node.index()].incarnation;
-        let mut waiting = false;
+        let mut must_defer = false;
         for (at, effect) in list.drain(..) {
             let machine = &mut self.machines[node.index()];
-            if !machine.is_up || machine.incarnation != incarnation {
+            if !machine.is_running(incarnation) {
                 break; // an effect stopped the node
             }
-            waiting |= at > self.now || machine.paused_since.is_some();
-            if waiting {
-                let message = matches!(effect, Effect::Send(_)).then(&mut next);
+            must_defer |= at > self.now || machine.paused_since.is_some();
+            if must_defer {
+                let message = matches!(effect, Effect::Send(_)).then(&mut next_message);
                 machine.pending_cause = cause;
-                machine.pending.push_back((at, effect, message));
+                machine.pending.push_back(PendingEffect { at, effect, message });
             } else if let Effect::Send(to) = effect {
-                self.send_message(node, to, next(), cause);
+                self.send_message(node, to, next_message(), cause);
             } else {
-                self.perform(node, cause, effect);
+                self.perform_effect(node, cause, effect);
             }
         }
-        sent.for_each(|unsent| run_node_code(node, || self.host.discard(unsent.message)));
+        unsent.for_each(|handle| run_node_code(node, || self.host.discard(handle.message)));
         self.effects.messages = messages;
         list.clear();
         self.effects.list = list;
@@ -117,7 +116,7 @@ impl Simulation {
         }
         match machine.next_wake(self.now) {
             Some(at) => {
-                machine.wake = Some(at);
+                machine.wake_at = Some(at);
                 self.queue.push(at, QueuedEvent::Effects(node));
             }
             None => machine.initialized = true,
@@ -127,16 +126,16 @@ impl Simulation {
     /// Performs the pending effects that are due. After the last one, the process handles its queued inputs.
     pub(super) fn wake_machine(&mut self, node: NodeId) {
         let machine = &mut self.machines[node.index()];
-        if machine.wake != Some(self.now) || machine.paused_since.is_some() {
+        if machine.wake_at != Some(self.now) || machine.paused_since.is_some() {
             return; // stale wake-up: the process restarted, or a pause postponed it
         }
-        machine.wake = None;
+        machine.wake_at = None;
         machine.initialized |= machine.busy_until <= self.now;
-        while let Some((effect, message)) = self.machines[node.index()].pop_due(self.now) {
+        while let Some(pending) = self.machines[node.index()].pop_due_effect(self.now) {
             let cause = self.machines[node.index()].pending_cause;
-            match (effect, message) {
+            match (pending.effect, pending.message) {
                 (Effect::Send(to), Some(message)) => self.send_message(node, to, message, cause),
-                (effect, _) => self.perform(node, cause, effect),
+                (effect, _) => self.perform_effect(node, cause, effect),
             }
             if self.machines[node.index()].paused_since.is_some() {
                 return; // an effect triggered a fault that paused the process
@@ -153,7 +152,7 @@ impl Simulation {
                 return;
             }
             if machine.is_busy(self.now) {
-                if machine.wake.is_none() && machine.paused_since.is_none() {
+                if machine.wake_at.is_none() && machine.paused_since.is_none() {
                     self.schedule_wake(node);
                 }
                 return;
@@ -164,33 +163,32 @@ impl Simulation {
             {
                 continue; // an earlier handler cancelled or rescheduled this timer
             }
-            self.handle(node, cause, input);
+            self.run_handler(node, cause, input);
         }
     }
 
-    /// Performs an effect other than sending a message.
-    fn perform(&mut self, node: NodeId, cause: u64, effect: Effect) {
+    fn perform_effect(&mut self, node: NodeId, cause: u64, effect: Effect) {
         match effect {
             Effect::Send(_) => unreachable!("the caller sends messages"),
             Effect::Reply(token, reply) => self.send_reply(node, token, reply, cause),
             Effect::Claim(group, claim) => {
                 self.track_claim(node, group, claim);
-                self.record_of_part(cause, (node, group), Fact::Claimed(claim));
-                self.claim_triggers(node, claim);
+                self.record_in_group(cause, node, group, Fact::Claimed(claim));
+                self.check_claim_triggers(node, claim);
             }
             Effect::Mark(mark) => {
                 self.observer.count_mark(mark);
                 self.record(cause, Some(node), Fact::Marked(mark));
             }
             Effect::Note(group, note) => {
-                self.record_of_part(cause, (node, group), Fact::Note(note));
+                self.record_in_group(cause, node, group, Fact::Note(note));
             }
             Effect::Disk { action, bytes, error, file } => {
                 let is_quiet = self.phase >= SimulationPhase::Quiet;
                 let machine = &mut self.machines[node.index()];
                 machine.disk_calls += 1;
                 if let Some(change) = action.change() {
-                    machine.last_change = Some((cause, change));
+                    machine.last_disk_change = Some((cause, change));
                 }
                 machine.disk_has_failed |= error.is_some() && !is_quiet;
                 self.record(cause, Some(node), Fact::Disk { action, bytes, error });
@@ -198,7 +196,7 @@ impl Simulation {
                     self.observer.trace.describe(file);
                 }
                 self.count_down_to_power_failure(node);
-                self.disk_triggers(node);
+                self.check_disk_triggers(node);
             }
             Effect::Background(ticket, end, file) => {
                 let machine = &mut self.machines[node.index()];
@@ -210,56 +208,57 @@ impl Simulation {
                 self.queue.push(end.max(self.now), QueuedEvent::Disk { node, incarnation, ticket });
             }
             Effect::Stop(reason) => {
-                let before = std::mem::replace(&mut self.cause, cause);
+                let outer_cause = std::mem::replace(&mut self.cause, cause);
                 self.stop_node(node, Stop::Exit(reason), None);
-                self.cause = before;
+                self.cause = outer_cause;
                 let is_quiet = self.phase >= SimulationPhase::Quiet;
                 if is_quiet && self.machines[node.index()].disk_has_failed {
-                    self.restart_at(node, self.now + OPERATOR_RESTARTS_AFTER);
+                    self.restart_at(node, self.now + OPERATOR_RESTART_DELAY);
                 }
             }
         }
     }
 
-    /// Handles the queued event of a timer.
-    pub(super) fn timer(&mut self, node: NodeId, incarnation: u32, timer: TimerKey) {
+    pub(super) fn on_timer(&mut self, node: NodeId, incarnation: u32, timer: TimerKey) {
         let machine = &mut self.machines[node.index()];
-        if !machine.is_up || machine.incarnation != incarnation {
+        if !machine.is_running(incarnation) {
             return;
         }
         let fired = machine.timers.fires(timer, self.now);
         let (digest, set_by) = machine.timers.digest_and_cause(timer);
         self.queue_timers(node);
         if fired {
-            let cause = self.observe(set_by, Some(node), Fact::TimerFired { timer: digest });
+            let cause = self.record(set_by, Some(node), Fact::TimerFired { timer: digest });
             self.describe(node, |host, text| host.describe_timer(node, timer, text));
-            self.offer(node, cause, Input::Timer(timer));
+            self.deliver_input(node, cause, Input::Timer(timer));
         }
     }
 
     /// Handles the completion of a background sync. If the process crashed meanwhile, the operating system has still completed
     /// the sync, but no process is notified.
-    pub(super) fn disk_ended(&mut self, node: NodeId, incarnation: u32, ticket: DiskTicket) {
+    pub(super) fn on_background_sync_end(
+        &mut self,
+        node: NodeId,
+        incarnation: u32,
+        ticket: DiskTicket,
+    ) {
         let machine = &mut self.machines[node.index()];
-        let result = machine.disk.background_ended(ticket);
+        let result = machine.disk.take_sync_result(ticket);
         let (begun_by, file) = machine.sync_causes.remove(&ticket).unwrap_or_default();
-        if machine.is_up && machine.incarnation == incarnation {
-            machine.disk_has_failed |= result.is_err();
-            let fact = Fact::Disk {
-                action: crate::node::disk::DiskAction::Sync,
-                bytes: 0,
-                error: result.err(),
-            };
-            let cause = self.observe(begun_by, Some(node), fact);
-            if let Some(file) = file {
-                self.observer.trace.describe(file);
-            }
-            self.count_down_to_power_failure(node);
-            self.disk_triggers(node);
-            let machine = &self.machines[node.index()];
-            if machine.is_up && machine.incarnation == incarnation {
-                self.offer(node, cause, Input::Disk(ticket, result));
-            }
+        if !machine.is_running(incarnation) {
+            return;
+        }
+        machine.disk_has_failed |= result.is_err();
+        let fact = Fact::Disk { action: DiskAction::Sync, bytes: 0, error: result.err() };
+        let cause = self.record(begun_by, Some(node), fact);
+        if let Some(file) = file {
+            self.observer.trace.describe(file);
+        }
+        self.count_down_to_power_failure(node);
+        self.check_disk_triggers(node);
+        // Either of these may have stopped the node.
+        if self.machines[node.index()].is_running(incarnation) {
+            self.deliver_input(node, cause, Input::Disk(ticket, result));
         }
     }
 
@@ -273,16 +272,16 @@ impl Simulation {
         machine.first_start = !machine.initialized;
         machine.is_up = true;
         machine.outage = None;
-        let (incarnation, last_stop) = (machine.incarnation, machine.last_stop);
+        let (incarnation, last_stop_event) = (machine.incarnation, machine.last_stop_event);
         let stopped_by = machine.stopped_by.take();
         let needs_boot = std::mem::take(&mut machine.needs_boot);
         self.end_span_if_all_up(stopped_by);
         self.clocks.start(node, needs_boot, self.now);
-        let because = if self.cause == 0 { last_stop } else { self.cause };
-        let cause = self.observe(because, Some(node), Fact::Started { incarnation });
+        let start_cause = if self.cause == 0 { last_stop_event } else { self.cause };
+        let cause = self.record(start_cause, Some(node), Fact::Started { incarnation });
         // The hello must be the first message on a connection, before those of `on_start`.
         self.connect(node, cause);
-        self.offer(node, cause, Input::Start);
+        self.deliver_input(node, cause, Input::Start);
     }
 
     fn track_claim(&mut self, node: NodeId, group: GroupId, claim: Claim) {
@@ -299,16 +298,5 @@ impl Simulation {
             }
             _ => {}
         }
-    }
-}
-
-impl super::machine::SimulatedMachine {
-    /// The next pending effect, if it is due.
-    fn pop_due(&mut self, now: Instant) -> Option<(Effect, Option<MessageHandle>)> {
-        let &(at, ..) = self.pending.front()?;
-        if at > now {
-            return None;
-        }
-        self.pending.pop_front().map(|(_, effect, message)| (effect, message))
     }
 }

@@ -1,4 +1,4 @@
-//! The event loop. It only sequences: the world decides, nodes and clients act, checkers observe.
+//! The event loop. It orders events and runs nodes and clients; [`world`] models the hardware, and checkers observe.
 //!
 //! ```text
 //!             +--------------------- event queue (time, order) <-------------------+
@@ -23,8 +23,8 @@
 //!
 //! # Modules
 //!
-//! `machine` is one node's machine; `handlers` runs node code and performs its effects; `delivery` moves messages; `links` keeps
-//! connections between nodes; `faults` executes the fault schedule; `clients` runs the clients; `observe` passes facts to
+//! `machine` holds the state of one node; `handlers` runs node code and performs its effects; `delivery` moves messages; `links`
+//! keeps connections between nodes; `faults` executes the fault schedule; `clients` runs the clients; `observe` passes facts to
 //! trace and checkers; `outcome` is the result of a run.
 
 use elara_checkers as checkers;
@@ -47,12 +47,14 @@ pub mod world;
 
 use crate::checkers::Checkers;
 pub use crate::checkers::PANIC;
+use crate::client::Action;
 use crate::clients::ClientSlot;
 use crate::delivery::Packet;
-use crate::faults::Faults;
+use crate::faults::{FaultId, Faults, ScheduleIndex};
 use crate::kernel::ids::NodeId;
 use crate::kernel::queue::EventQueue;
 use crate::kernel::slab::Slab;
+use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
 use crate::links::OrderedStreams;
 use crate::machine::SimulatedMachine;
@@ -65,16 +67,16 @@ use crate::observe::Observer;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::Outcome;
 use crate::panics::{catch_node_panic, run_node_code};
-use crate::trace::Fact;
+use crate::trace::{Endpoint, Fact};
 use crate::world::clock::Clocks;
 use crate::world::nemesis::swizzle;
 use crate::world::network::Network;
 
 /// The number of events between two progress reports.
-const WATCH_EVERY: u64 = 4_096;
+const EVENTS_PER_PROGRESS_REPORT: u64 = 4_096;
 
-/// The maximum number of events at one instant. Without it, nodes that answer themselves, or timers without delay, could keep a
-/// run from ending. Simultaneous broadcasts of a thousand nodes still fit.
+/// The maximum number of events at one instant. Without it, nodes that message themselves, or timers without delay, could loop
+/// forever. Simultaneous broadcasts of a thousand nodes still fit.
 const EVENTS_PER_INSTANT_MAX: u64 = 1_000_000;
 
 /// An event in the queue. It is small and `Copy`: payloads wait in a slab.
@@ -88,20 +90,20 @@ enum QueuedEvent {
     Effects(NodeId),
     /// A background disk operation ends.
     Disk { node: NodeId, incarnation: u32, ticket: DiskTicket },
-    /// A node checks whether a peer has been silent for too long.
-    Silence { node: NodeId, peer: NodeId },
+    /// A connection may have timed out.
+    LinkTimeout { node: NodeId, peer: NodeId },
     /// A client wakes up.
-    Client { client: u32, wake: u32 },
+    Client { client: u32, wake_id: u32 },
     /// A scheduled fault is due.
-    FaultIsDue(u32),
+    FaultDue(ScheduleIndex),
     /// An active fault ends.
-    FaultEnds(u32),
+    FaultEnds(FaultId),
     /// A flapping partition is switched on or off.
-    FaultFlaps(u32),
-    /// A node loses power. With `stops`, the event is stale if the node has stopped again since.
-    PowerOff { node: NodeId, fault: u32, stops: Option<u32> },
-    /// A stopped node starts. The event is stale if the node has stopped again since its stop number `stops`.
-    Start { node: NodeId, stops: u32 },
+    FaultFlaps(FaultId),
+    /// A node loses power. The event is stale if `stop_count` is set and no longer matches the machine's.
+    PowerOff { node: NodeId, fault: FaultId, stop_count: Option<u32> },
+    /// A stopped node starts. The event is stale if `stop_count` no longer matches the machine's.
+    Start { node: NodeId, stop_count: u32 },
     /// The next phase of the run begins.
     Phase(SimulationPhase),
 }
@@ -116,7 +118,7 @@ enum SimulationPhase {
     Quiet,
     /// Clients read every key once.
     Audit,
-    /// The end.
+
     End,
 }
 
@@ -129,6 +131,8 @@ pub struct Simulation {
     phase: SimulationPhase,
     queue: EventQueue<QueuedEvent>,
     packets: Slab<Packet>,
+    /// The packets that each stalled link holds.
+    held_packets: SortedMap<(Endpoint, Endpoint), Vec<u32>>,
     machines: Vec<SimulatedMachine>,
     clients: Vec<ClientSlot>,
     network: Network,
@@ -138,33 +142,39 @@ pub struct Simulation {
     observer: Observer,
     /// A buffer for the current handler's effects.
     effects: Effects,
+    /// A buffer for the current client's actions.
+    client_actions: Vec<Action>,
     ended: bool,
-    /// The fact that causes the current actions of the simulation itself: the start or the end of a fault, or a phase.
+    /// The trace event that caused what the simulation is doing now (a fault's start or end, a new phase); 0 if none.
     cause: u64,
     events: u64,
-    /// The number of events before the current instant.
-    events_before: u64,
+    events_at_instant_start: u64,
 }
 
 impl Simulation {
-    /// A cluster of nodes of one type before its start. `factory` builds a node at each of its starts.
+    /// Creates a cluster of nodes of one type. `factory` builds a node at each start and restart.
     #[must_use]
     pub fn new<N: Node>(
         options: SimulationOptions,
         factory: impl Fn(NodeId) -> N + 'static,
         checkers: Checkers,
     ) -> Self {
-        Self::of(options, Box::new(Nodes::new(factory)), checkers)
+        Self::with_host(options, Box::new(Nodes::new(factory)), checkers)
     }
 
-    /// A cluster before its start. `host` runs its processes.
+    /// Creates a cluster whose processes `host` runs.
     #[must_use]
-    pub fn of(mut options: SimulationOptions, host: Box<dyn Host>, checkers: Checkers) -> Self {
+    pub fn with_host(
+        mut options: SimulationOptions,
+        host: Box<dyn Host>,
+        checkers: Checkers,
+    ) -> Self {
         let end = Instant::ZERO + options.duration;
         swizzle::expand(&mut options.faults, options.seed, &options.cluster, end);
         let cluster = &options.cluster;
         let seed = options.seed;
-        let clients = crate::client::clients(seed, cluster, &options.workload, options.sessions);
+        let clients =
+            crate::client::create_clients(seed, cluster, &options.workload, options.sessions);
         let machines = cluster.nodes().map(|node| SimulatedMachine::new(node, &options)).collect();
         Self {
             network: Network::new(seed, cluster, &options.network, &options.client_locations()),
@@ -177,16 +187,18 @@ impl Simulation {
             phase: SimulationPhase::Calm,
             queue: EventQueue::default(),
             packets: Slab::default(),
+            held_packets: SortedMap::new(),
             machines,
             clients: clients.into_iter().map(ClientSlot::new).collect(),
             effects: Effects {
                 tracing: options.recording == RecordingLevel::Trace,
                 ..Effects::default()
             },
+            client_actions: Vec::new(),
             ended: false,
             cause: 0,
             events: 0,
-            events_before: 0,
+            events_at_instant_start: 0,
             options,
         }
     }
@@ -194,32 +206,32 @@ impl Simulation {
     /// Runs all phases.
     #[must_use]
     pub fn run(self) -> Outcome {
-        self.run_watched(&mut |_| {})
+        self.run_with_progress(&mut |_| {})
     }
 
-    /// Runs all phases, and regularly calls `watch` with the current time.
+    /// Runs all phases, and regularly calls `on_progress` with the current time.
     #[must_use]
-    pub fn run_watched(mut self, watch: &mut dyn FnMut(Instant)) -> Outcome {
-        if let Err(panic) = catch_node_panic(|| self.run_events(watch)) {
-            self.observer.panicked(self.now, &panic);
+    pub fn run_with_progress(mut self, on_progress: &mut dyn FnMut(Instant)) -> Outcome {
+        if let Err(panic) = catch_node_panic(|| self.run_events(on_progress)) {
+            self.observer.record_panic(self.now, &panic);
         }
         self.finish()
     }
 
-    fn run_events(&mut self, watch: &mut dyn FnMut(Instant)) {
+    fn run_events(&mut self, on_progress: &mut dyn FnMut(Instant)) {
         self.begin();
         while !self.ended && !self.observer.stopped {
             let Some((at, event)) = self.queue.pop() else { break };
             if at > self.now {
                 self.now = at;
-                self.events_before = self.events;
+                self.events_at_instant_start = self.events;
             }
             self.events += 1;
-            if self.events.is_multiple_of(WATCH_EVERY) {
-                watch(at);
+            if self.events.is_multiple_of(EVENTS_PER_PROGRESS_REPORT) {
+                on_progress(at);
             }
-            if let Some(why) = self.exceeded_limit(&event) {
-                self.observer.exceeded_limit = Some(why);
+            if let Some(reason) = self.exceeded_limit(&event) {
+                self.observer.exceeded_limit = Some(reason);
                 break;
             }
             self.dispatch(event);
@@ -234,15 +246,15 @@ impl Simulation {
         {
             return Some(format!("the limit of {max} events was reached"));
         }
-        if self.events - self.events_before <= EVENTS_PER_INSTANT_MAX {
+        if self.events - self.events_at_instant_start <= EVENTS_PER_INSTANT_MAX {
             return None;
         }
         let node = self.node_of_event(event);
-        let on = node.map(|node| format!(", on node {}", self.options.cluster.name(node)));
+        let on_node = node.map(|node| format!(", on node {}", self.options.cluster.name(node)));
         Some(format!(
             "time stands still at {}{}: more than {EVENTS_PER_INSTANT_MAX} events at one instant",
             self.now,
-            on.unwrap_or_default()
+            on_node.unwrap_or_default()
         ))
     }
 
@@ -253,11 +265,11 @@ impl Simulation {
             QueuedEvent::Timer { node, .. }
             | QueuedEvent::Effects(node)
             | QueuedEvent::Disk { node, .. }
-            | QueuedEvent::Silence { node, .. }
+            | QueuedEvent::LinkTimeout { node, .. }
             | QueuedEvent::PowerOff { node, .. }
             | QueuedEvent::Start { node, .. } => Some(node),
             QueuedEvent::Client { .. }
-            | QueuedEvent::FaultIsDue(_)
+            | QueuedEvent::FaultDue(_)
             | QueuedEvent::FaultEnds(_)
             | QueuedEvent::FaultFlaps(_)
             | QueuedEvent::Phase(_) => None,
@@ -266,9 +278,8 @@ impl Simulation {
 
     fn begin(&mut self) {
         self.record(0, None, Fact::PhaseBegan("calm"));
-        for entry in 0..self.options.faults.len() as u32 {
-            let at = self.options.faults[entry as usize].at;
-            self.queue.push(at, QueuedEvent::FaultIsDue(entry));
+        for (index, fault) in (0..).zip(&self.options.faults) {
+            self.queue.push(fault.at, QueuedEvent::FaultDue(index));
         }
         if let Some(first) = self.options.faults.iter().map(|fault| fault.at).min() {
             self.queue.push(first, QueuedEvent::Phase(SimulationPhase::Chaos));
@@ -284,19 +295,23 @@ impl Simulation {
 
     fn dispatch(&mut self, event: QueuedEvent) {
         match event {
-            QueuedEvent::Arrive(packet) => self.arrive(packet),
-            QueuedEvent::Timer { node, incarnation, timer } => self.timer(node, incarnation, timer),
+            QueuedEvent::Arrive(packet) => self.on_arrival(packet),
+            QueuedEvent::Timer { node, incarnation, timer } => {
+                self.on_timer(node, incarnation, timer);
+            }
             QueuedEvent::Effects(node) => self.wake_machine(node),
             QueuedEvent::Disk { node, incarnation, ticket } => {
-                self.disk_ended(node, incarnation, ticket);
+                self.on_background_sync_end(node, incarnation, ticket);
             }
-            QueuedEvent::Silence { node, peer } => self.check_silence(node, peer),
-            QueuedEvent::Client { client, wake } => self.wake_client(client, wake),
-            QueuedEvent::FaultIsDue(entry) => self.fault_is_due(entry),
-            QueuedEvent::FaultEnds(active) => self.fault_ends(active),
-            QueuedEvent::FaultFlaps(active) => self.fault_flaps(active),
-            QueuedEvent::PowerOff { node, fault, stops } => self.power_off(node, fault, stops),
-            QueuedEvent::Start { node, stops } => self.restart(node, stops),
+            QueuedEvent::LinkTimeout { node, peer } => self.on_link_timeout(node, peer),
+            QueuedEvent::Client { client, wake_id } => self.wake_client(client, wake_id),
+            QueuedEvent::FaultDue(index) => self.on_fault_due(index),
+            QueuedEvent::FaultEnds(fault) => self.end_fault(fault),
+            QueuedEvent::FaultFlaps(fault) => self.toggle_flapping_fault(fault),
+            QueuedEvent::PowerOff { node, fault, stop_count } => {
+                self.power_off(node, fault, stop_count);
+            }
+            QueuedEvent::Start { node, stop_count } => self.restart(node, stop_count),
             QueuedEvent::Phase(phase) => self.enter_phase(phase),
         }
     }
@@ -312,11 +327,13 @@ impl Simulation {
         self.phase = phase;
         match phase {
             SimulationPhase::Calm => {}
-            SimulationPhase::Chaos => self.record(0, None, Fact::PhaseBegan("chaos")),
+            SimulationPhase::Chaos => {
+                self.record(0, None, Fact::PhaseBegan("chaos"));
+            }
             SimulationPhase::Quiet => {
-                self.cause = self.observe(0, None, Fact::PhaseBegan("quiet"));
+                self.cause = self.record(0, None, Fact::PhaseBegan("quiet"));
                 self.begin_quiet_phase();
-                self.make_clients_persistent();
+                self.make_clients_retry_forever();
                 self.cause = 0;
             }
             SimulationPhase::Audit => {
@@ -332,43 +349,40 @@ impl Simulation {
     fn finish(mut self) -> Outcome {
         // After a panic in node code, a packet may be unaccounted for.
         if !self.observer.has_panicked() {
-            self.account_for_packets();
+            self.assert_packets_accounted_for();
         }
         let mut waiting = Vec::new();
-        for machine in &self.machines {
-            if !machine.is_up {
-                continue;
-            }
+        for machine in self.machines.iter().filter(|machine| machine.is_up) {
             match catch_node_panic(|| run_node_code(machine.id, || self.host.waits_for(machine.id)))
             {
                 Ok(text) => waiting.push((machine.id, text)),
-                Err(panic) => self.observer.panicked(self.now, &panic),
+                Err(panic) => self.observer.record_panic(self.now, &panic),
             }
         }
-        let disks = self.machines.iter().map(|machine| machine.disk.statistics()).collect();
-        let spans = self.faults.take_spans(self.now);
         let missed = self.missed_faults();
-        let is_reading = |slot: &&ClientSlot| !slot.client.is_done();
-        let has_timed_out = self.phase == SimulationPhase::End;
-        let unaudited =
-            if has_timed_out { self.clients.iter().filter(is_reading).count() as u64 } else { 0 };
         self.drop_nodes();
-        self.observer.into_outcome(outcome::RunEnd {
-            at: self.now,
+        let mut outcome = Outcome {
             events: self.events,
-            network: self.network.statistics(),
-            disks,
-            spans,
+            faults: self.faults.take_spans(self.now),
             missed,
             held_back: self.faults.held_back,
             silent_losses: self.faults.silent_losses,
             core: self.faults.core,
-            unaudited,
             waiting,
-        })
+            ..self.observer.into_outcome(self.now, self.network.statistics())
+        };
+        for machine in &self.machines {
+            outcome.disk.add(machine.disk.statistics());
+        }
+        let unfinished = self.clients.iter().filter(|slot| !slot.client.is_done()).count() as u64;
+        let audit_timed_out = self.phase == SimulationPhase::End;
+        if audit_timed_out && unfinished > 0 {
+            *outcome.failed_final_reads.entry("not answered").or_default() += unfinished;
+        }
+        outcome
     }
 
-    /// Drops everything that contains node code. A `drop` that panics still consumes its value, so each round has less to drop.
+    /// Drops everything that contains node code. The loop ends because a `drop` that panics still consumes its value.
     fn drop_nodes(&mut self) {
         let mut packets = std::mem::take(&mut self.packets).into_values();
         while let Err(panic) = catch_node_panic(|| {
@@ -379,7 +393,7 @@ impl Simulation {
             // Messages remain only after a panic, which has been reported already.
             run_node_code(NodeId(0), || self.host.clear());
         }) {
-            self.observer.panicked(self.now, &panic);
+            self.observer.record_panic(self.now, &panic);
         }
     }
 }

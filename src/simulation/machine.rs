@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::claim::Role;
+use crate::faults::FaultId;
 use crate::kernel::ids::{Generation, GroupId, NodeId};
 use crate::kernel::random::{Purpose, Stream};
 use crate::kernel::time::Instant;
@@ -16,7 +17,7 @@ use crate::options::SimulationOptions;
 use crate::panics::run_node_code;
 use crate::world::disk::{Interruption, SimulatedDisk};
 
-/// The number of waiting inputs at which a busy or paused node loses messages and requests, as with a full socket buffer.
+/// The capacity of a busy or paused node's mailbox. Further messages and requests are dropped, as by a full socket buffer.
 const MAILBOX_MAX: usize = 16_384;
 
 pub(super) struct QueuedInput {
@@ -24,19 +25,26 @@ pub(super) struct QueuedInput {
     pub input: Input,
 }
 
+/// An effect that is not due yet, because the handler's processor time or disk operations come before it.
+pub(super) struct PendingEffect {
+    pub at: Instant,
+    pub effect: Effect,
+    /// The payload of an [`Effect::Send`].
+    pub message: Option<MessageHandle>,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Outage {
-    /// The active fault that took the power.
-    pub fault: u32,
+    pub fault: FaultId,
     /// When the power returns; [`Instant::MAX`] if that is unknown.
     pub until: Instant,
 }
 
-/// A planned power failure during recovery, for an active fault.
+/// A power failure that strikes after some more disk operations, to interrupt a recovery.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PowerCountdown {
     pub operations_left: u64,
-    pub fault: u32,
+    pub fault: FaultId,
 }
 
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
@@ -44,50 +52,49 @@ pub(super) struct SimulatedMachine {
     pub id: NodeId,
     pub is_up: bool,
     pub incarnation: u32,
-    /// Whether an `on_start` has completed, with the recoveries that it began.
+    /// Whether the node has ever completed `on_start` and the recoveries that it began.
     pub initialized: bool,
     /// Whether `initialized` was false when this process started.
     pub first_start: bool,
-    /// Whether the machine boots before the process starts again.
+    /// Whether the next start is a boot of the machine, not only a restart of the process.
     pub needs_boot: bool,
     pub disk: SimulatedDisk,
     /// The number of disk calls that have ended. A crash undoes later ones.
     pub disk_calls: u64,
-    /// The cause of the handler that last changed the disk, and the change.
-    pub last_change: Option<(u64, &'static str)>,
+    /// The last operation that changed the disk: the cause of its handler, and its description.
+    pub last_disk_change: Option<(u64, &'static str)>,
     pub random: Stream,
     pub timers: Timers,
     pub mailbox: VecDeque<QueuedInput>,
-    pub pending: VecDeque<(Instant, Effect, Option<MessageHandle>)>,
+    pub pending: VecDeque<PendingEffect>,
     pub pending_cause: u64,
     pub busy_until: Instant,
     /// The time of the queued wake-up; others are stale.
-    pub wake: Option<Instant>,
+    pub wake_at: Option<Instant>,
     pub paused_since: Option<Instant>,
-    pub paused_by: Vec<u32>,
-    /// The processor time of each handler.
-    pub handler: Duration,
-    /// The active faults that slow the processor, with their handler times.
-    slowdowns: Vec<(u32, Duration)>,
-    /// The fault points that fire now: the id of the active fault, and the name of the point.
-    pub fault_points: Vec<(u32, &'static str)>,
-    /// The last role that each part of the process claimed.
+    pub paused_by: Vec<FaultId>,
+    pub handler_time: Duration,
+    /// The handler time under each active `slow-cpu` fault.
+    slowdowns: Vec<(FaultId, Duration)>,
+    /// The enabled fault points, by name.
+    pub fault_points: Vec<(FaultId, &'static str)>,
+    /// The last role that the process claimed in each group.
     pub roles: SortedMap<GroupId, (Generation, Role)>,
-    /// The parts that have claimed `Recovering`, and not yet `Recovered`.
+    /// The groups in which it has claimed `Recovering`, and not yet `Recovered`.
     pub recovering: SortedSet<GroupId>,
-    /// The peers with an open connection, as far as the process knows, and when it was opened; empty without ordered links.
+    /// The connections that the process believes to be open, with their opening times. Empty without ordered links.
     pub connections: SortedMap<NodeId, Instant>,
     /// The number of stops and power losses. A restart that was planned for an earlier one is stale.
-    pub stops: u32,
+    pub stop_count: u32,
     /// The active fault that keeps the machine down, if any.
-    pub stopped_by: Option<u32>,
+    pub stopped_by: Option<FaultId>,
     pub outage: Option<Outage>,
     /// Whether a disk operation that began before the quiet phase has failed. The process may get the error only in the quiet
     /// phase. If it then stops itself, an operator restarts it.
     pub disk_has_failed: bool,
-    /// The fact that stopped the machine last.
-    pub last_stop: u64,
-    /// The event whose handler began each background sync, and the file; only while a trace is kept.
+    /// The trace event of the last stop.
+    pub last_stop_event: u64,
+    /// The cause and the file of each running background sync. Empty unless a trace is kept.
     pub sync_causes: SortedMap<DiskTicket, (u64, Option<Box<str>>)>,
     pub power_countdown: Option<PowerCountdown>,
     /// The number of consecutive power failures during recovery.
@@ -107,31 +114,35 @@ impl SimulatedMachine {
             needs_boot: true,
             disk: SimulatedDisk::new(options.disk, stream(Purpose::Disk), stream(Purpose::Power)),
             disk_calls: 0,
-            last_change: None,
+            last_disk_change: None,
             random: stream(Purpose::Node),
             timers: Timers::default(),
             mailbox: VecDeque::new(),
             pending: VecDeque::new(),
             pending_cause: 0,
             busy_until: Instant::ZERO,
-            wake: None,
+            wake_at: None,
             paused_since: None,
             paused_by: Vec::new(),
-            handler: options.cpu.handler,
+            handler_time: options.cpu.handler,
             slowdowns: Vec::new(),
             fault_points: Vec::new(),
             roles: SortedMap::new(),
             recovering: SortedSet::new(),
             connections: SortedMap::new(),
-            stops: 0,
+            stop_count: 0,
             stopped_by: None,
             disk_has_failed: false,
             outage: None,
-            last_stop: 0,
+            last_stop_event: 0,
             sync_causes: SortedMap::new(),
             power_countdown: None,
             repeated_outages: 0,
         }
+    }
+
+    pub const fn is_running(&self, incarnation: u32) -> bool {
+        self.is_up && self.incarnation == incarnation
     }
 
     pub fn is_busy(&self, now: Instant) -> bool {
@@ -140,16 +151,15 @@ impl SimulatedMachine {
 
     /// The disk changes before and after the current point, if the handler is between two of them.
     pub fn crash_point(&self) -> Option<(&'static str, &'static str)> {
-        let (cause, last) = self.last_change?;
-        let mut changes = self.pending.iter().filter_map(|(_, effect, _)| match effect {
+        let (cause, last) = self.last_disk_change?;
+        let mut changes = self.pending.iter().filter_map(|pending| match &pending.effect {
             Effect::Disk { action, .. } => action.change(),
             _ => None,
         });
         changes.next().filter(|_| cause == self.pending_cause).map(|next| (last, next))
     }
 
-    /// Whether the mailbox is full, so that a new message or request is lost.
-    pub fn is_full(&self) -> bool {
+    pub fn is_mailbox_full(&self) -> bool {
         self.mailbox.len() >= MAILBOX_MAX
     }
 
@@ -165,20 +175,20 @@ impl SimulatedMachine {
                     host.discard(message);
                 }
             }
-            while let Some((_, _, message)) = self.pending.pop_front() {
+            while let Some(PendingEffect { message, .. }) = self.pending.pop_front() {
                 if let Some(message) = message {
                     host.discard(message.message);
                 }
             }
         });
         self.timers = Timers::default();
-        self.wake = None;
+        self.wake_at = None;
         self.busy_until = Instant::ZERO;
         self.paused_since = None;
         self.paused_by.clear();
         self.sync_causes.clear();
         self.roles.clear();
-        // A node that stops during its first recovery has made no promise yet.
+        // A node that stops during its first recovery has acknowledged nothing, so its next start is a first start again.
         self.initialized &= !self.first_start || self.recovering.is_empty();
         self.recovering.clear();
         self.connections.clear();
@@ -188,30 +198,35 @@ impl SimulatedMachine {
     /// When the next pending effect is due, or the handler ends; `None` if the machine is idle.
     pub fn next_wake(&self, now: Instant) -> Option<Instant> {
         match self.pending.front() {
-            Some(&(at, ..)) => Some(at),
+            Some(pending) => Some(pending.at),
             None => (self.busy_until > now).then_some(self.busy_until),
         }
     }
 
-    /// Begins a slowdown of the handlers. The slowest one applies.
-    pub fn slow_down(&mut self, active: u32, handler: Duration) {
-        self.slowdowns.push((active, handler));
-        self.set_handler(handler);
+    pub fn pop_due_effect(&mut self, now: Instant) -> Option<PendingEffect> {
+        if self.pending.front()?.at > now {
+            return None;
+        }
+        self.pending.pop_front()
     }
 
-    /// Ends a slowdown. Without any, handlers take `usual`.
-    pub fn speed_up(&mut self, active: u32, usual: Duration) {
-        self.slowdowns.retain(|&(fault, _)| fault != active);
-        self.set_handler(usual);
+    pub fn begin_slowdown(&mut self, fault: FaultId, handler_time: Duration) {
+        self.slowdowns.push((fault, handler_time));
+        self.handler_time = self.slowest_handler_time().unwrap_or(handler_time);
     }
 
-    fn set_handler(&mut self, usual: Duration) {
-        self.handler = self.slowdowns.iter().map(|&(_, handler)| handler).max().unwrap_or(usual);
+    pub fn end_slowdown(&mut self, fault: FaultId, normal_time: Duration) {
+        self.slowdowns.retain(|&(id, _)| id != fault);
+        self.handler_time = self.slowest_handler_time().unwrap_or(normal_time);
+    }
+
+    fn slowest_handler_time(&self) -> Option<Duration> {
+        self.slowdowns.iter().map(|&(_, time)| time).max()
     }
 
     /// The point at which a crash, a power failure or a pause interrupts the current handler's disk operations.
     pub const fn interruption(&self, at: Instant) -> Interruption {
-        Interruption { at, carried_out: self.disk_calls }
+        Interruption { at, completed_calls: self.disk_calls }
     }
 
     /// Ends a pause, and postpones the rest of the current handler.
@@ -224,7 +239,7 @@ impl SimulatedMachine {
     /// Postpones the pending effects by `span`, for a pause that began at `from`. Timers are not postponed, because the clock
     /// continued.
     fn postpone(&mut self, from: Instant, span: Duration) {
-        for (at, effect, _) in &mut self.pending {
+        for PendingEffect { at, effect, .. } in &mut self.pending {
             *at = *at + span;
             if let Effect::Background(_, end, _) = effect {
                 *end = *end + span;

@@ -1,4 +1,4 @@
-//! Passes each fact to the trace, to the checkers that want it, and to the summary for reports.
+//! Passes each fact to the trace, to the checkers that subscribe to it, and to the summary for reports.
 
 use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
@@ -6,21 +6,16 @@ use std::time::Duration;
 use crate::Simulation;
 use crate::checkers::{Checkers, PANIC, Verdict, Violation};
 use crate::claim::{Claim, Role};
-use crate::client::Action;
 use crate::history::{HistoryEvent, Operation, Phase, functions};
 use crate::kernel::ids::{GroupId, NodeId};
 use crate::kernel::time::Instant;
-use crate::latency::Latencies;
 use crate::options::{RecordingLevel, SimulationOptions};
-use crate::outcome::{
-    Downtime, LeaderSpan, OperationCounts, Outcome, RunEnd, RunPhase, TimelineStep,
-};
+use crate::outcome::{Downtime, LeaderSpan, OperationCounts, Outcome, RunPhase, TimelineStep};
 use crate::panics::NodePanic;
 use crate::trace::{Event, Fact, FactOrigin, Interest, Stop, Trace};
-use crate::world::disk::DiskStatistics;
+use crate::world::network::NetworkStatistics;
 
-/// The number of steps in a timeline.
-const STEPS: u64 = 72;
+const TIMELINE_STEPS: u64 = 72;
 
 /// Everything that observes the run without influencing it.
 pub(super) struct Observer {
@@ -31,58 +26,49 @@ pub(super) struct Observer {
     outcome: Outcome,
     pub delivered: u64,
     /// Messages that reached the end of their link, but not their receiver.
-    pub refused: u64,
+    pub dropped_at_receiver: u64,
     /// Messages to unknown nodes.
     pub misaddressed: u64,
     /// Messages of nodes to themselves, which do not use the network.
-    pub to_itself: u64,
+    pub loopback: u64,
     /// The limit that ended the run early, if one did, for the report.
     pub exceeded_limit: Option<String>,
     stop_at: Option<String>,
     /// Whether the checker `stop_at` has found a violation, which ends the run.
     pub stopped: bool,
-    /// A reused buffer for clients' actions.
-    pub actions: Vec<Action>,
     recording: RecordingLevel,
     /// The index of each client's group in the workload.
     client_groups: Vec<usize>,
-    /// When each client invoked its current operation.
-    invoked: Vec<Instant>,
+    invoked_at: Vec<Instant>,
     open_downtimes: SortedMap<NodeId, Downtime>,
 }
 
 impl Observer {
     pub fn new(options: &SimulationOptions, checkers: Checkers) -> Self {
         let summary = Interest::CLAIMS.and(Interest::HISTORY).and(Interest::FAULTS);
-        let wanted =
-            if options.recording == RecordingLevel::Trace { Interest::ALL } else { summary };
+        let is_traced = options.recording == RecordingLevel::Trace;
+        let wanted = if is_traced { Interest::ALL } else { summary };
         let client_groups: Vec<usize> = options.workload.groups().collect();
         let total = options.duration + options.quiet;
-        let step = (total / STEPS as u32).max(Duration::from_millis(1));
+        let step = (total / TIMELINE_STEPS as u32).max(Duration::from_millis(1));
         Self {
-            trace: if options.recording == RecordingLevel::Trace {
-                Trace::kept()
-            } else {
-                Trace::default()
-            },
+            trace: if is_traced { Trace::kept() } else { Trace::default() },
             interest: wanted.and(checkers.interest),
             checkers,
             outcome: Outcome {
                 step,
                 timeline: vec![Vec::new(); options.workload.clients.len()],
-                latencies: Latencies::default(),
                 ..Outcome::default()
             },
             delivered: 0,
-            refused: 0,
+            dropped_at_receiver: 0,
             misaddressed: 0,
-            to_itself: 0,
+            loopback: 0,
             exceeded_limit: None,
             stop_at: options.stop_at.clone(),
             stopped: false,
-            actions: Vec::new(),
             recording: options.recording,
-            invoked: vec![Instant::ZERO; client_groups.len() + 1],
+            invoked_at: vec![Instant::ZERO; client_groups.len() + 1],
             client_groups,
             open_downtimes: SortedMap::new(),
         }
@@ -119,7 +105,7 @@ impl Observer {
     fn summarize(&mut self, event: &Event) {
         match &event.fact {
             Fact::History(history) => self.count_operation(history),
-            Fact::PhaseBegan(name) => self.phase_began(name, event.at),
+            Fact::PhaseBegan(name) => self.begin_phase(name, event.at),
             Fact::Claimed(Claim::Role { generation, role, .. }) => {
                 let node = event.node.expect("only nodes make claims");
                 self.end_leadership(node, Some(event.group), event.at);
@@ -131,42 +117,42 @@ impl Observer {
                 }
             }
             Fact::Stopped(stop) => {
-                let (why, message) = match stop {
+                let (reason, message) = match stop {
                     Stop::Crash => ("crash", ""),
                     Stop::PowerFailure => ("power-failure", ""),
                     Stop::Exit(message) => ("exit", *message),
                 };
-                self.node_stopped(event, why, message);
+                self.begin_downtime(event, reason, message);
             }
-            Fact::Paused => self.node_stopped(event, "pause", ""),
-            Fact::Started { .. } | Fact::Resumed => self.node_resumed(event),
+            Fact::Paused => self.begin_downtime(event, "pause", ""),
+            Fact::Started { .. } | Fact::Resumed => self.end_downtime(event),
             _ => {}
         }
     }
 
-    fn phase_began(&mut self, name: &'static str, from: Instant) {
-        self.phase_ended(from);
+    fn begin_phase(&mut self, name: &'static str, from: Instant) {
+        self.end_phase(from);
         let operations = OperationCounts::default();
         self.outcome.phases.push(RunPhase { name, from, to: Instant::MAX, operations });
     }
 
-    fn phase_ended(&mut self, at: Instant) {
+    fn end_phase(&mut self, at: Instant) {
         if let Some(phase) = self.outcome.phases.last_mut() {
             phase.to = at;
         }
     }
 
-    fn node_stopped(&mut self, event: &Event, why: &'static str, exit_reason: &'static str) {
+    fn begin_downtime(&mut self, event: &Event, reason: &'static str, exit_reason: &'static str) {
         let node = event.node.expect("only nodes stop");
-        self.node_resumed(event);
-        if why != "pause" {
+        self.end_downtime(event);
+        if reason != "pause" {
             self.end_leadership(node, None, event.at);
         }
         self.open_downtimes
-            .insert(node, Downtime { node, why, exit_reason, from: event.at, to: Instant::MAX });
+            .insert(node, Downtime { node, reason, exit_reason, from: event.at, to: Instant::MAX });
     }
 
-    fn node_resumed(&mut self, event: &Event) {
+    fn end_downtime(&mut self, event: &Event) {
         let node = event.node.expect("only nodes stop and start");
         if let Some(downtime) = self.open_downtimes.remove(&node) {
             self.outcome.downtimes.push(Downtime { to: event.at, ..downtime });
@@ -175,10 +161,10 @@ impl Observer {
 
     /// Ends the leadership of one group at a node, or of all groups if the node stopped.
     fn end_leadership(&mut self, node: NodeId, group: Option<GroupId>, at: Instant) {
-        let is_ended = |span: &&mut LeaderSpan| {
-            span.node == node && span.to == Instant::MAX && group.is_none_or(|it| it == span.group)
+        let must_end = |span: &&mut LeaderSpan| {
+            span.node == node && span.to == Instant::MAX && group.is_none_or(|id| id == span.group)
         };
-        self.outcome.leaders.iter_mut().filter(is_ended).for_each(|span| span.to = at);
+        self.outcome.leaders.iter_mut().filter(must_end).for_each(|span| span.to = at);
     }
 
     fn count_operation(&mut self, event: &HistoryEvent) {
@@ -188,12 +174,12 @@ impl Observer {
         }
         let Some(&group) = self.client_groups.get(client) else { return }; // the administrator
         if event.phase == Phase::Invoke {
-            self.invoked[client] = event.at;
+            self.invoked_at[client] = event.at;
             return;
         }
         let step_ns = crate::kernel::time::nanos(self.outcome.step);
         let [first, last] =
-            [self.invoked[client], event.at].map(|at| (at.as_nanos() / step_ns) as usize);
+            [self.invoked_at[client], event.at].map(|at| (at.as_nanos() / step_ns) as usize);
         let steps = &mut self.outcome.timeline[group];
         if steps.len() <= last {
             steps.resize(last + 1, TimelineStep::default());
@@ -207,23 +193,21 @@ impl Observer {
         if event.phase == Phase::Fail {
             *self.outcome.failed.entry(event.reason).or_default() += 1;
         }
-        if event.phase != Phase::Ok && self.is_final_read(client, &event.operation) {
-            let why = if event.reason.is_empty() { "no reason given" } else { event.reason };
-            *self.outcome.unread.entry(why).or_default() += 1;
-        }
         if event.phase == Phase::Ok {
-            self.outcome.latencies.add(event.at.since(self.invoked[client]));
+            self.outcome.latencies.add(event.at.since(self.invoked_at[client]));
+        } else if self.is_final_read(client, &event.operation) {
+            let reason = if event.reason.is_empty() { "no reason given" } else { event.reason };
+            *self.outcome.failed_final_reads.entry(reason).or_default() += 1;
         }
     }
 
-    /// Whether this client's current operation is a final read. An unanswered update may still be repeated during the audit.
+    /// Whether this client's current operation is a final read. An unanswered update may still be retried during the audit.
     fn is_final_read(&self, client: usize, operation: &Operation) -> bool {
-        let last = self.outcome.phases.last();
         let reads = [functions::READ, functions::TRANSACTION, functions::BALANCES];
-        let reads = reads.contains(&&*operation.function);
-        let is_audit =
-            |phase: &RunPhase| phase.name == "audit" && self.invoked[client] >= phase.from;
-        reads && last.is_some_and(is_audit)
+        let invoked_in_audit =
+            |phase: &RunPhase| phase.name == "audit" && self.invoked_at[client] >= phase.from;
+        reads.contains(&&*operation.function)
+            && self.outcome.phases.last().is_some_and(invoked_in_audit)
     }
 
     pub fn count_mark(&mut self, mark: &'static str) {
@@ -234,8 +218,8 @@ impl Observer {
         self.outcome.violations.iter().any(|(name, _)| *name == PANIC)
     }
 
-    /// Records the first panic in node code. It may have caused the others.
-    pub fn panicked(&mut self, at: Instant, panic: &NodePanic) {
+    /// Records a panic in node code. Only the first one counts, because it may have caused the others.
+    pub fn record_panic(&mut self, at: Instant, panic: &NodePanic) {
         if self.has_panicked() {
             return;
         }
@@ -244,77 +228,55 @@ impl Observer {
         self.outcome.violations.push((PANIC, violation));
     }
 
-    pub fn into_outcome(mut self, end: RunEnd) -> Outcome {
-        self.phase_ended(end.at);
+    pub fn into_outcome(mut self, end: Instant, network: NetworkStatistics) -> Outcome {
+        self.end_phase(end);
         // If a violation stopped the run early, unfinished work proves nothing.
-        let verdicts = if self.stopped { Vec::new() } else { self.checkers.finish(end.at) };
+        let verdicts = if self.stopped { Vec::new() } else { self.checkers.finish(end) };
         for (name, verdict) in verdicts {
             match verdict {
                 Verdict::Ok => self.outcome.ok.push(name),
                 Verdict::Violation(violation) => self.outcome.violations.push((name, violation)),
-                Verdict::Vacuous(why) => self.outcome.vacuous.push((name, why)),
-                Verdict::Unknown(why) => self.outcome.unknown.push((name, why)),
+                Verdict::Vacuous(reason) => self.outcome.vacuous.push((name, reason)),
+                Verdict::Unknown(reason) => self.outcome.unknown.push((name, reason)),
             }
         }
-        if let Some(why) = self.exceeded_limit {
-            self.outcome.unknown.push(("budget", why));
+        if let Some(reason) = self.exceeded_limit {
+            self.outcome.unknown.push(("budget", reason));
         }
-        if let (true, Some(checker)) = (self.stopped, self.stop_at) {
-            let why = format!("the run ended at a violation of {checker}; others have no verdict");
-            self.outcome.unknown.push(("stop", why));
+        if self.stopped
+            && let Some(checker) = self.stop_at
+        {
+            let reason =
+                format!("the run ended at a violation of {checker}; others have no verdict");
+            self.outcome.unknown.push(("stop", reason));
         }
         let mut outcome = self.outcome;
         for downtime in self.open_downtimes.into_values() {
-            outcome.downtimes.push(Downtime { to: end.at, ..downtime });
+            outcome.downtimes.push(Downtime { to: end, ..downtime });
         }
         for span in &mut outcome.leaders {
-            span.to = span.to.min(end.at);
+            span.to = span.to.min(end);
         }
         outcome.digest = self.trace.digest();
         (outcome.trace, outcome.texts) = self.trace.into_events();
-        outcome.events = end.events;
-        outcome.end = end.at;
-        outcome.network = end.network;
-        outcome.network.sent += self.misaddressed + self.to_itself;
-        outcome.network.lost += self.refused + self.misaddressed;
+        outcome.end = end;
+        outcome.network = network;
+        outcome.network.sent += self.misaddressed + self.loopback;
+        outcome.network.lost += self.dropped_at_receiver + self.misaddressed;
         outcome.delivered = self.delivered;
-        outcome.disk = end.disks.iter().fold(DiskStatistics::default(), sum_of);
-        outcome.faults = end.spans;
-        outcome.missed = end.missed;
-        outcome.held_back = end.held_back;
-        outcome.silent_losses = end.silent_losses;
-        outcome.core = end.core;
-        if end.unaudited > 0 {
-            *outcome.unread.entry("not answered").or_default() += end.unaudited;
-        }
-        outcome.waiting = end.waiting;
+
         outcome
     }
 }
 
 impl Simulation {
-    pub(super) fn record(&mut self, cause: u64, node: Option<NodeId>, fact: Fact) {
-        self.observer.add(self.now, cause, (node, GroupId(0)), fact);
-    }
-
-    /// Records a claim or a note of one part of a node.
-    pub(super) fn record_of_part(&mut self, cause: u64, part: (NodeId, GroupId), fact: Fact) {
-        self.observer.add(self.now, cause, (Some(part.0), part.1), fact);
-    }
-
-    /// Records a fact that may cause others; returns its number.
+    /// Records a fact. Returns the number of its trace event, which later facts name as their `cause`; 0 means no cause.
     #[inline]
-    pub(super) fn observe(&mut self, cause: u64, node: Option<NodeId>, fact: Fact) -> u64 {
+    pub(super) fn record(&mut self, cause: u64, node: Option<NodeId>, fact: Fact) -> u64 {
         self.observer.add(self.now, cause, (node, GroupId(0)), fact)
     }
-}
 
-fn sum_of(sum: DiskStatistics, disk: &DiskStatistics) -> DiskStatistics {
-    DiskStatistics {
-        writes: sum.writes + disk.writes,
-        syncs: sum.syncs + disk.syncs,
-        bytes: sum.bytes + disk.bytes,
-        lost_sectors: sum.lost_sectors + disk.lost_sectors,
-        torn_sectors: sum.torn_sectors + disk.torn_sectors,
+    pub(super) fn record_in_group(&mut self, cause: u64, node: NodeId, group: GroupId, fact: Fact) {
+        self.observer.add(self.now, cause, (Some(node), group), fact);
     }
 }

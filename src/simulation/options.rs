@@ -34,7 +34,7 @@ pub struct SimulationOptions {
     pub faults: Vec<ScheduledFault>,
     /// The assumptions that random faults must not break; `None`: they may break anything.
     pub budget: Option<Assumptions>,
-    /// The time from the start of the run until the quiet phase, in which no fault begins.
+    /// The time until the quiet phase. No fault begins after it.
     pub duration: Duration,
     /// The nodes that the quiet phase heals.
     pub tail: HealScope,
@@ -89,16 +89,10 @@ pub enum RecordingLevel {
 impl SimulationOptions {
     /// The clients as the network sees them, the administrator last.
     pub(super) fn client_locations(&self) -> Vec<ClientLocation> {
-        let mut endpoints: Vec<ClientLocation> = Vec::new();
-        for group in &self.workload.clients {
-            for _ in 0..group.count {
-                endpoints.push(ClientLocation {
-                    region: group.near,
-                    stream_name: endpoints.len() as u64,
-                });
-            }
-        }
-        endpoints.push(ClientLocation { region: None, stream_name: endpoints.len() as u64 });
-        endpoints
+        let regions = self.workload.groups().map(|group| self.workload.clients[group].near);
+        (0..)
+            .zip(regions.chain([None]))
+            .map(|(stream_name, region)| ClientLocation { region, stream_name })
+            .collect()
     }
 }

@@ -59,8 +59,8 @@ pub struct Outcome {
     pub silent_losses: Vec<SilentLoss>,
     /// The nodes that the quiet phase healed; `None`: all.
     pub core: Option<Vec<NodeId>>,
-    /// The number of final reads that did not end `ok`, by the nodes' reason. A client that did not finish counts as one.
-    pub unread: SortedMap<&'static str, u64>,
+    /// The number of final reads that did not end `ok`, by the nodes' reason. Each client that did not finish adds one.
+    pub failed_final_reads: SortedMap<&'static str, u64>,
     /// The leaders over time.
     pub leaders: Vec<LeaderSpan>,
     /// When nodes were down or paused.
@@ -69,7 +69,7 @@ pub struct Outcome {
     pub timeline: Vec<Vec<TimelineStep>>,
     /// The duration of one step of the timeline.
     pub step: Duration,
-    /// The event that each node waited for at the end.
+    /// The condition that each running node was waiting for at the end, in its own words.
     pub waiting: Vec<(NodeId, String)>,
     /// The history, if it was kept.
     pub history: Vec<HistoryEvent>,
@@ -82,11 +82,11 @@ pub struct Outcome {
 /// Counts of operations, by result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct OperationCounts {
-    /// They took effect.
+    /// Operations that took effect.
     pub ok: u64,
-    /// They did not take effect, and never will.
+    /// Operations that did not take effect, and never will.
     pub fail: u64,
-    /// It is unknown whether they took effect.
+    /// Operations with an unknown outcome.
     pub info: u64,
 }
 
@@ -109,7 +109,7 @@ impl OperationCounts {
 /// The operations of a group of clients in one step of the timeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TimelineStep {
-    /// Those that ended in this step.
+    /// The operations that ended in this step.
     pub ended: OperationCounts,
     /// Whether a client waited for an answer during the whole step.
     pub has_waited: bool,
@@ -145,8 +145,8 @@ pub struct FaultSpan {
     pub to: Instant,
 }
 
-/// A scheduled fault that never took effect before the quiet phase: its target did not exist (no leader, say), all nodes that it
-/// would have stopped or paused were down, or it had no link to disturb.
+/// A scheduled fault that never took effect before the quiet phase. For example, there was no leader to target, its nodes were
+/// already down, or it matched no link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MissedFault {
     /// Its index in the schedule.
@@ -165,7 +165,7 @@ pub struct HeldBackFault {
     /// When it was due.
     pub at: Instant,
     /// The assumption that it would have violated, for the report.
-    pub why: String,
+    pub reason: String,
 }
 
 /// A period in which a node claimed to lead.
@@ -189,26 +189,11 @@ pub struct Downtime {
     /// The node.
     pub node: NodeId,
     /// The reason: `crash`, `power-failure`, `exit` or `pause`.
-    pub why: &'static str,
+    pub reason: &'static str,
     /// The reason that the node gave for stopping itself; otherwise empty.
     pub exit_reason: &'static str,
     /// When it began.
     pub from: Instant,
     /// When it ended.
     pub to: Instant,
-}
-
-pub(super) struct RunEnd {
-    pub at: Instant,
-    pub events: u64,
-    pub network: NetworkStatistics,
-    pub disks: Vec<DiskStatistics>,
-    pub spans: Vec<FaultSpan>,
-    pub missed: Vec<MissedFault>,
-    pub held_back: Vec<HeldBackFault>,
-    pub silent_losses: Vec<SilentLoss>,
-    pub core: Option<Vec<NodeId>>,
-    /// The number of clients that had not finished their final reads when the audit reached its time limit.
-    pub unaudited: u64,
-    pub waiting: Vec<(NodeId, String)>,
 }

@@ -1,10 +1,10 @@
 //! The simulated world: network, disks, clocks, power, and the faults in them.
 //!
-//! The world decides and returns values: whether and when a message arrives, which data survives a power failure, what a clock
-//! shows. It has no loop and schedules nothing: the simulation asks, and carries out the answers.
+//! These models only compute outcomes: whether and when a message arrives, which data survives a power failure, what a clock
+//! reads. They schedule nothing; the event loop does that.
 
 pub mod assumptions;
-pub mod clock;
+pub(crate) mod clock;
 pub mod cluster;
 pub mod disk;
 pub mod fault;

@@ -1,13 +1,12 @@
 //! A script: all operations of a workload, with their clients and times. Nothing in it is random.
 //!
-//! It has true times instead of pauses, and names the nodes that get the requests. So an operation can be removed, and all others
-//! keep their times and nodes, as far as the system allows it.
+//! It has absolute times instead of think times, and names the nodes that get the requests. So an operation can be removed, and
+//! all others keep their times and nodes, as far as the system allows it.
 
 use crate::kernel::sorted::SortedMap;
-use std::collections::VecDeque;
 
-use crate::history::{HistoryEvent, Operation, Phase, Value, functions};
-use crate::kernel::ids::{ClientId, NodeId};
+use crate::history::{Operation, Phase, Value, functions};
+use crate::kernel::ids::NodeId;
 use crate::kernel::time::Instant;
 use crate::trace::{Event, Fact};
 
@@ -29,7 +28,7 @@ pub struct ScriptedOperation {
 /// A run of the script has the same history up to `until`, if everything else is the same. The administrator is the next client
 /// after these; its operations are in the fault schedule.
 #[must_use]
-pub fn script_of(trace: &[Event], clients: u32, until: Instant) -> Vec<ScriptedOperation> {
+pub fn script_from_trace(trace: &[Event], clients: u32, until: Instant) -> Vec<ScriptedOperation> {
     // The first message that an invocation causes is its request, or the request that opens a session for it.
     let mut first_receivers: SortedMap<u64, NodeId> = SortedMap::new();
     for event in trace {
@@ -37,31 +36,18 @@ pub fn script_of(trace: &[Event], clients: u32, until: Instant) -> Vec<ScriptedO
             first_receivers.entry(event.cause).or_insert(NodeId(to.0));
         }
     }
-    let invoked = trace.iter().filter_map(|event| match &event.fact {
-        Fact::History(history) if history.phase == Phase::Invoke => {
-            Some((event.number, &**history))
+    let mut script = Vec::new();
+    for event in trace {
+        let Fact::History(history) = &event.fact else { continue };
+        if history.phase != Phase::Invoke || history.client.0 >= clients || history.at >= until {
+            continue;
         }
-        _ => None,
-    });
-    let invoked = invoked.filter(|(_, event)| event.client.0 < clients && event.at < until);
-    let scripted = |(number, event): (u64, &HistoryEvent)| {
-        let mut operation = event.operation.clone();
+        let mut operation = history.operation.clone();
         if operation.function == functions::READ_SESSION {
             operation.value = Value::Nil; // the client fills in the version that its session has seen in the new run
         }
-        ScriptedOperation {
-            client: event.client.0,
-            at: event.at,
-            to: first_receivers.get(&number).copied(),
-            operation,
-        }
-    };
-    invoked.map(scripted).collect()
-}
-
-pub(super) fn of_client(
-    script: &[ScriptedOperation],
-    client: ClientId,
-) -> VecDeque<ScriptedOperation> {
-    script.iter().filter(|entry| entry.client == client.0).cloned().collect()
+        let to = first_receivers.get(&event.number).copied();
+        script.push(ScriptedOperation { client: history.client.0, at: history.at, to, operation });
+    }
+    script
 }

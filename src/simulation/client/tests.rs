@@ -11,7 +11,7 @@ fn client() -> Client {
         operations: vec![("write".into(), 1)],
         ..Workload::default()
     };
-    clients(1, &Cluster::of_size(3), &workload, SessionSupport::Opened).swap_remove(0)
+    create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Opened).swap_remove(0)
 }
 
 fn sent(actions: &[Action]) -> &Request {
@@ -46,7 +46,7 @@ fn opening() -> (Client, Vec<Action>) {
 /// The session is open and the write has been sent.
 fn invoking() -> (Client, Vec<Action>) {
     let (mut client, mut actions) = opening();
-    client.reply(sent(&actions).token, Reply::ok(0), at(1), &mut actions);
+    client.on_reply(sent(&actions).token, Reply::ok(0), at(1), &mut actions);
     (client, actions)
 }
 
@@ -57,7 +57,7 @@ fn refuse_three_times(client: &mut Client, begin: u64, actions: &mut Vec<Action>
             client.wake(at(begin + 50 * attempt), actions);
         }
         let token = sent(actions).token;
-        client.reply(token, Reply::NotLeader(None), at(begin + 50 * attempt), actions);
+        client.on_reply(token, Reply::NotLeader(None), at(begin + 50 * attempt), actions);
     }
 }
 
@@ -67,7 +67,7 @@ fn the_history_has_the_request_id() {
     let invoked = recorded(&actions).request;
     let request = sent(&actions).clone();
     assert_eq!(request.id, invoked);
-    client.reply(request.token, Reply::ok(0), at(2), &mut actions);
+    client.on_reply(request.token, Reply::ok(0), at(2), &mut actions);
     assert_eq!((recorded(&actions).phase, recorded(&actions).request), (Phase::Ok, invoked));
 }
 
@@ -82,11 +82,11 @@ fn a_scripted_session_read_uses_the_version_of_this_run() {
         operation: Operation::new(function, Value::Int(0), Value::Nil),
     };
     let script = [scripted(0, functions::READ), scripted(5, functions::READ_SESSION)];
-    client.plan = Plan::Scripted(script.into());
+    client.source = OperationSource::Script(script.into());
     let mut actions = Vec::new();
     client.wake(at(0), &mut actions);
     let saw = Reply::Ok { value: Value::Nil, version: 17 };
-    client.reply(sent(&actions).token, saw, at(1), &mut actions);
+    client.on_reply(sent(&actions).token, saw, at(1), &mut actions);
     client.wake(at(5), &mut actions);
     assert_eq!(sent(&actions).operation.value, Value::Int(17));
 }
@@ -124,7 +124,7 @@ fn a_retry_has_the_same_id_and_a_new_token() {
     assert_eq!((first.id, first.operation), (second.id, second.operation));
     assert_ne!(first.token, second.token);
     // The answer to the first attempt still counts.
-    client.reply(first.token, Reply::ok(0), at(410), &mut actions);
+    client.on_reply(first.token, Reply::ok(0), at(410), &mut actions);
     assert_eq!(recorded(&actions).phase, Phase::Ok);
 }
 
@@ -147,27 +147,27 @@ fn a_roaming_client_tries_every_node_before_repeating_one() {
 #[test]
 fn a_persistent_client_retries_until_it_is_answered() {
     let (mut client, mut actions) = invoking();
-    client.persist();
+    client.retry_forever();
     let first = sent(&actions).clone();
     refuse_three_times(&mut client, 10, &mut actions);
     client.wake(at(200), &mut actions);
-    client.reply(sent(&actions).token, Reply::Unknown("deposed"), at(201), &mut actions);
+    client.on_reply(sent(&actions).token, Reply::Unknown("deposed"), at(201), &mut actions);
     for wake in [300, 600, 900, 1_200, 1_500] {
         client.wake(at(wake), &mut actions);
     }
     let last = sent(&actions).clone();
     assert_eq!((first.id, first.operation), (last.id, last.operation));
     assert_eq!(recorded(&actions).phase, Phase::Invoke, "it has not ended");
-    client.reply(last.token, Reply::ok(0), at(1_501), &mut actions);
+    client.on_reply(last.token, Reply::ok(0), at(1_501), &mut actions);
     assert_eq!(recorded(&actions).phase, Phase::Ok);
 }
 
 #[test]
 fn without_sessions_updates_are_never_retried() {
-    for persistent in [false, true] {
+    for retries_forever in [false, true] {
         let (mut client, mut actions) = (client(), Vec::new());
         client.sessions = SessionSupport::None;
-        client.persistent = persistent;
+        client.retries_forever = retries_forever;
         client.wake(at(0), &mut actions);
         let first = sent(&actions).clone();
         assert_eq!(actions.last(), Some(&Action::Wake(at(1_000))));
@@ -177,7 +177,7 @@ fn without_sessions_updates_are_never_retried() {
         client.wake(at(1_025), &mut actions);
         let second = sent(&actions).clone();
         assert_ne!(first.id, second.id);
-        assert_eq!(first.operation == second.operation, persistent, "it is invoked again");
+        assert_eq!(first.operation == second.operation, retries_forever, "it is invoked again");
     }
 }
 
@@ -189,13 +189,13 @@ fn a_repetition_in_the_script_is_invoked_once() {
     let script = [(0, write(1)), (1_025, write(1)), (1_030, write(2))];
     let (mut client, mut actions) = (client(), Vec::new());
     client.sessions = SessionSupport::None;
-    client.plan = Plan::Scripted(script.map(scripted).into());
-    client.persist();
+    client.source = OperationSource::Script(script.map(scripted).into());
+    client.retry_forever();
     client.wake(at(0), &mut actions);
     client.wake(at(1_000), &mut actions);
     client.wake(at(1_025), &mut actions);
     assert_eq!(sent(&actions).operation, write(1));
-    client.reply(sent(&actions).token, Reply::ok(0), at(1_026), &mut actions);
+    client.on_reply(sent(&actions).token, Reply::ok(0), at(1_026), &mut actions);
     client.wake(at(1_030), &mut actions);
     assert_eq!(sent(&actions).operation, write(2));
 }
@@ -203,7 +203,7 @@ fn a_repetition_in_the_script_is_invoked_once() {
 /// A client of one node without sessions, which has sent its first operation with this token.
 fn waiting() -> (Client, ReplyToken) {
     let workload = Workload { clients: vec![ClientGroup::of(1)], ..Workload::default() };
-    let mut clients = clients(1, &Cluster::of_size(1), &workload, SessionSupport::None);
+    let mut clients = create_clients(1, &Cluster::of_size(1), &workload, SessionSupport::None);
     let (mut client, mut actions) = (clients.swap_remove(0), Vec::new());
     client.wake(at(0), &mut actions);
     assert_eq!(ended(&actions), (Phase::Invoke, EndedBy::Nothing));
@@ -227,7 +227,7 @@ fn the_history_distinguishes_answers_from_refusals() {
     for (reply, phase, ended_by) in replies {
         let (mut client, token) = waiting();
         let mut actions = Vec::new();
-        client.reply(token, reply, at(0), &mut actions);
+        client.on_reply(token, reply, at(0), &mut actions);
         assert_eq!(ended(&actions), (phase, ended_by));
     }
 }
@@ -246,6 +246,6 @@ fn after_an_unanswered_attempt_a_refused_operation_is_unknown() {
     let mut actions = Vec::new();
     client.wake(at(300), &mut actions);
     let token = ReplyToken { attempt: token.attempt + 1, ..token };
-    client.reply(token, Reply::NotLeader(None), at(300), &mut actions);
+    client.on_reply(token, Reply::NotLeader(None), at(300), &mut actions);
     assert_eq!(ended(&actions), (Phase::Info, EndedBy::Refusal));
 }

@@ -10,14 +10,14 @@ use crate::kernel::distribution::Distribution;
 pub struct Workload {
     /// The clients, in groups.
     pub clients: Vec<ClientGroup>,
-    /// The operations, with weights: function names and their shares.
+    /// The function names from which operations are drawn, with their weights.
     pub operations: Vec<(String, u32)>,
     /// The minimum and the maximum argument of functions that the system defines; each operation draws one. Functions that are
     /// not listed have no argument.
     pub arguments: Vec<(String, (i64, i64))>,
     /// The number of keys. They are numbered from 0, and each operation draws one.
     pub keys: u64,
-    /// The pause of a client between an answer and its next operation.
+    /// The think time: the pause between a reply and the client's next operation.
     pub think: Distribution,
     /// The time after which a client gives up an operation. From the quiet phase on, it applies only to updates that cannot be
     /// retried.
@@ -34,7 +34,8 @@ pub struct Workload {
     pub limit: Option<u64>,
     /// The nodes to which clients send their operations.
     pub routing: Routing,
-    /// All operations one by one, sorted by time for each client. Then `operations`, `keys` and `limit` have no effect, and
+    /// An explicit list of all operations, sorted by time for each client. With it, `operations`, `keys` and `limit` have no
+    /// effect, and
     /// `think` is only the pause between final reads.
     pub script: Option<Vec<ScriptedOperation>>,
 }
@@ -47,12 +48,12 @@ impl Workload {
     }
 
     /// The operations of one group of clients, with weights.
-    #[must_use]
-    pub fn operations_of<'a>(&'a self, group: &'a ClientGroup) -> &'a [(String, u32)] {
+    pub(crate) fn operations_of<'a>(&'a self, group: &'a ClientGroup) -> &'a [(String, u32)] {
         if group.operations.is_empty() { &self.operations } else { &group.operations }
     }
 
-    /// A workload of this many clients that draw these operations, by weight, from eight keys. Everything else has its default.
+    /// A workload of `clients` clients that choose among these weighted operations on eight keys. Everything else has its
+    /// default.
     #[must_use]
     pub fn of(clients: u32, operations: &[(&str, u32)]) -> Self {
         let named = |&(name, weight): &(&str, u32)| (name.to_owned(), weight);
@@ -98,7 +99,7 @@ pub struct ClientGroup {
 }
 
 impl ClientGroup {
-    /// This many clients without a region, with the operations and the routing of the workload.
+    /// A group of `count` clients without a region, with the operations and the routing of the workload.
     #[must_use]
     pub const fn of(count: u32) -> Self {
         Self { count, near: None, operations: Vec::new(), routing: None }

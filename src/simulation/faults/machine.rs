@@ -1,6 +1,7 @@
 //! Begins and ends the faults of single machines.
 
 use crate::Simulation;
+use crate::faults::FaultId;
 use crate::kernel::ids::NodeId;
 use crate::kernel::time::Instant;
 use crate::trace::Fact;
@@ -10,31 +11,33 @@ use crate::world::fault::{Fault, MachineFault, ScheduledFault};
 impl Simulation {
     pub(super) fn begin_machine_fault(
         &mut self,
-        active: u32,
+        fault_id: FaultId,
         effect: &MachineFault,
         nodes: &[NodeId],
     ) {
-        let stalls_until = self.end_of_stalls(active, nodes);
-        let fault = (active, self.stream_id(self.faults.active[active as usize].entry));
+        let stalls_until = self.disk_fault_end(fault_id, nodes);
+        let stream_id = self.stream_id(self.faults.injected[fault_id as usize].index);
         for &node in nodes {
             let machine = &mut self.machines[node.index()];
             match effect {
                 MachineFault::Pause => {
-                    if self.pause(node, active) {
-                        self.faults.mark_effective(active);
+                    if self.pause(node, fault_id) {
+                        self.faults.mark_effective(fault_id);
                     }
                 }
-                MachineFault::SlowCpu(handler) => machine.slow_down(active, *handler),
-                MachineFault::Point(name) => machine.fault_points.push((active, name)),
+                MachineFault::SlowCpu(handler_time) => {
+                    machine.begin_slowdown(fault_id, *handler_time);
+                }
+                MachineFault::Point(name) => machine.fault_points.push((fault_id, name)),
                 MachineFault::Disk(effect) => {
-                    machine.disk.begin_fault(fault, *effect, Some(stalls_until));
-                    if effect.breaks_promises() {
+                    machine.disk.begin_fault(fault_id, stream_id, *effect, stalls_until);
+                    if effect.breaks_durability() {
                         self.record(self.cause, Some(node), Fact::DiskSuspect);
                     }
                 }
                 MachineFault::Clock(effect) => {
                     self.change_clock(node, |clocks, at| {
-                        clocks.begin_fault(active, node, effect, at);
+                        clocks.begin_fault(fault_id, node, effect, at);
                     });
                 }
             }
@@ -43,37 +46,38 @@ impl Simulation {
 
     pub(super) fn end_machine_fault(
         &mut self,
-        active: u32,
+        fault_id: FaultId,
         effect: &MachineFault,
         nodes: &[NodeId],
     ) {
         for &node in nodes {
             let machine = &mut self.machines[node.index()];
             match effect {
-                MachineFault::Pause => self.resume(node, active),
-                MachineFault::SlowCpu(_) => machine.speed_up(active, self.options.cpu.handler),
-                MachineFault::Point(_) => {
-                    machine.fault_points.retain(|&(fault, _)| fault != active);
+                MachineFault::Pause => self.resume(node, fault_id),
+                MachineFault::SlowCpu(_) => {
+                    machine.end_slowdown(fault_id, self.options.cpu.handler);
                 }
-                MachineFault::Disk(_) => machine.disk.end_fault(active),
+                MachineFault::Point(_) => {
+                    machine.fault_points.retain(|&(fault, _)| fault != fault_id);
+                }
+                MachineFault::Disk(_) => machine.disk.end_fault(fault_id),
                 MachineFault::Clock(_) => {
-                    self.change_clock(node, |clocks, at| clocks.end_fault(active, node, at));
+                    self.change_clock(node, |clocks, at| clocks.end_fault(fault_id, node, at));
                 }
             }
         }
     }
 
-    /// When a disk fault on these nodes ends. The disk needs this time when the fault begins, because an operation on a stalled
-    /// disk immediately returns the time at which it ends. The quiet phase heals all remaining faults.
-    fn end_of_stalls(&self, active: u32, nodes: &[NodeId]) -> Instant {
+    /// When a disk fault on these nodes ends. The disk needs this time when the fault begins, because it computes the end of a
+    /// stalled operation as soon as the operation is called. The quiet phase heals all remaining faults.
+    fn disk_fault_end(&self, fault_id: FaultId, nodes: &[NodeId]) -> Instant {
         let quiet = Instant::ZERO + self.options.duration;
-        let entry = self.faults.active[active as usize].entry;
-        let lasts = self.options.faults[entry as usize].lasts;
+        let lasts = self.scheduled_fault(fault_id).lasts;
         let ends = lasts.map_or(quiet, |lasts| quiet.min(self.now + lasts));
-        self.next_heal(nodes).map_or(ends, |heal| ends.min(heal)) // a heal ends the fault on all nodes
+        self.next_heal_time(nodes).map_or(ends, |heal| ends.min(heal)) // a heal ends the fault on all nodes
     }
 
-    /// Changes a clock at the end of the running handler. Timers keep their remaining time by this clock.
+    /// Changes a clock at the end of the running handler. Timers keep their remaining time, as that clock measures it.
     fn change_clock(&mut self, node: NodeId, change: impl FnOnce(&mut Clocks, Instant)) {
         let machine = &mut self.machines[node.index()];
         let at = machine.busy_until.max(self.now);
@@ -87,15 +91,15 @@ impl Simulation {
             if deadline <= at {
                 return deadline;
             }
-            let left = before.local(deadline).since(before.local(at));
-            at + after.true_span(left)
+            let remaining = before.local(deadline).since(before.local(at));
+            at + after.true_span(remaining)
         });
         self.queue_timers(node);
     }
 
-    /// The next time at which the schedule heals one of these nodes. Heals aimed at a role are left out: their nodes are not
-    /// known yet.
-    fn next_heal(&self, nodes: &[NodeId]) -> Option<Instant> {
+    /// The next time at which the schedule heals one of these nodes. Heals that target a role are ignored, because their nodes
+    /// are not known yet.
+    fn next_heal_time(&self, nodes: &[NodeId]) -> Option<Instant> {
         let heals = |fault: &&ScheduledFault| match &fault.fault {
             Fault::Heal { target } if fault.trigger.is_none() => target
                 .nodes(&self.options.cluster)

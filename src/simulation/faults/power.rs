@@ -1,13 +1,13 @@
 //! Crashes, restarts, power failures and pauses of nodes.
 //!
 //! These faults may overlap. So a machine records which fault stopped it, and only the end of that fault (or a heal) starts it
-//! again. Each stop has a number: a restart or a repeated failure that was planned for an earlier stop is stale. A machine
-//! without power cannot lose it again, so the longest of several outages counts. A paused process continues when its last pause
-//! has ended.
+//! again. Stops are counted, so that a restart or a repeated failure that was scheduled before the last stop is ignored. A
+//! machine without power cannot lose it again, so of several overlapping outages the longest one applies. A paused process
+//! continues when its last pause has ended.
 
 use std::time::Duration;
 
-use crate::faults::FaultState;
+use crate::faults::{FaultId, FaultState};
 use crate::kernel::distribution::Distribution;
 use crate::kernel::ids::NodeId;
 use crate::kernel::random::{Purpose, Stream};
@@ -25,8 +25,13 @@ use crate::{QueuedEvent, Simulation};
 const REPEATED_OUTAGES_MAX: u32 = 3;
 
 impl Simulation {
-    /// Stops a running node, for the active fault `by` if there is one. Returns whether the node was running.
-    pub(crate) fn stop_node(&mut self, node: NodeId, stop: Stop, by: Option<u32>) -> bool {
+    /// Stops a running node, for the active fault `fault_id` if there is one. Returns whether the node was running.
+    pub(crate) fn stop_node(
+        &mut self,
+        node: NodeId,
+        stop: Stop,
+        fault_id: Option<FaultId>,
+    ) -> bool {
         let machine = &mut self.machines[node.index()];
         if !machine.is_up {
             return false;
@@ -43,14 +48,14 @@ impl Simulation {
         };
         let crash_point = machine.crash_point().filter(|_| self.observer.trace.is_kept());
         machine.drop_process(&mut *self.host);
-        self.keep_down(node, by);
-        let cause = self.observe(self.cause, Some(node), Fact::Stopped(stop));
+        self.keep_down(node, fault_id);
+        let cause = self.record(self.cause, Some(node), Fact::Stopped(stop));
         if let Some((last, next)) = crash_point {
             let note = Note::from(format!("is interrupted between {last} and {next}"));
             self.record(cause, Some(node), Fact::Note(Box::new(note.kind(NoteKind::Routine))));
         }
-        self.machines[node.index()].last_stop = cause;
-        self.schedule_silence_checks_for(node);
+        self.machines[node.index()].last_stop_event = cause;
+        self.start_timeouts_for_peer(node);
         if was_recovering {
             self.observer.count_mark(RECOVERY_INTERRUPTED);
         }
@@ -61,11 +66,11 @@ impl Simulation {
     }
 
     /// Cuts the power of a machine. If its process had crashed before, the page cache is lost now.
-    pub(crate) fn lose_power(&mut self, node: NodeId, by: u32) {
-        if self.stop_node(node, Stop::PowerFailure, Some(by)) {
+    pub(crate) fn lose_power(&mut self, node: NodeId, fault_id: FaultId) {
+        if self.stop_node(node, Stop::PowerFailure, Some(fault_id)) {
             return;
         }
-        self.keep_down(node, Some(by));
+        self.keep_down(node, Some(fault_id));
         let machine = &mut self.machines[node.index()];
         machine.needs_boot = true;
         let loss = machine.disk.power_failure(machine.interruption(self.now));
@@ -85,25 +90,25 @@ impl Simulation {
         self.record(cause, Some(node), fact);
     }
 
-    /// Records that this fault keeps the node down. The plans of earlier stops become stale.
-    pub(super) fn keep_down(&mut self, node: NodeId, by: Option<u32>) {
+    /// Records that this fault keeps the node down. Restarts and power failures that earlier stops scheduled become stale.
+    pub(super) fn keep_down(&mut self, node: NodeId, fault_id: Option<FaultId>) {
         let machine = &mut self.machines[node.index()];
-        machine.stops += 1;
+        machine.stop_count += 1;
         machine.outage = None;
-        let before = std::mem::replace(&mut machine.stopped_by, by);
-        if let Some(active) = by {
-            self.faults.spans[active as usize].to = Instant::MAX;
+        let previous = std::mem::replace(&mut machine.stopped_by, fault_id);
+        if let Some(fault_id) = fault_id {
+            self.faults.spans[fault_id as usize].to = Instant::MAX;
         }
-        if before != by {
-            self.end_span_if_all_up(before);
+        if previous != fault_id {
+            self.end_span_if_all_up(previous);
         }
     }
 
     /// Ends the span of a fault that stops nodes, if it keeps no node down any more.
-    pub(crate) fn end_span_if_all_up(&mut self, active: Option<u32>) {
-        let Some(active) = active else { return };
-        if self.machines.iter().all(|machine| machine.stopped_by != Some(active)) {
-            self.end_span(active);
+    pub(crate) fn end_span_if_all_up(&mut self, fault_id: Option<FaultId>) {
+        let Some(fault_id) = fault_id else { return };
+        if self.machines.iter().all(|machine| machine.stopped_by != Some(fault_id)) {
+            self.end_span(fault_id);
         }
     }
 
@@ -119,17 +124,18 @@ impl Simulation {
     }
 
     pub(crate) fn restart_at(&mut self, node: NodeId, at: Instant) {
-        let stops = self.machines[node.index()].stops;
-        self.queue.push(at, QueuedEvent::Start { node, stops });
+        let stop_count = self.machines[node.index()].stop_count;
+        self.queue.push(at, QueuedEvent::Start { node, stop_count });
     }
 
     /// Restarts a node, unless it was started or stopped since the restart was planned.
-    pub(crate) fn restart(&mut self, node: NodeId, stops: u32) {
-        let is_stale = |machine: &SimulatedMachine| machine.is_up || machine.stops != stops;
+    pub(crate) fn restart(&mut self, node: NodeId, stop_count: u32) {
+        let is_stale =
+            |machine: &SimulatedMachine| machine.is_up || machine.stop_count != stop_count;
         if is_stale(&self.machines[node.index()]) {
             return;
         }
-        // A process that resumes at this moment may do something that stops this node again.
+        // Ending a pause runs node code, which may trigger a fault that stops this node again.
         self.end_due_faults();
         let machine = &mut self.machines[node.index()];
         if is_stale(machine) {
@@ -143,12 +149,11 @@ impl Simulation {
 
     /// Ends the faults that end now, so that a node which restarts at this moment finds a healthy disk.
     pub(super) fn end_due_faults(&mut self) {
-        for active in self.healing_order() {
-            let lasts =
-                self.options.faults[self.faults.active[active as usize].entry as usize].lasts;
-            let from = self.faults.spans[active as usize].from;
+        for fault_id in self.healing_order() {
+            let lasts = self.scheduled_fault(fault_id).lasts;
+            let from = self.faults.spans[fault_id as usize].from;
             if lasts.is_some_and(|lasts| from + lasts == self.now) {
-                self.fault_ends(active);
+                self.end_fault(fault_id);
             }
         }
     }
@@ -157,57 +162,56 @@ impl Simulation {
         &mut self,
         nodes: &[NodeId],
         failure: &PowerFailure,
-        active: u32,
+        fault_id: FaultId,
         stream: &mut Stream,
     ) {
         for &node in nodes {
             self.machines[node.index()].repeated_outages = 0;
             let after = stream.duration(Duration::ZERO, failure.within);
             if after.is_zero() && self.faults.trigger_node.is_some() {
-                self.power_off(node, active, None); // power fails between the trigger and the node's next action
+                self.power_off(node, fault_id, None); // power fails between the trigger and the node's next action
             } else {
                 self.queue.push(
                     self.now + after,
-                    QueuedEvent::PowerOff { node, fault: active, stops: None },
+                    QueuedEvent::PowerOff { node, fault: fault_id, stop_count: None },
                 );
             }
         }
     }
 
-    /// Cuts a node's power, and schedules its return. With `stops`, only if the node has not stopped since.
-    pub(crate) fn power_off(&mut self, node: NodeId, active: u32, stops: Option<u32>) {
-        let fault = &self.faults.active[active as usize];
-        let is_stale = stops.is_some_and(|stops| stops != self.machines[node.index()].stops);
+    /// Cuts a node's power, and schedules its return. With `stop_count`, only if the node has not stopped since.
+    pub(crate) fn power_off(&mut self, node: NodeId, fault_id: FaultId, stop_count: Option<u32>) {
+        let fault = &self.faults.injected[fault_id as usize];
+        let is_stale = stop_count
+            .is_some_and(|stop_count| stop_count != self.machines[node.index()].stop_count);
         if fault.state == FaultState::Ended || !fault.nodes.contains(&node) || is_stale {
             return;
         }
         let machine = &self.machines[node.index()];
         let mut stream = self.recovery_stream(node, machine.incarnation);
-        let restart = self.power_failure(active).restart;
+        let restart = self.power_failure(fault_id).restart;
         let restart = restart.map(|after| self.now + after.draw(&mut stream));
-        let entry = self.faults.active[active as usize].entry;
-        let lasts = self.options.faults[entry as usize].lasts;
-        let ends = lasts.map(|lasts| self.faults.spans[active as usize].from + lasts);
+        let lasts = self.scheduled_fault(fault_id).lasts;
+        let ends = lasts.map(|lasts| self.faults.spans[fault_id as usize].from + lasts);
         let until = restart.into_iter().chain(ends).min().unwrap_or(Instant::MAX);
-        let is_out_for_longer = machine.outage.is_some_and(|outage| outage.until >= until);
-        let began = self.faults.active[active as usize].began;
-        self.faults.mark_effective(active);
-        if is_out_for_longer {
-            self.end_span_if_all_up(Some(active)); // there is no power to lose
+        let has_longer_outage = machine.outage.is_some_and(|outage| outage.until >= until);
+        let start_event = self.faults.injected[fault_id as usize].start_event;
+        self.faults.mark_effective(fault_id);
+        if has_longer_outage {
+            self.end_span_if_all_up(Some(fault_id)); // there is no power to lose
             return;
         }
-        let before = std::mem::replace(&mut self.cause, began);
-        self.lose_power(node, active);
-        self.cause = before;
-        self.machines[node.index()].outage = Some(Outage { fault: active, until });
+        let outer_cause = std::mem::replace(&mut self.cause, start_event);
+        self.lose_power(node, fault_id);
+        self.cause = outer_cause;
+        self.machines[node.index()].outage = Some(Outage { fault: fault_id, until });
         if let Some(at) = restart {
             self.restart_at(node, at);
         }
     }
 
-    fn power_failure(&self, active: u32) -> &PowerFailure {
-        let entry = self.faults.active[active as usize].entry;
-        match &self.options.faults[entry as usize].fault {
+    fn power_failure(&self, fault_id: FaultId) -> &PowerFailure {
+        match &self.scheduled_fault(fault_id).fault {
             Fault::PowerFailure(failure) => failure,
             other => unreachable!("a {} does not cut the power", other.kind()),
         }
@@ -215,24 +219,27 @@ impl Simulation {
 
     /// Decides whether power fails again while this node recovers. This happens before the start: without disk latency, the whole
     /// recovery happens at one instant.
-    fn maybe_fail_again(&mut self, node: NodeId, active: u32) {
+    fn maybe_fail_again(&mut self, node: NodeId, fault_id: FaultId) {
         let machine = &self.machines[node.index()];
-        let has_ended = self.faults.active[active as usize].state == FaultState::Ended;
+        let has_ended = self.faults.injected[fault_id as usize].state == FaultState::Ended;
         if has_ended || machine.repeated_outages >= REPEATED_OUTAGES_MAX {
             return;
         }
-        let (first, stops) = (machine.repeated_outages == 0, machine.stops);
+        let (is_first, stop_count) = (machine.repeated_outages == 0, machine.stop_count);
         let mut stream = self.recovery_stream(node, machine.incarnation + 1);
-        stream.word(); // the restart has used this word
-        let failure = self.power_failure(active);
-        if first && let Some(operations_left) = failure.again_after_operations {
+        stream.word(); // skip the word that `power_off` uses for the restart delay
+        let failure = self.power_failure(fault_id);
+        if is_first && let Some(operations_left) = failure.again_after_operations {
             let machine = &mut self.machines[node.index()];
             machine.repeated_outages += 1;
-            machine.power_countdown = Some(PowerCountdown { operations_left, fault: active });
+            machine.power_countdown = Some(PowerCountdown { operations_left, fault: fault_id });
         } else if stream.chance(failure.again) {
             let at = self.now + stream.duration(Duration::ZERO, failure.again_within);
             self.machines[node.index()].repeated_outages += 1;
-            self.queue.push(at, QueuedEvent::PowerOff { node, fault: active, stops: Some(stops) });
+            self.queue.push(
+                at,
+                QueuedEvent::PowerOff { node, fault: fault_id, stop_count: Some(stop_count) },
+            );
         }
     }
 
@@ -250,19 +257,19 @@ impl Simulation {
         }
     }
 
-    /// The random stream for one return of power, named by the node and its incarnation.
+    /// The random stream for the power failure that ends this incarnation of the node.
     fn recovery_stream(&self, node: NodeId, incarnation: u32) -> Stream {
         let name = self.options.cluster.stream_name(node);
         Stream::new(self.options.seed, Purpose::Power, name, 1 + u64::from(incarnation))
     }
 
     /// Pauses a process for this fault. Returns whether there is a running process.
-    pub(crate) fn pause(&mut self, node: NodeId, active: u32) -> bool {
+    pub(crate) fn pause(&mut self, node: NodeId, fault_id: FaultId) -> bool {
         let machine = &mut self.machines[node.index()];
         if !machine.is_up {
             return false;
         }
-        machine.paused_by.push(active);
+        machine.paused_by.push(fault_id);
         if machine.paused_since.is_none() {
             machine.paused_since = Some(self.now);
             self.record(self.cause, Some(node), Fact::Paused);
@@ -271,13 +278,13 @@ impl Simulation {
     }
 
     /// Ends one pause of a process. The process continues, unless another fault still pauses it.
-    pub(crate) fn resume(&mut self, node: NodeId, active: u32) {
+    pub(crate) fn resume(&mut self, node: NodeId, fault_id: FaultId) {
         let machine = &mut self.machines[node.index()];
-        machine.paused_by.retain(|&pause| pause != active);
+        machine.paused_by.retain(|&pause| pause != fault_id);
         if machine.paused_since.is_none() || !machine.paused_by.is_empty() {
             return;
         }
-        machine.wake = None;
+        machine.wake_at = None;
         machine.end_pause(self.now);
         self.record(self.cause, Some(node), Fact::Resumed);
         self.drain_mailbox(node);

@@ -1,11 +1,11 @@
 //! The start of the quiet phase: which nodes are healed, and which stay unavailable (`tail` in a scenario).
 //!
-//! A replicated system must work with a majority, so liveness may be checked with one. A random *core* of nodes is healed. Each
-//! other node is switched off with probability 1/2. If not, a healthy one keeps running, and one that is down, paused or isolated
-//! is not healed. Faults that only degrade a node (a slow disk, a drifting clock) end everywhere, because a correct design may
-//! wait for such a node. Source: the liveness phase of `TigerBeetle`'s simulator.
+//! A replicated system must work with a majority, so a healed majority is enough to check liveness. A random *core* of nodes is
+//! healed. Each other node is switched off with probability 1/2. Otherwise it stays as it is: running, down, paused or isolated.
+//! Faults that only degrade a node (a slow disk, a drifting clock) end everywhere, because a correct design may wait for such a
+//! node. Source: the liveness phase of `TigerBeetle`'s simulator.
 //!
-//! If disks were damaged or members changed, all nodes are healed, because it is not known from outside which ones are needed.
+//! If disks were damaged or members changed, all nodes are healed, because the simulator cannot tell which are needed.
 
 use crate::Simulation;
 use crate::faults::{FaultState, stops_nodes};
@@ -15,12 +15,12 @@ use crate::node::effects::Effect;
 use crate::outcome::FaultSpan;
 use crate::system::Assumption;
 use crate::trace::{Fact, Stop};
-use crate::world::assumptions::{lies, matters};
-use crate::world::fault::{Fault, MachineFault, Partition, PartitionMode, Split};
+use crate::world::assumptions::{damages_or_reconfigures, has_lying_sync};
+use crate::world::fault::{Fault, MachineFault, Partition, PartitionMode, PartitionShape};
 use crate::world::nemesis::HealScope;
 
-/// The name of the stream that draws the core; no generator has such an index.
-const CORE: u64 = u64::MAX;
+/// The id of the random stream that picks the core. It cannot collide with the index of a generator.
+const CORE_STREAM: u64 = u64::MAX;
 
 impl Simulation {
     /// Heals all nodes, or the core.
@@ -30,10 +30,10 @@ impl Simulation {
             let fails = |effect: &Effect| {
                 matches!(effect, Effect::Disk { error: Some(_), .. } | Effect::Stop(_))
             };
-            machine.disk_has_failed |= machine.pending.iter().any(|(_, effect, _)| fails(effect));
+            machine.disk_has_failed |= machine.pending.iter().any(|pending| fails(&pending.effect));
         }
-        let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, CORE, 0);
-        match self.core(&mut stream) {
+        let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, CORE_STREAM, 0);
+        match self.pick_core(&mut stream) {
             None => self.heal_everything(),
             Some(core) => {
                 self.heal_core(&core);
@@ -49,10 +49,11 @@ impl Simulation {
     }
 
     /// A random majority of the voters, with a node in each region that has clients. `None`: all nodes must be healed.
-    fn core(&self, stream: &mut Stream) -> Option<Vec<NodeId>> {
+    fn pick_core(&self, stream: &mut Stream) -> Option<Vec<NodeId>> {
         let spans = &self.faults.spans;
-        let is_damage = |span: &FaultSpan| matters(&span.fault) || lies(&span.fault);
-        if self.options.tail == HealScope::All || spans.iter().any(is_damage) {
+        let needs_all_nodes =
+            |span: &FaultSpan| damages_or_reconfigures(&span.fault) || has_lying_sync(&span.fault);
+        if self.options.tail == HealScope::All || spans.iter().any(needs_all_nodes) {
             return None;
         }
         let relies_on = self.options.budget.as_ref().map_or(&[][..], |budget| budget.relies_on);
@@ -79,34 +80,33 @@ impl Simulation {
 
     /// Ends all faults except those that keep other nodes unavailable, and starts the core.
     fn heal_core(&mut self, core: &[NodeId]) {
-        for active in self.healing_order() {
-            let fault = &mut self.faults.active[active as usize];
+        for fault_id in self.healing_order() {
+            let fault = &mut self.faults.injected[fault_id as usize];
             if fault.state == FaultState::Ended {
                 continue;
             }
-            let scheduled = &self.options.faults[fault.entry as usize].fault;
+            let scheduled = &self.options.faults[fault.index as usize].fault;
             if stops_nodes(scheduled) {
                 fault.nodes.retain(|node| !core.contains(node));
             }
             let affects_core = fault.nodes.iter().any(|node| core.contains(node));
             if affects_core || fault.nodes.is_empty() || !makes_unavailable(scheduled) {
-                self.fault_ends(active);
+                self.end_fault(fault_id);
             }
         }
-        self.start_all(core);
+        self.start_nodes(core);
     }
 
     /// Records the nodes that stay partitioned, so that the checkers of liveness leave them out.
     fn record_partitioned_nodes(&mut self) {
-        let active = self.faults.active.iter().filter(|fault| fault.state != FaultState::Ended);
-        let partitioned: Vec<(NodeId, u32)> = active
-            .filter(|it| {
-                matches!(self.options.faults[it.entry as usize].fault, Fault::Partition(_))
-            })
-            .flat_map(|it| it.nodes.iter().map(|&node| (node, it.entry)))
-            .collect();
-        for (node, entry) in partitioned {
-            self.record(self.cause, Some(node), Fact::LeftCutOff { index: entry });
+        let mut partitioned = Vec::new();
+        for fault in self.faults.injected.iter().filter(|fault| fault.state != FaultState::Ended) {
+            if matches!(self.options.faults[fault.index as usize].fault, Fault::Partition(_)) {
+                partitioned.extend(fault.nodes.iter().map(|&node| (node, fault.index)));
+            }
+        }
+        for (node, index) in partitioned {
+            self.record(self.cause, Some(node), Fact::LeftCutOff { index });
         }
     }
 
@@ -118,10 +118,14 @@ impl Simulation {
     }
 }
 
-/// Whether this fault makes its nodes unavailable.
 const fn makes_unavailable(fault: &Fault) -> bool {
     match fault {
-        Fault::Partition(Partition { shape: Split::Isolate(_), mode, flapping: None, .. }) => {
+        Fault::Partition(Partition {
+            shape: PartitionShape::Isolate(_),
+            mode,
+            flapping: None,
+            ..
+        }) => {
             matches!(mode, PartitionMode::Cut | PartitionMode::Stalled)
         }
         Fault::Machine { effect: MachineFault::Pause, .. } => true,

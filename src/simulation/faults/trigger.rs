@@ -6,6 +6,7 @@
 //! that moment, the fault waits for the next trigger.
 
 use crate::claim::{Claim, Role};
+use crate::faults::ScheduleIndex;
 use crate::kernel::ids::NodeId;
 use crate::world::fault::{Target, Trigger};
 use crate::{Simulation, SimulationPhase};
@@ -13,32 +14,32 @@ use crate::{Simulation, SimulationPhase};
 /// A fault that waits for its trigger.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ArmedFault {
-    entry: u32,
+    index: ScheduleIndex,
     trigger: Trigger,
     /// The number of disk operations until it begins, if it waits for one.
     operations_left: u64,
 }
 
 impl ArmedFault {
-    pub const fn new(entry: u32, trigger: Trigger) -> Self {
+    pub const fn new(index: ScheduleIndex, trigger: Trigger) -> Self {
         let operations_left = match trigger {
             Trigger::DiskOperation(nth) => nth,
             _ => 0,
         };
-        Self { entry, trigger, operations_left }
+        Self { index, trigger, operations_left }
     }
 }
 
 impl Simulation {
     /// Begins the faults that this claim triggers.
     #[inline]
-    pub(crate) fn claim_triggers(&mut self, node: NodeId, claim: Claim) {
+    pub(crate) fn check_claim_triggers(&mut self, node: NodeId, claim: Claim) {
         let trigger = match claim {
             Claim::Role { role: Role::Leader, generation, .. } => {
-                if self.faults.newest_led >= Some(generation) {
+                if self.faults.newest_leader_generation >= Some(generation) {
                     return;
                 }
-                self.faults.newest_led = Some(generation);
+                self.faults.newest_leader_generation = Some(generation);
                 Trigger::Leadership
             }
             Claim::Role { role: Role::Candidate, .. } => Trigger::Election,
@@ -53,33 +54,35 @@ impl Simulation {
 
     /// Begins the faults that this disk operation triggers.
     #[inline]
-    pub(crate) fn disk_triggers(&mut self, node: NodeId) {
+    pub(crate) fn check_disk_triggers(&mut self, node: NodeId) {
         if self.faults.armed.is_empty() {
             return;
         }
-        for index in 0..self.faults.armed.len() {
-            let ArmedFault { entry, trigger, .. } = self.faults.armed[index];
-            if matches!(trigger, Trigger::DiskOperation(_)) && self.counts(entry, node) {
-                let armed = &mut self.faults.armed[index];
+        for position in 0..self.faults.armed.len() {
+            let ArmedFault { index, trigger, .. } = self.faults.armed[position];
+            if matches!(trigger, Trigger::DiskOperation(_))
+                && self.counts_operations_of(index, node)
+            {
+                let armed = &mut self.faults.armed[position];
                 armed.operations_left = armed.operations_left.saturating_sub(1);
             }
         }
-        self.begin_triggered(node, |run, armed| {
+        self.begin_triggered(node, |simulation, armed| {
             matches!(armed.trigger, Trigger::DiskOperation(_))
                 && armed.operations_left == 0
-                && run.counts(armed.entry, node)
+                && simulation.counts_operations_of(armed.index, node)
         });
     }
 
     /// Whether a fault counts this node's disk operations, because its first target may include the node.
-    fn counts(&self, entry: u32, node: NodeId) -> bool {
-        let targets = self.options.faults[entry as usize].fault.targets();
+    fn counts_operations_of(&self, index: ScheduleIndex, node: NodeId) -> bool {
+        let targets = self.options.faults[index as usize].fault.targets();
         targets.first().is_none_or(|target| self.may_include(target, node))
     }
 
     fn may_include(&self, target: &Target, node: NodeId) -> bool {
         match target {
-            Target::Node(named) => *named == node,
+            Target::Node(target_node) => *target_node == node,
             Target::Region(region) => self.options.cluster.regions[*region].nodes.contains(&node),
             Target::List(targets) | Target::OneOf(targets) => {
                 targets.iter().any(|target| self.may_include(target, node))
@@ -95,7 +98,7 @@ impl Simulation {
         }
     }
 
-    /// Begins the armed faults that are due, in the order in which they were armed. A fault without a target stays armed.
+    /// Begins the due faults, in the order in which they were armed. A fault whose target does not exist stays armed.
     fn begin_triggered(&mut self, node: NodeId, is_due: impl Fn(&Self, &ArmedFault) -> bool) {
         let mut next = 0;
         while let Some(&armed) = self.faults.armed.get(next) {
@@ -105,12 +108,11 @@ impl Simulation {
             }
             // Disarm it first: its effects may be triggers too.
             self.faults.armed.remove(next);
-            let before = self.faults.trigger_node.replace(node);
-            let begun = self.begin_fault(armed.entry);
-            self.faults.trigger_node = before;
+            let outer_trigger_node = self.faults.trigger_node.replace(node);
+            let begun = self.begin_fault(armed.index);
+            self.faults.trigger_node = outer_trigger_node;
             if !begun {
-                let index = next.min(self.faults.armed.len());
-                self.faults.armed.insert(index, armed);
+                self.faults.armed.insert(next.min(self.faults.armed.len()), armed);
                 next += 1;
             }
         }

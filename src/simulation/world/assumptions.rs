@@ -2,14 +2,14 @@
 //! run afterwards.
 //!
 //! A replicated system survives damage to a minority of its disks: checksums reveal it, and the others repair what was lost. If
-//! half of the voters or more have damaged disks, the others are no majority, and no design can repair every loss. Source for
-//! what replication can repair: Alagappan et al. 2018 (Protocol-Aware Recovery for Consensus-Based Storage).
+//! half of the voters or more have damaged disks, the intact ones are not a majority, and no design can repair every loss.
+//! Source for what replication can repair: Alagappan et al. 2018 (Protocol-Aware Recovery for Consensus-Based Storage).
 //!
 //! A single disk violates an assumption if it loses the newest records after a sync has reported them as durable. Its node cannot
 //! notice that, and votes as if nothing was missing. So the cluster may elect a leader that lacks acknowledged writes.
 //!
-//! Voters are the first members and the members of each reconfiguration, because it is not known from outside when a new
-//! configuration takes effect.
+//! The rule applies to the initial members and to the members of each reconfiguration, because the simulator cannot tell when a
+//! new configuration takes effect.
 //!
 //! An empty replacement disk counts as damage only until it is repaired: its node restarts, is readmitted and catches up. Repair
 //! needs time without other faults, because a partitioned majority cannot repair a node. Silent corruption is never repaired,
@@ -26,7 +26,7 @@ use crate::kernel::time::Instant;
 use crate::system::Assumption;
 use crate::world::fault::{Fault, MachineFault};
 
-const DISHONEST_CLOCK: &str = "the error of a clock may exceed its stated bound, but the system relies on the error bounds \
+const CLOCK_BOUND_EXCEEDED: &str = "the error of a clock may exceed its stated bound, but the system relies on the error bounds \
                                of its clocks";
 
 const LYING_DISK: &str = "a disk that lies about syncs may lose acknowledged data when power fails, and no node can notice that";
@@ -48,7 +48,7 @@ pub struct Assumptions {
     pub voters: SortedSet<NodeId>,
     /// Further assumptions that the system declares.
     pub relies_on: &'static [Assumption],
-    /// Whether the clocks state a smaller error than they may have without any fault.
+    /// Whether the clocks' error may exceed their reported bound even without faults.
     pub clocks_understate: bool,
     /// The longest time that replication takes to fill an empty disk, with the node up and no other fault.
     pub repair: Duration,
@@ -73,7 +73,7 @@ pub struct BrokenAssumption {
     /// When it was violated.
     pub at: Instant,
     /// The assumption, and how it was violated, for the report.
-    pub why: String,
+    pub reason: String,
 }
 
 /// A power failure that lost data which a sync had reported as durable.
@@ -87,49 +87,53 @@ pub struct SilentLoss {
 
 impl From<&SilentLoss> for BrokenAssumption {
     fn from(&SilentLoss { at, node }: &SilentLoss) -> Self {
-        let why = format!(
+        let reason = format!(
             "when power failed at {node}, its disk lost data that a sync had reported as durable, and no node can notice that"
         );
-        Self { at, why }
+        Self { at, reason }
     }
 }
 
 impl Assumptions {
     /// The first assumption that these faults violated. The faults are in the order in which they began.
     #[must_use]
-    pub fn broken_by(&self, happened: &[PastFault<'_>]) -> Option<BrokenAssumption> {
+    pub fn broken_by(&self, faults: &[PastFault<'_>]) -> Option<BrokenAssumption> {
         if self.clocks_understate && self.relies_on.contains(&Assumption::BoundedClockError) {
-            return Some(BrokenAssumption { at: Instant::ZERO, why: DISHONEST_CLOCK.to_owned() });
+            return Some(BrokenAssumption {
+                at: Instant::ZERO,
+                reason: CLOCK_BOUND_EXCEEDED.to_owned(),
+            });
         }
-        let mut electorates = vec![self.voters.clone()];
+        let mut voter_sets = vec![self.voters.clone()];
         let mut damages: Vec<PastFault<'_>> = Vec::new();
-        for (index, current) in happened.iter().enumerate() {
-            if let Some(why) = forbidden(self.relies_on, current.fault) {
-                return Some(BrokenAssumption { at: current.from, why: why.to_owned() });
+        for (index, current) in faults.iter().enumerate() {
+            if let Some(reason) = unsurvivable_reason(self.relies_on, current.fault) {
+                return Some(BrokenAssumption { at: current.from, reason: reason.to_owned() });
             }
-            if !matters(current.fault) {
+            if !damages_or_reconfigures(current.fault) {
                 continue;
             }
             if matches!(current.fault, Fault::Reconfigure { .. }) {
-                electorates.push(current.nodes.iter().copied().collect());
+                voter_sets.push(current.nodes.iter().copied().collect());
             } else {
                 damages.push(*current);
             }
-            let until_now = &happened[..=index];
-            let lasting: Vec<&PastFault<'_>> =
+            let until_now = &faults[..=index];
+            let unrepaired: Vec<&PastFault<'_>> =
                 damages.iter().filter(|damage| !self.is_repaired(damage, until_now)).collect();
-            let hit: SortedSet<NodeId> =
-                lasting.iter().flat_map(|damage| damage.nodes).copied().collect();
-            let is_damaged = |voters: &&SortedSet<NodeId>| {
-                let count = voters.intersection(&hit).count();
-                // Half of the voters suffices: of four voters, the other two are no majority.
+            let damaged: SortedSet<NodeId> =
+                unrepaired.iter().flat_map(|damage| damage.nodes).copied().collect();
+            let lacks_intact_majority = |voters: &&SortedSet<NodeId>| {
+                let count = voters.intersection(&damaged).count();
+                // Half is enough: two intact disks of four are not a majority.
                 !voters.is_empty() && 2 * count >= voters.len()
             };
-            if let Some(voters) = electorates.iter().find(is_damaged) {
-                let kinds = lasting.iter().flat_map(|damage| silent_damage(damage.fault)).collect();
+            if let Some(voters) = voter_sets.iter().find(lacks_intact_majority) {
+                let kinds =
+                    unrepaired.iter().flat_map(|damage| silent_damage(damage.fault)).collect();
                 return Some(BrokenAssumption {
                     at: current.from,
-                    why: describe_damage(voters, &hit, &kinds),
+                    reason: describe_damage(voters, &damaged, &kinds),
                 });
             }
         }
@@ -138,43 +142,39 @@ impl Assumptions {
 
     /// Whether a replaced disk was repaired when the last of these faults began: its node had been up for the repair time without
     /// other faults.
-    fn is_repaired(&self, damage: &PastFault<'_>, happened: &[PastFault<'_>]) -> bool {
-        let Some(now) = happened.last().map(|last| last.from) else { return false };
+    fn is_repaired(&self, damage: &PastFault<'_>, faults: &[PastFault<'_>]) -> bool {
+        let Some(now) = faults.last().map(|last| last.from) else { return false };
         if !matches!(damage.fault, Fault::Wipe { .. }) || damage.to > now {
             return false;
         }
-        let mut undisturbed_since = damage.to;
-        for other in happened {
-            if undisturbed_since + self.repair <= other.from.min(now) {
+        let mut fault_free_since = damage.to;
+        for other in faults {
+            if fault_free_since + self.repair <= other.from.min(now) {
                 break;
             }
-            undisturbed_since = undisturbed_since.max(blocks_repair_until(other));
+            fault_free_since = fault_free_since.max(blocks_repair_until(other));
         }
-        undisturbed_since + self.repair <= now
+        fault_free_since + self.repair <= now
     }
 }
 
-/// Whether this fault can violate an assumption, alone or with others.
-#[must_use]
-pub fn matters(fault: &Fault) -> bool {
+/// Whether this fault can leave a set of voters without a majority of intact disks.
+pub(crate) fn damages_or_reconfigures(fault: &Fault) -> bool {
     matches!(fault, Fault::Reconfigure { .. }) || !silent_damage(fault).is_empty()
 }
 
-/// Why this fault never happens at random to a system with these assumptions; `None` if it may happen.
-#[must_use]
-pub fn ruled_out(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
-    if lies(fault) { Some(LYING_DISK) } else { forbidden(relies_on, fault) }
+/// Why the nemesis must never inject this fault into a system with these assumptions; `None` if it may.
+pub(crate) fn exclusion_reason(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
+    if has_lying_sync(fault) { Some(LYING_DISK) } else { unsurvivable_reason(relies_on, fault) }
 }
 
-/// Whether this fault makes disks lie about syncs.
-#[must_use]
-pub fn lies(fault: &Fault) -> bool {
-    matches!(fault, Fault::Machine { effect: MachineFault::Disk(effect), .. } if effect.lies())
+pub(crate) fn has_lying_sync(fault: &Fault) -> bool {
+    matches!(fault, Fault::Machine { effect: MachineFault::Disk(effect), .. } if effect.has_lying_sync())
 }
 
 /// Why a system with these assumptions cannot survive this fault on even one node; `None` if it can.
-fn forbidden(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
-    relies_on.iter().find_map(|reliance| match (reliance, fault) {
+fn unsurvivable_reason(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
+    relies_on.iter().find_map(|assumption| match (assumption, fault) {
         (Assumption::FixedMembers, Fault::Reconfigure { .. }) => {
             Some("a reconfiguration was due, but the system relies on fixed members")
         }
@@ -185,23 +185,23 @@ fn forbidden(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
             Some("a disk may have lost or changed durable data, and the system relies on all disks")
         }
         (Assumption::BoundedClockError, Fault::Machine { effect: MachineFault::Clock(_), .. }) => {
-            Some(DISHONEST_CLOCK)
+            Some(CLOCK_BOUND_EXCEEDED)
         }
         _ => None,
     })
 }
 
 /// The time until which a fault may prevent the repair of other nodes.
-fn blocks_repair_until(current: &PastFault<'_>) -> Instant {
-    match current.fault {
+fn blocks_repair_until(past: &PastFault<'_>) -> Instant {
+    match past.fault {
         Fault::Machine { effect, .. } => match effect {
             // A node that gets a disk error may stop, for an unknown time.
             MachineFault::Disk(effect) if effect.reports_errors() => Instant::MAX,
             MachineFault::Disk(effect) if effect.slower.is_some() || effect.stalled.is_some() => {
-                current.to
+                past.to
             }
             MachineFault::Disk(_) | MachineFault::Clock(_) => Instant::ZERO,
-            _ => current.to,
+            _ => past.to,
         },
         Fault::DropMessage(_)
         | Fault::Restart { .. }
@@ -212,7 +212,7 @@ fn blocks_repair_until(current: &PastFault<'_>) -> Instant {
         | Fault::Crash { .. }
         | Fault::PowerFailure(_)
         | Fault::Wipe { .. }
-        | Fault::Swizzle { .. } => current.to,
+        | Fault::Swizzle { .. } => past.to,
     }
 }
 
@@ -221,14 +221,14 @@ fn describe_damage(
     damaged: &SortedSet<NodeId>,
     kinds: &SortedSet<&'static str>,
 ) -> String {
-    let hit: Vec<String> = voters.intersection(damaged).map(ToString::to_string).collect();
+    let names: Vec<String> = voters.intersection(damaged).map(ToString::to_string).collect();
     let kinds: Vec<&str> = kinds.iter().copied().collect();
     format!(
         "the disks of {} of {} voters ({}) may have lost or changed durable data ({}), and \
          replication can only repair a minority",
-        hit.len(),
+        names.len(),
         voters.len(),
-        hit.join(", "),
+        names.join(", "),
         kinds.join(", ")
     )
 }
@@ -261,11 +261,12 @@ mod tests {
     /// A cluster of five voters. One fault begins each second, on these nodes, and lasts for this many seconds.
     fn broken(faults: &[(Fault, &[u32], u64)]) -> Option<BrokenAssumption> {
         let nodes = |nodes: &[u32]| nodes.iter().map(|&node| NodeId(node)).collect::<Vec<_>>();
-        let hit: Vec<Vec<NodeId>> = faults.iter().map(|(_, hit, _)| nodes(hit)).collect();
+        let damaged: Vec<Vec<NodeId>> =
+            faults.iter().map(|(_, damaged, _)| nodes(damaged)).collect();
         let mut all = Vec::new();
         for (index, (fault, _, lasts)) in faults.iter().enumerate() {
             let (from, to) = (seconds(index as u64), seconds(index as u64 + lasts));
-            all.push(PastFault { fault, nodes: &hit[index], from, to });
+            all.push(PastFault { fault, nodes: &damaged[index], from, to });
         }
         let voters = (0..5).map(NodeId).collect();
         let repair = Duration::from_secs(2);
@@ -293,8 +294,8 @@ mod tests {
         assert_eq!(broken(&[(misdirecting(), &[0, 1], 9)]), None);
         let found = broken(&[(misdirecting(), &[0, 1, 2], 9)]).expect("a majority");
         let names = "the disks of 3 of 5 voters (node#0, node#1, node#2)";
-        assert!(found.why.contains(names), "{}", found.why);
-        assert!(found.why.contains("(misdirected-write)"), "{}", found.why);
+        assert!(found.reason.contains(names), "{}", found.reason);
+        assert!(found.reason.contains("(misdirected-write)"), "{}", found.reason);
     }
 
     #[test]
@@ -305,7 +306,7 @@ mod tests {
         let found = broken(&[(misdirecting(), &[0], 0), (rot, &[1], 0), (wipe(), &[4], 9)]);
         let found = found.expect("a majority");
         assert_eq!(found.at, seconds(2));
-        assert!(found.why.contains("(bit-rot, misdirected-write, wipe)"), "{}", found.why);
+        assert!(found.reason.contains("(bit-rot, misdirected-write, wipe)"), "{}", found.reason);
     }
 
     /// Two disks are replaced, at 0 s and 1 s; their nodes are up a second later. `meanwhile` begins at 2 s and lasts for
@@ -349,8 +350,8 @@ mod tests {
     #[test]
     fn no_random_fault_makes_a_disk_lie() {
         let lying = DiskFault { lying_sync: Some(Probability::ALWAYS), ..DiskFault::default() };
-        assert_eq!(ruled_out(&[], &disk(lying)), Some(LYING_DISK));
-        assert_eq!(ruled_out(&[], &misdirecting()), None);
+        assert_eq!(exclusion_reason(&[], &disk(lying)), Some(LYING_DISK));
+        assert_eq!(exclusion_reason(&[], &misdirecting()), None);
     }
 
     #[test]
@@ -375,7 +376,7 @@ mod tests {
     fn the_members_of_a_reconfiguration_are_voters_too() {
         let damaged = (misdirecting(), &[1, 2, 5][..], 1);
         let found = broken(&[(reconfigure(), &[0, 1, 2], 0), damaged.clone()]).expect("a majority");
-        assert!(found.why.contains("2 of 3 voters (node#1, node#2)"), "{}", found.why);
+        assert!(found.reason.contains("2 of 3 voters (node#1, node#2)"), "{}", found.reason);
         let after = broken(&[damaged, (reconfigure(), &[0, 1, 2], 0)]).expect("a majority");
         assert_eq!(after.at, seconds(1), "earlier damage counts too");
     }

@@ -11,17 +11,17 @@
 //!          +-------------- true time
 //! ```
 //!
-//! # The stated bound
+//! # The error bound
 //!
-//! A clock states an error bound. The bound is *honest* if the real error never exceeds it. A configured bound is used as it is,
-//! honest or not. The default bound is honest: it starts with the greatest configured offset and grows with the greatest
+//! A clock reports an error bound. The bound is *honest* if the real error never exceeds it. A configured bound is used as it
+//! is, honest or not. The default bound is honest: it starts with the greatest configured offset and grows with the greatest
 //! configured drift, as a TrueTime clock's uncertainty does between two synchronisations (Corbett and others, *Spanner*, OSDI
-//! 2012, section 3). Faults can make it dishonest; see [`Clocks::honest`].
+//! 2012, section 3). Faults can make it dishonest.
 //!
 //! # Randomness
 //!
-//! Random numbers are looked up by the number of the node's starts. Number 0 has the initial offset (word 0) and the drift (word
-//! 1); number `k` has the offset that start `k` sets, if the options reset the clock at each boot.
+//! Draw 0 gives the initial offset (word 0) and the drift (word 1). Draw `k` gives the offset after the node's `k`-th start, if
+//! the options reset the clock at each boot.
 
 use crate::kernel::ids::NodeId;
 use crate::kernel::random::{Purpose, Stream, scaled};
@@ -30,15 +30,14 @@ use crate::world::cluster::Cluster;
 use crate::world::fault::ClockFault;
 use crate::world::options::ClockOptions;
 
-/// Nanoseconds per 10^9 for each part per million.
+/// Rates are in parts per billion.
 const RATE_PER_PPM: i64 = 1_000;
 /// The slowest drift: a clock never stops, whatever the sum of its drifts.
 const SLOWEST_PPM: i64 = -999_999;
 
 /// Rounding error, in nanoseconds, that the default bound allows for a drifting clock: each new line rounds by one.
-const ROUNDING: u64 = 1_000;
+const ROUNDING_NANOS: u64 = 1_000;
 
-/// The clocks of all nodes.
 #[derive(Clone, Debug)]
 pub struct Clocks {
     options: ClockOptions,
@@ -49,7 +48,6 @@ pub struct Clocks {
 struct Clock {
     line: ClockLine,
     stream: Stream,
-    /// The number of starts of the node.
     starts: u64,
     /// The drift without faults, in parts per million.
     drift_ppm: i64,
@@ -61,16 +59,16 @@ struct Clock {
 
 impl Clocks {
     /// The clocks of a cluster at the start of the run.
-    #[must_use]
     pub fn new(seed: u64, cluster: &Cluster, options: &ClockOptions) -> Self {
         let mut clocks = Self { options: *options, clocks: Vec::new() };
         for node in cluster.nodes() {
             let mut stream = Stream::new(seed, Purpose::Clock, cluster.stream_name(node), 0);
-            let is_drawn = [options.offset, options.drift_ppm].iter().any(|(low, high)| low < high);
-            let [offset, drift, ..] = if is_drawn { stream.draws(0) } else { [0; 4] };
-            let wall = WallTime::from_nanos(between(options.offset, offset));
+            let is_random =
+                [options.offset, options.drift_ppm].iter().any(|(low, high)| low < high);
+            let [offset, drift, ..] = if is_random { stream.draws(0) } else { [0; 4] };
+            let wall = WallTime::from_nanos(uniform_in(options.offset, offset));
             let line = ClockLine { wall, ..ClockLine::default() };
-            let drift_ppm = between(options.drift_ppm, drift);
+            let drift_ppm = uniform_in(options.drift_ppm, drift);
             let (set_at, faults) = (Instant::ZERO, Vec::new());
             clocks.clocks.push(Clock { line, stream, starts: 0, drift_ppm, set_at, faults });
             clocks.start_line(node, Instant::ZERO);
@@ -78,15 +76,13 @@ impl Clocks {
         clocks
     }
 
-    /// The node's current line.
-    #[must_use]
     #[inline]
     pub fn line(&self, node: NodeId) -> &ClockLine {
         &self.clocks[node.index()].line
     }
 
-    /// Starts a clock fault. Handlers take virtual time. While one runs, `at` is its end: the node may have read its clock up to
-    /// then, and a slowed monotonic clock must not go back.
+    /// Starts a clock fault. If a handler is running, `at` must be its end: the node may already have read its clock up to then,
+    /// and a slowed monotonic clock must not go back.
     ///
     /// A clock step is permanent: the end of the fault does not undo it.
     ///
@@ -94,7 +90,7 @@ impl Clocks {
     /// If the fault is already active on this node.
     pub fn begin_fault(&mut self, id: u32, node: NodeId, effect: &ClockFault, at: Instant) {
         let clock = &mut self.clocks[node.index()];
-        assert!(clock.faults.iter().all(|&(known, _)| known != id), "a fault begins once");
+        assert!(clock.faults.iter().all(|&(other, _)| other != id), "a fault begins once");
         clock.faults.push((id, *effect));
         self.start_line(node, at);
         let line = &mut self.clocks[node.index()].line;
@@ -106,7 +102,7 @@ impl Clocks {
     pub fn end_fault(&mut self, id: u32, node: NodeId, at: Instant) {
         let clock = &mut self.clocks[node.index()];
         let before = clock.faults.len();
-        clock.faults.retain(|&(known, _)| known != id);
+        clock.faults.retain(|&(other, _)| other != id);
         if clock.faults.len() < before {
             self.start_line(node, at);
         }
@@ -120,7 +116,7 @@ impl Clocks {
         let wall = if boots && self.options.reset_on_boot {
             let [offset, ..] = clock.stream.draws(clock.starts);
             clock.set_at = now;
-            true_wall(now).saturating_add(between(self.options.offset, offset))
+            true_wall(now).saturating_add(uniform_in(self.options.offset, offset))
         } else {
             wall_at(&clock.line, now)
         };
@@ -128,14 +124,6 @@ impl Clocks {
         clock.line.local = LocalTime::ZERO;
         clock.line.wall = WallTime::from_nanos(wall);
         self.start_line(node, now);
-    }
-
-    /// Whether true time is within the node's stated error bound at `at`.
-    #[must_use]
-    pub fn honest(&self, node: NodeId, at: Instant) -> bool {
-        let line = self.line(node);
-        let off = wall_at(line, at).abs_diff(true_wall(at));
-        off <= line.bound_at(at)
     }
 
     /// Starts a new line at the current reading, with the rate that follows from drift and faults.
@@ -149,8 +137,8 @@ impl Clocks {
         let drifts = clock.faults.iter().filter_map(|(_, fault)| fault.drift_ppm);
         let ppm = drifts.fold(clock.drift_ppm, i64::saturating_add).max(SLOWEST_PPM);
         let rate = ppm.saturating_mul(RATE_PER_PPM).saturating_add(RATE_TRUE as i64);
-        let stated = clock.faults.iter().rev().find_map(|(_, fault)| fault.bound);
-        let (bound, bound_growth) = match stated.or(options.bound) {
+        let fault_bound = clock.faults.iter().rev().find_map(|(_, fault)| fault.bound);
+        let (bound, bound_growth) = match fault_bound.or(options.bound) {
             Some(bound) => (nanos(bound), 0),
             None => clock.default_bound(&options, at),
         };
@@ -169,9 +157,9 @@ impl Clocks {
 impl Clock {
     /// The honest bound at `at`, and its growth.
     fn default_bound(&self, options: &ClockOptions, at: Instant) -> (u64, u64) {
-        let bound_growth = greatest(options.drift_ppm).saturating_mul(RATE_PER_PPM as u64);
-        let rounding = if bound_growth == 0 { 0 } else { ROUNDING };
-        let bound = greatest(options.offset).saturating_add(rounding);
+        let bound_growth = max_magnitude(options.drift_ppm).saturating_mul(RATE_PER_PPM as u64);
+        let rounding = if bound_growth == 0 { 0 } else { ROUNDING_NANOS };
+        let bound = max_magnitude(options.offset).saturating_add(rounding);
         let since_set =
             ClockLine { origin: self.set_at, bound, bound_growth, ..ClockLine::default() };
         (since_set.bound_at(at), bound_growth)
@@ -179,12 +167,12 @@ impl Clock {
 }
 
 /// The greatest absolute value in a range.
-fn greatest((low, high): (i64, i64)) -> u64 {
+pub(super) fn max_magnitude((low, high): (i64, i64)) -> u64 {
     low.unsigned_abs().max(high.unsigned_abs())
 }
 
 /// Maps a uniform word to an integer in a range.
-fn between((low, high): (i64, i64), word: u64) -> i64 {
+fn uniform_in((low, high): (i64, i64), word: u64) -> i64 {
     assert!(low <= high, "a range goes from the smaller to the greater");
     low.wrapping_add_unsigned(scaled(word, high.abs_diff(low).saturating_add(1)))
 }
@@ -200,8 +188,8 @@ fn wall_at(line: &ClockLine, at: Instant) -> i64 {
     if at >= line.origin {
         return line.wall(at).time.as_nanos();
     }
-    let back = ClockLine { origin: at, wall: WallTime::default(), ..*line }.wall(line.origin);
-    line.wall.as_nanos() - back.time.as_nanos()
+    let elapsed = ClockLine { origin: at, wall: WallTime::default(), ..*line }.wall(line.origin);
+    line.wall.as_nanos() - elapsed.time.as_nanos()
 }
 
 #[cfg(test)]
@@ -228,6 +216,14 @@ mod tests {
         Clocks::new(1, &Cluster::of_size(3), &ClockOptions::default())
     }
 
+    impl Clocks {
+        /// Whether true time is within the node's reported error bound at `at`.
+        fn is_honest(&self, node: NodeId, at: Instant) -> bool {
+            let line = self.line(node);
+            wall_at(line, at).abs_diff(true_wall(at)) <= line.bound_at(at)
+        }
+    }
+
     fn shown(clocks: &Clocks, at: Instant) -> i64 {
         clocks.line(NODE).wall(at).time.as_nanos()
     }
@@ -236,7 +232,7 @@ mod tests {
     fn clocks_are_correct_by_default() {
         let line = *perfect().line(NODE);
         assert_eq!(line, ClockLine::default());
-        assert!(perfect().honest(NODE, seconds(1_000)));
+        assert!(perfect().is_honest(NODE, seconds(1_000)));
     }
 
     #[test]
@@ -273,8 +269,8 @@ mod tests {
         clocks.begin_fault(9, NODE, &step, seconds(10));
         assert_eq!(shown(&clocks, seconds(10)), 5_000 * MILLI);
         assert_eq!(clocks.line(NODE).local(seconds(10)).as_nanos(), 10_000_000_000);
-        assert!(!clocks.honest(NODE, seconds(11)));
-        assert!(clocks.honest(NodeId(0), seconds(11)), "the others are not touched");
+        assert!(!clocks.is_honest(NODE, seconds(11)));
+        assert!(clocks.is_honest(NodeId(0), seconds(11)), "the others are not touched");
         clocks.end_fault(9, NODE, seconds(20));
         assert_eq!(shown(&clocks, seconds(20)), 15_000 * MILLI);
     }
@@ -320,11 +316,11 @@ mod tests {
     fn the_default_bound_is_honest_without_faults() {
         for seed in 0..200 {
             let mut clocks = Clocks::new(seed, &Cluster::of_size(2), &options());
-            assert_eq!(clocks.line(NODE).bound_at(Instant::ZERO), 20_000_000 + ROUNDING);
+            assert_eq!(clocks.line(NODE).bound_at(Instant::ZERO), 20_000_000 + ROUNDING_NANOS);
             clocks.start(NODE, true, seconds(50));
             // 50 ppm of 100 s are 5 ms, no matter how many lines there were.
-            assert_eq!(clocks.line(NODE).bound_at(seconds(100)), 25_000_000 + ROUNDING);
-            assert!((0..10).all(|hour| clocks.honest(NODE, seconds(100 + hour * 3_600))));
+            assert_eq!(clocks.line(NODE).bound_at(seconds(100)), 25_000_000 + ROUNDING_NANOS);
+            assert!((0..10).all(|hour| clocks.is_honest(NODE, seconds(100 + hour * 3_600))));
         }
     }
 
@@ -333,12 +329,12 @@ mod tests {
         let tight = Some(Duration::from_nanos(1));
         let mut clocks =
             Clocks::new(3, &Cluster::of_size(2), &ClockOptions { bound: tight, ..options() });
-        assert!(!clocks.honest(NODE, seconds(1)));
+        assert!(!clocks.is_honest(NODE, seconds(1)));
         let wide = ClockFault { bound: Some(Duration::from_secs(1)), ..ClockFault::default() };
         clocks.begin_fault(1, NODE, &wide, seconds(2));
-        assert!(clocks.honest(NODE, seconds(2)));
+        assert!(clocks.is_honest(NODE, seconds(2)));
         clocks.end_fault(1, NODE, seconds(3));
-        assert!(!clocks.honest(NODE, seconds(3)));
+        assert!(!clocks.is_honest(NODE, seconds(3)));
     }
 
     #[test]
@@ -361,10 +357,10 @@ mod tests {
             let now = seconds(boot * 1_000);
             clocks.start(NODE, true, now);
             offsets.push(shown(&clocks, now) - now.as_nanos() as i64);
-            assert!(clocks.honest(NODE, now), "the clock was set at boot, after the step");
+            assert!(clocks.is_honest(NODE, now), "the clock was set at boot, after the step");
             assert_eq!(
                 clocks.line(NODE).bound,
-                20_000_000 + ROUNDING,
+                20_000_000 + ROUNDING_NANOS,
                 "its uncertainty began anew"
             );
         }

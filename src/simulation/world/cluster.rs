@@ -44,7 +44,7 @@ impl Cluster {
     /// The node of this name.
     #[must_use]
     pub fn node(&self, name: &str) -> Option<NodeId> {
-        self.names.iter().position(|known| known == name).map(|index| NodeId(index as u32))
+        self.names.iter().position(|other| other == name).map(|index| NodeId(index as u32))
     }
 
     /// The index of the region of this name.
@@ -54,8 +54,7 @@ impl Cluster {
     }
 
     /// The region that a node is in.
-    #[must_use]
-    pub fn region_of(&self, node: NodeId) -> Option<usize> {
+    pub(crate) fn region_of(&self, node: NodeId) -> Option<usize> {
         self.regions.iter().position(|region| region.nodes.contains(&node))
     }
 
@@ -65,10 +64,9 @@ impl Cluster {
         &self.names[node.index()]
     }
 
-    /// The name of a node's random streams. It depends on the node's name, not its number, so removing another node
+    /// Selects a node's random streams. It depends on the node's name, not its number, so removing another node
     /// from a scenario does not change what this one draws.
-    #[must_use]
-    pub fn stream_name(&self, node: NodeId) -> u64 {
+    pub(crate) fn stream_name(&self, node: NodeId) -> u64 {
         Digest::of(self.names[node.index()].as_str())
     }
 }

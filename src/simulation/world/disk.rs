@@ -19,16 +19,16 @@
 //!                                   and may be torn, the rename has not happened
 //! ```
 //!
-//! So the journal records how to undo each operation of the current handler. [`crash`] and [`power_failure`] first undo
-//! the operations that had not happened. [`begin_handler`] clears the journal.
+//! So an undo log records how to undo each operation of the current handler. [`crash`] and [`power_failure`] first undo
+//! the operations that had not happened. [`begin_handler`] clears the log.
 //!
-//! Background syncs continue during later operations. They complete in time order among those operations, and the
-//! journal records them too.
+//! Background syncs continue during later operations. They complete in time order among those operations, and the undo log
+//! records them too.
 //!
 //! # Costs
 //!
 //! A cache operation (open, read, write, rename, resize, list) takes `access` plus the cost of its bytes. Reads cost as
-//! much as writes, because a restarted node may find nothing cached. Asking for a file's length is free. A sync takes
+//! much as writes, because a restarted node may find nothing cached. Reading a file's length is free. A sync takes
 //! `sync` plus the cost of the dirty bytes. The device runs one sync at a time, in the order of the calls. Cache
 //! operations do not wait for syncs: otherwise a background sync would gain nothing.
 //!
@@ -42,13 +42,13 @@
 //! [`begin_handler`]: SimulatedDisk::begin_handler
 
 mod background;
+mod crash;
 mod driver;
 mod faults;
 mod file;
-mod journal;
-mod recovery;
 mod sectors;
 mod tree;
+mod undo_log;
 mod unsynced;
 
 #[cfg(test)]
@@ -64,11 +64,11 @@ use crate::kernel::time::Instant;
 use crate::node::disk::{DiskError, DiskTicket, FileId};
 use crate::world::disk::background::{BackgroundSync, SyncOutcome};
 use crate::world::disk::faults::{DiskFaults, InitialDamage};
-use crate::world::disk::file::{SectorFate, min_of};
-pub use crate::world::disk::journal::Interruption;
-use crate::world::disk::journal::{BufferPool, Journal, Undo};
+use crate::world::disk::file::{SectorFate, min_some};
 use crate::world::disk::sectors::Sector;
-use crate::world::disk::tree::{InodeId, Tree};
+use crate::world::disk::tree::{FileTree, InodeId};
+pub use crate::world::disk::undo_log::Interruption;
+use crate::world::disk::undo_log::{BufferPool, Undo, UndoLog};
 use crate::world::fault::DiskFault;
 use crate::world::options::DiskOptions;
 
@@ -89,6 +89,16 @@ pub struct DiskStatistics {
     pub torn_sectors: u64,
 }
 
+impl DiskStatistics {
+    pub(crate) const fn add(&mut self, other: Self) {
+        self.writes += other.writes;
+        self.syncs += other.syncs;
+        self.bytes += other.bytes;
+        self.lost_sectors += other.lost_sectors;
+        self.torn_sectors += other.torn_sectors;
+    }
+}
+
 /// The effect of a power failure on the unsynced sectors of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PowerLoss {
@@ -98,7 +108,7 @@ pub struct PowerLoss {
     pub survived_sectors: u64,
     /// Sectors that are partly old and partly new.
     pub torn_sectors: u64,
-    /// Whether a sync had reported something as durable that is lost.
+    /// Whether some of the lost data had been reported as durable by a lying sync.
     pub was_reported_durable: bool,
 }
 
@@ -123,60 +133,60 @@ impl PowerLoss {
 #[derive(Debug)]
 pub struct SimulatedDisk {
     options: DiskOptions,
-    /// Draws latencies and faults, addressed by operation.
+    /// Latencies and faults: the n-th operation uses the n-th draw.
     fault_stream: Stream,
-    /// Draws the outcomes of crashes and power failures, in sequence.
-    power: Stream,
+    /// The outcomes of crashes and power failures, drawn in sequence.
+    power_stream: Stream,
     /// The number of operations that have drawn from `fault_stream`.
     operations: u64,
-    tree: Tree,
+    tree: FileTree,
     open: SortedMap<FileId, InodeId>,
     next_file: u32,
-    journal: Journal,
+    undo_log: UndoLog,
     buffers: BufferPool,
     /// The running background syncs, in the order in which they will end.
-    backgrounds: VecDeque<BackgroundSync>,
+    background_syncs: VecDeque<BackgroundSync>,
     /// Results of background syncs that the node has not received yet.
-    finished: Vec<(DiskTicket, Result<(), DiskError>)>,
-    /// The numbers of failed background syncs since the process started, whether the node knows of the failure or not.
-    failed: Vec<u64>,
+    sync_results: Vec<(DiskTicket, Result<(), DiskError>)>,
+    /// The tickets of all background syncs that failed since the process started.
+    failed_tickets: Vec<u64>,
     next_ticket: u64,
     /// When the device finishes the last sync.
-    free_at: Instant,
+    device_free_at: Instant,
     faults: DiskFaults,
     statistics: DiskStatistics,
 }
 
-/// The random numbers for damage start here, far beyond those of operations.
-const DAMAGES: u64 = 1 << 56;
-/// The maximum number of draws for one destructive fault, for bits and for sectors.
-const DAMAGE_DRAWS: u64 = 1 << 20;
-/// The number of destructive faults with separate draws.
-const DAMAGES_MAX: u64 = 1 << 32;
+/// Bit rot and latent sector errors use the draws from this index on, far beyond those of operations.
+const FIRST_DAMAGE_DRAW: u64 = 1 << 56;
+/// Each fault has this many draws for bits, and as many for sectors.
+const DRAWS_PER_DAMAGE: u64 = 1 << 20;
+/// Stream ids are taken modulo this number, so that the index of a draw cannot overflow.
+const DAMAGE_STREAMS: u64 = 1 << 32;
 
 impl SimulatedDisk {
-    /// An empty disk. `fault_stream` ([`Purpose::Disk`]) decides latencies and faults; `power` ([`Purpose::Power`]) decides the
-    /// outcomes of crashes and power failures.
+    /// An empty disk. `fault_stream` ([`Purpose::Disk`]) decides latencies and faults; `power_stream` ([`Purpose::Power`])
+    /// decides the outcomes of crashes and power failures.
     ///
     /// [`Purpose::Disk`]: crate::kernel::random::Purpose::Disk
     /// [`Purpose::Power`]: crate::kernel::random::Purpose::Power
     #[must_use]
-    pub fn new(options: DiskOptions, fault_stream: Stream, power: Stream) -> Self {
+    pub fn new(options: DiskOptions, fault_stream: Stream, power_stream: Stream) -> Self {
         Self {
             options,
             fault_stream,
-            power,
+            power_stream,
             operations: 0,
-            tree: Tree::default(),
+            tree: FileTree::default(),
             open: SortedMap::new(),
             next_file: 0,
-            journal: Journal::default(),
+            undo_log: UndoLog::default(),
             buffers: BufferPool::default(),
-            backgrounds: VecDeque::new(),
-            finished: Vec::new(),
-            failed: Vec::new(),
+            background_syncs: VecDeque::new(),
+            sync_results: Vec::new(),
+            failed_tickets: Vec::new(),
             next_ticket: 0,
-            free_at: Instant::ZERO,
+            device_free_at: Instant::ZERO,
             faults: DiskFaults::default(),
             statistics: DiskStatistics::default(),
         }
@@ -191,16 +201,15 @@ impl SimulatedDisk {
     /// Starts the node's next handler: the last handler's operations are final now, and queued faults begin and end.
     #[inline]
     pub fn begin_handler(&mut self) {
-        if !self.journal.records.is_empty() || !self.faults.is_settled() {
-            self.settle();
+        if !self.undo_log.records.is_empty() || self.faults.has_queued() {
+            self.commit();
         }
     }
 
-    /// Queues a fault for the next handler. `numbers` are its id and the position of its random numbers. It ends at the
-    /// first handler after [`end_fault`](Self::end_fault). A stalled operation ends at `until`, the planned end of the fault, or
-    /// after 30 seconds if the end is unknown.
-    pub fn begin_fault(&mut self, numbers: (u32, u64), fault: DiskFault, until: Option<Instant>) {
-        self.faults.begin(numbers, fault, until);
+    /// Queues a fault for the next handler. It ends at the first handler after [`end_fault`](Self::end_fault). `stream_id`
+    /// selects its random draws. A stalled operation ends at `until`, the planned end of the fault.
+    pub fn begin_fault(&mut self, id: u32, stream_id: u64, fault: DiskFault, until: Instant) {
+        self.faults.begin(id, stream_id, fault, until);
     }
 
     /// Queues the end of this fault for the next handler; ignored if the fault is not active.
@@ -214,103 +223,110 @@ impl SimulatedDisk {
     /// `Sync` if it failed, or if the node crashed meanwhile; `NotFound` if the file was not open.
     ///
     /// [`start_sync`]: crate::node::disk::DiskDriver::start_sync
-    pub fn background_ended(&mut self, ticket: DiskTicket) -> Result<(), DiskError> {
-        if let Some(background) = self.backgrounds.iter().find(|b| b.ticket.number == ticket.number)
-        {
-            self.complete_until(background.ended);
+    pub fn take_sync_result(&mut self, ticket: DiskTicket) -> Result<(), DiskError> {
+        if let Some(background) = self.running_sync(ticket) {
+            self.complete_syncs_until(background.ended);
         }
-        let position =
-            self.finished.iter().position(|&(finished, _)| finished.number == ticket.number);
-        position.map_or(Err(DiskError::Sync), |position| self.finished.swap_remove(position).1)
+        let position = self
+            .sync_results
+            .iter()
+            .position(|&(sync_results, _)| sync_results.number == ticket.number);
+        position.map_or(Err(DiskError::Sync), |position| self.sync_results.swap_remove(position).1)
     }
 
     /// Replaces the disk by an empty one. Open files are closed, and running syncs never end. Active faults continue.
     pub fn wipe(&mut self) {
-        self.settle();
-        self.backgrounds.clear();
-        self.finished.clear();
+        self.commit();
+        self.background_syncs.clear();
+        self.sync_results.clear();
         self.close_all();
-        self.tree = Tree::default();
+        self.tree = FileTree::default();
+    }
+
+    fn running_sync(&self, ticket: DiskTicket) -> Option<&BackgroundSync> {
+        self.background_syncs.iter().find(|sync| sync.ticket.number == ticket.number)
     }
 
     fn close_all(&mut self) {
         self.open.clear();
-        self.failed.clear();
+        self.failed_tickets.clear();
         self.next_file = 0;
     }
 
-    fn settle(&mut self) {
-        self.journal.settle(&mut self.buffers);
-        if self.tree.wants_collection() {
-            self.collect();
+    /// Makes the logged operations final, and applies the queued faults.
+    fn commit(&mut self) {
+        self.undo_log.clear(&mut self.buffers);
+        if self.tree.needs_garbage_collection() {
+            self.collect_garbage();
         }
-        if !self.faults.is_settled() {
+        if self.faults.has_queued() {
             for damage in self.faults.apply_queued() {
-                self.damage(damage);
+                self.apply_damage(damage);
             }
         }
     }
 
     /// Frees unreachable files. Earlier operations cannot be undone after this.
-    fn collect(&mut self) {
-        assert!(self.journal.records.is_empty(), "the journal refers to no freed file");
-        let written = self.backgrounds.iter().map(|background| background.file);
-        self.tree.collect(self.open.values().copied().chain(written));
+    fn collect_garbage(&mut self) {
+        assert!(self.undo_log.records.is_empty(), "the undo log refers to no freed file");
+        let syncing = self.background_syncs.iter().map(|background| background.file);
+        self.tree.collect_garbage(self.open.values().copied().chain(syncing));
     }
 
     /// Completes the background syncs that end by `now`, in order.
     #[inline]
-    fn complete_until(&mut self, now: Instant) {
-        while self.backgrounds.front().is_some_and(|background| background.ended <= now) {
-            self.complete_first();
+    fn complete_syncs_until(&mut self, now: Instant) {
+        while self.background_syncs.front().is_some_and(|background| background.ended <= now) {
+            self.complete_next_sync();
         }
     }
 
-    fn complete_first(&mut self) {
-        let Some(background) = self.backgrounds.pop_front() else { return };
+    fn complete_next_sync(&mut self) {
+        let Some(background) = self.background_syncs.pop_front() else { return };
         let BackgroundSync { ticket, file, ended, outcome, ref capture, .. } = background;
         let spare = self.buffers.unsynced();
         let content = self.tree.file_mut(file);
         let old = match outcome {
             SyncOutcome::Durable => {
-                let later = self.backgrounds.iter().filter(|later| later.file == file);
-                content.complete(capture, &later.map(|later| &later.capture), spare)
+                let later = self.background_syncs.iter().filter(|later| later.file == file);
+                content.finish_background_sync(capture, &later.map(|later| &later.capture), spare)
             }
-            SyncOutcome::Failed => content.abandon_captured(capture, spare),
-            // There was nothing to lie about.
+            SyncOutcome::Failed => content.fail_background_sync(capture, spare),
+            // Nothing was dirty, so the sync made no false promise.
             SyncOutcome::Lied if capture.is_empty() => content.unsynced().clone(),
-            SyncOutcome::Lied => content.lie(),
+            SyncOutcome::Lied => content.lying_sync(),
         };
         if outcome != SyncOutcome::Durable {
             // This sync did not make the truncation durable, so the next sync of the file must. It may be running already.
-            match self.backgrounds.iter_mut().find(|next| next.file == file) {
+            match self.background_syncs.iter_mut().find(|next| next.file == file) {
                 Some(next) => {
-                    next.capture.shrunk_to = min_of(next.capture.shrunk_to, capture.shrunk_to);
+                    next.capture.truncated_to =
+                        min_some(next.capture.truncated_to, capture.truncated_to);
                 }
-                None => content.return_truncation(capture.shrunk_to),
+                None => content.requeue_truncation(capture.truncated_to),
             }
         }
         if outcome == SyncOutcome::Failed {
-            self.failed.push(ticket.number);
+            self.failed_tickets.push(ticket.number);
         }
-        self.finished.push((ticket, outcome.result()));
-        self.journal.completed.push((background, old));
-        self.journal.push(ended, ended, Undo::Completed);
+        self.sync_results.push((ticket, outcome.result()));
+        self.undo_log.completed.push((background, old));
+        self.undo_log.push(ended, ended, Undo::Completed);
     }
 
     /// Flips bits and makes sectors unreadable, at random positions on the platter.
-    fn damage(&mut self, InitialDamage { draws, bits, sectors }: InitialDamage) {
-        let draw = DAMAGES + draws % DAMAGES_MAX * DAMAGE_DRAWS * 2;
-        for number in 0..u64::from(bits).min(DAMAGE_DRAWS) {
-            let [position, bit, ..] = self.fault_stream.draws(draw + number);
+    fn apply_damage(&mut self, InitialDamage { stream_id, bits, sectors }: InitialDamage) {
+        let first_draw = FIRST_DAMAGE_DRAW + stream_id % DAMAGE_STREAMS * DRAWS_PER_DAMAGE * 2;
+        for number in 0..u64::from(bits).min(DRAWS_PER_DAMAGE) {
+            let [position, bit, ..] = self.fault_stream.draws(first_draw + number);
             if let Some((file, offset)) = self.durable_byte(position) {
                 self.tree.file_mut(file).flip_bit(offset, (bit >> 32) as u32);
             }
         }
-        for number in 0..u64::from(sectors).min(DAMAGE_DRAWS) {
-            let [position, ..] = self.fault_stream.draws(draw + DAMAGE_DRAWS + number);
+        for number in 0..u64::from(sectors).min(DRAWS_PER_DAMAGE) {
+            let [position, ..] = self.fault_stream.draws(first_draw + DRAWS_PER_DAMAGE + number);
             if let Some((file, offset)) = self.durable_byte(position) {
-                self.tree.file_mut(file).make_unreadable(Sector::of(offset));
+                self.tree.file_mut(file).make_unreadable(Sector::containing(offset));
             }
         }
     }

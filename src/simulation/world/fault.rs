@@ -1,6 +1,6 @@
 //! The faults that can be injected, as plain data.
 //!
-//! A fault is aimed at a [`Target`], which is resolved to nodes when the fault begins. A fault with a duration is
+//! A fault has a [`Target`], which is resolved to nodes when the fault begins. A fault with a duration is
 //! undone afterwards. A fault without a duration lasts until it is healed.
 
 mod target;
@@ -24,8 +24,8 @@ pub struct ScheduledFault {
     pub fault: Fault,
     /// The event that triggers it, from `at` on; `None`: it begins at `at`.
     pub trigger: Option<Trigger>,
-    /// The number that addresses its random draws; `None`: its index in the schedule. A fault with an explicit number draws the
-    /// same when others are removed.
+    /// Selects its random streams; `None`: its index in the schedule. With an explicit id, its draws stay the same when other
+    /// faults are removed.
     pub stream_id: Option<u64>,
     /// Whether the nemesis drew it. A random fault is held back if it would violate an assumption, and it need not take effect.
     pub can_be_held_back: bool,
@@ -72,7 +72,7 @@ pub enum Trigger {
 /// A kind of fault, with its parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Links between groups of nodes are disturbed.
+    /// Links between groups of nodes are cut, stalled or slowed.
     Partition(Partition),
     /// The properties of some links change.
     Link(LinkFault),
@@ -99,7 +99,7 @@ pub enum Fault {
         /// The delay until the node restarts; `None`: not by itself.
         restart: Option<Distribution>,
     },
-    /// Single machines misbehave.
+    /// A fault within each target machine: a pause, or a fault of its processor, disk or clock.
     Machine {
         /// The machines.
         target: Target,
@@ -109,7 +109,7 @@ pub enum Fault {
     /// A random half of the nodes fail one after the other, and return in another order.
     Swizzle {
         /// How they fail.
-        away: Swizzle,
+        mode: Swizzle,
     },
     /// The administrator asks the system to change its members to this set.
     Reconfigure {
@@ -188,14 +188,14 @@ pub enum Swizzle {
     Crash,
 }
 
-/// A partition: the disturbed links, and the effect on them.
+/// A network partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// The links.
-    pub shape: Split,
-    /// The effect on the disturbed links.
+    /// Which links are affected.
+    pub shape: PartitionShape,
+    /// The effect on these links.
     pub mode: PartitionMode,
-    /// The partition is on for this time, then off for this time, in turns; `None`: it is always on.
+    /// The partition switches on and off at this interval; `None`: it is always on.
     pub flapping: Option<Duration>,
     /// Whether messages that are in flight when the cut begins still arrive.
     pub keeps_in_flight: bool,
@@ -203,24 +203,24 @@ pub struct Partition {
 
 /// The shapes of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Split {
+pub enum PartitionShape {
     /// Groups that cannot reach each other. Nodes in no group reach all nodes.
     Sides(Vec<Target>),
     /// The target is isolated from all other endpoints.
     Isolate(Target),
-    /// Messages from the first to the second are disturbed; the other direction works.
+    /// Messages from the first to the second are affected; the other direction works.
     OneWay(Target, Target),
     /// Two random sides.
     RandomSides,
-    /// Two halves that only this node connects; a random node if `Any`.
+    /// Two halves that only this node connects, as in Jepsen's `bridge`.
     Bridge(Target),
-    /// Each node reaches a majority, but no two nodes reach the same one: each reaches its neighbours on a ring.
+    /// Jepsen's `majorities-ring`: each node reaches only its neighbours on a ring, which form a majority with it.
     RingMajority,
     /// Only these pairs, in both directions.
     Pairs(Vec<(NodeId, NodeId)>),
 }
 
-/// The effect on a disturbed link.
+/// The effect of a partition on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartitionMode {
     /// Messages are lost.
@@ -249,11 +249,11 @@ pub struct LinkFault {
 pub struct LinkChange {
     /// The delay of messages.
     pub delay: Option<Distribution>,
-    /// The share of lost messages.
+    /// The probability that a message is lost.
     pub loss: Option<Probability>,
-    /// The share of messages that arrive twice.
+    /// The probability that a message arrives twice.
     pub duplication: Option<Probability>,
-    /// The share of damaged messages.
+    /// The probability that a message is corrupted.
     pub corruption: Option<Probability>,
     /// Bytes per second.
     pub bandwidth: Option<u64>,
@@ -262,8 +262,7 @@ pub struct LinkChange {
 impl LinkChange {
     /// Combines this change with a later one on the same link. The stronger fault wins, except for delays, which cannot be
     /// compared: there, the later one wins.
-    #[must_use]
-    pub fn and(self, later: Self) -> Self {
+    pub(crate) fn merge(self, later: Self) -> Self {
         let slower =
             |bandwidth: u64| later.bandwidth.map_or(bandwidth, |other| other.min(bandwidth));
         Self {
@@ -285,7 +284,7 @@ pub struct DropMessage {
     pub to: Target,
     /// The type of the message; `None`: any.
     pub kind: Option<String>,
-    /// Which of the matching messages is lost, counted from 1 from now on.
+    /// Which matching message is dropped: 1 is the first one after the fault begins.
     pub nth: u64,
 }
 
@@ -302,76 +301,9 @@ pub struct PowerFailure {
     pub again: Probability,
     /// The time after a start in which power may fail again.
     pub again_within: Duration,
-    /// If set, power certainly fails a second time: immediately after the k-th disk operation since the restart, from 1. So it
+    /// If set, power always fails a second time: immediately after the k-th disk operation since the restart, from 1. So it
     /// can fail at each step of the recovery.
     pub again_after_operations: Option<u64>,
-}
-
-/// The effects of a disk fault while it lasts. `None` means: no such effect.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DiskFault {
-    /// A sync returns an error, and the unsynced pages are dropped.
-    pub sync_failure: Option<Probability>,
-    /// A sync returns success and does nothing.
-    pub lying_sync: Option<Probability>,
-    /// A read returns an error.
-    pub read_error: Option<Probability>,
-    /// A write returns an error.
-    pub write_error: Option<Probability>,
-    /// Whether writes that need space return an error.
-    pub full: Option<bool>,
-    /// The factor by which operations are slower.
-    pub slower: Option<u32>,
-    /// Whether operations only end when the fault ends.
-    pub stalled: Option<bool>,
-    /// The number of random bits of the durable data that flip when the fault begins.
-    pub bit_rot: Option<u32>,
-    /// A write goes to another sector of the same file.
-    pub misdirected_write: Option<Probability>,
-    /// The number of random sectors that become unreadable when the fault begins, until they are written again.
-    pub latent_sectors: Option<u32>,
-}
-
-const NEVER: Option<Probability> = Some(Probability::NEVER);
-impl DiskFault {
-    /// Whether a sync may report success and do nothing.
-    pub(crate) fn lies(&self) -> bool {
-        self.lying_sync > NEVER
-    }
-
-    /// Whether it may silently lose or change durable data.
-    #[must_use]
-    pub fn breaks_promises(&self) -> bool {
-        self.lies() || self.silent_damage().next().is_some()
-    }
-
-    /// The names of the ways in which it silently changes durable data.
-    pub(crate) fn silent_damage(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let kinds = [
-            ("misdirected-write", self.misdirected_write > NEVER),
-            ("bit-rot", self.bit_rot > Some(0)),
-            ("latent-sectors", self.latent_sectors > Some(0)),
-        ];
-        kinds.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name)
-    }
-
-    /// Whether the node may get errors.
-    #[must_use]
-    pub fn reports_errors(&self) -> bool {
-        [self.sync_failure, self.read_error, self.write_error].iter().any(|&chance| chance > NEVER)
-            || self.full == Some(true)
-    }
-}
-
-/// The effects of a clock fault.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ClockFault {
-    /// The wall clock jumps by this many nanoseconds.
-    pub step: Option<i64>,
-    /// The additional drift while the fault lasts, in parts per million; negative if the clock is slowed.
-    pub drift_ppm: Option<i64>,
-    /// The error bound that the clock states while the fault lasts, even if the real error is greater.
-    pub bound: Option<Duration>,
 }
 
 impl PowerFailure {
@@ -387,4 +319,69 @@ impl PowerFailure {
             again_after_operations: None,
         }
     }
+}
+
+/// The effects of a disk fault while it lasts. `None` means: no such effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskFault {
+    /// A sync returns an error, and the unsynced pages are dropped.
+    pub sync_failure: Option<Probability>,
+    /// A sync returns success, but makes nothing durable.
+    pub lying_sync: Option<Probability>,
+    /// A read returns an error.
+    pub read_error: Option<Probability>,
+    /// A write returns an error.
+    pub write_error: Option<Probability>,
+    /// Whether writes that need space return an error.
+    pub full: Option<bool>,
+    /// The factor by which operations are slower.
+    pub slower: Option<u32>,
+    /// Whether operations block until the fault ends.
+    pub stalled: Option<bool>,
+    /// The number of random bits of the durable data that flip when the fault begins.
+    pub bit_rot: Option<u32>,
+    /// A write goes to another sector of the same file.
+    pub misdirected_write: Option<Probability>,
+    /// The number of random sectors that become unreadable when the fault begins, until they are written again.
+    pub latent_sectors: Option<u32>,
+}
+
+const NEVER: Option<Probability> = Some(Probability::NEVER);
+
+impl DiskFault {
+    pub(crate) fn has_lying_sync(&self) -> bool {
+        self.lying_sync > NEVER
+    }
+
+    /// Whether it may silently lose or change durable data.
+    pub(crate) fn breaks_durability(&self) -> bool {
+        self.has_lying_sync() || self.silent_damage().next().is_some()
+    }
+
+    /// The names of the ways in which it silently changes durable data.
+    pub(crate) fn silent_damage(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let kinds = [
+            ("misdirected-write", self.misdirected_write > NEVER),
+            ("bit-rot", self.bit_rot > Some(0)),
+            ("latent-sectors", self.latent_sectors > Some(0)),
+        ];
+        kinds.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name)
+    }
+
+    /// Whether the node may get errors.
+    pub(crate) fn reports_errors(&self) -> bool {
+        [self.sync_failure, self.read_error, self.write_error].iter().any(|&chance| chance > NEVER)
+            || self.full == Some(true)
+    }
+}
+
+/// The effects of a clock fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClockFault {
+    /// The wall clock jumps by this many nanoseconds.
+    pub step: Option<i64>,
+    /// The additional drift while the fault lasts, in parts per million; negative if the clock is slowed.
+    pub drift_ppm: Option<i64>,
+    /// The error bound that the clock reports while the fault lasts, even if the real error is greater.
+    pub bound: Option<Duration>,
 }

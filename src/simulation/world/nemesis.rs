@@ -4,9 +4,9 @@
 //! "swarm" --(seed)--> generators --(seed)--> schedule --> run
 //! ```
 //!
-//! Only the details that a fault decides when it begins are still random (its nodes, the sides of a partition). Those draws are
-//! addressed by the fault's number, [`ScheduledFault::stream_id`]. So a run can be recorded, and removing one fault changes no
-//! other. Removing a generator changes no other generator either, because each has its own random streams.
+//! A fault still draws some details when it begins (its nodes, the sides of a partition), from its own stream:
+//! [`ScheduledFault::stream_id`]. So a run can be recorded, and removing one fault changes no other. Removing a generator
+//! changes no other generator either, because each has its own random streams.
 
 pub mod swarm;
 pub mod swizzle;
@@ -19,22 +19,26 @@ use crate::kernel::random::{Purpose, Stream};
 use crate::kernel::time::Instant;
 use crate::world::fault::{Fault, ScheduledFault, Trigger};
 
-/// The maximum number of faults that a generator may draw for one run. It must be below `NUMBERS`, so that the numbers of two
-/// generators never overlap.
-pub const DRAWN_MAX: u64 = 100_000;
+/// The maximum number of faults that a generator may draw for one run.
+pub const FAULTS_PER_GENERATOR_MAX: u64 = 100_000;
 
 /// The shortest duration that a schedule can express.
-const LASTS_MIN: Duration = Duration::from_nanos(1);
+const DURATION_MIN: Duration = Duration::from_nanos(1);
 
-/// The distance between the first numbers of two generators. Explicit faults have smaller numbers: their indices.
-const NUMBERS: u64 = 1_000_000;
+/// Generator `i` uses the stream ids from `(i + 1) * STREAM_IDS_PER_GENERATOR` on. Explicit faults use their indices, which are
+/// smaller.
+const STREAM_IDS_PER_GENERATOR: u64 = 1_000_000;
+const _: () = assert!(
+    FAULTS_PER_GENERATOR_MAX < STREAM_IDS_PER_GENERATOR,
+    "the ids of two generators never overlap"
+);
 
 /// One generator of random faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Generator {
     /// The time from the start of one fault to the start of the next.
     pub every: Distribution,
-    /// The duration of each fault; `None`: until it is healed, or no time for a momentary fault.
+    /// The duration of each fault; `None` if it is instantaneous or lasts until it is healed.
     pub lasts: Option<Distribution>,
     /// The fault.
     pub fault: Fault,
@@ -76,7 +80,7 @@ pub enum HealScope {
     Core,
 }
 
-/// A generator draws more than [`DRAWN_MAX`] faults.
+/// A generator draws more than [`FAULTS_PER_GENERATOR_MAX`] faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TooManyFaults {
     /// Its index in the list.
@@ -88,7 +92,7 @@ impl fmt::Display for TooManyFaults {
         let index = self.generator;
         write!(
             f,
-            "nemesis[{index}] draws more than {DRAWN_MAX} faults in a run; give it a longer `every`"
+            "nemesis[{index}] draws more than {FAULTS_PER_GENERATOR_MAX} faults in a run; give it a longer `every`"
         )
     }
 }
@@ -105,7 +109,7 @@ pub struct FaultWindow {
 /// Draws the faults of these generators, in time order.
 ///
 /// # Errors
-/// If a generator draws more than [`DRAWN_MAX`] faults.
+/// If a generator draws more than [`FAULTS_PER_GENERATOR_MAX`] faults.
 pub fn draw(
     seed: u64,
     generators: &[Generator],
@@ -115,19 +119,19 @@ pub fn draw(
     for (index, generator) in generators.iter().enumerate() {
         let mut gaps = Stream::new(seed, Purpose::Nemesis, index as u64, 0);
         let mut at = window.from + generator.every.draw(&mut gaps);
-        let mut number = 0;
+        let mut count = 0;
         while at < window.to {
-            if number == DRAWN_MAX {
+            if count == FAULTS_PER_GENERATOR_MAX {
                 return Err(TooManyFaults { generator: index });
             }
-            number += 1;
-            let mut stream = Stream::new(seed, Purpose::Nemesis, index as u64, number);
+            count += 1;
+            let mut stream = Stream::new(seed, Purpose::Nemesis, index as u64, count);
             schedule.push(ScheduledFault {
                 at,
-                lasts: generator.lasts.map(|lasts| lasts.draw(&mut stream).max(LASTS_MIN)),
+                lasts: generator.lasts.map(|lasts| lasts.draw(&mut stream).max(DURATION_MIN)),
                 fault: generator.fault.clone(),
                 trigger: generator.trigger,
-                stream_id: Some((index as u64 + 1) * NUMBERS + number),
+                stream_id: Some((index as u64 + 1) * STREAM_IDS_PER_GENERATOR + count),
                 can_be_held_back: true,
             });
             at = at + generator.every.draw(&mut gaps);
@@ -178,7 +182,8 @@ mod tests {
     fn generators_draw_independently() {
         let alone = drawn(7, &[paused_by(3)]);
         let both = drawn(7, &[paused_by(3), paused_by(1)]);
-        let first = both.into_iter().filter(|fault| fault.stream_id < Some(2 * NUMBERS));
+        let first =
+            both.into_iter().filter(|fault| fault.stream_id < Some(2 * STREAM_IDS_PER_GENERATOR));
         assert_eq!(first.collect::<Vec<_>>(), alone);
     }
 

@@ -1,19 +1,18 @@
 //! The network: decides whether and when each message arrives.
 //!
-//! It returns decisions as values: it has no loop, stores no payload and schedules nothing. The simulation asks when a message is
-//! sent, queues the delivery, and asks again at the delivery, because the link may have been cut or stalled meanwhile.
+//! It stores no payloads and schedules nothing. The event loop calls it once when a message is sent, and again when the message
+//! is due, because the link may have been cut or stalled meanwhile.
 //!
 //! Each pair of endpoints (nodes first, then clients) has one link in each direction, created when first used. A link caches its
-//! current properties, computed from the region's options and the active faults. They are computed again only when a fault begins
+//! current properties, computed from the region's options and the active faults. They are recomputed only when a fault begins
 //! or ends. So faults may overlap and end in any order, and after the last one the network is as before.
 
-pub mod aimed;
-pub mod effect;
+pub(crate) mod effect;
 pub mod fates;
 mod link;
-pub mod link_set;
-pub mod endpoints;
-pub mod shape;
+pub(crate) mod link_set;
+pub(crate) mod endpoints;
+pub(crate) mod shape;
 
 #[cfg(test)]
 mod tests;
@@ -26,8 +25,8 @@ use crate::kernel::random::{Purpose, Stream};
 use crate::kernel::time::Instant;
 use crate::trace::{Endpoint, LossReason};
 use crate::world::cluster::Cluster;
-use crate::world::network::aimed::AimedLoss;
-use crate::world::network::effect::{Disturbance, InFlight, LinkEffect};
+
+use crate::world::network::effect::{Impairment, InFlight, LinkEffect, PendingDrop};
 use crate::world::network::endpoints::{ClientLocation, Endpoints};
 use crate::world::network::fates::LinkFates;
 use crate::world::network::link::{Link, LinkCondition};
@@ -35,12 +34,10 @@ use crate::world::options::{LinkOptions, NetworkOptions};
 
 /// A message, as the network sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Envelope {
-    /// The sender.
+pub(crate) struct Envelope {
     pub from: Endpoint,
-    /// The receiver.
     pub to: Endpoint,
-    /// The type of the message, for faults aimed at one type.
+    /// The type of the message, for `drop-message` faults.
     pub kind: &'static str,
     /// Its size on the wire, in bytes.
     pub size: usize,
@@ -48,12 +45,11 @@ pub struct Envelope {
 
 /// The network's decision about a sent message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sent {
+pub(crate) struct SendResult {
     /// Its number on this link, from 0.
     pub number: u64,
-    /// How often the link had lost all messages in flight before the send. [`Network::arrives`] needs it at the delivery.
+    /// The link's epoch at the send, for [`Network::arrives`]. The module `link` explains epochs.
     pub epoch: u32,
-    /// Its fate, as far as it is known at the send.
     pub fate: Fate,
     /// When an intact second copy arrives, if there is one. Its delivery is checked like that of the first.
     pub duplicate: Option<Instant>,
@@ -61,40 +57,33 @@ pub struct Sent {
 
 /// The fate of a message, as far as it is known at the send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub(crate) enum Fate {
     /// It arrives, unless a fault affects the link before.
     Deliver {
-        /// The time of its arrival.
         at: Instant,
-        /// Whether it is damaged.
         frame: Frame,
     },
-    /// It is lost.
     Lost(LossReason),
     /// The link holds it. When the link is released, all held messages arrive immediately, in the order of their numbers.
     Held {
-        /// Whether it is damaged.
         frame: Frame,
     },
 }
 
-/// Whether a message is damaged on the way.
+/// Whether a message is corrupted in transit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Frame {
-    /// It is as sent.
+pub(crate) enum Frame {
     Intact,
-    /// It is damaged, at a position that these uniform bits decide.
+    /// The random number selects the flipped bit.
     Damaged(u32),
 }
 
-/// Whether a message in flight arrives.
+/// The fate of a message when it is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Receipt {
-    /// It arrives.
+pub(crate) enum ArrivalFate {
     Received,
-    /// It was lost on the way.
     Lost(LossReason),
-    /// The link holds it until the link is released.
+    /// A stalled link holds the message.
     Held,
 }
 
@@ -113,7 +102,7 @@ pub struct NetworkStatistics {
 
 /// The links between all endpoints, and the faults on them.
 #[derive(Clone, Debug)]
-pub struct Network {
+pub(crate) struct Network {
     seed: u64,
     options: NetworkOptions,
     endpoints: Endpoints,
@@ -125,15 +114,14 @@ pub struct Network {
     fates: SortedMap<(Endpoint, Endpoint), LinkFates>,
     /// The active faults, in the order in which they began.
     faults: Vec<(u32, LinkEffect)>,
-    aimed: Vec<(u32, AimedLoss)>,
-    /// The faults aimed at one message that have dropped it.
-    hits: Vec<u32>,
+    pending_drops: Vec<(u32, PendingDrop)>,
+    /// The `drop-message` faults that have dropped their message.
+    completed_drops: Vec<u32>,
     statistics: NetworkStatistics,
 }
 
 impl Network {
     /// The network of a cluster and its clients. Client `c` is the endpoint `nodes + c`.
-    #[must_use]
     pub fn new(
         seed: u64,
         cluster: &Cluster,
@@ -151,31 +139,30 @@ impl Network {
             links: Vec::new(),
             fates: fates::by_link(&options.fates, cluster.size()),
             faults: Vec::new(),
-            aimed: Vec::new(),
-            hits: Vec::new(),
+            pending_drops: Vec::new(),
+            completed_drops: Vec::new(),
             statistics: NetworkStatistics::default(),
         }
     }
 
-    /// The endpoints and their regions, for resolving targets.
-    #[must_use]
     pub const fn endpoints(&self) -> &Endpoints {
         &self.endpoints
     }
 
-    /// The counters so far.
-    #[must_use]
     pub const fn statistics(&self) -> NetworkStatistics {
         self.statistics
     }
 
     /// Sends a message. A message to the sender itself does not use the network: it arrives immediately.
     #[inline]
-    pub fn send(&mut self, now: Instant, envelope: Envelope) -> Sent {
-        let aimed = self.has_aims() && self.is_dropped(&envelope);
+    pub fn send(&mut self, now: Instant, envelope: Envelope) -> SendResult {
+        let must_drop = self.has_pending_drops() && self.count_down_drops(&envelope);
         let link = self.link(envelope.from, envelope.to);
-        let mut sent =
-            if aimed { link.lose(now, envelope.size) } else { link.send(now, envelope.size) };
+        let mut sent = if must_drop {
+            link.send_dropped(now, envelope.size)
+        } else {
+            link.send(now, envelope.size)
+        };
         // Clients use connections, which suppress duplicates.
         if sent.duplicate.is_some() && !self.endpoints.are_nodes(envelope.from, envelope.to) {
             sent.duplicate = None;
@@ -191,9 +178,9 @@ impl Network {
     /// Whether a message of this epoch arrives, now that its delivery or release is due. It is lost if the link has lost its
     /// messages in flight since the send, even if the cut has ended. A stalled link holds it until the release.
     #[inline]
-    pub fn arrives(&mut self, from: Endpoint, to: Endpoint, epoch: u32) -> Receipt {
+    pub fn arrives(&mut self, from: Endpoint, to: Endpoint, epoch: u32) -> ArrivalFate {
         let arrival = self.link(from, to).arrives(epoch);
-        if let Receipt::Lost(reason) = arrival {
+        if let ArrivalFate::Lost(reason) = arrival {
             self.count_loss(reason);
         }
         arrival
@@ -206,41 +193,39 @@ impl Network {
     pub fn begin_fault(&mut self, id: u32, effect: LinkEffect) {
         assert!(!self.has_fault(id), "a fault begins once");
         assert_eq!(effect.links.endpoints(), self.endpoints.len(), "the links are of this network");
-        let loses = effect.disturbance == Disturbance::Cut(InFlight::Disturbed);
+        let loses_in_flight = effect.impairment == Impairment::Cut(InFlight::Affected);
         let links = effect.links.clone();
         self.faults.push((id, effect));
         for (from, to) in links.iter() {
-            let Some(index) = self.existing(from, to) else { continue };
+            let Some(index) = self.find_link(from, to) else { continue };
             let condition = self.condition(from, to);
             self.links[index].set_condition(condition);
-            if loses {
+            if loses_in_flight {
                 self.links[index].lose_in_flight();
             }
         }
     }
 
-    /// Whether a fault aimed at one message has dropped it.
-    #[must_use]
-    pub fn has_hit(&self, id: u32) -> bool {
-        self.hits.contains(&id)
+    /// Whether a `drop-message` fault has dropped its message.
+    pub fn has_dropped(&self, id: u32) -> bool {
+        self.completed_drops.contains(&id)
     }
 
     /// Whether a fault is active on some links.
-    #[must_use]
     pub fn has_fault(&self, id: u32) -> bool {
-        self.faults.iter().any(|&(known, _)| known == id)
+        self.faults.iter().any(|&(other, _)| other == id)
     }
 
     /// Ends a fault, if it is active. Returns the links that release their held messages now, by sender and then by receiver.
     pub fn end_fault(&mut self, id: u32) -> Vec<(Endpoint, Endpoint)> {
-        self.aimed.retain(|&(known, _)| known != id);
-        let Some(index) = self.faults.iter().position(|&(known, _)| known == id) else {
+        self.pending_drops.retain(|&(other, _)| other != id);
+        let Some(index) = self.faults.iter().position(|&(other, _)| other == id) else {
             return Vec::new();
         };
         let (_, effect) = self.faults.remove(index);
         let mut released = Vec::new();
         for (from, to) in effect.links.iter() {
-            let Some(index) = self.existing(from, to) else { continue };
+            let Some(index) = self.find_link(from, to) else { continue };
             let condition = self.condition(from, to);
             self.links[index].set_condition(condition);
             if self.links[index].release() {
@@ -250,38 +235,33 @@ impl Network {
         released
     }
 
-    /// Whether a link is not cut.
-    #[must_use]
     pub fn is_open(&mut self, from: Endpoint, to: Endpoint) -> bool {
         !self.link(from, to).is_cut()
     }
 
-    /// Loses the messages in flight on a link.
     pub fn lose_in_flight(&mut self, from: Endpoint, to: Endpoint) {
         self.link(from, to).lose_in_flight();
     }
 
-    /// Loses one future message. The fault ends with it, or with [`end_fault`](Self::end_fault).
+    /// Drops one future message. The fault ends at that message, or at [`end_fault`](Self::end_fault).
     ///
     /// # Panics
     /// If its `nth` is 0.
-    pub fn drop_nth(&mut self, id: u32, aimed: AimedLoss) {
-        assert!(aimed.nth > 0, "messages are counted from 1");
-        self.aimed.push((id, aimed));
+    pub fn drop_nth(&mut self, id: u32, pending: PendingDrop) {
+        assert!(pending.nth > 0, "messages are counted from 1");
+        self.pending_drops.push((id, pending));
     }
 
-    /// Whether a fault is aimed at a future message.
-    #[must_use]
-    pub const fn has_aims(&self) -> bool {
-        !self.aimed.is_empty()
+    pub const fn has_pending_drops(&self) -> bool {
+        !self.pending_drops.is_empty()
     }
 
-    /// Counts the message for all faults aimed at one message. Returns whether one of them drops it.
-    fn is_dropped(&mut self, envelope: &Envelope) -> bool {
-        let before = self.hits.len();
-        let hits = self.aimed.extract_if(.., |(_, aimed)| aimed.hits(envelope));
-        self.hits.extend(hits.map(|(id, _)| id));
-        self.hits.len() > before
+    /// Counts the message against all pending drops. Returns whether one of them drops it.
+    fn count_down_drops(&mut self, envelope: &Envelope) -> bool {
+        let before = self.completed_drops.len();
+        let fired = self.pending_drops.extract_if(.., |(_, pending)| pending.count_down(envelope));
+        self.completed_drops.extend(fired.map(|(id, _)| id));
+        self.completed_drops.len() > before
     }
 
     const fn count_loss(&mut self, reason: LossReason) {
@@ -293,7 +273,7 @@ impl Network {
 
     #[inline]
     fn link(&mut self, from: Endpoint, to: Endpoint) -> &mut Link {
-        let index = match self.existing(from, to) {
+        let index = match self.find_link(from, to) {
             Some(index) => index,
             None => self.create_link(from, to),
         };
@@ -302,7 +282,7 @@ impl Network {
 
     /// The index of a link, if it was used before.
     #[inline]
-    fn existing(&self, from: Endpoint, to: Endpoint) -> Option<usize> {
+    fn find_link(&self, from: Endpoint, to: Endpoint) -> Option<usize> {
         let index = self.table[self.table_index(from, to)] as usize;
         index.checked_sub(1)
     }
@@ -329,17 +309,17 @@ impl Network {
 
     /// The condition of a link under the active faults.
     fn condition(&self, from: Endpoint, to: Endpoint) -> LinkCondition {
-        let mut condition = LinkCondition::undisturbed(self.undisturbed_options(from, to));
+        let mut condition = LinkCondition::healthy(self.base_options(from, to));
         for (_, effect) in &self.faults {
             if effect.links.contains(from, to) {
-                condition.disturb(&effect.disturbance);
+                condition.impair(&effect.impairment);
             }
         }
         condition
     }
 
     /// The properties of a link without faults.
-    fn undisturbed_options(&self, from: Endpoint, to: Endpoint) -> LinkOptions {
+    fn base_options(&self, from: Endpoint, to: Endpoint) -> LinkOptions {
         if from == to {
             return LinkOptions::default();
         }

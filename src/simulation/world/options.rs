@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::kernel::distribution::Distribution;
 use crate::kernel::random::Probability;
+use crate::world::clock::max_magnitude;
 use crate::world::fault::LinkChange;
 use crate::world::network::fates::MessageFate;
 
@@ -27,16 +28,16 @@ impl NetworkOptions {
     /// The same network without randomness: each message takes `delay`, and none is lost, duplicated or damaged, unless it has an
     /// explicit fate.
     #[must_use]
-    pub fn without_chance(&self, delay: Duration) -> Self {
+    pub fn without_randomness(&self, delay: Duration) -> Self {
         let delay = Distribution::Constant(delay);
-        let certain = |link: LinkOptions| LinkOptions {
+        let link = LinkOptions {
             delay,
             loss: Probability::NEVER,
             duplication: Probability::NEVER,
             corruption: Probability::NEVER,
-            ..link
+            ..self.link
         };
-        let mut options = Self { link: certain(self.link), ..self.clone() };
+        let mut options = Self { link, ..self.clone() };
         for RegionLink { change, .. } in &mut options.regions {
             *change = LinkChange { bandwidth: change.bandwidth, ..LinkChange::default() };
         }
@@ -50,11 +51,11 @@ impl NetworkOptions {
 pub struct LinkOptions {
     /// The delay of messages.
     pub delay: Distribution,
-    /// The share of messages that are lost.
+    /// The probability that a message is lost.
     pub loss: Probability,
-    /// The share of messages that arrive a second time, with a separate delay.
+    /// The probability that a message arrives a second time, with a separate delay.
     pub duplication: Probability,
-    /// The share of messages that are damaged on the way, so that the checksum does not match.
+    /// The probability that a message is corrupted, so that the checksum does not match.
     pub corruption: Probability,
     /// Bytes per second; `None`: no limit.
     pub bandwidth: Option<u64>,
@@ -110,25 +111,24 @@ pub struct ClockOptions {
     pub offset: (i64, i64),
     /// The range of the clock's drift, in parts per million.
     pub drift_ppm: (i64, i64),
-    /// The error bound that the clock states; `None`: one that covers all errors that these options allow.
+    /// The error bound that the clock reports; `None`: one that covers all errors that these options allow.
     pub bound: Option<Duration>,
     /// Whether the wall clock draws a new offset at each boot.
     pub reset_on_boot: bool,
 }
 
 impl ClockOptions {
-    /// Whether the error of a clock may exceed its stated bound within this time, without any fault.
+    /// Whether the error of a clock may exceed its reported bound within this time, without any fault.
     #[must_use]
-    pub fn understate(&self, within: Duration) -> bool {
+    pub fn may_exceed_bound(&self, within: Duration) -> bool {
         self.bound.is_some_and(|bound| bound < self.error_max(within))
     }
 
     /// The greatest error of a clock within this time, without any fault.
     #[must_use]
     pub fn error_max(&self, within: Duration) -> Duration {
-        let greatest = |(low, high): (i64, i64)| low.unsigned_abs().max(high.unsigned_abs());
-        let drifted = within.as_micros() * u128::from(greatest(self.drift_ppm)) / 1_000;
-        Duration::from_nanos(greatest(self.offset)) + Duration::from_nanos(drifted as u64)
+        let drifted = within.as_micros() * u128::from(max_magnitude(self.drift_ppm)) / 1_000;
+        Duration::from_nanos(max_magnitude(self.offset)) + Duration::from_nanos(drifted as u64)
     }
 }
 

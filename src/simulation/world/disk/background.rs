@@ -1,17 +1,17 @@
-//! Background syncs.
+//! Syncs that run while the node continues.
 
 use crate::kernel::time::Instant;
 use crate::node::disk::{DiskError, DiskTicket};
 use crate::world::disk::tree::InodeId;
 use crate::world::disk::unsynced::Capture;
 
-/// The effect of a sync, and its result.
+/// The outcome of a blocking or background sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncOutcome {
     Durable,
-    /// It reports success and does nothing.
+    /// The sync reports success, but makes nothing durable.
     Lied,
-    /// It reports an error, and drops the dirty data.
+    /// The sync reports an error, and drops the dirty data.
     Failed,
 }
 
@@ -28,7 +28,7 @@ impl SyncOutcome {
 pub struct BackgroundSync {
     pub ticket: DiskTicket,
     pub file: InodeId,
-    pub called: Instant,
+    pub called_at: Instant,
     /// The number of the call, from 1.
     pub call: u64,
     /// When the device started it.

@@ -1,4 +1,4 @@
-//! The disk operations that a node can call: their costs, their faults, and their journal records.
+//! The disk operations that a node can call: their costs, their faults, and their undo records.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use crate::world::disk::SimulatedDisk;
 use crate::world::disk::background::{BackgroundSync, SyncOutcome};
 use crate::world::disk::faults::OperationDraws;
 use crate::world::disk::file::FILE_BYTES_MAX;
-use crate::world::disk::journal::Undo;
 use crate::world::disk::sectors::{SECTOR_BYTES, Sector};
 use crate::world::disk::tree::InodeId;
+use crate::world::disk::undo_log::Undo;
 
 #[derive(Clone, Copy)]
 struct DiskCall {
@@ -21,16 +21,16 @@ struct DiskCall {
 }
 
 impl DiskCall {
-    const fn fates(&self) -> OperationDraws {
-        OperationDraws::of(self.draws[1])
+    const fn fault_draws(&self) -> OperationDraws {
+        OperationDraws::new(self.draws[1])
     }
 
     /// A uniform choice below `bound`, for the random details of a fault.
-    const fn choice(&self, bound: usize) -> usize {
+    const fn random_below(&self, bound: usize) -> usize {
         scaled(self.draws[2], bound as u64) as usize
     }
 
-    /// The outcome for a node that called at `now`.
+    /// Pairs a result with the time that a caller at `now` waits for it.
     fn timed<T>(&self, now: Instant, result: Result<T, DiskError>) -> TimedResult<T> {
         TimedResult { result, took: self.ended.since(now) }
     }
@@ -42,10 +42,10 @@ const fn fail_at_once<T>(error: DiskError) -> TimedResult<T> {
 }
 
 impl DiskDriver for SimulatedDisk {
-    fn open(&mut self, now: Instant, path: &str, how: OpenMode) -> TimedResult<FileId> {
-        self.journal.called += 1;
-        let call = self.run_in_cache(now, 0);
-        let result = self.try_open(&call, path, how);
+    fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId> {
+        self.undo_log.calls += 1;
+        let call = self.begin_cache_call(now, 0);
+        let result = self.try_open(&call, path, mode);
         call.timed(now, result)
     }
 
@@ -59,7 +59,7 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn len(&mut self, _now: Instant, file: FileId) -> TimedResult<u64> {
-        self.journal.called += 1;
+        self.undo_log.calls += 1;
         let len = |inode: &InodeId| self.tree.file(*inode).bytes().len() as u64;
         let result = self.open.get(&file).map(len).ok_or(DiskError::NotFound);
         TimedResult { result, took: Duration::ZERO }
@@ -72,14 +72,14 @@ impl DiskDriver for SimulatedDisk {
         offset: u64,
         buffer: &mut [u8],
     ) -> TimedResult<usize> {
-        self.journal.called += 1;
+        self.undo_log.calls += 1;
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
         let len = self.tree.file(inode).bytes().len();
         let start = len.min(usize::try_from(offset).unwrap_or(len));
         let end = len.min(start.saturating_add(buffer.len()));
-        let call = self.run_in_cache(now, end - start);
+        let call = self.begin_cache_call(now, end - start);
         let content = self.tree.file(inode);
-        if self.faults.fails_read(call.fates()) || !content.is_readable(start, end) {
+        if self.faults.fails_read(call.fault_draws()) || !content.is_readable(start, end) {
             return call.timed(now, Err(DiskError::Read));
         }
         buffer[..end - start].copy_from_slice(&content.bytes()[start..end]);
@@ -87,65 +87,65 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn write(&mut self, now: Instant, file: FileId, offset: u64, bytes: &[u8]) -> TimedResult<()> {
-        self.journal.called += 1;
+        self.undo_log.calls += 1;
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
-        let call = self.run_in_cache(now, bytes.len());
+        let call = self.begin_cache_call(now, bytes.len());
         let result = self.try_write(&call, inode, offset, bytes);
         call.timed(now, result)
     }
 
     fn append(&mut self, now: Instant, file: FileId, bytes: &[u8]) -> TimedResult<u64> {
-        self.journal.called += 1;
+        self.undo_log.calls += 1;
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
-        let call = self.run_in_cache(now, bytes.len());
+        let call = self.begin_cache_call(now, bytes.len());
         let end = self.tree.file(inode).bytes().len() as u64;
         let result = self.try_write(&call, inode, end, bytes);
         call.timed(now, result.map(|()| end))
     }
 
     fn set_len(&mut self, now: Instant, file: FileId, len: u64) -> TimedResult<()> {
-        self.journal.called += 1;
+        self.undo_log.calls += 1;
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
-        let call = self.run_in_cache(now, 0);
+        let call = self.begin_cache_call(now, 0);
         let result = self.try_set_len(&call, inode, len);
         call.timed(now, result)
     }
 
     fn sync(&mut self, now: Instant, file: FileId) -> TimedResult<()> {
-        self.journal.called += 1;
+        self.undo_log.calls += 1;
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
-        let call = self.run_on_device(now, Some(inode));
-        let outcome = self.faults.sync_outcome(call.fates());
+        let call = self.begin_blocking_sync(now, Some(inode));
+        let outcome = self.faults.sync_outcome(call.fault_draws());
         let spare = self.buffers.unsynced();
         let content = self.tree.file_mut(inode);
         let old = match outcome {
             SyncOutcome::Durable => content.sync(spare),
-            SyncOutcome::Failed => content.abandon(spare),
-            SyncOutcome::Lied => content.lie(),
+            SyncOutcome::Failed => content.fail_sync(spare),
+            SyncOutcome::Lied => content.lying_sync(),
         };
         self.statistics.syncs += 1;
-        self.journal.push(call.began, call.ended, Undo::Sync(inode, old));
+        self.undo_log.push(call.began, call.ended, Undo::Sync(inode, old));
         call.timed(now, outcome.result())
     }
 
     fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant) {
-        self.journal.called += 1;
+        self.undo_log.calls += 1;
         let ticket = DiskTicket::new(self.next_ticket);
         self.next_ticket += 1;
         let Some(&file) = self.open.get(&file) else {
-            self.finished.push((ticket, Err(DiskError::NotFound)));
+            self.sync_results.push((ticket, Err(DiskError::NotFound)));
             return (ticket, now);
         };
-        self.complete_until(now);
+        self.complete_syncs_until(now);
         let capture = self.tree.file_mut(file).capture(self.buffers.capture());
         let sync = self.occupy_device(now, capture.sectors.len());
-        let outcome = self.faults.sync_outcome(sync.fates());
+        let outcome = self.faults.sync_outcome(sync.fault_draws());
         let DiskCall { began, ended, .. } = sync;
-        let call = self.journal.called;
-        self.backgrounds.push_back(BackgroundSync {
+        let call = self.undo_log.calls;
+        self.background_syncs.push_back(BackgroundSync {
             ticket,
             file,
-            called: now,
+            called_at: now,
             call,
             began,
             ended,
@@ -153,35 +153,34 @@ impl DiskDriver for SimulatedDisk {
             capture,
         });
         self.statistics.syncs += 1;
-        self.journal.push(now, now, Undo::StartSync);
+        self.undo_log.push(now, now, Undo::StartSync);
         (ticket, ended)
     }
 
     fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()> {
-        let running = self.backgrounds.iter().find(|it| it.ticket.number == ticket.number);
-        if let Some(running) = running {
+        if let Some(running) = self.running_sync(ticket) {
             return TimedResult {
                 result: running.outcome.result(),
                 took: running.ended.since(now),
             };
         }
-        let has_failed = self.failed.contains(&ticket.number);
+        let has_failed = self.failed_tickets.contains(&ticket.number);
         let result = if has_failed { Err(DiskError::Sync) } else { Ok(()) };
         TimedResult { result, took: Duration::ZERO }
     }
 
     fn create_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
-        self.journal.called += 1;
-        let call = self.run_in_cache(now, 0);
+        self.undo_log.calls += 1;
+        let call = self.begin_cache_call(now, 0);
         let result = self.try_create_directory(&call, path);
         call.timed(now, result)
     }
 
     fn list(&mut self, now: Instant, path: &str) -> TimedResult<Vec<String>> {
-        self.journal.called += 1;
-        let call = self.run_in_cache(now, 0);
+        self.undo_log.calls += 1;
+        let call = self.begin_cache_call(now, 0);
         let result = self.tree.find_directory(path).and_then(|directory| {
-            if self.faults.fails_read(call.fates()) {
+            if self.faults.fails_read(call.fault_draws()) {
                 return Err(DiskError::Read);
             }
             Ok(self.tree.list(directory))
@@ -190,31 +189,31 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn sync_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
-        self.journal.called += 1;
+        self.undo_log.calls += 1;
         let directory = match self.tree.find_directory(path) {
             Ok(directory) => directory,
             Err(error) => return fail_at_once(error),
         };
-        let call = self.run_on_device(now, None);
-        let outcome = self.faults.sync_outcome(call.fates());
+        let call = self.begin_blocking_sync(now, None);
+        let outcome = self.faults.sync_outcome(call.fault_draws());
         let undo = Undo::SyncDirectory(match outcome {
             SyncOutcome::Durable => Some(self.tree.sync(directory)),
-            SyncOutcome::Lied => Some(self.tree.lie(directory)),
+            SyncOutcome::Lied => Some(self.tree.lying_sync(directory)),
             SyncOutcome::Failed => None,
         });
         self.statistics.syncs += 1;
-        self.journal.push(call.began, call.ended, undo);
+        self.undo_log.push(call.began, call.ended, undo);
         call.timed(now, outcome.result())
     }
 
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()> {
-        self.journal.called += 1;
-        let call = self.run_in_cache(now, 0);
+        self.undo_log.calls += 1;
+        let call = self.begin_cache_call(now, 0);
         let result = self.tree.plan_rename(from, to).and_then(|change| {
-            self.may_change_names(&call)?;
+            self.check_can_change_names(&call)?;
             if let Some(change) = change {
                 self.tree.apply(change);
-                self.journal.push(call.began, call.ended, Undo::Name);
+                self.undo_log.push(call.began, call.ended, Undo::Name);
             }
             Ok(())
         });
@@ -222,12 +221,12 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()> {
-        self.journal.called += 1;
-        let call = self.run_in_cache(now, 0);
+        self.undo_log.calls += 1;
+        let call = self.begin_cache_call(now, 0);
         let result = self.tree.plan_remove(path).and_then(|change| {
-            self.may_change_names(&call)?;
+            self.check_can_change_names(&call)?;
             self.tree.apply(change);
-            self.journal.push(call.began, call.ended, Undo::Name);
+            self.undo_log.push(call.began, call.ended, Undo::Name);
             Ok(())
         });
         call.timed(now, result)
@@ -236,26 +235,26 @@ impl DiskDriver for SimulatedDisk {
 
 impl SimulatedDisk {
     /// Starts a cache operation that moves this many bytes. It does not wait for the device.
-    fn run_in_cache(&mut self, now: Instant, bytes: usize) -> DiskCall {
-        self.complete_until(now);
+    fn begin_cache_call(&mut self, now: Instant, bytes: usize) -> DiskCall {
+        self.complete_syncs_until(now);
         let draws = self.next_draws();
         let took = self.options.access.sample(draws[0]) + self.transfer_time(bytes);
-        DiskCall { began: now, ended: self.faults.end_of(now, took), draws }
+        DiskCall { began: now, ended: self.faults.end_time(now, took), draws }
     }
 
     /// Starts a sync when the device is free: all earlier syncs have ended by then.
-    fn run_on_device(&mut self, now: Instant, file: Option<InodeId>) -> DiskCall {
-        self.complete_until(now.max(self.free_at));
+    fn begin_blocking_sync(&mut self, now: Instant, file: Option<InodeId>) -> DiskCall {
+        self.complete_syncs_until(now.max(self.device_free_at));
         let dirty = file.map_or(0, |file| self.tree.file(file).unsynced().sectors.len());
         self.occupy_device(now, dirty)
     }
 
     fn occupy_device(&mut self, now: Instant, sectors: usize) -> DiskCall {
         let draws = self.next_draws();
-        let began = now.max(self.free_at);
+        let began = now.max(self.device_free_at);
         let took = self.options.sync.sample(draws[0]) + self.transfer_time(sectors * SECTOR_BYTES);
-        self.free_at = self.faults.end_of(began, took);
-        DiskCall { began, ended: self.free_at, draws }
+        self.device_free_at = self.faults.end_time(began, took);
+        DiskCall { began, ended: self.device_free_at, draws }
     }
 
     /// The draws of the next operation, addressed by its number.
@@ -272,18 +271,18 @@ impl SimulatedDisk {
         &mut self,
         call: &DiskCall,
         path: &str,
-        how: OpenMode,
+        mode: OpenMode,
     ) -> Result<FileId, DiskError> {
         let location = self.tree.locate(path)?;
-        let inode = match (self.tree.look_up(location), how) {
+        let inode = match (self.tree.look_up(location), mode) {
             (Some(_), OpenMode::New) => return Err(DiskError::Exists),
             (Some(inode), _) if self.tree.is_directory(inode) => return Err(DiskError::WrongKind),
             (Some(inode), _) => inode,
             (None, OpenMode::Existing) => return Err(DiskError::NotFound),
             (None, _) => {
-                self.may_create(call)?;
+                self.check_can_create(call)?;
                 let inode = self.tree.create_file(location);
-                self.journal.push(call.began, call.ended, Undo::Name);
+                self.undo_log.push(call.began, call.ended, Undo::Name);
                 inode
             }
         };
@@ -301,24 +300,24 @@ impl SimulatedDisk {
         if self.tree.look_up(location).is_some() {
             return Err(DiskError::Exists);
         }
-        self.may_create(call)?;
+        self.check_can_create(call)?;
         self.tree.create_directory(location);
-        self.journal.push(call.began, call.ended, Undo::Name);
+        self.undo_log.push(call.began, call.ended, Undo::Name);
         Ok(())
     }
 
-    fn may_create(&self, call: &DiskCall) -> Result<(), DiskError> {
+    fn check_can_create(&self, call: &DiskCall) -> Result<(), DiskError> {
         if self.faults.is_full() {
             return Err(DiskError::Full);
         }
-        self.may_change_names(call)
+        self.check_can_change_names(call)
     }
 
-    fn may_change_names(&self, call: &DiskCall) -> Result<(), DiskError> {
-        if self.faults.fails_write(call.fates()) { Err(DiskError::Write) } else { Ok(()) }
+    fn check_can_change_names(&self, call: &DiskCall) -> Result<(), DiskError> {
+        if self.faults.fails_write(call.fault_draws()) { Err(DiskError::Write) } else { Ok(()) }
     }
 
-    /// Writes all bytes, or returns an error and writes only a prefix.
+    /// Writes all bytes. On an error, a prefix may have been written.
     fn try_write(
         &mut self,
         call: &DiskCall,
@@ -330,23 +329,23 @@ impl SimulatedDisk {
             return Ok(());
         }
         let end = offset.saturating_add(bytes.len() as u64);
-        let room_end = self.room_for(file, end);
-        let fits = bytes.len().min(usize::try_from(room_end.saturating_sub(offset)).unwrap_or(0));
-        let (prefix, result) = if self.faults.fails_write(call.fates()) {
-            (call.choice(fits + 1), Err(DiskError::Write))
+        let max_end = self.max_len(file, end);
+        let fits = bytes.len().min(usize::try_from(max_end.saturating_sub(offset)).unwrap_or(0));
+        let (prefix, result) = if self.faults.fails_write(call.fault_draws()) {
+            (call.random_below(fits + 1), Err(DiskError::Write))
         } else if fits < bytes.len() {
             (fits, Err(DiskError::Full))
         } else {
             (fits, Ok(()))
         };
         if prefix > 0 {
-            self.put(call, file, offset as usize, &bytes[..prefix]);
+            self.write_to_cache(call, file, offset as usize, &bytes[..prefix]);
         }
         result
     }
 
     /// The greatest length up to `end` for which the file has space.
-    fn room_for(&self, file: InodeId, end: u64) -> u64 {
+    fn max_len(&self, file: InodeId, end: u64) -> u64 {
         let len = self.tree.file(file).bytes().len() as u64;
         if end <= len {
             return end;
@@ -361,14 +360,14 @@ impl SimulatedDisk {
         end.min(len.saturating_add(free)).min(FILE_BYTES_MAX)
     }
 
-    fn put(&mut self, call: &DiskCall, file: InodeId, offset: usize, bytes: &[u8]) {
+    fn write_to_cache(&mut self, call: &DiskCall, file: InodeId, offset: usize, bytes: &[u8]) {
         let mut target = offset;
-        if self.faults.misdirects(call.fates()) {
+        if self.faults.misdirects(call.fault_draws()) {
             target = self.misdirect(call, file, offset, bytes.len());
         }
         let content = self.tree.file_mut(file);
-        let edit = content.write(target, bytes, &mut self.journal.saved);
-        self.journal.push(call.began, call.ended, Undo::Edit(file, edit));
+        let edit = content.write(target, bytes, &mut self.undo_log.saved);
+        self.undo_log.push(call.began, call.ended, Undo::Edit(file, edit));
         self.statistics.writes += 1;
         self.statistics.bytes += bytes.len() as u64;
     }
@@ -379,28 +378,28 @@ impl SimulatedDisk {
         let content = self.tree.file_mut(file);
         let file_len = content.bytes().len();
         if file_len < offset + len {
-            let edit = content.set_len(offset + len, &mut self.journal.saved);
-            self.journal.push(call.began, call.ended, Undo::Edit(file, edit));
+            let edit = content.set_len(offset + len, &mut self.undo_log.saved);
+            self.undo_log.push(call.began, call.ended, Undo::Edit(file, edit));
         }
-        let sectors = Sector::of((offset + len).max(file_len) - 1).0 as usize + 1;
-        let aimed = Sector::of(offset).0 as usize;
+        let sectors = Sector::containing((offset + len).max(file_len) - 1).0 as usize + 1;
+        let intended = Sector::containing(offset).0 as usize;
         // A file of one sector has no other sector: the write goes to its start.
-        let other = call.choice((sectors - 1).max(1));
-        let sector = if sectors > 1 && other >= aimed { other + 1 } else { other };
+        let other = call.random_below((sectors - 1).max(1));
+        let sector = if sectors > 1 && other >= intended { other + 1 } else { other };
         Sector(sector as u32).start()
     }
 
     fn try_set_len(&mut self, call: &DiskCall, file: InodeId, len: u64) -> Result<(), DiskError> {
-        if self.faults.fails_write(call.fates()) {
+        if self.faults.fails_write(call.fault_draws()) {
             return Err(DiskError::Write);
         }
-        if self.room_for(file, len) < len {
+        if self.max_len(file, len) < len {
             return Err(DiskError::Full);
         }
         let content = self.tree.file_mut(file);
         if content.bytes().len() as u64 != len {
-            let edit = content.set_len(len as usize, &mut self.journal.saved);
-            self.journal.push(call.began, call.ended, Undo::Edit(file, edit));
+            let edit = content.set_len(len as usize, &mut self.undo_log.saved);
+            self.undo_log.push(call.began, call.ended, Undo::Edit(file, edit));
         }
         Ok(())
     }

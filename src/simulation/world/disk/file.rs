@@ -49,22 +49,25 @@ pub struct FileEdit {
     pub offset: usize,
     /// How many bytes were written; 0 if only the length changed.
     pub written: usize,
+    /// The first changed byte. It is before `offset` if the write left a gap.
     start: usize,
     len_before: usize,
     sectors: (Sector, Sector),
+    /// Where this edit's data begins in [`Overwritten`].
     saved_bytes: usize,
     saved_entries: usize,
     buffer_len: BufferLength,
-    shrunk_before: Option<usize>,
+    truncated_to_before: Option<usize>,
+    /// The sectors that this edit made readable again.
     healed: Vec<Sector>,
 }
 
 /// The effect of a power failure on an unsynced sector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SectorFate {
-    /// It has its platter content.
+    /// The sector keeps its old content.
     Lost,
-    /// It has its cache content.
+    /// The sector gets the content of the cache.
     Survived,
     /// This many bytes are from the cache, and the rest from the platter.
     Torn(usize),
@@ -91,13 +94,13 @@ impl FileContent {
         assert!(!data.is_empty(), "callers skip empty writes");
         let len_before = self.bytes.len();
         let end = offset + data.len();
-        let edit = self.prepare(offset.min(len_before), end, saved);
+        let edit = self.prepare_edit(offset.min(len_before), end, saved);
         if offset > len_before {
             self.bytes.resize(offset, 0);
         }
-        let (over, beyond) = data.split_at((self.bytes.len() - offset).min(data.len()));
-        self.bytes[offset..offset + over.len()].copy_from_slice(over);
-        self.bytes.extend_from_slice(beyond);
+        let (overwriting, appended) = data.split_at((self.bytes.len() - offset).min(data.len()));
+        self.bytes[offset..offset + overwriting.len()].copy_from_slice(overwriting);
+        self.bytes.extend_from_slice(appended);
         FileEdit { offset, written: data.len(), ..edit }
     }
 
@@ -105,18 +108,18 @@ impl FileContent {
     pub fn set_len(&mut self, len: usize, saved: &mut Overwritten) -> FileEdit {
         let len_before = self.bytes.len();
         assert!(len != len_before, "callers skip unchanged lengths");
-        let edit = self.prepare(len.min(len_before), len.max(len_before), saved);
+        let edit = self.prepare_edit(len.min(len_before), len.max(len_before), saved);
         self.bytes.resize(len, 0);
         if len < len_before {
-            self.unsynced.shrunk_to = min_of(self.unsynced.shrunk_to, Some(len));
+            self.unsynced.truncated_to = min_some(self.unsynced.truncated_to, Some(len));
         }
         edit
     }
 
     /// Prepares an edit of the bytes from `start` to `end`: saves them for an undo, and marks their sectors as dirty.
-    fn prepare(&mut self, start: usize, end: usize, saved: &mut Overwritten) -> FileEdit {
+    fn prepare_edit(&mut self, start: usize, end: usize, saved: &mut Overwritten) -> FileEdit {
         let len_before = self.bytes.len();
-        let sectors = (Sector::of(start), Sector::of(end - 1));
+        let sectors = (Sector::containing(start), Sector::containing(end - 1));
         let edit = FileEdit {
             offset: start,
             written: 0,
@@ -126,7 +129,7 @@ impl FileContent {
             saved_bytes: saved.bytes.len(),
             saved_entries: saved.entries.len(),
             buffer_len: self.unsynced.sectors.buffer_len(),
-            shrunk_before: self.unsynced.shrunk_to,
+            truncated_to_before: self.unsynced.truncated_to,
             healed: self.heal(start, end),
         };
         saved.bytes.extend_from_slice(&self.bytes[start..end.min(len_before)]);
@@ -135,7 +138,7 @@ impl FileContent {
         // An unlisted sector is the same on the platter as in the cache.
         let platter = &self.bytes[..len_before.min(*platter_len)];
         list.make_dirty(sectors, &saved.entries[edit.saved_entries..], |sector| {
-            sector.of_bytes(platter)
+            sector.slice(platter)
         });
         edit
     }
@@ -145,9 +148,10 @@ impl FileContent {
         if self.unreadable.is_empty() {
             return Vec::new();
         }
-        let to_the_end = end >= self.bytes.len();
+        let reaches_end = end >= self.bytes.len();
         let is_overwritten = |sector: &Sector| {
-            start <= sector.start() && (sector.end() <= end || (to_the_end && sector.start() < end))
+            start <= sector.start()
+                && (sector.end() <= end || (reaches_end && sector.start() < end))
         };
         let healed = self.unreadable.iter().copied().filter(is_overwritten).collect();
         self.unreadable.retain(|sector| !is_overwritten(sector));
@@ -159,12 +163,12 @@ impl FileContent {
         let list = &mut self.unsynced.sectors;
         list.restore(edit.sectors, &saved.entries[edit.saved_entries..], edit.buffer_len);
         saved.entries.truncate(edit.saved_entries);
-        self.unsynced.shrunk_to = edit.shrunk_before;
+        self.unsynced.truncated_to = edit.truncated_to_before;
         let old = &saved.bytes[edit.saved_bytes..];
         self.bytes.truncate(edit.len_before);
-        let (over, beyond) = old.split_at((self.bytes.len() - edit.start).min(old.len()));
-        self.bytes[edit.start..edit.start + over.len()].copy_from_slice(over);
-        self.bytes.extend_from_slice(beyond);
+        let (overwriting, appended) = old.split_at((self.bytes.len() - edit.start).min(old.len()));
+        self.bytes[edit.start..edit.start + overwriting.len()].copy_from_slice(overwriting);
+        self.bytes.extend_from_slice(appended);
         saved.bytes.truncate(edit.saved_bytes);
         self.unreadable.extend(edit.healed);
         self.unreadable.sort_unstable();
@@ -175,7 +179,7 @@ impl FileContent {
     pub fn sync(&mut self, mut spare: Unsynced) -> Unsynced {
         spare.sectors.clear();
         spare.platter_len = self.synced_len();
-        spare.shrunk_to = None;
+        spare.truncated_to = None;
         let old = mem::replace(&mut self.unsynced, spare);
         for entry in old.sectors.entries() {
             if entry.state == SectorState::Abandoned && entry.sector.start() < self.bytes.len() {
@@ -183,34 +187,58 @@ impl FileContent {
                 self.unsynced.sectors.push(entry.sector, SectorState::Abandoned, image);
             }
         }
-        self.keep_lies(&old);
+        self.carry_over_reported_durable(&old);
         old
     }
 
-    /// Remembers earlier lies if some of the data will never be written.
-    fn keep_lies(&mut self, old: &Unsynced) {
+    /// Keeps the flag of an earlier lying sync if abandoned sectors remain: no sync will write those.
+    fn carry_over_reported_durable(&mut self, old: &Unsynced) {
         let mut remaining = self.unsynced.sectors.entries().iter();
         let is_abandoned = remaining.any(|entry| entry.state == SectorState::Abandoned);
         self.unsynced.is_reported_durable = old.is_reported_durable && is_abandoned;
     }
 
-    /// Does nothing, though the sync reports success. Returns the previous differences.
-    pub fn lie(&mut self) -> Unsynced {
-        let after = self.unsynced.after_lie();
-        mem::replace(&mut self.unsynced, after)
+    /// Makes nothing durable, though the sync reports success. Returns the previous differences.
+    pub fn lying_sync(&mut self) -> Unsynced {
+        let old = self.unsynced.clone();
+        self.unsynced.is_reported_durable |= old.sectors.len() > 0 || old.truncated_to.is_some();
+        old
     }
 
-    /// Abandons the dirty sectors after a failed sync: the cache keeps them, but no later sync writes them. Returns the previous
-    /// differences.
-    pub fn abandon(&mut self, mut spare: Unsynced) -> Unsynced {
+    /// Abandons the dirty sectors after a failed sync, as Linux does: the cache keeps them, but no later sync writes them.
+    /// Returns the previous differences.
+    pub fn fail_sync(&mut self, spare: Unsynced) -> Unsynced {
+        self.abandon_sectors(spare, |_, _| true)
+    }
+
+    /// Like [`fail_sync`](Self::fail_sync), but sectors that were written again since the capture stay dirty.
+    pub fn fail_background_sync(&mut self, capture: &Capture, spare: Unsynced) -> Unsynced {
+        self.abandon_sectors(spare, |sector, cached| {
+            capture
+                .sectors
+                .find(sector)
+                .is_some_and(|entry| capture.sectors.bytes_of(entry) == cached)
+        })
+    }
+
+    fn abandon_sectors(
+        &mut self,
+        mut spare: Unsynced,
+        is_abandoned: impl Fn(Sector, &[u8]) -> bool,
+    ) -> Unsynced {
         spare.sectors.clear();
         spare.platter_len = self.unsynced.platter_len;
-        spare.shrunk_to = self.unsynced.shrunk_to;
+        spare.truncated_to = self.unsynced.truncated_to;
         spare.is_reported_durable = self.unsynced.is_reported_durable;
         let old = mem::replace(&mut self.unsynced, spare);
         for entry in old.sectors.entries() {
-            let image = old.sectors.bytes_of(entry);
-            self.unsynced.sectors.push(entry.sector, SectorState::Abandoned, image);
+            let cached = entry.sector.slice(&self.bytes);
+            let state = if is_abandoned(entry.sector, cached) {
+                SectorState::Abandoned
+            } else {
+                entry.state
+            };
+            self.unsynced.sectors.push(entry.sector, state, old.sectors.bytes_of(entry));
         }
         old
     }
@@ -219,26 +247,26 @@ impl FileContent {
     pub fn capture(&mut self, mut spare: Capture) -> Capture {
         spare.sectors.clear();
         spare.platter_len = self.synced_len();
-        spare.shrunk_to = self.unsynced.shrunk_to.take();
+        spare.truncated_to = self.unsynced.truncated_to.take();
         for sector in self.dirty() {
-            spare.sectors.push(sector, SectorState::Dirty, sector.of_bytes(&self.bytes));
+            spare.sectors.push(sector, SectorState::Dirty, sector.slice(&self.bytes));
         }
         spare
     }
 
-    /// Returns a captured truncation, because the sync did not make it durable.
-    pub fn return_truncation(&mut self, shrunk_to: Option<usize>) {
-        self.unsynced.shrunk_to = min_of(self.unsynced.shrunk_to, shrunk_to);
+    /// Marks a captured truncation as unsynced again, because its sync failed or lied.
+    pub fn requeue_truncation(&mut self, truncated_to: Option<usize>) {
+        self.unsynced.truncated_to = min_some(self.unsynced.truncated_to, truncated_to);
     }
 
     /// Restores the truncation when the start of a background sync is undone.
-    pub const fn set_truncation(&mut self, shrunk_to: Option<usize>) {
-        self.unsynced.shrunk_to = shrunk_to;
+    pub const fn set_truncation(&mut self, truncated_to: Option<usize>) {
+        self.unsynced.truncated_to = truncated_to;
     }
 
     /// Writes a capture to the platter. `later` are the captures of this file that are still to be written. Returns the previous
     /// differences.
-    pub fn complete<'a>(
+    pub fn finish_background_sync<'a>(
         &mut self,
         capture: &Capture,
         later: &(impl Iterator<Item = &'a Capture> + Clone),
@@ -246,7 +274,7 @@ impl FileContent {
     ) -> Unsynced {
         spare.sectors.clear();
         spare.platter_len = capture.platter_len;
-        spare.shrunk_to = self.unsynced.shrunk_to;
+        spare.truncated_to = self.unsynced.truncated_to;
         let old = mem::replace(&mut self.unsynced, spare);
         let mut captured = capture.sectors.entries().iter().peekable();
         for entry in old.sectors.entries() {
@@ -269,7 +297,7 @@ impl FileContent {
         for late in captured {
             self.write_to_platter(late.sector, capture.sectors.bytes_of(late), later.clone());
         }
-        self.keep_lies(&old);
+        self.carry_over_reported_durable(&old);
         old
     }
 
@@ -282,9 +310,9 @@ impl FileContent {
         mut later: impl Iterator<Item = &'a Capture>,
     ) {
         let end = sector.start() + content.len();
-        let is_clean = sector.of_bytes(&self.bytes) == content
-            && self.unsynced.shrunk_to.is_none_or(|shrunk_to| end <= shrunk_to)
-            && later.all(|later| later.keeps(sector, content));
+        let is_clean = sector.slice(&self.bytes) == content
+            && self.unsynced.truncated_to.is_none_or(|truncated_to| end <= truncated_to)
+            && later.all(|later| later.leaves_unchanged(sector, content));
         if !is_clean {
             self.unsynced.sectors.push(sector, SectorState::Dirty, content);
         }
@@ -298,25 +326,6 @@ impl FileContent {
         }
     }
 
-    /// Abandons the sectors of a failed background sync, except those written again since.
-    pub fn abandon_captured(&mut self, capture: &Capture, mut spare: Unsynced) -> Unsynced {
-        spare.sectors.clear();
-        spare.platter_len = self.unsynced.platter_len;
-        spare.shrunk_to = self.unsynced.shrunk_to;
-        spare.is_reported_durable = self.unsynced.is_reported_durable;
-        let old = mem::replace(&mut self.unsynced, spare);
-        for entry in old.sectors.entries() {
-            let content = entry.sector.of_bytes(&self.bytes);
-            let unchanged = capture
-                .sectors
-                .find(entry.sector)
-                .is_some_and(|found| capture.sectors.bytes_of(found) == content);
-            let state = if unchanged { SectorState::Abandoned } else { entry.state };
-            self.unsynced.sectors.push(entry.sector, state, old.sectors.bytes_of(entry));
-        }
-        old
-    }
-
     /// Undoes a sync, given the differences that it returned. Returns a buffer to reuse.
     pub const fn undo_sync(&mut self, old: Unsynced) -> Unsynced {
         mem::replace(&mut self.unsynced, old)
@@ -324,10 +333,10 @@ impl FileContent {
 
     /// The platter's length after a sync: the end of the last written sector.
     fn synced_len(&self) -> usize {
-        let Unsynced { platter_len, shrunk_to, .. } = &self.unsynced;
-        let kept = (*platter_len).min(shrunk_to.unwrap_or(usize::MAX)).min(self.bytes.len());
+        let Unsynced { platter_len, truncated_to, .. } = &self.unsynced;
+        let retained = (*platter_len).min(truncated_to.unwrap_or(usize::MAX)).min(self.bytes.len());
         let written = self.dirty().next_back();
-        kept.max(written.map_or(0, |sector| sector.end().min(self.bytes.len())))
+        retained.max(written.map_or(0, |sector| sector.end().min(self.bytes.len())))
     }
 
     /// The sectors that a sync would write now.
@@ -337,8 +346,8 @@ impl FileContent {
         dirty.map(|entry| entry.sector).filter(|sector| sector.start() < self.bytes.len())
     }
 
-    /// Loses the cache. `fate` decides for each dirty sector, in order. `truncation` is the length of an unsynced truncation, and
-    /// whether it survives. The last surviving sector determines the length, and holes are zeros.
+    /// Drops the cache in a power failure. `fate` is called for each dirty sector, in order. `truncation` is the length of an
+    /// unsynced truncation, and whether it survives. The last surviving sector determines the length, and holes are zeros.
     pub fn lose_cache(
         &mut self,
         truncation: Option<(usize, bool)>,
@@ -346,35 +355,35 @@ impl FileContent {
     ) -> PowerLoss {
         let Unsynced { sectors, platter_len, is_reported_durable, .. } =
             mem::take(&mut self.unsynced);
-        let shrunk_to = truncation.filter(|(_, survives)| *survives).map(|(len, _)| len);
+        let truncated_to = truncation.filter(|(_, survives)| *survives).map(|(len, _)| len);
         let cached_len = self.bytes.len();
-        let platter_len = platter_len.min(shrunk_to.unwrap_or(usize::MAX));
+        let platter_len = platter_len.min(truncated_to.unwrap_or(usize::MAX));
         let mut len = platter_len;
         let mut loss = PowerLoss::default();
-        let mut has_lost = truncation.is_some() && shrunk_to.is_none();
+        let mut has_lost = truncation.is_some() && truncated_to.is_none();
         self.bytes.resize(cached_len.max(platter_len), 0);
         for entry in sectors.entries() {
             let sector = entry.sector;
-            let cached = sector.start() < cached_len;
-            let decided = match entry.state {
-                SectorState::Dirty if cached => fate(sector),
+            let is_cached = sector.start() < cached_len;
+            let sector_fate = match entry.state {
+                SectorState::Dirty if is_cached => fate(sector),
                 _ => SectorFate::Lost,
             };
-            let kept = match decided {
+            let new_bytes = match sector_fate {
                 SectorFate::Lost => 0,
                 SectorFate::Survived => SECTOR_BYTES,
-                SectorFate::Torn(kept) => kept,
+                SectorFate::Torn(new_bytes) => new_bytes,
             };
-            if cached {
-                loss.count(decided);
-                has_lost |= decided != SectorFate::Survived;
+            if is_cached {
+                loss.count(sector_fate);
+                has_lost |= sector_fate != SectorFate::Survived;
             }
-            if decided != SectorFate::Lost {
+            if sector_fate != SectorFate::Lost {
                 len = len.max(sector.end().min(cached_len));
             }
             let image = sectors.bytes_of(entry);
             let image = &image[..image.len().min(platter_len.saturating_sub(sector.start()))];
-            overlay(&mut self.bytes, sector, kept, image);
+            overlay(&mut self.bytes, sector, new_bytes, image);
         }
         self.bytes.truncate(len);
         self.unreadable.retain(|sector| sector.start() < len);
@@ -386,7 +395,7 @@ impl FileContent {
     /// Flips a bit on the platter, and in the cache unless the cache has newer data.
     pub fn flip_bit(&mut self, offset: usize, bit: u32) {
         assert!(offset < self.unsynced.platter_len, "only bits on the platter rot");
-        let sector = Sector::of(offset);
+        let sector = Sector::containing(offset);
         let mask = 1 << (bit % 8);
         match self.unsynced.sectors.find(sector).copied() {
             None => self.bytes[offset] ^= mask,
@@ -408,19 +417,19 @@ impl FileContent {
     }
 }
 
-/// Writes the image into a sector, from byte `kept` on, followed by zeros.
-fn overlay(bytes: &mut [u8], sector: Sector, kept: usize, image: &[u8]) {
-    let start = (sector.start() + kept).min(bytes.len());
+/// Writes the image into a sector, from byte `new_bytes` on, followed by zeros.
+fn overlay(bytes: &mut [u8], sector: Sector, new_bytes: usize, image: &[u8]) {
+    let start = (sector.start() + new_bytes).min(bytes.len());
     let end = sector.end().min(bytes.len());
     let target = &mut bytes[start..end.max(start)];
-    let image = image.get(kept..).unwrap_or(&[]);
+    let image = image.get(new_bytes..).unwrap_or(&[]);
     let len = image.len().min(target.len());
     target[..len].copy_from_slice(&image[..len]);
     target[len..].fill(0);
 }
 
 /// The smaller value, or the only one.
-pub fn min_of(a: Option<usize>, b: Option<usize>) -> Option<usize> {
+pub fn min_some(a: Option<usize>, b: Option<usize>) -> Option<usize> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),
         (one, other) => one.or(other),

@@ -12,8 +12,7 @@ pub const SECTOR_BYTES: usize = 512;
 pub struct Sector(pub u32);
 
 impl Sector {
-    /// The sector that holds the byte at `offset`.
-    pub const fn of(offset: usize) -> Self {
+    pub const fn containing(offset: usize) -> Self {
         Self((offset / SECTOR_BYTES) as u32)
     }
 
@@ -28,7 +27,7 @@ impl Sector {
     }
 
     /// The part of a file's bytes in this sector. It is shorter at the end of the file, and empty beyond it.
-    pub fn of_bytes(self, bytes: &[u8]) -> &[u8] {
+    pub fn slice(self, bytes: &[u8]) -> &[u8] {
         let end = self.end().min(bytes.len());
         &bytes[self.start().min(end)..end]
     }
@@ -49,7 +48,7 @@ pub struct SectorEntry {
     pub sector: Sector,
     pub state: SectorState,
     len: u16,
-    at: u32,
+    offset: u32,
 }
 
 /// Sectors in increasing order, without duplicates, each with some bytes.
@@ -76,11 +75,11 @@ impl SectorList {
     }
 
     pub fn bytes_of(&self, entry: &SectorEntry) -> &[u8] {
-        &self.bytes[entry.at as usize..][..usize::from(entry.len)]
+        &self.bytes[entry.offset as usize..][..usize::from(entry.len)]
     }
 
     pub fn bytes_of_mut(&mut self, entry: &SectorEntry) -> &mut [u8] {
-        &mut self.bytes[entry.at as usize..][..usize::from(entry.len)]
+        &mut self.bytes[entry.offset as usize..][..usize::from(entry.len)]
     }
 
     pub fn find(&self, sector: Sector) -> Option<&SectorEntry> {
@@ -106,21 +105,24 @@ impl SectorList {
         start..start + count
     }
 
-    /// Lists the sectors `first..=last` as dirty. Those that are listed already, `known`, keep their bytes; `image` gives the
-    /// bytes of the others.
+    /// Lists the sectors `first..=last` as dirty. Those that are listed already, `listed_entries`, keep their bytes; `image`
+    /// gives the bytes of the others.
     pub fn make_dirty<'a>(
         &mut self,
         (first, last): (Sector, Sector),
-        known: &[SectorEntry],
+        listed_entries: &[SectorEntry],
         image: impl Fn(Sector) -> &'a [u8],
     ) {
         let positions = self.positions(first, last);
-        assert!(positions.len() == known.len(), "`known` has the listed sectors of this range");
+        assert!(
+            positions.len() == listed_entries.len(),
+            "`listed_entries` covers exactly this range"
+        );
         let Self { entries, bytes } = self;
-        let mut known = known.iter().peekable();
+        let mut listed_entries = listed_entries.iter().peekable();
         let merged = (first.0..=last.0).map(|number| {
             let sector = Sector(number);
-            known.next_if(|entry| entry.sector == sector).map_or_else(
+            listed_entries.next_if(|entry| entry.sector == sector).map_or_else(
                 || store(bytes, sector, image(sector)),
                 |entry| SectorEntry { state: SectorState::Dirty, ..*entry },
             )
@@ -133,16 +135,16 @@ impl SectorList {
         }
     }
 
-    /// Undoes [`make_dirty`](Self::make_dirty): restores the entries `known` of the sectors `first..=last`, and the
+    /// Undoes [`make_dirty`](Self::make_dirty): restores the entries `listed_entries` of the sectors `first..=last`, and the
     /// buffer's length.
     pub fn restore(
         &mut self,
         (first, last): (Sector, Sector),
-        known: &[SectorEntry],
+        listed_entries: &[SectorEntry],
         buffer_len: BufferLength,
     ) {
         let positions = self.positions(first, last);
-        self.entries.splice(positions, known.iter().copied());
+        self.entries.splice(positions, listed_entries.iter().copied());
         self.bytes.truncate(buffer_len.0);
     }
 
@@ -158,9 +160,9 @@ pub struct BufferLength(usize);
 
 fn store(buffer: &mut Vec<u8>, sector: Sector, bytes: &[u8]) -> SectorEntry {
     assert!(bytes.len() <= SECTOR_BYTES, "a sector's bytes fit in a sector");
-    let at = u32::try_from(buffer.len()).expect("a file has at most 2^31 bytes");
+    let offset = u32::try_from(buffer.len()).expect("a file has at most 2^31 bytes");
     buffer.extend_from_slice(bytes);
-    SectorEntry { sector, state: SectorState::Dirty, len: bytes.len() as u16, at }
+    SectorEntry { sector, state: SectorState::Dirty, len: bytes.len() as u16, offset }
 }
 
 #[cfg(test)]
@@ -176,8 +178,8 @@ mod tests {
         let mut list = SectorList::default();
         list.push(Sector(2), SectorState::Abandoned, b"two");
         list.push(Sector(5), SectorState::Dirty, b"five");
-        let known = list.entries()[..1].to_vec();
-        list.make_dirty((Sector(1), Sector(3)), &known, |_| b"new");
+        let listed_entries = list.entries()[..1].to_vec();
+        list.make_dirty((Sector(1), Sector(3)), &listed_entries, |_| b"new");
         let expected = [(1, &b"new"[..]), (2, b"two"), (3, b"new"), (5, b"five")];
         assert_eq!(listed(&list), expected.map(|(n, bytes)| (n, bytes.to_vec())));
         assert_eq!(list.find(Sector(2)).unwrap().state, SectorState::Dirty);
@@ -188,9 +190,9 @@ mod tests {
         let mut list = SectorList::default();
         list.push(Sector(2), SectorState::Abandoned, b"two");
         let (before, buffer_len) = (listed(&list), list.buffer_len());
-        let known = list.entries().to_vec();
-        list.make_dirty((Sector(0), Sector(9)), &known, |_| b"new");
-        list.restore((Sector(0), Sector(9)), &known, buffer_len);
+        let listed_entries = list.entries().to_vec();
+        list.make_dirty((Sector(0), Sector(9)), &listed_entries, |_| b"new");
+        list.restore((Sector(0), Sector(9)), &listed_entries, buffer_len);
         assert_eq!(listed(&list), before);
         assert_eq!(list.find(Sector(2)).unwrap().state, SectorState::Abandoned);
     }

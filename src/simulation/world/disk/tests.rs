@@ -78,7 +78,7 @@ impl DiskBench {
         self.sync(file).unwrap();
         self.call(|disk, now| disk.sync_directory(now, "")).unwrap();
         self.disk.begin_handler();
-        self.disk.free_at = Instant::ZERO;
+        self.disk.device_free_at = Instant::ZERO;
         self.now = Instant::ZERO;
         file
     }

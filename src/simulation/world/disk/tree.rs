@@ -19,7 +19,7 @@ use std::mem;
 
 use crate::node::disk::DiskError;
 use crate::world::disk::file::FileContent;
-use crate::world::disk::tree::change::{DirectoryChange, NameChange, durable_with};
+use crate::world::disk::tree::change::{DirectoryChange, NameChange, changes_made_durable};
 
 /// A file or a directory, independent of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,21 +53,21 @@ pub struct DirectorySync {
 }
 
 #[derive(Debug)]
-pub struct Tree {
+pub struct FileTree {
     inodes: Vec<Inode>,
     free: Vec<InodeId>,
     pending: Vec<DirectoryChange>,
-    /// The number of inodes that lost a name since the last [`collect`](Self::collect).
-    unnamed: usize,
+    /// The number of inodes that lost a name since the last [`collect_garbage`](Self::collect_garbage).
+    unlinked: usize,
 }
 
-impl Default for Tree {
+impl Default for FileTree {
     fn default() -> Self {
         Self {
             inodes: vec![Inode::Directory(Directory::default())],
             free: Vec::new(),
             pending: Vec::new(),
-            unnamed: 0,
+            unlinked: 0,
         }
     }
 }
@@ -78,11 +78,7 @@ pub struct EntryLocation<'p> {
     name: &'p str,
 }
 
-impl Tree {
-    /// The content of a file.
-    ///
-    /// # Panics
-    /// If `file` is not a file in use.
+impl FileTree {
     pub fn file(&self, file: InodeId) -> &FileContent {
         match &self.inodes[file.0 as usize] {
             Inode::File(content) => content,
@@ -90,10 +86,6 @@ impl Tree {
         }
     }
 
-    /// The mutable content of a file.
-    ///
-    /// # Panics
-    /// If `file` is not a file in use.
     pub fn file_mut(&mut self, file: InodeId) -> &mut FileContent {
         match &mut self.inodes[file.0 as usize] {
             Inode::File(content) => content,
@@ -103,8 +95,8 @@ impl Tree {
 
     /// All files, named or not, in order.
     pub fn files_mut(&mut self) -> impl Iterator<Item = (InodeId, &mut FileContent)> {
-        self.inodes.iter_mut().enumerate().filter_map(|(number, inode)| match inode {
-            Inode::File(content) => Some((InodeId(number as u32), content)),
+        self.inodes.iter_mut().enumerate().filter_map(|(index, inode)| match inode {
+            Inode::File(content) => Some((InodeId(index as u32), content)),
             _ => None,
         })
     }
@@ -124,10 +116,11 @@ impl Tree {
 
     /// The path of a file or a directory; empty if it has no name.
     pub fn path(&self, inode: InodeId) -> String {
-        let directories = (0..).map(InodeId).zip(&self.inodes).filter_map(|(id, it)| match it {
-            Inode::Directory(directory) => Some((id, directory)),
-            _ => None,
-        });
+        let directories =
+            (0..).map(InodeId).zip(&self.inodes).filter_map(|(id, entry)| match entry {
+                Inode::Directory(directory) => Some((id, directory)),
+                _ => None,
+            });
         let mut names = directories.flat_map(|(id, directory)| {
             directory.cached.iter().map(move |(name, named)| (id, name, *named))
         });
@@ -201,7 +194,7 @@ impl Tree {
         };
         let entry = self.name_change(location, Some(id));
         assert!(entry.before.is_none(), "callers check that the name is unused");
-        self.apply(DirectoryChange::of(vec![entry]));
+        self.apply(DirectoryChange::new(vec![entry]));
         id
     }
 
@@ -218,12 +211,13 @@ impl Tree {
             return Ok(None);
         }
         let moves_directory = self.is_directory(moved);
-        let must_stay = |it| self.is_directory(it) != moves_directory || self.has_entries(it);
-        if is_into_itself || replaced.is_some_and(must_stay) {
+        let cannot_be_replaced =
+            |inode| self.is_directory(inode) != moves_directory || self.has_entries(inode);
+        if is_into_itself || replaced.is_some_and(cannot_be_replaced) {
             return Err(DiskError::WrongKind);
         }
         let names = vec![self.name_change(from, None), self.name_change(to, Some(moved))];
-        Ok(Some(DirectoryChange { moves_directory, ..DirectoryChange::of(names) }))
+        Ok(Some(DirectoryChange { moves_directory, ..DirectoryChange::new(names) }))
     }
 
     fn has_entries(&self, inode: InodeId) -> bool {
@@ -240,7 +234,7 @@ impl Tree {
         if self.has_entries(inode) {
             return Err(DiskError::WrongKind);
         }
-        Ok(DirectoryChange::of(vec![self.name_change(location, None)]))
+        Ok(DirectoryChange::new(vec![self.name_change(location, None)]))
     }
 
     fn name_change(&self, location: EntryLocation<'_>, after: Option<InodeId>) -> NameChange {
@@ -252,31 +246,28 @@ impl Tree {
     pub fn apply(&mut self, change: DirectoryChange) {
         for entry in &change.names {
             let names = &mut self.directory_mut(entry.directory).cached;
-            let before = set(names, &entry.name, entry.after);
+            let before = set_name(names, &entry.name, entry.after);
             assert!(before == entry.before, "no name has changed since the plan");
         }
-        self.unnamed += change.names.iter().filter(|entry| entry.before.is_some()).count();
+        self.unlinked += change.names.iter().filter(|entry| entry.before.is_some()).count();
         self.pending.push(change);
     }
 
-    /// Undoes the last change.
-    ///
-    /// # Panics
-    /// If no change is pending.
+    /// Undoes the last pending change.
     pub fn undo(&mut self) {
         let change = self.pending.pop().expect("a change that is undone was pending");
         for entry in change.names.iter().rev() {
             let names = &mut self.directory_mut(entry.directory).cached;
-            let after = set(names, &entry.name, entry.before);
+            let after = set_name(names, &entry.name, entry.before);
             assert!(after == entry.after, "changes are undone in reverse order");
         }
-        self.unnamed += 1;
+        self.unlinked += 1;
     }
 
     /// Makes the changes of a directory durable, with the earlier changes that they depend on.
     pub fn sync(&mut self, directory: InodeId) -> DirectorySync {
         let pending = mem::take(&mut self.pending);
-        let is_durable = durable_with(&pending, directory);
+        let is_durable = changes_made_durable(&pending, directory);
         let mut written = Vec::new();
         for (change, is_durable) in pending.iter().zip(is_durable) {
             if !is_durable {
@@ -285,8 +276,8 @@ impl Tree {
             }
             for entry in &change.names {
                 let names = &mut self.directory_mut(entry.directory).platter;
-                let before = set(names, &entry.name, entry.after);
-                self.unnamed += usize::from(before.is_some());
+                let before = set_name(names, &entry.name, entry.after);
+                self.unlinked += usize::from(before.is_some());
                 written.push(NameChange { before, ..entry.clone() });
             }
         }
@@ -294,9 +285,10 @@ impl Tree {
     }
 
     /// Makes nothing durable, though the sync of this directory reports success.
-    pub fn lie(&mut self, directory: InodeId) -> DirectorySync {
+    pub fn lying_sync(&mut self, directory: InodeId) -> DirectorySync {
         let pending = self.pending.clone();
-        for (change, is_reported) in self.pending.iter_mut().zip(durable_with(&pending, directory))
+        for (change, is_reported) in
+            self.pending.iter_mut().zip(changes_made_durable(&pending, directory))
         {
             change.is_reported_durable |= is_reported;
         }
@@ -306,19 +298,19 @@ impl Tree {
     /// Undoes the last sync of a directory.
     pub fn undo_sync(&mut self, sync: DirectorySync) {
         for entry in sync.written.iter().rev() {
-            set(&mut self.directory_mut(entry.directory).platter, &entry.name, entry.before);
+            set_name(&mut self.directory_mut(entry.directory).platter, &entry.name, entry.before);
         }
         self.pending = sync.pending;
     }
 
-    /// Loses the cache: applies the surviving pending changes to the platter, and reloads the cache from it.
+    /// Drops the cache in a power failure: applies the surviving pending changes to the platter, and reloads the cache from it.
     /// Returns whether a lost change had been reported as durable.
     pub fn lose_cache(&mut self, mut survives: impl FnMut() -> bool) -> bool {
-        let (mut has_lost, mut has_lost_move) = (false, false);
+        let (mut lost_reported_durable, mut lost_directory_move) = (false, false);
         for change in mem::take(&mut self.pending) {
-            if !survives() || (change.moves_directory && has_lost_move) {
-                has_lost_move |= change.moves_directory;
-                has_lost |= change.is_reported_durable;
+            if !survives() || (change.moves_directory && lost_directory_move) {
+                lost_directory_move |= change.moves_directory;
+                lost_reported_durable |= change.is_reported_durable;
                 continue;
             }
             let is_rename = change.names.len() > 1;
@@ -326,7 +318,11 @@ impl Tree {
                 if let Some(file) = entry.after.filter(|_| is_rename) {
                     self.remove_platter_names(file);
                 }
-                set(&mut self.directory_mut(entry.directory).platter, &entry.name, entry.after);
+                set_name(
+                    &mut self.directory_mut(entry.directory).platter,
+                    &entry.name,
+                    entry.after,
+                );
             }
         }
         for inode in &mut self.inodes {
@@ -334,8 +330,8 @@ impl Tree {
                 directory.cached.clone_from(&directory.platter);
             }
         }
-        self.unnamed = self.inodes.len();
-        has_lost
+        self.unlinked = self.inodes.len();
+        lost_reported_durable
     }
 
     fn remove_platter_names(&mut self, file: InodeId) {
@@ -346,47 +342,46 @@ impl Tree {
         }
     }
 
-    /// Whether enough inodes lost their names to make [`collect`](Self::collect) worthwhile.
-    pub const fn wants_collection(&self) -> bool {
-        self.unnamed > self.inodes.len() / 4
+    /// Whether enough inodes lost their names to make [`collect_garbage`](Self::collect_garbage) worthwhile.
+    pub const fn needs_garbage_collection(&self) -> bool {
+        self.unlinked > self.inodes.len() / 4
     }
 
-    /// Frees the inodes that no name, pending change or user refers to.
-    pub fn collect(&mut self, users: impl Iterator<Item = InodeId>) {
+    /// Frees the inodes that no name or pending change refers to, except those `in_use`.
+    pub fn collect_garbage(&mut self, in_use: impl Iterator<Item = InodeId>) {
         let mut used = vec![false; self.inodes.len()];
         let in_changes = self.pending.iter().flat_map(|change| &change.names);
-        let mut found: Vec<InodeId> = in_changes
+        let mut worklist: Vec<InodeId> = in_changes
             .flat_map(|entry| [Some(entry.directory), entry.before, entry.after])
             .flatten()
-            .chain(users)
+            .chain(in_use)
             .chain([ROOT])
             .collect();
-        while let Some(inode) = found.pop() {
+        while let Some(inode) = worklist.pop() {
             if mem::replace(&mut used[inode.0 as usize], true) {
                 continue;
             }
             if let Inode::Directory(Directory { cached, platter }) = &self.inodes[inode.0 as usize]
             {
-                found.extend(cached.values().chain(platter.values()));
+                worklist.extend(cached.values().chain(platter.values()));
             }
         }
-        for (number, used) in used.into_iter().enumerate() {
-            if !used && !matches!(self.inodes[number], Inode::Free) {
-                self.inodes[number] = Inode::Free;
-                self.free.push(InodeId(number as u32));
+        for (index, used) in used.into_iter().enumerate() {
+            if !used && !matches!(self.inodes[index], Inode::Free) {
+                self.inodes[index] = Inode::Free;
+                self.free.push(InodeId(index as u32));
             }
         }
-        self.unnamed = 0;
+        self.unlinked = 0;
     }
 
     /// All names and pending changes as text, for comparisons.
     #[cfg(test)]
     pub fn describe(&self) -> String {
-        let directories =
-            self.inodes.iter().enumerate().filter_map(|(number, inode)| match inode {
-                Inode::Directory(directory) => Some((number, directory)),
-                _ => None,
-            });
+        let directories = self.inodes.iter().enumerate().filter_map(|(index, inode)| match inode {
+            Inode::Directory(directory) => Some((index, directory)),
+            _ => None,
+        });
         format!("{:?} {:?}", directories.collect::<Vec<_>>(), self.pending)
     }
 
@@ -406,7 +401,7 @@ impl Tree {
 }
 
 /// Sets a name's inode; returns the previous one.
-fn set(names: &mut Names, name: &str, new: Option<InodeId>) -> Option<InodeId> {
+fn set_name(names: &mut Names, name: &str, new: Option<InodeId>) -> Option<InodeId> {
     match new {
         Some(inode) => names.insert(name.into(), inode),
         None => names.remove(name),

@@ -2,7 +2,7 @@
 
 use crate::kernel::ids::NodeId;
 use crate::world::cluster::Cluster;
-use crate::world::fault::{DropMessage, Fault, LinkFault, Partition, PowerFailure, Split};
+use crate::world::fault::{DropMessage, Fault, LinkFault, Partition, PartitionShape, PowerFailure};
 
 /// The target of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,9 +23,9 @@ pub enum Target {
     Leader,
     /// A random running node that does not lead.
     Follower,
-    /// The smallest possible random majority of the nodes.
+    /// A random majority of minimal size.
     Majority,
-    /// The largest possible random minority of the nodes.
+    /// A random minority of maximal size.
     Minority,
     /// A random majority of any size, each size equally likely.
     Most,
@@ -36,10 +36,12 @@ pub enum Target {
 impl Target {
     /// Whether it is or contains [`Target::TriggerNode`].
     #[must_use]
-    pub fn is_trigger_node(&self) -> bool {
+    pub fn contains_trigger_node(&self) -> bool {
         match self {
             Self::TriggerNode => true,
-            Self::List(targets) | Self::OneOf(targets) => targets.iter().any(Self::is_trigger_node),
+            Self::List(targets) | Self::OneOf(targets) => {
+                targets.iter().any(Self::contains_trigger_node)
+            }
             _ => false,
         }
     }
@@ -54,11 +56,10 @@ impl Target {
     }
 
     /// Replaces roles and random targets by nodes.
-    #[must_use]
-    pub fn named(&self, resolve: &mut dyn FnMut(&Self) -> Vec<NodeId>) -> Self {
+    pub(crate) fn resolve_roles(&self, resolve: &mut dyn FnMut(&Self) -> Vec<NodeId>) -> Self {
         match self {
             Self::List(targets) => {
-                Self::List(targets.iter().map(|target| target.named(resolve)).collect())
+                Self::List(targets.iter().map(|target| target.resolve_roles(resolve)).collect())
             }
             Self::Node(_) | Self::Region(_) | Self::All => self.clone(),
             role => Self::of(&resolve(role)),
@@ -73,7 +74,8 @@ impl Target {
             Self::Region(region) => cluster.regions[*region].nodes.clone(),
             Self::All => cluster.nodes().collect(),
             Self::List(targets) => {
-                let nodes: Option<Vec<_>> = targets.iter().map(|it| it.nodes(cluster)).collect();
+                let nodes: Option<Vec<_>> =
+                    targets.iter().map(|target| target.nodes(cluster)).collect();
                 nodes?.concat()
             }
             Self::OneOf(_)
@@ -96,10 +98,12 @@ macro_rules! targets {
     ($fault:expr) => {
         match $fault {
             Fault::Partition(Partition { shape, .. }) => match shape {
-                Split::Sides(sides) => sides.into_iter().collect(),
-                Split::Isolate(target) | Split::Bridge(target) => vec![target],
-                Split::OneWay(from, to) => vec![from, to],
-                Split::RandomSides | Split::RingMajority | Split::Pairs(_) => Vec::new(),
+                PartitionShape::Sides(sides) => sides.into_iter().collect(),
+                PartitionShape::Isolate(target) | PartitionShape::Bridge(target) => vec![target],
+                PartitionShape::OneWay(from, to) => vec![from, to],
+                PartitionShape::RandomSides
+                | PartitionShape::RingMajority
+                | PartitionShape::Pairs(_) => Vec::new(),
             },
             Fault::Link(LinkFault { from, to, .. })
             | Fault::DropMessage(DropMessage { from, to, .. }) => vec![from, to],

@@ -15,24 +15,23 @@ use crate::kernel::distribution::Distribution;
 use crate::kernel::random::{Probability, Purpose, Stream};
 use crate::kernel::time::nanos;
 use crate::system::Description;
-use crate::world::assumptions::ruled_out;
+use crate::world::assumptions::exclusion_reason;
 use crate::world::cluster::Cluster;
 use crate::world::fault::{Fault, MachineFault, Target};
 use crate::world::nemesis::swarm::kinds::{DrawGenerator, KINDS, fault_point};
 use crate::world::nemesis::{Generator, HealScope};
 
-/// The name of the swarm's streams; no generator has such an index.
-const SWARM: u64 = 1 << 40;
-/// The name of the stream for choices that concern all kinds.
-const OVERALL: u64 = u64::MAX;
-const RESTARTER: u64 = u64::MAX - 1;
-/// The name of the stream for a single fault.
-const SINGLE: u64 = u64::MAX - 2;
-/// The number of a system's first fault point. It is fixed, so that the draws do not depend on the number of kinds.
-const POINTS: u64 = 1 << 20;
+/// The first key of the swarm's random streams. It cannot collide with the index of a generator.
+const SWARM_STREAMS: u64 = 1 << 40;
+// The second key is the index of a built-in kind, or one of these.
+const OVERALL_STREAM: u64 = u64::MAX;
+const RESTARTER_STREAM: u64 = u64::MAX - 1;
+const SINGLE_FAULT_STREAM: u64 = u64::MAX - 2;
+/// Fixed, so that adding a built-in kind does not change the draws of fault points.
+const FIRST_FAULT_POINT_STREAM: u64 = 1 << 20;
 
 /// The period in which a swarm draws `FAULTS_MIN` to `FAULTS_MAX` faults, on average.
-const PER: Duration = Duration::from_secs(30);
+const PERIOD: Duration = Duration::from_secs(30);
 const FAULTS_MIN: u64 = 5;
 const FAULTS_MAX: u64 = 25;
 
@@ -49,12 +48,18 @@ pub struct Swarm {
     pub tail: HealScope,
 }
 
-/// The source of a kind of fault.
 enum Kind {
-    /// It can happen to any system.
-    Known(DrawGenerator),
-    /// It is a fault point of this system.
-    Point,
+    Builtin(DrawGenerator),
+    /// Declared by the system under test.
+    FaultPoint,
+}
+
+/// A kind of fault that the swarm may enable.
+struct Candidate {
+    is_enabled: bool,
+    weight: u64,
+    /// `None` if the cluster is too small for this kind.
+    generator: Option<Generator>,
 }
 
 /// The names of all kinds of faults in a swarm, one for each effect.
@@ -62,8 +67,9 @@ pub fn kinds() -> impl Iterator<Item = &'static str> {
     KINDS.iter().map(|(name, _)| *name).chain(IN_FLIGHT.map(|(name, _)| name))
 }
 
-/// Whether a fault, drawn as kind `name`, is one of these kinds. A partition is changed to fit, if possible.
-fn is_among(only: &[&str], name: &str, fault: &mut Fault) -> bool {
+/// Whether a fault of kind `name` is allowed by `only`. If `only` allows one of the `IN_FLIGHT` kinds, a partition is changed to
+/// that kind.
+fn fit_to_kinds(only: &[&str], name: &str, fault: &mut Fault) -> bool {
     if [name, fault.kind()].iter().any(|kind| only.contains(kind)) {
         return true;
     }
@@ -78,13 +84,13 @@ fn is_among(only: &[&str], name: &str, fault: &mut Fault) -> bool {
 
 /// Draws one fault of these kinds, or of all kinds if the list is empty. `None` if the cluster is too small for them.
 #[must_use]
-pub fn one_fault(seed: u64, cluster: &Cluster, only: &[&str]) -> Option<Generator> {
-    let mut stream = Stream::new(seed, Purpose::Nemesis, SWARM, SINGLE);
+pub fn draw_one_fault(seed: u64, cluster: &Cluster, only: &[&str]) -> Option<Generator> {
+    let mut stream = Stream::new(seed, Purpose::Nemesis, SWARM_STREAMS, SINGLE_FAULT_STREAM);
     let mut all = Vec::new();
-    for (name, make) in KINDS {
-        let Some(mut one) = make(&mut stream, cluster) else { continue };
-        if only.is_empty() || is_among(only, name, &mut one.fault) {
-            all.push(one);
+    for (name, draw) in KINDS {
+        let Some(mut generator) = draw(&mut stream, cluster) else { continue };
+        if only.is_empty() || fit_to_kinds(only, name, &mut generator.fault) {
+            all.push(generator);
         }
     }
     let index = stream.below(all.len().max(1) as u64) as usize;
@@ -95,50 +101,56 @@ pub fn one_fault(seed: u64, cluster: &Cluster, only: &[&str]) -> Option<Generato
 #[must_use]
 pub fn swarm(seed: u64, cluster: &Cluster, system: &Description, only: &[&str]) -> Swarm {
     let only = if only.is_empty() { system.survives } else { only };
-    let mut overall = Stream::new(seed, Purpose::Nemesis, SWARM, OVERALL);
-    let faults = FAULTS_MIN + overall.below(FAULTS_MAX - FAULTS_MIN + 1);
-    // One in eight, one in four or one in two of all kinds.
-    let share = Probability::per_million(1_000_000 >> (1 + overall.below(3)));
+    let mut overall = Stream::new(seed, Purpose::Nemesis, SWARM_STREAMS, OVERALL_STREAM);
+    let faults_per_period = FAULTS_MIN + overall.below(FAULTS_MAX - FAULTS_MIN + 1);
+    // Each kind is enabled with probability 1/2, 1/4 or 1/8.
+    let enable_probability = Probability::per_million(1_000_000 >> (1 + overall.below(3)));
     let half = Probability::per_million(500_000);
     let tail = if overall.chance(half) { HealScope::Core } else { HealScope::All };
     let mut candidates = Vec::new();
-    let points = (POINTS..).zip(system.fault_points.iter().map(|name| (name, Kind::Point)));
-    let known = KINDS.iter().map(|(name, make)| (name, Kind::Known(*make)));
-    for (number, (name, kind)) in (0..).zip(known).chain(points) {
-        let mut stream = Stream::new(seed, Purpose::Nemesis, SWARM, number);
-        let (is_drawn, weight) = (stream.chance(share), 1 + stream.below(4));
-        let mut one = match kind {
-            Kind::Known(make) => make(&mut stream, cluster),
-            Kind::Point => Some(fault_point(name, &mut stream)),
+    let points = (FIRST_FAULT_POINT_STREAM..)
+        .zip(system.fault_points.iter().map(|name| (name, Kind::FaultPoint)));
+    let builtin = KINDS.iter().map(|(name, draw)| (name, Kind::Builtin(*draw)));
+    for (stream_id, (name, kind)) in (0..).zip(builtin).chain(points) {
+        let mut stream = Stream::new(seed, Purpose::Nemesis, SWARM_STREAMS, stream_id);
+        let (is_enabled, weight) = (stream.chance(enable_probability), 1 + stream.below(4));
+        let mut generator = match kind {
+            Kind::Builtin(draw) => draw(&mut stream, cluster),
+            Kind::FaultPoint => Some(fault_point(name, &mut stream)),
         };
         // If only some kinds are allowed, the fault must be one of them.
         let is_candidate = only.is_empty()
-            || one.as_mut().is_some_and(|Generator { fault, .. }| {
-                is_among(only, name, fault) && ruled_out(system.relies_on, fault).is_none()
+            || generator.as_mut().is_some_and(|Generator { fault, .. }| {
+                fit_to_kinds(only, name, fault)
+                    && exclusion_reason(system.relies_on, fault).is_none()
             });
         if is_candidate {
-            candidates.push((is_drawn, weight, one));
+            candidates.push(Candidate { is_enabled, weight, generator });
         }
     }
+    // One kind is always enabled, so that no seed is without faults.
     let guaranteed = overall.below(candidates.len().max(1) as u64);
-    let (mut drawn, mut others) = (Vec::new(), Vec::new());
-    for (number, (is_drawn, weight, one)) in (0..).zip(candidates) {
-        let possible = one.filter(|one| ruled_out(system.relies_on, &one.fault).is_none());
-        let list = if is_drawn || number == guaranteed { &mut drawn } else { &mut others };
-        list.extend(possible.map(|one| (weight, one)));
+    let (mut enabled, mut disabled) = (Vec::new(), Vec::new());
+    for (index, Candidate { is_enabled, weight, generator }) in (0..).zip(candidates) {
+        let possible = generator
+            .filter(|generator| exclusion_reason(system.relies_on, &generator.fault).is_none());
+        let list = if is_enabled || index == guaranteed { &mut enabled } else { &mut disabled };
+        list.extend(possible.map(|generator| (weight, generator)));
     }
-    // The system or its cluster may rule out every kind that was drawn.
-    if drawn.is_empty() && !others.is_empty() {
-        drawn.push(others.swap_remove(overall.below(others.len() as u64) as usize));
+    // The system or its cluster may rule out every enabled kind.
+    if enabled.is_empty() && !disabled.is_empty() {
+        enabled.push(disabled.swap_remove(overall.below(disabled.len() as u64) as usize));
     }
-    let weights: u64 = drawn.iter().map(|(weight, _)| weight).sum();
+    let total_weight: u64 = enabled.iter().map(|(weight, _)| weight).sum();
     let every = |weight: u64| {
-        let mean = nanos(PER) / faults * weights / weight;
+        let mean = nanos(PERIOD) / faults_per_period * total_weight / weight;
         Distribution::Exponential(Duration::from_millis(mean / 1_000_000))
     };
-    let mut generators: Vec<Generator> =
-        drawn.into_iter().map(|(weight, one)| Generator { every: every(weight), ..one }).collect();
-    if generators.iter().any(|one| reports_errors(&one.fault)) {
+    let mut generators: Vec<Generator> = enabled
+        .into_iter()
+        .map(|(weight, generator)| Generator { every: every(weight), ..generator })
+        .collect();
+    if generators.iter().any(|generator| reports_errors(&generator.fault)) {
         generators.push(restarter(seed));
     }
     Swarm { generators, tail }
@@ -153,7 +165,7 @@ fn reports_errors(fault: &Fault) -> bool {
 
 /// Restarts nodes that stopped because of a disk error, as operators do.
 fn restarter(seed: u64) -> Generator {
-    let mut stream = Stream::new(seed, Purpose::Nemesis, SWARM, RESTARTER);
+    let mut stream = Stream::new(seed, Purpose::Nemesis, SWARM_STREAMS, RESTARTER_STREAM);
     Generator {
         every: Distribution::Exponential(Duration::from_secs(1 + stream.below(5))),
         lasts: None,

@@ -12,26 +12,30 @@ use crate::kernel::random::{Purpose, Stream};
 use crate::kernel::time::Instant;
 use crate::world::cluster::Cluster;
 use crate::world::fault::{
-    Fault, MachineFault, Partition, PartitionMode, ScheduledFault, Split, Swizzle, Target,
+    Fault, MachineFault, Partition, PartitionMode, PartitionShape, ScheduledFault, Swizzle, Target,
 };
 
 /// Replaces each swizzle in a schedule by its faults. A swizzle without a duration lasts until `end`. A schedule without
 /// swizzles does not change.
-pub fn expand(schedule: &mut Vec<ScheduledFault>, seed: u64, cluster: &Cluster, end: Instant) {
+pub(crate) fn expand(
+    schedule: &mut Vec<ScheduledFault>,
+    seed: u64,
+    cluster: &Cluster,
+    end: Instant,
+) {
     let is_swizzle = |scheduled: &ScheduledFault| matches!(scheduled.fault, Fault::Swizzle { .. });
     if !schedule.iter().any(is_swizzle) {
         return;
     }
-    number(schedule);
-    let whole = std::mem::take(schedule);
-    for scheduled in whole {
-        if let Fault::Swizzle { away } = scheduled.fault {
-            let id = scheduled.stream_id.expect("every entry was numbered");
+    assign_stream_ids(schedule);
+    for scheduled in std::mem::take(schedule) {
+        if let Fault::Swizzle { mode } = scheduled.fault {
+            let id = scheduled.stream_id.expect("every entry has a stream id");
             let mut stream = Stream::new(seed, Purpose::Fault, id, 0);
             let mut nodes: Vec<NodeId> = cluster.nodes().collect();
             stream.shuffle(&mut nodes);
             nodes.truncate(nodes.len().div_ceil(2));
-            let faults = node_faults(&scheduled, away, &nodes, end, &mut stream);
+            let faults = node_faults(&scheduled, mode, &nodes, end, &mut stream);
             // No fault begins after the end.
             schedule.extend(faults.into_iter().filter(|fault| fault.at <= end));
         } else {
@@ -43,30 +47,37 @@ pub fn expand(schedule: &mut Vec<ScheduledFault>, seed: u64, cluster: &Cluster, 
 /// The faults of one swizzle, one for each of these nodes. They begin in this order in the first half of the time, and end in
 /// random order in the second.
 fn node_faults(
-    whole: &ScheduledFault,
-    away: Swizzle,
+    swizzle: &ScheduledFault,
+    mode: Swizzle,
     nodes: &[NodeId],
     end: Instant,
     stream: &mut Stream,
 ) -> Vec<ScheduledFault> {
-    let span = whole.lasts.unwrap_or_else(|| end.since(whole.at));
+    let span = swizzle.lasts.unwrap_or_else(|| end.since(swizzle.at));
     let step = span / (2 * nodes.len() as u32);
     let mut returns: Vec<u32> = (1..=nodes.len() as u32).collect();
     stream.shuffle(&mut returns);
-    let node_fault = |((index, &node), back): ((usize, &NodeId), u32)| {
-        let gone = step * index as u32;
-        let lasts = (span / 2 + step * back).saturating_sub(gone).max(Duration::from_nanos(1));
-        let (fault, lasts) = fault_of_node(node, away, lasts);
-        ScheduledFault { at: whole.at + gone, lasts, fault, ..whole.clone() }
-    };
-    nodes.iter().enumerate().zip(returns).map(node_fault).collect()
+    let mut faults = Vec::new();
+    for (index, &node) in nodes.iter().enumerate() {
+        let fails_after = step * index as u32;
+        let returns_after = span / 2 + step * returns[index];
+        let lasts = returns_after.saturating_sub(fails_after).max(Duration::from_nanos(1));
+        let (fault, lasts) = fault_of_node(node, mode, lasts);
+        faults.push(ScheduledFault {
+            at: swizzle.at + fails_after,
+            lasts,
+            fault,
+            ..swizzle.clone()
+        });
+    }
+    faults
 }
 
-fn fault_of_node(node: NodeId, away: Swizzle, lasts: Duration) -> (Fault, Option<Duration>) {
+fn fault_of_node(node: NodeId, mode: Swizzle, lasts: Duration) -> (Fault, Option<Duration>) {
     let target = Target::Node(node);
-    match away {
+    match mode {
         Swizzle::Cut => {
-            let shape = Split::Isolate(target);
+            let shape = PartitionShape::Isolate(target);
             let cut = Partition {
                 shape,
                 mode: PartitionMode::Cut,
@@ -84,7 +95,7 @@ fn fault_of_node(node: NodeId, away: Swizzle, lasts: Duration) -> (Fault, Option
 }
 
 /// Gives each entry its current index as `stream_id`, so that entries can move.
-pub fn number(schedule: &mut [ScheduledFault]) {
+pub fn assign_stream_ids(schedule: &mut [ScheduledFault]) {
     for (index, scheduled) in schedule.iter_mut().enumerate() {
         scheduled.stream_id.get_or_insert(index as u64);
     }
@@ -96,8 +107,8 @@ mod tests {
 
     const AT: Instant = Instant::from_nanos(10_000_000_000);
 
-    fn swizzle(away: Swizzle) -> ScheduledFault {
-        ScheduledFault::new(AT, Fault::Swizzle { away }).lasting(Some(Duration::from_secs(6)))
+    fn swizzle(mode: Swizzle) -> ScheduledFault {
+        ScheduledFault::new(AT, Fault::Swizzle { mode }).lasting(Some(Duration::from_secs(6)))
     }
 
     fn expanded(mut schedule: Vec<ScheduledFault>, seed: u64) -> Vec<ScheduledFault> {

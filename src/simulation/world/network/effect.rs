@@ -1,50 +1,65 @@
-//! The effect of a fault on links, as data: which links, and what happens on them.
+//! The effects of network faults, after their targets were resolved to links.
 
 use crate::kernel::distribution::Distribution;
 use crate::world::fault::{LinkChange, Partition, PartitionMode};
+use crate::world::network::Envelope;
 use crate::world::network::link_set::LinkSet;
 
-/// A disturbance of some links.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkEffect {
-    /// The links.
     pub links: LinkSet,
-    /// The effect on them.
-    pub disturbance: Disturbance,
+    pub impairment: Impairment,
 }
 
-/// The effect on a disturbed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Disturbance {
+pub enum Impairment {
     /// Messages are lost.
     Cut(InFlight),
     /// Messages are held until the link is released.
     Stalled(InFlight),
     /// Messages take this much longer.
     Slowed(Distribution),
-    /// The link's properties change. [`LinkChange::and`] combines the changes by several faults.
+    /// The link's properties change. [`LinkChange::merge`] combines the changes by several faults.
     Changed(LinkChange),
 }
 
 /// Whether a cut or a stall also affects messages that are in flight when it begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InFlight {
-    /// It affects them.
-    Disturbed,
-    /// They arrive as without the fault.
+    Affected,
     Kept,
 }
 
-impl Disturbance {
-    /// The effect of a partition on its links.
-    #[must_use]
-    pub const fn of(partition: &Partition) -> Self {
-        let in_flight =
-            if partition.keeps_in_flight { InFlight::Kept } else { InFlight::Disturbed };
+impl From<&Partition> for Impairment {
+    fn from(partition: &Partition) -> Self {
+        let in_flight = if partition.keeps_in_flight { InFlight::Kept } else { InFlight::Affected };
         match partition.mode {
             PartitionMode::Cut => Self::Cut(in_flight),
             PartitionMode::Stalled => Self::Stalled(in_flight),
-            PartitionMode::Slowed(longer) => Self::Slowed(longer),
+            PartitionMode::Slowed(extra) => Self::Slowed(extra),
         }
+    }
+}
+
+/// A `drop-message` fault that waits for its message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingDrop {
+    /// The links whose messages are counted, all together.
+    pub links: LinkSet,
+    /// The type of the message; `None`: any.
+    pub kind: Option<String>,
+    /// Which matching message to drop, from 1. All sent messages count, whatever their fate.
+    pub nth: u64,
+}
+
+impl PendingDrop {
+    /// Counts a message if it matches. Returns whether it is the one to drop.
+    pub(super) fn count_down(&mut self, envelope: &Envelope) -> bool {
+        let matches = self.links.contains(envelope.from, envelope.to)
+            && self.kind.as_deref().is_none_or(|kind| kind == envelope.kind);
+        if matches {
+            self.nth -= 1;
+        }
+        self.nth == 0
     }
 }

@@ -10,7 +10,7 @@ pub struct ClientLocation {
     /// The index of the nearby region. The client's links have the region's properties, and network faults on the
     /// region affect the client too. `None`: its links have the default properties.
     pub region: Option<usize>,
-    /// The name of its links' random streams. It does not depend on other clients, so removing one changes no other.
+    /// Selects the random streams of its links.
     pub stream_name: u64,
 }
 
@@ -23,8 +23,6 @@ pub struct Endpoints {
 }
 
 impl Endpoints {
-    /// The endpoints of a cluster and its clients.
-    #[must_use]
     pub fn new(cluster: &Cluster, clients: &[ClientLocation]) -> Self {
         let regions = cluster
             .nodes()
@@ -34,36 +32,22 @@ impl Endpoints {
         Self { nodes: cluster.size(), regions }
     }
 
-    /// The number of endpoints.
-    #[must_use]
     pub const fn len(&self) -> usize {
         self.regions.len()
     }
 
-    /// Whether there is no endpoint.
-    #[must_use]
-    pub const fn is_empty(&self) -> bool {
-        self.regions.is_empty()
-    }
-
-    /// All endpoints, in order.
     pub fn all(&self) -> impl Iterator<Item = Endpoint> + use<> {
         (0..self.regions.len() as u32).map(Endpoint)
     }
 
-    /// The endpoints that are nodes, in order.
     pub fn nodes(&self) -> impl Iterator<Item = Endpoint> + use<> {
         (0..self.nodes as u32).map(Endpoint)
     }
 
-    /// Whether both endpoints are nodes.
-    #[must_use]
     pub const fn are_nodes(&self, one: Endpoint, other: Endpoint) -> bool {
         (one.0 as usize) < self.nodes && (other.0 as usize) < self.nodes
     }
 
-    /// The region of an endpoint.
-    #[must_use]
     pub fn region(&self, endpoint: Endpoint) -> Option<usize> {
         self.regions[endpoint.0 as usize]
     }
@@ -72,15 +56,16 @@ impl Endpoints {
     ///
     /// # Panics
     /// If the target is only known during the run: the simulation must resolve it first.
-    #[must_use]
-    pub fn of(&self, target: &Target) -> Vec<Endpoint> {
+    pub fn resolve(&self, target: &Target) -> Vec<Endpoint> {
         let mut endpoints: Vec<Endpoint> = match target {
             Target::Node(node) => vec![Endpoint(node.0)],
             Target::Region(region) => {
                 self.all().filter(|&endpoint| self.region(endpoint) == Some(*region)).collect()
             }
             Target::All => self.nodes().collect(),
-            Target::List(targets) => targets.iter().flat_map(|target| self.of(target)).collect(),
+            Target::List(targets) => {
+                targets.iter().flat_map(|target| self.resolve(target)).collect()
+            }
             role => unreachable!("{role:?} is replaced by nodes when a fault begins"),
         };
         endpoints.sort_unstable();

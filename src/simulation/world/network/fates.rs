@@ -1,8 +1,9 @@
 //! Explicit fates for single messages, instead of random ones.
 //!
-//! A message is addressed by its link and its number there. An explicit fate replaces the random draws of the link's stream.
-//! Everything else still applies: a cut loses the message, a stalled link holds it, and a stopped node does not get it.
-//! [`fates_of`] reads the random fates from a trace, so that the run can be repeated without randomness.
+//! A message is identified by its link and its sequence number on that link. An explicit fate replaces the random draws of the
+//! link's stream. Everything else still applies: a cut loses the message, a stalled link holds it, and a stopped node does not
+//! get it.
+//! [`fates_from_trace`] reads the random fates from a trace, so that the run can be repeated without randomness.
 
 use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
@@ -56,7 +57,7 @@ pub struct DeliveryPlan {
 impl LinkEnd {
     /// The node or client at an endpoint, in a cluster of `nodes` nodes.
     #[must_use]
-    pub const fn of(end: Endpoint, nodes: usize) -> Self {
+    pub const fn from_endpoint(end: Endpoint, nodes: usize) -> Self {
         match end.0.checked_sub(nodes as u32) {
             None => Self::Node(NodeId(end.0)),
             Some(client) => Self::Client(ClientId(client)),
@@ -90,17 +91,17 @@ pub(super) fn by_link(
 
 /// The random fates of the messages in a run of `nodes` nodes, in the order in which they were sent. `events` is the whole trace.
 ///
-/// With these fates, [`NetworkOptions::without_chance`](crate::world::options::NetworkOptions::without_chance) gives the same
-/// run. Messages that were lost for a reason other than chance (a cut, a full queue, an aimed fault) have no fate here, nor
-/// do messages that a stalled link held from the start and delivered later. If a message arrived twice, `delay` is that of
-/// the first arrival and `duplicate` that of the second, no matter which copy was sent first.
+/// With these fates, [`NetworkOptions::without_randomness`](crate::world::options::NetworkOptions::without_randomness) gives the
+/// same run. Messages that were lost for a reason other than chance (a cut, a full queue, a `drop-message` fault) have no fate
+/// here, nor do messages that a stalled link held from the start and delivered later. If a message arrived twice, `delay` is
+/// that of the first arrival and `duplicate` that of the second, no matter which copy was sent first.
 #[must_use]
-pub fn fates_of(events: &[Event], nodes: usize) -> Vec<MessageFate> {
-    let mut sent: SortedMap<u64, Observed> = SortedMap::new();
+pub fn fates_from_trace(events: &[Event], nodes: usize) -> Vec<MessageFate> {
+    let mut sent: SortedMap<u64, TracedMessage> = SortedMap::new();
     for event in events {
         if let Fact::Sent { from, to, number, .. } = event.fact {
             if from != to {
-                sent.insert(event.number, Observed::new((from, to), number, event.at));
+                sent.insert(event.number, TracedMessage::new((from, to), number, event.at));
             }
         } else if let Some(message) = sent.get_mut(&event.cause) {
             message.add(event);
@@ -109,7 +110,7 @@ pub fn fates_of(events: &[Event], nodes: usize) -> Vec<MessageFate> {
     let end = events.last().map_or(Instant::ZERO, |event| event.at);
     let fates = sent.into_values().filter_map(|message| {
         let (from, to) = message.link;
-        let (from, to) = (LinkEnd::of(from, nodes), LinkEnd::of(to, nodes));
+        let (from, to) = (LinkEnd::from_endpoint(from, nodes), LinkEnd::from_endpoint(to, nodes));
         let number = message.number;
         message.fate(end).map(|fate| MessageFate { from, to, number, fate })
     });
@@ -117,42 +118,51 @@ pub fn fates_of(events: &[Event], nodes: usize) -> Vec<MessageFate> {
 }
 
 /// The fate of one message, as the trace shows it.
-struct Observed {
+struct TracedMessage {
     link: (Endpoint, Endpoint),
     number: u64,
-    sent: Instant,
-    /// The delay of each copy that reached the end of its link.
+    sent_at: Instant,
+    /// The delay of each copy that reached the end of its link, in the order of arrival.
     delays: Vec<Duration>,
     /// The index of the damaged copy.
     damaged: Option<usize>,
     /// The number of copies that the link holds.
     held: u32,
     lost: bool,
-    /// Whether something other than chance decided its fate.
-    decided: bool,
+    /// Whether a fault or a full queue decided its fate, instead of a random draw.
+    is_forced: bool,
 }
 
-impl Observed {
-    const fn new(link: (Endpoint, Endpoint), number: u64, sent: Instant) -> Self {
+impl TracedMessage {
+    const fn new(link: (Endpoint, Endpoint), number: u64, sent_at: Instant) -> Self {
         let delays = Vec::new();
-        Self { link, number, sent, delays, damaged: None, held: 0, lost: false, decided: false }
+        Self {
+            link,
+            number,
+            sent_at,
+            delays,
+            damaged: None,
+            held: 0,
+            lost: false,
+            is_forced: false,
+        }
     }
 
     fn add(&mut self, event: &Event) {
-        let delay = event.at.since(self.sent);
+        let delay = event.at.since(self.sent_at);
         match event.fact {
             Fact::Held { .. } if delay.is_zero() => {
                 self.held += 1;
-                self.decided = true;
+                self.is_forced = true;
             }
             Fact::Held { .. } => {
                 self.held += 1;
                 self.delays.push(delay);
             }
             Fact::Lost { reason: LossReason::Loss, .. } => self.lost = true,
-            Fact::Lost { reason: LossReason::Cut | LossReason::Aimed, .. } => self.decided = true,
+            Fact::Lost { reason: LossReason::Cut | LossReason::Aimed, .. } => self.is_forced = true,
             Fact::Lost { reason: LossReason::QueueFull, .. } if delay.is_zero() => {
-                self.decided = true;
+                self.is_forced = true;
             }
             Fact::Lost { reason, .. } => {
                 if reason == LossReason::Damaged {
@@ -179,9 +189,9 @@ impl Observed {
         if self.lost {
             return Some(ExplicitFate::Lost);
         }
-        if self.delays.is_empty() && !self.decided {
+        if self.delays.is_empty() && !self.is_forced {
             // It was in flight at the end: it arrives later.
-            self.delays.push(end.since(self.sent) + Duration::from_nanos(1));
+            self.delays.push(end.since(self.sent_at) + Duration::from_nanos(1));
         }
         // The second copy is never damaged.
         if self.damaged == Some(1) && self.delays.len() > 1 {

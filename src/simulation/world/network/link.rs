@@ -1,7 +1,7 @@
 //! One direction of a link: decides the fate of each message on it.
 //!
-//! Message `k` uses the `k`-th [`Draws`] of the link's stream, whether it needs them or not. So a fate is addressed by (link,
-//! number): it depends neither on other links, nor on earlier faults, nor on the fates of earlier messages. The bits:
+//! Message `k` uses the `k`-th [`Draws`] of the link's stream, whether it needs them or not. So its random fate depends only on
+//! the link and on `k`, not on other links, earlier faults or earlier messages. The words are used like this:
 //!
 //! ```text
 //!     word 0, low half    loss                 word 1, low half    corruption
@@ -28,9 +28,9 @@ use crate::kernel::random::{Draws, Stream};
 use crate::kernel::time::Instant;
 use crate::trace::LossReason;
 use crate::world::fault::LinkChange;
-use crate::world::network::effect::{Disturbance, InFlight};
+use crate::world::network::effect::{Impairment, InFlight};
 use crate::world::network::fates::{DeliveryPlan, ExplicitFate, LinkFates};
-use crate::world::network::{Fate, Frame, Receipt, Sent};
+use crate::world::network::{ArrivalFate, Fate, Frame, SendResult};
 use crate::world::options::LinkOptions;
 
 /// The maximum number of messages that a stalled link holds. Further ones are lost, as with a full socket buffer. An ordered link
@@ -45,18 +45,14 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 #[derive(Clone, Debug)]
 pub(super) struct Link {
     stream: Stream,
-    /// The link's properties under the active faults.
     condition: LinkCondition,
-    /// Explicit fates, the next one last.
     fates: LinkFates,
-    /// The number of the next message.
-    next: u64,
+    next_number: u64,
     /// Whether the link is one direction of a connection, which retransmits lost messages.
     ordered: bool,
-    /// How often all messages in flight were lost.
     epoch: u32,
     held: u32,
-    /// When the bandwidth queue is empty.
+    /// When the last queued message has been transmitted, if the bandwidth is limited.
     busy_until: Instant,
 }
 
@@ -73,22 +69,22 @@ struct PlannedFate {
 
 enum Delay {
     /// The link's delay for this random word, from the departure.
-    Drawn(u64),
+    Random(u64),
     /// An explicit delay, from the send.
-    Given(Duration),
+    Explicit(Duration),
 }
 
 impl PlannedFate {
     #[inline]
-    fn random(options: &LinkOptions, [chances, damage, delay, again]: Draws) -> Self {
+    fn random(options: &LinkOptions, [chances, damage, delay, duplicate_delay]: Draws) -> Self {
         let damaged = options.corruption.happens(damage as u32);
         let duplicate = options.duplication.happens((chances >> 32) as u32);
         Self {
             lost: options.loss.happens(chances as u32),
             retransmitted: false,
             frame: if damaged { Frame::Damaged((damage >> 32) as u32) } else { Frame::Intact },
-            delay: Delay::Drawn(delay),
-            duplicate: duplicate.then_some(Delay::Drawn(again)),
+            delay: Delay::Random(delay),
+            duplicate: duplicate.then_some(Delay::Random(duplicate_delay)),
         }
     }
 
@@ -102,8 +98,8 @@ impl PlannedFate {
             lost,
             retransmitted: false,
             frame: if damaged { Frame::Damaged((damage >> 32) as u32) } else { Frame::Intact },
-            delay: delay.map_or(Delay::Drawn(word), Delay::Given),
-            duplicate: duplicate.map(Delay::Given),
+            delay: delay.map_or(Delay::Random(word), Delay::Explicit),
+            duplicate: duplicate.map(Delay::Explicit),
         }
     }
 
@@ -124,34 +120,32 @@ pub(super) struct LinkCondition {
     /// Whether arriving messages are held.
     holds_arrivals: bool,
     slowdowns: Vec<Distribution>,
-    /// The combined changes by faults.
-    changed: LinkChange,
+    changes: LinkChange,
 }
 
 impl LinkCondition {
-    /// A link without faults.
-    pub(super) fn undisturbed(options: LinkOptions) -> Self {
+    pub(super) fn healthy(options: LinkOptions) -> Self {
         Self {
             options,
             cut: false,
             stalled: false,
             holds_arrivals: false,
             slowdowns: Vec::new(),
-            changed: LinkChange::default(),
+            changes: LinkChange::default(),
         }
     }
 
-    pub(super) fn disturb(&mut self, disturbance: &Disturbance) {
-        match *disturbance {
-            Disturbance::Cut(_) => self.cut = true,
-            Disturbance::Stalled(in_flight) => {
+    pub(super) fn impair(&mut self, impairment: &Impairment) {
+        match *impairment {
+            Impairment::Cut(_) => self.cut = true,
+            Impairment::Stalled(in_flight) => {
                 self.stalled = true;
-                self.holds_arrivals |= in_flight == InFlight::Disturbed;
+                self.holds_arrivals |= in_flight == InFlight::Affected;
             }
-            Disturbance::Slowed(longer) => self.slowdowns.push(longer),
-            Disturbance::Changed(change) => {
-                self.changed = self.changed.and(change);
-                apply(&mut self.options, &self.changed);
+            Impairment::Slowed(extra) => self.slowdowns.push(extra),
+            Impairment::Changed(change) => {
+                self.changes = self.changes.merge(change);
+                apply(&mut self.options, &self.changes);
             }
         }
     }
@@ -160,14 +154,14 @@ impl LinkCondition {
     #[inline]
     fn arrival(&self, now: Instant, departs: Instant, delay: &Delay) -> Instant {
         let word = match *delay {
-            Delay::Drawn(word) => word,
-            Delay::Given(span) => return now + span,
+            Delay::Random(word) => word,
+            Delay::Explicit(span) => return now + span,
         };
         let mut nanos = self.options.delay.sample_nanos(word);
-        for (index, longer) in self.slowdowns.iter().enumerate() {
-            nanos = nanos.saturating_add(longer.sample_nanos(mix(word, index)));
+        for (index, extra) in self.slowdowns.iter().enumerate() {
+            nanos = nanos.saturating_add(extra.sample_nanos(mix(word, index)));
         }
-        after(departs, nanos)
+        add_nanos(departs, nanos)
     }
 }
 
@@ -179,25 +173,25 @@ impl Link {
         ordered: bool,
     ) -> Self {
         let busy_until = Instant::ZERO;
-        Self { stream, condition, fates, next: 0, ordered, epoch: 0, held: 0, busy_until }
+        Self { stream, condition, fates, next_number: 0, ordered, epoch: 0, held: 0, busy_until }
     }
 
     #[inline]
-    pub(super) fn send(&mut self, now: Instant, size: usize) -> Sent {
-        let number = self.next;
-        self.next += 1;
+    pub(super) fn send(&mut self, now: Instant, size: usize) -> SendResult {
+        let number = self.next_number;
+        self.next_number += 1;
         let draws = self.stream.draws(number);
         let planned = match self.take_explicit_fate(number) {
             None => PlannedFate::random(&self.condition.options, draws),
             Some(fate) => PlannedFate::explicit(fate, draws),
         };
         let planned = if self.ordered { planned.on_connection() } else { planned };
-        let (fate, duplicate) = self.fate(now, size as u64, &planned);
-        Sent { number, epoch: self.epoch, fate, duplicate }
+        let (fate, duplicate) = self.decide_fate(now, size as u64, &planned);
+        SendResult { number, epoch: self.epoch, fate, duplicate }
     }
 
-    /// Sends a message that an aimed fault loses.
-    pub(super) fn lose(&mut self, now: Instant, size: usize) -> Sent {
+    /// Sends a message that a `drop-message` fault drops. A connection retransmits it.
+    pub(super) fn send_dropped(&mut self, now: Instant, size: usize) -> SendResult {
         if self.ordered {
             let mut sent = self.send(now, size);
             if let Fate::Deliver { at, .. } = &mut sent.fate {
@@ -205,9 +199,14 @@ impl Link {
             }
             return sent;
         }
-        let number = self.next;
-        self.next += 1;
-        Sent { number, epoch: self.epoch, fate: Fate::Lost(LossReason::Aimed), duplicate: None }
+        let number = self.next_number;
+        self.next_number += 1;
+        SendResult {
+            number,
+            epoch: self.epoch,
+            fate: Fate::Lost(LossReason::Aimed),
+            duplicate: None,
+        }
     }
 
     /// The explicit fate of this message, if it has one. Numbers must increase from call to call.
@@ -225,12 +224,17 @@ impl Link {
     }
 
     #[inline]
-    fn fate(&mut self, now: Instant, size: u64, planned: &PlannedFate) -> (Fate, Option<Instant>) {
+    fn decide_fate(
+        &mut self,
+        now: Instant,
+        size: u64,
+        planned: &PlannedFate,
+    ) -> (Fate, Option<Instant>) {
         if self.condition.cut {
             return (Fate::Lost(LossReason::Cut), None);
         }
         let stalled = self.condition.stalled;
-        let departs = if stalled { Some(now) } else { self.departs(now, size) };
+        let departs = if stalled { Some(now) } else { self.enqueue(now, size) };
         let Some(departs) = departs else {
             return (Fate::Lost(LossReason::QueueFull), None);
         };
@@ -249,15 +253,15 @@ impl Link {
 
     /// Whether a message of this epoch arrives now.
     #[inline]
-    pub(super) fn arrives(&mut self, epoch: u32) -> Receipt {
+    pub(super) fn arrives(&mut self, epoch: u32) -> ArrivalFate {
         assert!(epoch <= self.epoch, "a message is sent before it arrives");
         if epoch != self.epoch {
-            return Receipt::Lost(LossReason::CutInFlight);
+            return ArrivalFate::Lost(LossReason::CutInFlight);
         }
         if self.condition.holds_arrivals {
-            return self.hold().map_or_else(Receipt::Lost, |()| Receipt::Held);
+            return self.hold().map_or_else(ArrivalFate::Lost, |()| ArrivalFate::Held);
         }
-        Receipt::Received
+        ArrivalFate::Received
     }
 
     const fn hold(&mut self) -> Result<(), LossReason> {
@@ -268,22 +272,22 @@ impl Link {
         Ok(())
     }
 
-    /// When a message that is sent now leaves the bandwidth queue; `None` if the queue is full. An idle link accepts a message of
-    /// any size.
+    /// Adds a message to the bandwidth queue, and returns when it leaves; `None` if the queue is full. An idle link accepts a
+    /// message of any size.
     #[inline]
-    fn departs(&mut self, now: Instant, size: u64) -> Option<Instant> {
+    fn enqueue(&mut self, now: Instant, size: u64) -> Option<Instant> {
         let LinkOptions { bandwidth, queue_bytes, .. } = self.condition.options;
         let Some(bandwidth) = bandwidth else { return Some(now) };
         let bandwidth = bandwidth.max(1);
         let wait = self.busy_until.as_nanos().saturating_sub(now.as_nanos());
-        let waiting = u128::from(wait) * u128::from(bandwidth) / u128::from(NANOS_PER_SECOND);
-        let room = self.ordered
-            || queue_bytes.is_none_or(|max| waiting + u128::from(size) <= u128::from(max));
-        if wait > 0 && !room {
+        let queued_bytes = u128::from(wait) * u128::from(bandwidth) / u128::from(NANOS_PER_SECOND);
+        let has_room = self.ordered
+            || queue_bytes.is_none_or(|max| queued_bytes + u128::from(size) <= u128::from(max));
+        if wait > 0 && !has_room {
             return None;
         }
         let span = size.saturating_mul(NANOS_PER_SECOND).div_ceil(bandwidth);
-        self.busy_until = after(self.busy_until.max(now), span);
+        self.busy_until = add_nanos(self.busy_until.max(now), span);
         Some(self.busy_until)
     }
 
@@ -337,6 +341,6 @@ fn mix(word: u64, index: usize) -> u64 {
 }
 
 #[inline]
-const fn after(moment: Instant, nanos: u64) -> Instant {
+const fn add_nanos(moment: Instant, nanos: u64) -> Instant {
     Instant::from_nanos(moment.as_nanos().saturating_add(nanos))
 }

@@ -18,13 +18,10 @@ pub struct LinkSet {
 
 impl LinkSet {
     /// The empty set, for a network of this many endpoints.
-    #[must_use]
     pub fn empty(endpoints: usize) -> Self {
         Self { endpoints, words: vec![0; (endpoints * endpoints).div_ceil(WORD_BITS)] }
     }
 
-    /// The number of endpoints of the network.
-    #[must_use]
     pub const fn endpoints(&self) -> usize {
         self.endpoints
     }
@@ -56,38 +53,32 @@ impl LinkSet {
     }
 
     /// The same links, in both directions.
-    #[must_use]
     pub fn both_ways(&self) -> Self {
         let mut links = self.clone();
         self.iter().for_each(|(from, to)| links.insert(to, from));
         links
     }
 
-    /// Whether the link `from` -> `to` is in the set.
-    #[must_use]
     #[inline]
     pub fn contains(&self, from: Endpoint, to: Endpoint) -> bool {
         let bit_index = self.bit_index(from, to);
         self.words[bit_index / WORD_BITS] >> (bit_index % WORD_BITS) & 1 == 1
     }
 
-    /// Whether no link is in the set.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.words.iter().all(|&word| word == 0)
     }
 
-    /// The number of links in the set.
-    #[must_use]
+    #[cfg(test)]
     pub fn len(&self) -> usize {
         self.words.iter().map(|word| word.count_ones() as usize).sum()
     }
 
     /// The links, by sender and then by receiver.
     pub fn iter(&self) -> impl Iterator<Item = (Endpoint, Endpoint)> + '_ {
-        self.words.iter().enumerate().flat_map(move |(number, &word)| {
-            bits(word).map(move |bit| {
-                let bit_index = number * WORD_BITS + bit;
+        self.words.iter().enumerate().flat_map(move |(word_index, &word)| {
+            set_bits(word).map(move |bit| {
+                let bit_index = word_index * WORD_BITS + bit;
                 (endpoint(bit_index / self.endpoints), endpoint(bit_index % self.endpoints))
             })
         })
@@ -100,12 +91,12 @@ impl LinkSet {
     }
 }
 
-fn endpoint(bit_index: usize) -> Endpoint {
-    Endpoint(u32::try_from(bit_index).expect("endpoints are numbered in 32 bits"))
+fn endpoint(index: usize) -> Endpoint {
+    Endpoint(u32::try_from(index).expect("endpoints are numbered in 32 bits"))
 }
 
 /// The indices of the set bits, lowest first.
-fn bits(word: u64) -> impl Iterator<Item = usize> {
+fn set_bits(word: u64) -> impl Iterator<Item = usize> {
     let mut rest = word;
     std::iter::from_fn(move || {
         if rest == 0 {

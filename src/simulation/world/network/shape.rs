@@ -1,4 +1,4 @@
-//! Computes the links that a partition disturbs.
+//! Computes the links that a partition affects.
 //!
 //! A partition of named regions also affects the clients near them. Partitions that are drawn node by node (random sides, bridge,
 //! ring) do not affect clients: a client that reaches both sides makes a split brain visible.
@@ -7,72 +7,80 @@ use crate::kernel::ids::NodeId;
 use crate::kernel::random::Stream;
 use crate::trace::Endpoint;
 use crate::world::cluster::Cluster;
-use crate::world::fault::{DropMessage, LinkFault, Split, Target};
+use crate::world::fault::{DropMessage, LinkFault, PartitionShape, Target};
 use crate::world::network::endpoints::Endpoints;
 use crate::world::network::link_set::LinkSet;
 
 /// Replaces the random parts of a shape by nodes.
-#[must_use]
-pub fn drawn(shape: &Split, cluster: &Cluster, stream: &mut Stream) -> Split {
+pub fn draw_shape(
+    shape: &PartitionShape,
+    cluster: &Cluster,
+    stream: &mut Stream,
+) -> PartitionShape {
     let mut nodes: Vec<NodeId> = cluster.nodes().collect();
     match shape {
-        Split::RandomSides if nodes.len() < 2 => Split::Pairs(Vec::new()),
-        Split::RandomSides => {
+        PartitionShape::RandomSides if nodes.len() < 2 => PartitionShape::Pairs(Vec::new()),
+        PartitionShape::RandomSides => {
             // All sizes from 1 to n - 1 are equally likely.
             stream.shuffle(&mut nodes);
             let size = 1 + stream.below(nodes.len() as u64 - 1) as usize;
             two_sides(nodes, size)
         }
-        Split::Bridge(target) => {
+        PartitionShape::Bridge(target) => {
             let bridge = target.nodes(cluster).expect("roles were replaced by nodes");
             nodes.retain(|node| !bridge.contains(node));
             stream.shuffle(&mut nodes);
             let half = nodes.len() / 2;
             two_sides(nodes, half)
         }
-        Split::RingMajority => {
+        PartitionShape::RingMajority => {
             stream.shuffle(&mut nodes);
-            Split::Pairs(ring_majority(&nodes))
+            PartitionShape::Pairs(ring_majority(&nodes))
         }
-        Split::Sides(_) | Split::Isolate(_) | Split::OneWay(..) | Split::Pairs(_) => shape.clone(),
+        PartitionShape::Sides(_)
+        | PartitionShape::Isolate(_)
+        | PartitionShape::OneWay(..)
+        | PartitionShape::Pairs(_) => shape.clone(),
     }
 }
 
 /// Two sides: the first `size` nodes, and the others. The side with the lowest node comes first.
-fn two_sides(mut nodes: Vec<NodeId>, size: usize) -> Split {
+fn two_sides(mut nodes: Vec<NodeId>, size: usize) -> PartitionShape {
     let mut sides = [nodes.split_off(size), nodes];
     for side in &mut sides {
         side.sort_unstable();
     }
     sides.sort_unstable();
-    Split::Sides(sides.iter().map(|side| Target::of(side)).collect())
+    PartitionShape::Sides(sides.iter().map(|side| Target::of(side)).collect())
 }
 
-/// The links that a partition of this shape disturbs.
+/// The links that a partition of this shape affects.
 ///
 /// # Panics
-/// If the shape still has random parts; see [`drawn`].
-#[must_use]
-pub fn partition_links(endpoints: &Endpoints, shape: &Split) -> LinkSet {
+/// If the shape still has random parts; see [`draw_shape`].
+pub fn partition_links(endpoints: &Endpoints, shape: &PartitionShape) -> LinkSet {
     let mut links = LinkSet::empty(endpoints.len());
     match shape {
-        Split::Sides(sides) => {
-            let sides: Vec<Vec<Endpoint>> = sides.iter().map(|side| endpoints.of(side)).collect();
+        PartitionShape::Sides(sides) => {
+            let sides: Vec<Vec<Endpoint>> =
+                sides.iter().map(|side| endpoints.resolve(side)).collect();
             separate(&mut links, &sides);
         }
-        Split::Isolate(target) => {
-            let inside = endpoints.of(target);
+        PartitionShape::Isolate(target) => {
+            let inside = endpoints.resolve(target);
             let outside: Vec<Endpoint> =
-                endpoints.all().filter(|it| inside.binary_search(it).is_err()).collect();
+                endpoints.all().filter(|end| inside.binary_search(end).is_err()).collect();
             links.insert_between(&inside, &outside);
         }
-        Split::OneWay(from, to) => links.insert_all(&endpoints.of(from), &endpoints.of(to)),
-        Split::Pairs(pairs) => {
+        PartitionShape::OneWay(from, to) => {
+            links.insert_all(&endpoints.resolve(from), &endpoints.resolve(to));
+        }
+        PartitionShape::Pairs(pairs) => {
             for &(one, other) in pairs {
                 links.insert_between(&[Endpoint(one.0)], &[Endpoint(other.0)]);
             }
         }
-        Split::RandomSides | Split::Bridge(_) | Split::RingMajority => {
+        PartitionShape::RandomSides | PartitionShape::Bridge(_) | PartitionShape::RingMajority => {
             unreachable!("{shape:?} is drawn when the partition begins")
         }
     }
@@ -80,10 +88,9 @@ pub fn partition_links(endpoints: &Endpoints, shape: &Split) -> LinkSet {
 }
 
 /// The links that a link fault changes.
-#[must_use]
 pub fn fault_links(endpoints: &Endpoints, fault: &LinkFault) -> LinkSet {
     let mut links = LinkSet::empty(endpoints.len());
-    let (from, to) = (endpoints.of(&fault.from), endpoints.of(&fault.to));
+    let (from, to) = (endpoints.resolve(&fault.from), endpoints.resolve(&fault.to));
     if fault.both_ways {
         links.insert_between(&from, &to);
     } else {
@@ -92,11 +99,10 @@ pub fn fault_links(endpoints: &Endpoints, fault: &LinkFault) -> LinkSet {
     links
 }
 
-/// The links on which a fault aimed at one message counts messages.
-#[must_use]
-pub fn aimed_links(endpoints: &Endpoints, fault: &DropMessage) -> LinkSet {
+/// The links whose messages a `drop-message` fault counts.
+pub fn drop_links(endpoints: &Endpoints, fault: &DropMessage) -> LinkSet {
     let mut links = LinkSet::empty(endpoints.len());
-    links.insert_all(&endpoints.of(&fault.from), &endpoints.of(&fault.to));
+    links.insert_all(&endpoints.resolve(&fault.from), &endpoints.resolve(&fault.to));
     links
 }
 
@@ -161,10 +167,10 @@ mod tests {
         Endpoints::new(&Cluster::of_size(size), &[client])
     }
 
-    fn cut(endpoints: &Endpoints, shape: &Split, name: u64) -> LinkSet {
+    fn cut(endpoints: &Endpoints, shape: &PartitionShape, name: u64) -> LinkSet {
         let mut stream = Stream::new(1, Purpose::Fault, name, 0);
         let cluster = Cluster::of_size(endpoints.nodes().count());
-        partition_links(endpoints, &drawn(shape, &cluster, &mut stream))
+        partition_links(endpoints, &draw_shape(shape, &cluster, &mut stream))
     }
 
     fn listed(links: &LinkSet) -> Vec<(u32, u32)> {
@@ -186,7 +192,8 @@ mod tests {
 
     #[test]
     fn regions_are_separated_with_their_clients() {
-        let links = cut(&coasts(), &Split::Sides(vec![Target::Region(0), Target::Region(1)]), 0);
+        let links =
+            cut(&coasts(), &PartitionShape::Sides(vec![Target::Region(0), Target::Region(1)]), 0);
         // 4 endpoints in the east, 3 in the west, both directions; client 7 reaches everybody.
         assert_eq!(links.len(), 2 * 4 * 3);
         assert!(is_symmetric(&links));
@@ -200,21 +207,24 @@ mod tests {
     #[test]
     fn a_partition_of_listed_nodes_does_not_affect_clients() {
         let east = Target::List(vec![node(0), node(1), node(2), node(0)]);
-        let links = cut(&coasts(), &Split::Sides(vec![east, node(3)]), 0);
+        let links = cut(&coasts(), &PartitionShape::Sides(vec![east, node(3)]), 0);
         assert_eq!(listed(&links), [(0, 3), (1, 3), (2, 3), (3, 0), (3, 1), (3, 2)]);
     }
 
     #[test]
     fn an_isolated_node_reaches_neither_nodes_nor_clients() {
-        let links = cut(&coasts(), &Split::Isolate(node(2)), 0);
+        let links = cut(&coasts(), &PartitionShape::Isolate(node(2)), 0);
         assert_eq!(links.len(), 2 * 7);
         assert!(links.iter().all(|(from, to)| from == Endpoint(2) || to == Endpoint(2)));
     }
 
     #[test]
     fn a_one_way_partition_leaves_the_other_direction_open() {
-        let links =
-            cut(&coasts(), &Split::OneWay(node(0), Target::List(vec![node(1), node(0)])), 0);
+        let links = cut(
+            &coasts(),
+            &PartitionShape::OneWay(node(0), Target::List(vec![node(1), node(0)])),
+            0,
+        );
         assert_eq!(listed(&links), [(0, 1)]);
     }
 
@@ -223,7 +233,7 @@ mod tests {
         let endpoints = of_size(5);
         let mut sizes = [0; 6];
         for name in 0..1_000 {
-            let links = cut(&endpoints, &Split::RandomSides, name);
+            let links = cut(&endpoints, &PartitionShape::RandomSides, name);
             let side = reached(&endpoints, &links, Endpoint(0));
             sizes[side.len()] += 1;
             for &member in &side {
@@ -239,7 +249,7 @@ mod tests {
     fn only_the_bridge_reaches_both_halves() {
         let endpoints = of_size(5);
         for bridge in [Endpoint(1), Endpoint(4)] {
-            let links = cut(&endpoints, &Split::Bridge(node(bridge.0)), 3);
+            let links = cut(&endpoints, &PartitionShape::Bridge(node(bridge.0)), 3);
             assert_eq!(reached(&endpoints, &links, bridge).len(), 5);
             for other in endpoints.nodes().filter(|&other| other != bridge) {
                 // Itself, one more node of its half, and the bridge.
@@ -253,7 +263,7 @@ mod tests {
     fn on_the_ring_each_node_reaches_a_different_majority() {
         for size in 3..30 {
             let endpoints = of_size(size);
-            let links = cut(&endpoints, &Split::RingMajority, size as u64);
+            let links = cut(&endpoints, &PartitionShape::RingMajority, size as u64);
             assert!(is_symmetric(&links));
             let mut sets: Vec<Vec<Endpoint>> =
                 endpoints.nodes().map(|node| reached(&endpoints, &links, node)).collect();
@@ -267,23 +277,27 @@ mod tests {
     #[test]
     fn small_clusters_have_no_random_partitions() {
         for size in 0..2 {
-            for shape in [Split::RandomSides, Split::RingMajority] {
+            for shape in [PartitionShape::RandomSides, PartitionShape::RingMajority] {
                 assert!(cut(&of_size(size), &shape, 0).is_empty());
             }
         }
-        assert!(cut(&of_size(2), &Split::RingMajority, 0).is_empty());
+        assert!(cut(&of_size(2), &PartitionShape::RingMajority, 0).is_empty());
     }
 
     #[test]
     fn only_the_given_pairs_are_cut() {
-        let links = cut(&coasts(), &Split::Pairs(vec![(NodeId(0), NodeId(4))]), 0);
+        let links = cut(&coasts(), &PartitionShape::Pairs(vec![(NodeId(0), NodeId(4))]), 0);
         assert_eq!(listed(&links), [(0, 4), (4, 0)]);
     }
 
     #[test]
     fn random_shapes_depend_only_on_the_stream() {
         let endpoints = of_size(7);
-        for shape in [Split::RandomSides, Split::RingMajority, Split::Bridge(node(0))] {
+        for shape in [
+            PartitionShape::RandomSides,
+            PartitionShape::RingMajority,
+            PartitionShape::Bridge(node(0)),
+        ] {
             assert_eq!(cut(&endpoints, &shape, 5), cut(&endpoints, &shape, 5));
             assert!(
                 (0..20).any(|name| cut(&endpoints, &shape, name) != cut(&endpoints, &shape, 5))

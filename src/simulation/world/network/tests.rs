@@ -37,12 +37,12 @@ fn network_of(size: usize, link: LinkOptions) -> Network {
     Network::new(42, &Cluster::of_size(size), &options, &[])
 }
 
-fn send(network: &mut Network, now: Instant, from: Endpoint, to: Endpoint) -> Sent {
+fn send(network: &mut Network, now: Instant, from: Endpoint, to: Endpoint) -> SendResult {
     network.send(now, Envelope { from, to, kind: "message", size: SIZE })
 }
 
 /// The arrival of a message that is certain to arrive.
-fn arrival(sent: Sent) -> Instant {
+fn arrival(sent: SendResult) -> Instant {
     match sent.fate {
         Fate::Deliver { at, .. } => at,
         other => panic!("{other:?}"),
@@ -57,13 +57,13 @@ fn links(network: &Network, pairs: &[(Endpoint, Endpoint)]) -> LinkSet {
     links
 }
 
-fn begin(network: &mut Network, id: u32, pairs: &[(Endpoint, Endpoint)], disturbance: Disturbance) {
+fn begin(network: &mut Network, id: u32, pairs: &[(Endpoint, Endpoint)], impairment: Impairment) {
     let links = links(network, pairs);
-    network.begin_fault(id, LinkEffect { links, disturbance });
+    network.begin_fault(id, LinkEffect { links, impairment });
 }
 
-const CUT: Disturbance = Disturbance::Cut(InFlight::Disturbed);
-const STALL: Disturbance = Disturbance::Stalled(InFlight::Disturbed);
+const CUT: Impairment = Impairment::Cut(InFlight::Affected);
+const STALL: Impairment = Impairment::Stalled(InFlight::Affected);
 const CUT_LOSS: Fate = Fate::Lost(LossReason::Cut);
 
 fn constant(millis: u64) -> LinkOptions {

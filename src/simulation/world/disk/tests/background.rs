@@ -24,7 +24,7 @@ fn a_background_sync_covers_only_earlier_writes() {
     bench.append(file, b" after").unwrap();
     assert_eq!(bench.now, millis(2), "the node does not wait");
     bench.disk.begin_handler();
-    assert_eq!(bench.disk.background_ended(ticket), Ok(()));
+    assert_eq!(bench.disk.take_sync_result(ticket), Ok(()));
     assert_eq!(bench.read(file).unwrap(), b"before after");
     bench.disk.power_failure(millis(20));
     assert_eq!(bench.content("log"), b"before");
@@ -38,7 +38,7 @@ fn an_overwrite_during_a_sync_is_not_durable() {
     let (ticket, _) = bench.start_sync(file);
     bench.write(file, 300, &[3; 1_200]).unwrap();
     bench.disk.begin_handler();
-    bench.disk.background_ended(ticket).unwrap();
+    bench.disk.take_sync_result(ticket).unwrap();
     bench.disk.power_failure(millis(20));
     assert_eq!(bench.content("data"), [vec![2; 600], vec![1; 900]].concat());
 }
@@ -51,7 +51,7 @@ fn a_background_sync_covers_only_earlier_truncations() {
     let (ticket, _) = bench.start_sync(file);
     bench.set_len(file, 10);
     bench.disk.begin_handler();
-    bench.disk.background_ended(ticket).unwrap();
+    bench.disk.take_sync_result(ticket).unwrap();
     bench.disk.power_failure(millis(20));
     assert_eq!(bench.content("log"), [1; 1_000]);
 }
@@ -78,7 +78,7 @@ fn a_background_sync_survives_a_crash_if_it_had_begun() {
         bench.disk.crash(millis(crash_at));
         bench.disk.power_failure(end);
         assert_eq!(bench.content("log"), content, "{crash_at} ms");
-        assert_eq!(bench.disk.background_ended(ticket), Err(DiskError::Sync), "no process waits");
+        assert_eq!(bench.disk.take_sync_result(ticket), Err(DiskError::Sync), "no process waits");
     }
 }
 
@@ -92,7 +92,7 @@ fn undoing_a_handler_keeps_earlier_completions() {
     bench.disk.begin_handler();
     bench.now = millis(12);
     bench.write(file, 0, b"SYN").unwrap();
-    assert_eq!(bench.disk.background_ended(ticket), Ok(()));
+    assert_eq!(bench.disk.take_sync_result(ticket), Ok(()));
     let at = end + Duration::from_micros(500);
     bench.disk.crash(at);
     assert_eq!(bench.content("log"), b"synced");
@@ -180,14 +180,14 @@ fn a_failed_background_sync_keeps_later_writes() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("log", &[1; 1_024]);
     let failing = DiskFault { sync_failure: Some(Probability::ALWAYS), ..DiskFault::default() };
-    bench.disk.begin_fault((1, 0), failing, None);
+    bench.disk.begin_fault(1, 0, failing, Instant::MAX);
     bench.disk.begin_handler();
     bench.write(file, 0, &[2; 1_024]).unwrap();
     let (ticket, _) = bench.start_sync(file);
     bench.write(file, 512, &[3; 512]).unwrap();
     bench.disk.end_fault(1);
     bench.disk.begin_handler();
-    assert_eq!(bench.disk.background_ended(ticket), Err(DiskError::Sync));
+    assert_eq!(bench.disk.take_sync_result(ticket), Err(DiskError::Sync));
     bench.now = millis(20);
     bench.sync(file).unwrap();
     bench.disk.power_failure(bench.now);
@@ -200,7 +200,12 @@ fn finish_sync_reports_the_error_that_a_later_sync_hides() {
         let mut bench = DiskBench::new(lossy());
         let file = bench.durable("log", b"");
         let sync_failure = fails.then_some(Probability::ALWAYS);
-        bench.disk.begin_fault((1, 0), DiskFault { sync_failure, ..DiskFault::default() }, None);
+        bench.disk.begin_fault(
+            1,
+            0,
+            DiskFault { sync_failure, ..DiskFault::default() },
+            Instant::MAX,
+        );
         bench.disk.begin_handler();
         bench.append(file, b"synced").unwrap();
         let (ticket, end) = bench.start_sync(file);
@@ -212,7 +217,7 @@ fn finish_sync_reports_the_error_that_a_later_sync_hides() {
         bench.now = end;
         assert_eq!(bench.sync(file), Ok(()), "no dirty page is left");
         assert_eq!(bench.disk.finish_sync(bench.now, ticket).result, result, "it has ended");
-        assert_eq!(bench.disk.background_ended(ticket), result);
+        assert_eq!(bench.disk.take_sync_result(ticket), result);
         let waited = bench.disk.finish_sync(bench.now, ticket);
         assert_eq!(waited.result, result, "a busy node asks before `on_disk`");
     }

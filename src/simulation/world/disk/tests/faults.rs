@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{DiskBench, lossy, millis, options};
 use crate::kernel::random::Probability;
+use crate::kernel::time::Instant;
 use crate::node::disk::{DiskDriver, DiskError, OpenMode};
 use crate::world::fault::DiskFault;
 use crate::world::options::DiskOptions;
@@ -12,7 +13,7 @@ const ALWAYS: Option<Probability> = Some(Probability::ALWAYS);
 
 impl DiskBench {
     fn begin_fault(&mut self, fault: DiskFault) {
-        self.disk.begin_fault((1, 0), fault, None);
+        self.disk.begin_fault(1, 0, fault, Instant::MAX);
         self.disk.begin_handler();
     }
 
@@ -196,7 +197,7 @@ fn slow_and_stalled_disks_delay_operations() {
     assert_eq!(bench.now, millis(7));
     bench.end_fault();
     let stalled = DiskFault { stalled: Some(true), ..DiskFault::default() };
-    bench.disk.begin_fault((2, 0), stalled, Some(millis(500)));
+    bench.disk.begin_fault(2, 0, stalled, millis(500));
     bench.disk.begin_handler();
     bench.sync(file).unwrap();
     assert_eq!(bench.now, millis(500));
@@ -220,16 +221,16 @@ fn bit_rot_affects_the_platter_and_clean_pages() {
 
 #[test]
 fn the_positions_of_bit_rot_depend_only_on_the_faults_draws() {
-    let rotten = |numbers| {
+    let rotten = |id, stream_id| {
         let mut bench = DiskBench::new(lossy());
         let file = bench.durable("data", &[0; 2_000]);
         let rot = DiskFault { bit_rot: Some(20), ..DiskFault::default() };
-        bench.disk.begin_fault(numbers, rot, None);
+        bench.disk.begin_fault(id, stream_id, rot, Instant::MAX);
         bench.disk.begin_handler();
         bench.read(file).unwrap()
     };
-    assert_eq!(rotten((1, 7)), rotten((2, 7)), "the id of the fault does not matter");
-    assert_ne!(rotten((1, 7)), rotten((1, 8)));
+    assert_eq!(rotten(1, 7), rotten(2, 7), "the id of the fault does not matter");
+    assert_ne!(rotten(1, 7), rotten(1, 8));
 }
 
 #[test]
@@ -279,7 +280,12 @@ fn a_fault_begins_at_the_next_handler() {
     let mut bench = DiskBench::new(options());
     let file = bench.durable("log", b"x");
     bench.append(file, b"y").unwrap();
-    bench.disk.begin_fault((1, 0), DiskFault { read_error: ALWAYS, ..DiskFault::default() }, None);
+    bench.disk.begin_fault(
+        1,
+        0,
+        DiskFault { read_error: ALWAYS, ..DiskFault::default() },
+        Instant::MAX,
+    );
     assert!(bench.read(file).is_ok());
     bench.disk.begin_handler();
     assert!(bench.read(file).is_err());

@@ -114,7 +114,7 @@ fn a_pause_postpones_operations_that_had_not_begun() {
 #[test]
 fn simultaneous_operations_are_distinguished_by_their_count() {
     // An append, a sync and another append, all at 0 ms, on a disk without latency.
-    for (carried_out, in_cache, durable) in
+    for (completed_calls, in_cache, durable) in
         [(0, &b""[..], &b""[..]), (1, b"a", b""), (2, b"a", b"a"), (3, b"ab", b"a")]
     {
         let handler = || {
@@ -124,18 +124,18 @@ fn simultaneous_operations_are_distinguished_by_their_count() {
                 ..DiskOptions::default()
             });
             let file = bench.durable("log", b"");
-            let before = bench.disk.journal.called;
+            let before = bench.disk.undo_log.calls;
             bench.append(file, b"a").unwrap();
             bench.sync(file).unwrap();
             bench.append(file, b"b").unwrap();
-            (bench, Interruption { at: millis(0), carried_out: before + carried_out })
+            (bench, Interruption { at: millis(0), completed_calls: before + completed_calls })
         };
         let (mut bench, cut) = handler();
         bench.disk.crash(cut);
-        assert_eq!(bench.content("log"), in_cache, "a crash after {carried_out}");
+        assert_eq!(bench.content("log"), in_cache, "a crash after {completed_calls}");
         let (mut bench, cut) = handler();
         bench.disk.power_failure(cut);
-        assert_eq!(bench.content("log"), durable, "a power failure after {carried_out}");
+        assert_eq!(bench.content("log"), durable, "a power failure after {completed_calls}");
     }
 }
 

@@ -70,7 +70,7 @@ fn apply_step(bench: &mut DiskBench, step: &Step, number: usize) {
 
 /// The disk's whole state: cache, platter, and their differences.
 fn whole_state(disk: &mut SimulatedDisk) -> Vec<String> {
-    disk.collect();
+    disk.collect_garbage();
     let mut found = vec![disk.tree.describe()];
     for (inode, content) in disk.tree.files_mut() {
         let unsynced = content.unsynced();
@@ -80,10 +80,10 @@ fn whole_state(disk: &mut SimulatedDisk) -> Vec<String> {
             .iter()
             .map(|entry| (entry.sector, entry.state, unsynced.sectors.bytes_of(entry)))
             .collect();
-        let lengths = (unsynced.platter_len, unsynced.shrunk_to);
+        let lengths = (unsynced.platter_len, unsynced.truncated_to);
         found.push(format!("{inode:?} {:?} {sectors:?} {lengths:?}", content.bytes()));
     }
-    for background in &disk.backgrounds {
+    for background in &disk.background_syncs {
         let capture = &background.capture;
         let sectors: Vec<_> = capture
             .sectors
@@ -91,7 +91,7 @@ fn whole_state(disk: &mut SimulatedDisk) -> Vec<String> {
             .iter()
             .map(|entry| (entry.sector, capture.sectors.bytes_of(entry)))
             .collect();
-        let rest = (background.ticket, background.ended, capture.platter_len, capture.shrunk_to);
+        let rest = (background.ticket, background.ended, capture.platter_len, capture.truncated_to);
         found.push(format!("{rest:?} {sectors:?}"));
     }
     found

@@ -27,20 +27,21 @@ pub struct DirectoryChange {
 }
 
 impl DirectoryChange {
-    pub const fn of(names: Vec<NameChange>) -> Self {
+    pub const fn new(names: Vec<NameChange>) -> Self {
         Self { names, is_reported_durable: false, moves_directory: false }
     }
 }
 
 /// Whether a sync of `directory` makes each pending change durable: those in it, and the earlier changes of names that these also
 /// change.
-pub fn durable_with(pending: &[DirectoryChange], directory: InodeId) -> Vec<bool> {
+pub fn changes_made_durable(pending: &[DirectoryChange], directory: InodeId) -> Vec<bool> {
     let mut is_durable = vec![false; pending.len()];
     let mut needed: Vec<&NameChange> = Vec::new();
     let mut needs_moves = false;
     for (index, change) in pending.iter().enumerate().rev() {
         let depended_on = |entry: &NameChange| needed.iter().any(|later| later.is_same_name(entry));
-        let is_needed = change.names.iter().any(|it| it.directory == directory || depended_on(it));
+        let is_needed =
+            change.names.iter().any(|entry| entry.directory == directory || depended_on(entry));
         if is_needed || (change.moves_directory && needs_moves) {
             needs_moves |= change.moves_directory;
             is_durable[index] = true;

@@ -2,28 +2,28 @@
 
 use super::*;
 
-fn create(tree: &mut Tree, path: &str) -> InodeId {
+fn create(tree: &mut FileTree, path: &str) -> InodeId {
     let location = tree.locate(path).unwrap();
     tree.create_file(location)
 }
 
-fn create_directory(tree: &mut Tree, path: &str) -> InodeId {
+fn create_directory(tree: &mut FileTree, path: &str) -> InodeId {
     let location = tree.locate(path).unwrap();
     tree.create_directory(location)
 }
 
-fn rename(tree: &mut Tree, from: &str, to: &str) {
+fn rename(tree: &mut FileTree, from: &str, to: &str) {
     let change = tree.plan_rename(from, to).unwrap().unwrap();
     tree.apply(change);
 }
 
-fn remove(tree: &mut Tree, path: &str) {
+fn remove(tree: &mut FileTree, path: &str) {
     let change = tree.plan_remove(path).unwrap();
     tree.apply(change);
 }
 
 /// The root's names after a power failure. `survival` decides which pending changes survive.
-fn survivors(tree: &mut Tree, survival: &[bool]) -> Vec<String> {
+fn survivors(tree: &mut FileTree, survival: &[bool]) -> Vec<String> {
     let mut survival = survival.iter();
     tree.lose_cache(|| *survival.next().expect("a fate for each pending change"));
     assert!(survival.next().is_none(), "a pending change for each fate");
@@ -33,7 +33,7 @@ fn survivors(tree: &mut Tree, survival: &[bool]) -> Vec<String> {
 #[test]
 fn an_unsynced_rename_may_be_lost() {
     for (survives, expected) in [(true, "b"), (false, "a")] {
-        let mut tree = Tree::default();
+        let mut tree = FileTree::default();
         create(&mut tree, "a");
         tree.sync(ROOT);
         rename(&mut tree, "a", "b");
@@ -43,7 +43,7 @@ fn an_unsynced_rename_may_be_lost() {
 
 #[test]
 fn a_lost_rename_restores_the_replaced_file() {
-    let mut tree = Tree::default();
+    let mut tree = FileTree::default();
     let old = create(&mut tree, "current");
     tree.sync(ROOT);
     create(&mut tree, "next");
@@ -55,7 +55,7 @@ fn a_lost_rename_restores_the_replaced_file() {
 
 #[test]
 fn a_file_never_has_two_names_after_a_power_failure() {
-    let mut tree = Tree::default();
+    let mut tree = FileTree::default();
     create(&mut tree, "a");
     tree.sync(ROOT);
     rename(&mut tree, "a", "b");
@@ -65,18 +65,18 @@ fn a_file_never_has_two_names_after_a_power_failure() {
 
 #[test]
 fn the_files_of_a_lost_directory_are_lost() {
-    let mut tree = Tree::default();
+    let mut tree = FileTree::default();
     let directory = create_directory(&mut tree, "d");
     create(&mut tree, "d/f");
     tree.sync(directory);
     assert!(survivors(&mut tree, &[false]).is_empty());
-    tree.collect([].into_iter());
+    tree.collect_garbage([].into_iter());
     assert_eq!(tree.free.len(), 2);
 }
 
 #[test]
 fn a_directory_sync_includes_only_the_changes_that_it_depends_on() {
-    let mut tree = Tree::default();
+    let mut tree = FileTree::default();
     let directory = create_directory(&mut tree, "d");
     create(&mut tree, "moved");
     create(&mut tree, "other");
@@ -90,7 +90,7 @@ fn a_directory_sync_includes_only_the_changes_that_it_depends_on() {
 
 #[test]
 fn undoing_a_sync_makes_its_changes_pending_again() {
-    let mut tree = Tree::default();
+    let mut tree = FileTree::default();
     create(&mut tree, "a");
     remove(&mut tree, "a");
     create(&mut tree, "b");
@@ -101,7 +101,7 @@ fn undoing_a_sync_makes_its_changes_pending_again() {
 
 #[test]
 fn undoing_changes_restores_the_names() {
-    let mut tree = Tree::default();
+    let mut tree = FileTree::default();
     create(&mut tree, "a");
     create(&mut tree, "b");
     rename(&mut tree, "a", "b");
@@ -113,22 +113,22 @@ fn undoing_changes_restores_the_names() {
 
 #[test]
 fn inodes_with_a_platter_name_are_not_freed() {
-    let mut tree = Tree::default();
+    let mut tree = FileTree::default();
     create(&mut tree, "durable");
     tree.sync(ROOT);
     create(&mut tree, "volatile");
     remove(&mut tree, "durable");
     remove(&mut tree, "volatile");
-    tree.collect([].into_iter());
+    tree.collect_garbage([].into_iter());
     assert!(tree.free.is_empty(), "pending changes may still be lost");
     tree.sync(ROOT);
-    tree.collect([].into_iter());
+    tree.collect_garbage([].into_iter());
     assert_eq!(tree.free.len(), 2);
 }
 
 #[test]
 fn renames_of_directories_survive_in_order() {
-    let mut tree = Tree::default();
+    let mut tree = FileTree::default();
     let outer = create_directory(&mut tree, "a");
     create_directory(&mut tree, "a/b");
     tree.sync(ROOT);
@@ -141,7 +141,7 @@ fn renames_of_directories_survive_in_order() {
 
 #[test]
 fn a_synced_rename_of_a_directory_includes_the_earlier_ones() {
-    let mut tree = Tree::default();
+    let mut tree = FileTree::default();
     let outer = create_directory(&mut tree, "a");
     let inner = create_directory(&mut tree, "a/b");
     tree.sync(ROOT);

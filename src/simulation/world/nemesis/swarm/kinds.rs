@@ -8,73 +8,80 @@ use crate::kernel::random::{Probability, Stream};
 use crate::world::cluster::Cluster;
 use crate::world::fault::{
     ClockFault, DiskFault, DropMessage, Fault, LinkChange, LinkFault, MachineFault, Partition,
-    PartitionMode, PowerFailure, Split, Swizzle, Target, Trigger,
+    PartitionMode, PartitionShape, PowerFailure, Swizzle, Target, Trigger,
 };
 use crate::world::nemesis::Generator;
 
 /// Draws a generator of one kind of fault; `None` if the cluster is too small for it.
 pub type DrawGenerator = fn(&mut Stream, &Cluster) -> Option<Generator>;
 
-/// All kinds, by name. Add new ones at the end: a kind's index names its random stream.
+/// All kinds, by name. Add new ones at the end: a kind's index selects its random stream.
 pub const KINDS: &[(&str, DrawGenerator)] = &[
-    ("random-sides", |stream, _| Some(partition(Split::RandomSides, stream))),
+    ("random-sides", |stream, _| Some(partition(PartitionShape::RandomSides, stream))),
     ("isolate", |stream, _| {
-        let target = target(stream);
-        let one = partition(Split::Isolate(target), stream);
-        Some(maybe_triggered(one, stream))
+        let target = random_target(stream);
+        Some(maybe_triggered(partition(PartitionShape::Isolate(target), stream), stream))
     }),
-    ("bridge", |stream, _| Some(partition(Split::Bridge(Target::Any), stream))),
-    ("ring-majority", |stream, _| Some(partition(Split::RingMajority, stream))),
+    ("bridge", |stream, _| Some(partition(PartitionShape::Bridge(Target::Any), stream))),
+    ("ring-majority", |stream, _| Some(partition(PartitionShape::RingMajority, stream))),
     ("one-way", |stream, _| {
-        let (one, other) = (target(stream), Target::All);
-        let shape =
-            if coin(stream) { Split::OneWay(one, other) } else { Split::OneWay(other, one) };
+        let (one, other) = (random_target(stream), Target::All);
+        let shape = if coin_flip(stream) {
+            PartitionShape::OneWay(one, other)
+        } else {
+            PartitionShape::OneWay(other, one)
+        };
         Some(partition(shape, stream))
     }),
     ("pairs", pairs),
     ("regions", regions),
     ("link", |stream, _| Some(link(stream))),
     ("drop-message", |stream, _| {
-        let (from, nth) = (target(stream), up_to(50, stream));
+        let (from, nth) = (random_target(stream), up_to(50, stream));
         let drop = DropMessage { from, to: Target::All, kind: None, nth };
-        Some(momentary(Fault::DropMessage(drop)))
+        Some(instantaneous(Fault::DropMessage(drop)))
     }),
     ("swizzle", |stream, _| {
-        let ways = [Swizzle::Cut, Swizzle::Pause, Swizzle::Crash];
-        let away = *stream.pick(&ways).expect("there are three ways");
-        Some(lasting(Fault::Swizzle { away }, stream))
+        let modes = [Swizzle::Cut, Swizzle::Pause, Swizzle::Crash];
+        let mode = *stream.pick(&modes).expect("there are three modes");
+        Some(lasting(Fault::Swizzle { mode }, stream))
     }),
     ("crash", |stream, _| {
-        let one = Fault::Crash { target: target(stream), restart: Some(delay(stream)) };
-        Some(maybe_triggered(momentary(one), stream))
+        let fault =
+            Fault::Crash { target: random_target(stream), restart: Some(restart_delay(stream)) };
+        Some(maybe_triggered(instantaneous(fault), stream))
     }),
     ("power-failure", |stream, _| {
-        let one = Fault::PowerFailure(power_failure(stream));
-        Some(maybe_triggered(momentary(one), stream))
+        let fault = Fault::PowerFailure(power_failure(stream));
+        Some(maybe_triggered(instantaneous(fault), stream))
     }),
     ("wipe", |stream, _| {
-        let one = Fault::Wipe { target: one_node(stream), restart: Some(delay(stream)) };
-        Some(maybe_triggered(momentary(one), stream))
+        let fault =
+            Fault::Wipe { target: single_target(stream), restart: Some(restart_delay(stream)) };
+        Some(maybe_triggered(instantaneous(fault), stream))
     }),
     ("pause", |stream, _| {
-        let one = lasting(MachineFault::Pause.on(target(stream)), stream);
-        Some(maybe_triggered(one, stream))
+        let pause = MachineFault::Pause.on(random_target(stream));
+        Some(maybe_triggered(lasting(pause, stream), stream))
     }),
     ("slow-cpu", |stream, _| {
         let handler = millis(up_to(20, stream));
-        Some(lasting(MachineFault::SlowCpu(handler).on(target(stream)), stream))
+        Some(lasting(MachineFault::SlowCpu(handler).on(random_target(stream)), stream))
     }),
     ("sync-failure", |stream, _| {
-        let effect = DiskFault { sync_failure: Some(chance(stream)), ..DiskFault::default() };
+        let effect =
+            DiskFault { sync_failure: Some(random_probability(stream)), ..DiskFault::default() };
         Some(disk(effect, stream))
     }),
-    ("reconfigure", |_, _| Some(momentary(Fault::Reconfigure { members: Target::Most }))),
+    ("reconfigure", |_, _| Some(instantaneous(Fault::Reconfigure { members: Target::Most }))),
     ("read-error", |stream, _| {
-        let effect = DiskFault { read_error: Some(chance(stream)), ..DiskFault::default() };
+        let effect =
+            DiskFault { read_error: Some(random_probability(stream)), ..DiskFault::default() };
         Some(disk(effect, stream))
     }),
     ("write-error", |stream, _| {
-        let effect = DiskFault { write_error: Some(chance(stream)), ..DiskFault::default() };
+        let effect =
+            DiskFault { write_error: Some(random_probability(stream)), ..DiskFault::default() };
         Some(disk(effect, stream))
     }),
     ("full", |stream, _| {
@@ -92,7 +99,10 @@ pub const KINDS: &[(&str, DrawGenerator)] = &[
         Some(disk(DiskFault { bit_rot, ..DiskFault::default() }, stream))
     }),
     ("misdirected-write", |stream, _| {
-        let effect = DiskFault { misdirected_write: Some(chance(stream)), ..DiskFault::default() };
+        let effect = DiskFault {
+            misdirected_write: Some(random_probability(stream)),
+            ..DiskFault::default()
+        };
         Some(disk(effect, stream))
     }),
     ("latent-sectors", |stream, _| {
@@ -100,29 +110,29 @@ pub const KINDS: &[(&str, DrawGenerator)] = &[
         Some(disk(DiskFault { latent_sectors, ..DiskFault::default() }, stream))
     }),
     ("clock-step", |stream, _| {
-        let step = signed(1 << up_to(12, stream), stream) * 1_000_000;
+        let step = random_sign(1 << up_to(12, stream), stream) * 1_000_000;
         Some(clock(ClockFault { step: Some(step), ..ClockFault::default() }, stream))
     }),
     ("clock-drift", |stream, _| {
-        let drift = signed(10_i64.pow(1 + up_to(4, stream) as u32), stream);
+        let drift = random_sign(10_i64.pow(1 + up_to(4, stream) as u32), stream);
         Some(clock(ClockFault { drift_ppm: Some(drift), ..ClockFault::default() }, stream))
     }),
     ("clock-bound", |stream, _| {
         let bound = Some(millis(stream.below(10)));
-        let step = Some(signed(1 << up_to(9, stream), stream) * 1_000_000);
+        let step = Some(random_sign(1 << up_to(9, stream), stream) * 1_000_000);
         Some(clock(ClockFault { step, bound, ..ClockFault::default() }, stream))
     }),
 ];
 
-/// A fault point of a system that fires now and then.
+/// Enables a fault point of the system for a random time.
 pub fn fault_point(name: &'static str, stream: &mut Stream) -> Generator {
-    lasting(MachineFault::Point(name).on(target(stream)), stream)
+    lasting(MachineFault::Point(name).on(random_target(stream)), stream)
 }
 
 /// A placeholder: the swarm sets the frequency.
-const UNDECIDED: Distribution = Distribution::Constant(Duration::ZERO);
+const UNSET_INTERVAL: Distribution = Distribution::Constant(Duration::ZERO);
 
-fn coin(stream: &mut Stream) -> bool {
+fn coin_flip(stream: &mut Stream) -> bool {
     stream.below(2) == 0
 }
 
@@ -135,17 +145,17 @@ const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-fn signed(size: i64, stream: &mut Stream) -> i64 {
-    if coin(stream) { size } else { -size }
+fn random_sign(magnitude: i64, stream: &mut Stream) -> i64 {
+    if coin_flip(stream) { magnitude } else { -magnitude }
 }
 
 /// 1, 1/2, 1/4 ... or 1/64.
-fn chance(stream: &mut Stream) -> Probability {
+fn random_probability(stream: &mut Stream) -> Probability {
     Probability::per_million(1_000_000 >> stream.below(7))
 }
 
 /// One node, or a minority.
-fn target(stream: &mut Stream) -> Target {
+fn random_target(stream: &mut Stream) -> Target {
     match stream.below(6) {
         0 | 1 => Target::Leader,
         2 => Target::Follower,
@@ -154,7 +164,7 @@ fn target(stream: &mut Stream) -> Target {
     }
 }
 
-fn one_node(stream: &mut Stream) -> Target {
+fn single_target(stream: &mut Stream) -> Target {
     match stream.below(3) {
         0 => Target::Leader,
         1 => Target::Follower,
@@ -163,9 +173,9 @@ fn one_node(stream: &mut Stream) -> Target {
 }
 
 /// The delay until a restart: always `max`, or uniform up to `max`, which is 0.2 s, 0.4 s ... or 6.4 s.
-fn delay(stream: &mut Stream) -> Distribution {
+fn restart_delay(stream: &mut Stream) -> Distribution {
     let max = millis(200 << stream.below(6));
-    if coin(stream) {
+    if coin_flip(stream) {
         Distribution::Uniform(Duration::ZERO, max)
     } else {
         Distribution::Constant(max)
@@ -176,16 +186,16 @@ fn delay(stream: &mut Stream) -> Distribution {
 fn lasting(fault: Fault, stream: &mut Stream) -> Generator {
     let max = millis(200 << stream.below(6));
     let lasts = Some(Distribution::Uniform(max / 10, max));
-    Generator { every: UNDECIDED, lasts, fault, trigger: None }
+    Generator { every: UNSET_INTERVAL, lasts, fault, trigger: None }
 }
 
-const fn momentary(fault: Fault) -> Generator {
-    Generator { every: UNDECIDED, lasts: None, fault, trigger: None }
+const fn instantaneous(fault: Fault) -> Generator {
+    Generator { every: UNSET_INTERVAL, lasts: None, fault, trigger: None }
 }
 
-/// Half of the faults wait for a trigger, and half of those are aimed at the trigger node.
+/// Half of the faults wait for a trigger, and half of those target the trigger node.
 fn maybe_triggered(mut generator: Generator, stream: &mut Stream) -> Generator {
-    if coin(stream) {
+    if coin_flip(stream) {
         return generator;
     }
     let trigger = match stream.below(6) {
@@ -196,7 +206,7 @@ fn maybe_triggered(mut generator: Generator, stream: &mut Stream) -> Generator {
         _ => Trigger::DiskOperation(up_to(64, stream)),
     };
     generator.trigger = Some(trigger);
-    if coin(stream) {
+    if coin_flip(stream) {
         match &mut generator.fault {
             Fault::Crash { target, .. }
             | Fault::Wipe { target, .. }
@@ -204,14 +214,16 @@ fn maybe_triggered(mut generator: Generator, stream: &mut Stream) -> Generator {
                 *target = Target::TriggerNode;
             }
             Fault::PowerFailure(failure) => failure.target = Target::TriggerNode,
-            Fault::Partition(partition) => partition.shape = Split::Isolate(Target::TriggerNode),
+            Fault::Partition(partition) => {
+                partition.shape = PartitionShape::Isolate(Target::TriggerNode);
+            }
             _ => {}
         }
     }
     generator
 }
 
-fn partition(shape: Split, stream: &mut Stream) -> Generator {
+fn partition(shape: PartitionShape, stream: &mut Stream) -> Generator {
     let mode = match stream.below(5) {
         0 => PartitionMode::Stalled,
         1 => PartitionMode::Slowed(Distribution::Uniform(
@@ -221,7 +233,7 @@ fn partition(shape: Split, stream: &mut Stream) -> Generator {
         _ => PartitionMode::Cut,
     };
     let flapping = (stream.below(4) == 0).then(|| millis(25 << stream.below(6)));
-    let keeps_in_flight = coin(stream);
+    let keeps_in_flight = coin_flip(stream);
     lasting(Fault::Partition(Partition { shape, mode, flapping, keeps_in_flight }), stream)
 }
 
@@ -238,7 +250,7 @@ fn pairs(stream: &mut Stream, cluster: &Cluster) -> Option<Generator> {
     stream.shuffle(&mut pairs);
     pairs.truncate(up_to(pairs.len() as u64, stream) as usize);
     pairs.sort_unstable();
-    Some(partition(Split::Pairs(pairs), stream))
+    Some(partition(PartitionShape::Pairs(pairs), stream))
 }
 
 /// A partition between two random regions.
@@ -249,22 +261,22 @@ fn regions(stream: &mut Stream, cluster: &Cluster) -> Option<Generator> {
     }
     stream.shuffle(&mut regions);
     regions.truncate(2);
-    Some(partition(Split::Sides(regions), stream))
+    Some(partition(PartitionShape::Sides(regions), stream))
 }
 
 fn link(stream: &mut Stream) -> Generator {
     let mut change = LinkChange::default();
     match stream.below(5) {
-        0 => change.loss = Some(chance(stream)),
-        1 => change.duplication = Some(chance(stream)),
-        2 => change.corruption = Some(chance(stream)),
+        0 => change.loss = Some(random_probability(stream)),
+        1 => change.duplication = Some(random_probability(stream)),
+        2 => change.corruption = Some(random_probability(stream)),
         3 => change.bandwidth = Some(1_000 << stream.below(10)),
         _ => {
             let minimum = millis(1 << stream.below(5));
             change.delay = Some(Distribution::Pareto { minimum, alpha: 1_500 });
         }
     }
-    let (from, to, both_ways) = (target(stream), Target::All, coin(stream));
+    let (from, to, both_ways) = (random_target(stream), Target::All, coin_flip(stream));
     lasting(Fault::Link(LinkFault { from, to, both_ways, change }), stream)
 }
 
@@ -272,25 +284,25 @@ fn power_failure(stream: &mut Stream) -> PowerFailure {
     let target = match stream.below(4) {
         0 => Target::All,
         1 => Target::Majority,
-        _ => target(stream),
+        _ => random_target(stream),
     };
-    let again = if coin(stream) { Probability::NEVER } else { chance(stream) };
+    let again = if coin_flip(stream) { Probability::NEVER } else { random_probability(stream) };
     PowerFailure {
         target,
         within: millis(stream.below(3) * up_to(20, stream)),
-        restart: Some(delay(stream)),
+        restart: Some(restart_delay(stream)),
         again,
         again_within: millis(1 << stream.below(10)),
-        again_after_operations: coin(stream).then(|| up_to(60, stream)),
+        again_after_operations: coin_flip(stream).then(|| up_to(60, stream)),
     }
 }
 
 fn disk(effect: DiskFault, stream: &mut Stream) -> Generator {
-    let target = target(stream);
+    let target = random_target(stream);
     lasting(MachineFault::Disk(effect).on(target), stream)
 }
 
 fn clock(effect: ClockFault, stream: &mut Stream) -> Generator {
-    let target = if stream.below(4) == 0 { Target::All } else { target(stream) };
+    let target = if stream.below(4) == 0 { Target::All } else { random_target(stream) };
     lasting(MachineFault::Clock(effect).on(target), stream)
 }

@@ -22,8 +22,8 @@ fn by_default_messages_arrive_at_once() {
     for number in 0..100 {
         let sent = send(&mut network, at(5), A, B);
         let fate = Fate::Deliver { at: at(5), frame: Frame::Intact };
-        assert_eq!(sent, Sent { number, epoch: 0, fate, duplicate: None });
-        assert_eq!(network.arrives(A, B, sent.epoch), Receipt::Received);
+        assert_eq!(sent, SendResult { number, epoch: 0, fate, duplicate: None });
+        assert_eq!(network.arrives(A, B, sent.epoch), ArrivalFate::Received);
     }
     let expected = NetworkStatistics { sent: 100, ..NetworkStatistics::default() };
     assert_eq!(network.statistics(), expected);
@@ -93,7 +93,7 @@ fn a_duplicate_has_a_separate_delay() {
 #[test]
 fn a_fate_depends_only_on_link_and_number() {
     let mut quiet = network(all_random_effects());
-    let alone: Vec<Sent> = (0..200).map(|_| send(&mut quiet, at(1), A, B)).collect();
+    let alone: Vec<SendResult> = (0..200).map(|_| send(&mut quiet, at(1), A, B)).collect();
     let mut busy = network(all_random_effects());
     for expected in alone {
         for (from, to) in [(B, A), (A, C), (C, B), (B, A)] {

@@ -76,7 +76,7 @@ fn cuts_and_stalls_apply_despite_explicit_fates() {
     assert_eq!(send(&mut network, at(0), A, B).fate, Fate::Lost(LossReason::Loss));
     network.end_fault(2);
     // A slower link does not change an explicit delay.
-    begin(&mut network, 3, &[(A, B)], Disturbance::Slowed(Distribution::Constant(MILLI)));
+    begin(&mut network, 3, &[(A, B)], Impairment::Slowed(Distribution::Constant(MILLI)));
     assert_eq!(arrival(send(&mut network, at(0), A, B)), at(5));
     assert_eq!(arrival(send(&mut network, at(0), A, B)), at(2));
 }

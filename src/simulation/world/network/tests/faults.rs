@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::world::fault::LinkChange;
-use crate::world::network::aimed::AimedLoss;
+use crate::world::network::effect::PendingDrop;
 
 #[test]
 fn a_cut_loses_sent_messages_and_those_in_flight() {
@@ -10,7 +10,7 @@ fn a_cut_loses_sent_messages_and_those_in_flight() {
     let before = send(&mut network, at(0), A, B);
     begin(&mut network, 1, &[(A, B)], CUT);
     assert_eq!(send(&mut network, at(5), A, B).fate, CUT_LOSS);
-    assert_eq!(network.arrives(A, B, before.epoch), Receipt::Lost(LossReason::CutInFlight));
+    assert_eq!(network.arrives(A, B, before.epoch), ArrivalFate::Lost(LossReason::CutInFlight));
     assert_eq!(network.statistics().cut, 2);
 }
 
@@ -21,17 +21,17 @@ fn a_short_cut_loses_messages_in_flight() {
     begin(&mut network, 1, &[(A, B)], CUT);
     assert_eq!(network.end_fault(1), []);
     let after = send(&mut network, at(5), A, B);
-    assert_eq!(network.arrives(A, B, before.epoch), Receipt::Lost(LossReason::CutInFlight));
-    assert_eq!(network.arrives(A, B, after.epoch), Receipt::Received);
+    assert_eq!(network.arrives(A, B, before.epoch), ArrivalFate::Lost(LossReason::CutInFlight));
+    assert_eq!(network.arrives(A, B, after.epoch), ArrivalFate::Received);
 }
 
 #[test]
 fn a_cut_may_keep_messages_in_flight() {
     let mut network = network(constant(10));
     let before = send(&mut network, at(0), A, B);
-    begin(&mut network, 1, &[(A, B)], Disturbance::Cut(InFlight::Kept));
+    begin(&mut network, 1, &[(A, B)], Impairment::Cut(InFlight::Kept));
     assert_eq!(send(&mut network, at(5), A, B).fate, CUT_LOSS);
-    assert_eq!(network.arrives(A, B, before.epoch), Receipt::Received);
+    assert_eq!(network.arrives(A, B, before.epoch), ArrivalFate::Received);
 }
 
 #[test]
@@ -79,12 +79,12 @@ fn a_stall_holds_sent_and_arriving_messages() {
     begin(&mut network, 1, &[(C, A), (A, B), (A, C)], STALL);
     let during = send(&mut network, at(5), A, B);
     assert_eq!(during.fate, Fate::Held { frame: Frame::Intact });
-    assert_eq!(network.arrives(A, B, before.epoch), Receipt::Held);
+    assert_eq!(network.arrives(A, B, before.epoch), ArrivalFate::Held);
     send(&mut network, at(6), C, A);
     // A -> C held nothing; the others are sorted by sender, then by receiver.
     assert_eq!(network.end_fault(1), [(A, B), (C, A)]);
-    assert_eq!(network.arrives(A, B, before.epoch), Receipt::Received);
-    assert_eq!(network.arrives(A, B, during.epoch), Receipt::Received);
+    assert_eq!(network.arrives(A, B, before.epoch), ArrivalFate::Received);
+    assert_eq!(network.arrives(A, B, during.epoch), ArrivalFate::Received);
     assert_eq!(network.statistics(), NetworkStatistics { sent: 3, ..Default::default() });
 }
 
@@ -92,8 +92,8 @@ fn a_stall_holds_sent_and_arriving_messages() {
 fn a_stall_may_deliver_messages_in_flight() {
     let mut network = network(constant(10));
     let before = send(&mut network, at(0), A, B);
-    begin(&mut network, 1, &[(A, B)], Disturbance::Stalled(InFlight::Kept));
-    assert_eq!(network.arrives(A, B, before.epoch), Receipt::Received);
+    begin(&mut network, 1, &[(A, B)], Impairment::Stalled(InFlight::Kept));
+    assert_eq!(network.arrives(A, B, before.epoch), ArrivalFate::Received);
     assert_eq!(send(&mut network, at(5), A, B).fate, Fate::Held { frame: Frame::Intact });
     assert_eq!(network.end_fault(1), [(A, B)]);
 }
@@ -117,7 +117,7 @@ fn a_cut_loses_held_messages() {
     assert_eq!(send(&mut network, at(6), A, B).fate, CUT_LOSS);
     assert_eq!(network.end_fault(2), []);
     assert_eq!(network.end_fault(1), [(A, B)]);
-    assert_eq!(network.arrives(A, B, held.epoch), Receipt::Lost(LossReason::CutInFlight));
+    assert_eq!(network.arrives(A, B, held.epoch), ArrivalFate::Lost(LossReason::CutInFlight));
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn a_stalled_link_holds_a_bounded_number_of_messages() {
         assert_eq!(send(&mut network, at(5), A, B).fate, Fate::Held { frame: Frame::Intact });
     }
     assert_eq!(send(&mut network, at(5), A, B).fate, Fate::Lost(LossReason::QueueFull));
-    assert_eq!(network.arrives(A, B, before.epoch), Receipt::Lost(LossReason::QueueFull));
+    assert_eq!(network.arrives(A, B, before.epoch), ArrivalFate::Lost(LossReason::QueueFull));
     network.end_fault(1);
     begin(&mut network, 2, &[(A, B)], STALL);
     assert_eq!(send(&mut network, at(5), A, B).fate, Fate::Held { frame: Frame::Intact });
@@ -152,8 +152,7 @@ fn a_stall_does_not_change_random_fates() {
 #[test]
 fn slowdowns_add_up_and_end_separately() {
     let mut network = network(constant(10));
-    let longer =
-        |millis| Disturbance::Slowed(Distribution::Constant(Duration::from_millis(millis)));
+    let longer = |millis| Impairment::Slowed(Distribution::Constant(Duration::from_millis(millis)));
     begin(&mut network, 1, &[(A, B)], longer(100));
     begin(&mut network, 2, &[(A, B)], longer(1_000));
     assert_eq!(arrival(send(&mut network, at(0), A, B)), at(1_110));
@@ -166,7 +165,7 @@ fn slowdowns_add_up_and_end_separately() {
 fn a_slowdown_draws_a_separate_delay() {
     let uniform = Distribution::Uniform(Duration::ZERO, 10 * MILLI);
     let mut network = network(LinkOptions { delay: uniform, ..LinkOptions::default() });
-    begin(&mut network, 1, &[(A, B)], Disturbance::Slowed(uniform));
+    begin(&mut network, 1, &[(A, B)], Impairment::Slowed(uniform));
     let mut sums: Vec<Instant> =
         (0..10_001).map(|_| arrival(send(&mut network, at(0), A, B))).collect();
     sums.sort_unstable();
@@ -181,7 +180,7 @@ fn the_latest_delay_and_the_worst_loss_apply() {
     let mut network = network(LinkOptions { loss: percent(50), ..constant(10) });
     let delay = |millis| Some(Distribution::Constant(Duration::from_millis(millis)));
     let change =
-        |delay, loss| Disturbance::Changed(LinkChange { delay, loss, ..LinkChange::default() });
+        |delay, loss| Impairment::Changed(LinkChange { delay, loss, ..LinkChange::default() });
     begin(&mut network, 1, &[(A, B)], change(delay(20), Some(Probability::NEVER)));
     begin(&mut network, 2, &[(A, B)], change(delay(30), None));
     assert_eq!(arrival(send(&mut network, at(0), A, B)), at(30));
@@ -198,7 +197,7 @@ fn a_bandwidth_change_and_its_queue_end_with_the_fault() {
     // 100 bytes at 100,000 bytes per second take 1 ms, at 1 byte per second 100 s.
     let mut network = network(LinkOptions { bandwidth: Some(100_000), ..constant(10) });
     let narrow = LinkChange { bandwidth: Some(1), ..LinkChange::default() };
-    begin(&mut network, 1, &[(A, B)], Disturbance::Changed(narrow));
+    begin(&mut network, 1, &[(A, B)], Impairment::Changed(narrow));
     assert_eq!(arrival(send(&mut network, at(0), A, B)), at(100_010));
     network.end_fault(1);
     assert_eq!(arrival(send(&mut network, at(0), A, B)), at(11));
@@ -209,8 +208,8 @@ fn aimed(
     pairs: &[(Endpoint, Endpoint)],
     kind: Option<&str>,
     nth: u64,
-) -> AimedLoss {
-    AimedLoss { links: links(network, pairs), kind: kind.map(str::to_owned), nth }
+) -> PendingDrop {
+    PendingDrop { links: links(network, pairs), kind: kind.map(str::to_owned), nth }
 }
 
 #[test]

@@ -8,7 +8,7 @@ const NODES: u32 = 4;
 
 #[derive(Clone, Debug)]
 enum Step {
-    Begin { id: u32, pairs: Vec<(u32, u32)>, disturbance: Disturbance },
+    Begin { id: u32, pairs: Vec<(u32, u32)>, impairment: Impairment },
     End(u32),
     Send(u32, u32),
 }
@@ -17,7 +17,7 @@ fn pair() -> impl Strategy<Value = (u32, u32)> {
     (0..NODES, 0..NODES)
 }
 
-fn disturbance() -> impl Strategy<Value = Disturbance> {
+fn impairment() -> impl Strategy<Value = Impairment> {
     let slow = Distribution::Uniform(MILLI, 9 * MILLI);
     let change = LinkChange {
         delay: Some(slow),
@@ -29,16 +29,16 @@ fn disturbance() -> impl Strategy<Value = Disturbance> {
     prop_oneof![
         Just(CUT),
         Just(STALL),
-        Just(Disturbance::Cut(InFlight::Kept)),
-        Just(Disturbance::Stalled(InFlight::Kept)),
-        Just(Disturbance::Slowed(slow)),
-        Just(Disturbance::Changed(change)),
+        Just(Impairment::Cut(InFlight::Kept)),
+        Just(Impairment::Stalled(InFlight::Kept)),
+        Just(Impairment::Slowed(slow)),
+        Just(Impairment::Changed(change)),
     ]
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let begins = (0..6u32, prop::collection::vec(pair(), 1..8), disturbance())
-        .prop_map(|(id, pairs, disturbance)| Step::Begin { id, pairs, disturbance });
+    let begins = (0..6u32, prop::collection::vec(pair(), 1..8), impairment())
+        .prop_map(|(id, pairs, impairment)| Step::Begin { id, pairs, impairment });
     prop_oneof![begins, (0..6u32).prop_map(Step::End), pair().prop_map(|(a, b)| Step::Send(a, b))]
 }
 
@@ -53,7 +53,7 @@ fn options() -> LinkOptions {
 }
 
 /// Runs the steps, ends all faults, and returns how many messages each pair sent.
-fn disturb(network: &mut Network, steps: Vec<Step>) -> Vec<u64> {
+fn impair(network: &mut Network, steps: Vec<Step>) -> Vec<u64> {
     let mut is_active = [false; 6];
     let mut sent = vec![0; (NODES * NODES) as usize];
     let mut held = sent.clone();
@@ -66,10 +66,10 @@ fn disturb(network: &mut Network, steps: Vec<Step>) -> Vec<u64> {
     };
     for (millis, step) in (0..).zip(steps) {
         match step {
-            Step::Begin { id, pairs, disturbance } if !is_active[id as usize] => {
+            Step::Begin { id, pairs, impairment } if !is_active[id as usize] => {
                 let pairs: Vec<_> =
                     pairs.iter().map(|&(a, b)| (Endpoint(a), Endpoint(b))).collect();
-                begin(network, id, &pairs, disturbance);
+                begin(network, id, &pairs, impairment);
                 is_active[id as usize] = true;
             }
             Step::Begin { id, .. } | Step::End(id) => {
@@ -100,7 +100,7 @@ proptest! {
         steps in prop::collection::vec(step(), 0..60),
     ) {
         let mut disturbed = network_of(NODES as usize, options());
-        let sent = disturb(&mut disturbed, steps);
+        let sent = impair(&mut disturbed, steps);
         let mut fresh = network_of(NODES as usize, options());
         for (index, count) in (0..).zip(sent) {
             let (from, to) = (Endpoint(index / NODES), Endpoint(index % NODES));
@@ -111,8 +111,8 @@ proptest! {
             for _ in 0..10 {
                 let expected = send(&mut fresh, at(99), from, to);
                 let message = send(&mut disturbed, at(99), from, to);
-                prop_assert_eq!(Sent { epoch: 0, ..message }, expected);
-                prop_assert_eq!(disturbed.arrives(from, to, message.epoch), Receipt::Received);
+                prop_assert_eq!(SendResult { epoch: 0, ..message }, expected);
+                prop_assert_eq!(disturbed.arrives(from, to, message.epoch), ArrivalFate::Received);
             }
             prop_assert_eq!(disturbed.link(from, to).condition(), fresh.link(from, to).condition());
         }

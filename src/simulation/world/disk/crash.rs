@@ -2,24 +2,23 @@
 
 use std::time::Duration;
 
-use crate::kernel::random::Stream;
 use crate::kernel::time::Instant;
 use crate::world::disk::background::BackgroundSync;
-use crate::world::disk::file::{FileEdit, SectorFate, min_of};
-use crate::world::disk::journal::{Interruption, Undo};
+use crate::world::disk::file::{FileEdit, SectorFate, min_some};
 use crate::world::disk::sectors::Sector;
 use crate::world::disk::tree::InodeId;
+use crate::world::disk::undo_log::{Interruption, Undo};
 use crate::world::disk::{PowerLoss, SimulatedDisk};
 
 impl SimulatedDisk {
-    /// Postpones by `by` all operations that start after the interruption, because the node was paused. Running ones continue.
-    pub fn postpone(&mut self, interruption: impl Into<Interruption>, by: Duration) {
+    /// Delays all operations that start after the interruption, because the node was paused. Running ones continue.
+    pub fn postpone(&mut self, interruption: impl Into<Interruption>, delay: Duration) {
         let interruption = interruption.into();
         let is_later_call = |background: &BackgroundSync| {
-            !interruption.comes_after(background.called, background.call)
+            !interruption.comes_after(background.called_at, background.call)
         };
-        let mut completed = self.journal.completed.iter_mut();
-        for record in &mut self.journal.records {
+        let mut completed = self.undo_log.completed.iter_mut();
+        for record in &mut self.undo_log.records {
             let is_later = match record.undo {
                 Undo::Completed => {
                     let (background, _) = completed.next().expect("a record for each completion");
@@ -28,17 +27,18 @@ impl SimulatedDisk {
                 _ => !record.has_begun(interruption),
             };
             if is_later {
-                record.began = record.began + by;
-                record.ended = record.ended + by;
-                self.free_at = self.free_at.max(record.ended);
+                record.began = record.began + delay;
+                record.ended = record.ended + delay;
+                self.device_free_at = self.device_free_at.max(record.ended);
             }
         }
-        let done = self.journal.completed.iter_mut().map(|(background, _)| background);
-        for background in done.chain(&mut self.backgrounds).filter(|b| is_later_call(b)) {
-            background.called = background.called + by;
-            background.began = background.began + by;
-            background.ended = background.ended + by;
-            self.free_at = self.free_at.max(background.ended);
+        let done = self.undo_log.completed.iter_mut().map(|(background, _)| background);
+        for background in done.chain(&mut self.background_syncs).filter(|sync| is_later_call(sync))
+        {
+            background.called_at = background.called_at + delay;
+            background.began = background.began + delay;
+            background.ended = background.ended + delay;
+            self.device_free_at = self.device_free_at.max(background.ended);
         }
     }
 
@@ -48,62 +48,63 @@ impl SimulatedDisk {
     pub fn crash(&mut self, interruption: impl Into<Interruption>) {
         let interruption = interruption.into();
         self.rewind(interruption);
-        self.finished.clear();
+        self.sync_results.clear();
         self.close_all();
-        self.free_at =
-            self.backgrounds.back().map_or(interruption.at, |background| background.ended);
-        self.settle();
+        self.device_free_at =
+            self.background_syncs.back().map_or(interruption.at, |background| background.ended);
+        self.commit();
     }
 
     /// Power fails. Operations that had not begun never happen. Then the cache is lost: each dirty sector and each pending
     /// name change survives or not, independently. At most one sector is torn, if possible one that is being written.
     pub fn power_failure(&mut self, interruption: impl Into<Interruption>) -> PowerLoss {
         let interruption = interruption.into();
-        let (at, syncing) = (interruption.at, self.rewind(interruption));
-        let torn = self.choose_torn(at, syncing);
-        let Self { tree, power, backgrounds, options, .. } = self;
+        let at = interruption.at;
+        let syncing = self.rewind(interruption);
+        let torn = self.pick_torn_sector(at, syncing);
+        let Self { tree, power_stream, background_syncs, options, .. } = self;
         let mut loss = PowerLoss::default();
         for (file, content) in tree.files_mut() {
-            let captured = backgrounds.iter().filter(|background| background.file == file);
-            let captured = captured.filter_map(|background| background.capture.shrunk_to).min();
-            let shrunk_to = min_of(content.unsynced().shrunk_to, captured);
-            let truncation = shrunk_to.map(|len| (len, power.chance(options.survival)));
+            let captured = background_syncs.iter().filter(|background| background.file == file);
+            let captured = captured.filter_map(|background| background.capture.truncated_to).min();
+            let truncated_to = min_some(content.unsynced().truncated_to, captured);
+            let truncation = truncated_to.map(|len| (len, power_stream.chance(options.survival)));
             loss.add(content.lose_cache(truncation, |sector| match torn {
                 Some(torn) if (torn.file, torn.sector) == (file, sector) => {
-                    SectorFate::Torn(torn.kept)
+                    SectorFate::Torn(torn.new_bytes)
                 }
-                _ if power.chance(options.survival) => SectorFate::Survived,
+                _ if power_stream.chance(options.survival) => SectorFate::Survived,
                 _ => SectorFate::Lost,
             }));
         }
-        loss.was_reported_durable |= tree.lose_cache(|| power.chance(options.survival));
+        loss.was_reported_durable |= tree.lose_cache(|| power_stream.chance(options.survival));
         self.statistics.lost_sectors += loss.lost_sectors;
         self.statistics.torn_sectors += loss.torn_sectors;
-        self.backgrounds.clear();
-        self.finished.clear();
+        self.background_syncs.clear();
+        self.sync_results.clear();
         self.close_all();
-        self.free_at = at;
-        self.settle();
+        self.device_free_at = at;
+        self.commit();
         loss
     }
 
     /// Undoes the operations that had not happened at the interruption. Returns the file whose sync was running, if any.
     fn rewind(&mut self, interruption: Interruption) -> Option<InodeId> {
-        let records = &self.journal.records;
-        let complete = records.iter().position(|record| !record.is_complete(interruption));
-        let complete = complete.unwrap_or(records.len());
+        let records = &self.undo_log.records;
+        let complete_count = records.iter().position(|record| !record.is_complete(interruption));
+        let complete_count = complete_count.unwrap_or(records.len());
         let mut syncing = None;
-        while self.journal.records.len() > complete {
-            let record = self.journal.records.pop().expect("more than `complete` records");
+        while self.undo_log.records.len() > complete_count {
+            let record = self.undo_log.records.pop().expect("more than `complete_count` records");
             let is_running = record.has_begun(interruption);
             match record.undo {
                 Undo::Edit(file, edit) if is_running && edit.written > 0 => {
-                    self.undo_part(file, edit);
+                    self.undo_partial_write(file, edit);
                 }
                 Undo::Edit(file, edit) => self.undo_edit(file, edit),
                 Undo::Sync(file, old) => {
                     self.statistics.syncs -= 1;
-                    self.buffers.keep(self.tree.file_mut(file).undo_sync(old));
+                    self.buffers.recycle(self.tree.file_mut(file).undo_sync(old));
                     syncing = is_running.then_some(file);
                 }
                 Undo::StartSync => self.undo_start_sync(),
@@ -117,66 +118,72 @@ impl SimulatedDisk {
                 }
             }
         }
-        // Redoes completions that were only undone to undo an earlier record.
-        self.complete_until(interruption.at);
-        self.journal.called = self.journal.called.min(interruption.carried_out);
+        // Records are undone in reverse order, so background syncs that ended in time may have been undone too. Redo them.
+        self.complete_syncs_until(interruption.at);
+        self.undo_log.calls = self.undo_log.calls.min(interruption.completed_calls);
         syncing
     }
 
     fn undo_edit(&mut self, file: InodeId, edit: FileEdit) {
         self.statistics.writes -= u64::from(edit.written > 0);
         self.statistics.bytes -= edit.written as u64;
-        self.tree.file_mut(file).undo(edit, &mut self.journal.saved);
+        self.tree.file_mut(file).undo(edit, &mut self.undo_log.saved);
     }
 
     /// Undoes a running write, except for a random prefix.
-    fn undo_part(&mut self, file: InodeId, edit: FileEdit) {
+    fn undo_partial_write(&mut self, file: InodeId, edit: FileEdit) {
         let (offset, written) = (edit.offset, edit.written);
-        let prefix = self.power.below(written as u64) as usize;
+        let prefix = self.power_stream.below(written as u64) as usize;
         let done = self.tree.file(file).bytes()[offset..offset + prefix].to_vec();
         self.undo_edit(file, edit);
         if !done.is_empty() {
-            self.tree.file_mut(file).write(offset, &done, &mut self.journal.saved);
+            self.tree.file_mut(file).write(offset, &done, &mut self.undo_log.saved);
             self.statistics.writes += 1;
             self.statistics.bytes += prefix as u64;
         }
     }
 
     fn undo_start_sync(&mut self) {
-        let background = self.backgrounds.pop_back().expect("a started sync is in the queue");
+        let background = self.background_syncs.pop_back().expect("a started sync is in the queue");
         self.statistics.syncs -= 1;
-        self.tree.file_mut(background.file).set_truncation(background.capture.shrunk_to);
-        self.buffers.keep_capture(background.capture);
+        self.tree.file_mut(background.file).set_truncation(background.capture.truncated_to);
+        self.buffers.recycle_capture(background.capture);
     }
 
     fn undo_completion(&mut self) {
-        let (background, old) = self.journal.completed.pop().expect("a record for each completion");
-        self.buffers.keep(self.tree.file_mut(background.file).undo_sync(old));
-        self.finished.retain(|&(ticket, _)| ticket != background.ticket);
-        self.backgrounds.push_front(background);
+        let (background, old) =
+            self.undo_log.completed.pop().expect("a record for each completion");
+        self.buffers.recycle(self.tree.file_mut(background.file).undo_sync(old));
+        self.sync_results.retain(|&(ticket, _)| ticket != background.ticket);
+        self.background_syncs.push_front(background);
     }
 
-    fn choose_torn(&mut self, at: Instant, syncing: Option<InodeId>) -> Option<TornSector> {
-        if !self.power.chance(self.options.tearing) {
+    fn pick_torn_sector(&mut self, at: Instant, syncing: Option<InodeId>) -> Option<TornSector> {
+        if !self.power_stream.chance(self.options.tearing) {
             return None;
         }
-        let mut candidates = self.being_written(at, syncing);
+        let mut candidates = self.sectors_being_written(at, syncing);
         if candidates.is_empty() {
             for (file, content) in self.tree.files_mut() {
                 candidates.extend(content.dirty().map(|sector| (file, sector)));
             }
         }
-        let &(file, sector) = self.power.pick(&candidates)?;
-        let len = sector.of_bytes(self.tree.file(file).bytes()).len();
-        Some(TornSector { file, sector, kept: below(&mut self.power, len) })
+        let &(file, sector) = self.power_stream.pick(&candidates)?;
+        let len = sector.slice(self.tree.file(file).bytes()).len();
+        assert!(len > 0, "a dirty sector has content");
+        Some(TornSector { file, sector, new_bytes: self.power_stream.below(len as u64) as usize })
     }
 
     /// The dirty sectors that the running sync is writing.
-    fn being_written(&self, at: Instant, syncing: Option<InodeId>) -> Vec<(InodeId, Sector)> {
+    fn sectors_being_written(
+        &self,
+        at: Instant,
+        syncing: Option<InodeId>,
+    ) -> Vec<(InodeId, Sector)> {
         if let Some(file) = syncing {
             return self.tree.file(file).dirty().map(|sector| (file, sector)).collect();
         }
-        let Some(first) = self.backgrounds.front().filter(|first| first.began <= at) else {
+        let Some(first) = self.background_syncs.front().filter(|first| first.began <= at) else {
             return Vec::new();
         };
         let written = |sector: &Sector| first.capture.sectors.find(*sector).is_some();
@@ -185,15 +192,9 @@ impl SimulatedDisk {
     }
 }
 
-/// The torn sector, and how many of its bytes are new.
 #[derive(Clone, Copy)]
 struct TornSector {
     file: InodeId,
     sector: Sector,
-    kept: usize,
-}
-
-fn below(stream: &mut Stream, bound: usize) -> usize {
-    assert!(bound > 0, "a dirty sector has content");
-    stream.below(bound as u64) as usize
+    new_bytes: usize,
 }

@@ -1,6 +1,6 @@
-//! The journal of the current handler's disk operations, so that a crash can undo those that have not happened yet.
+//! The undo log of the current handler's disk operations, so that a crash can undo those that have not happened yet.
 //!
-//! A handler runs in one call, but its operations have times in the future of the event loop. The journal keeps them until the
+//! A handler runs in one call, but its operations have times in the future of the event loop. The log keeps them until the
 //! next handler begins: by then all of them have happened.
 
 use crate::kernel::time::Instant;
@@ -11,17 +11,17 @@ use crate::world::disk::unsynced::{Capture, Unsynced};
 
 /// The operations of the current handler, in order, with the data to undo them.
 #[derive(Debug, Default)]
-pub struct Journal {
+pub struct UndoLog {
     /// The number of operations called on this disk, without those that a crash undid.
-    pub called: u64,
-    pub records: Vec<JournalRecord>,
+    pub calls: u64,
+    pub records: Vec<UndoRecord>,
     pub saved: Overwritten,
-    /// The background syncs that ended during the handler, with the previous differences of their files.
+    /// The background syncs that ended during the handler, each with its file's previous `Unsynced`.
     pub completed: Vec<(BackgroundSync, Unsynced)>,
 }
 
 #[derive(Debug)]
-pub struct JournalRecord {
+pub struct UndoRecord {
     pub began: Instant,
     pub ended: Instant,
     /// The number of its call, from 1.
@@ -34,7 +34,7 @@ pub struct JournalRecord {
 pub enum Undo {
     /// A file was written, truncated or extended.
     Edit(InodeId, FileEdit),
-    /// A file was synced; with the previous differences.
+    /// A file was synced; with its previous `Unsynced`.
     Sync(InodeId, Unsynced),
     /// A background sync was started; it is the last in the queue.
     StartSync,
@@ -46,7 +46,7 @@ pub enum Undo {
     SyncDirectory(Option<DirectorySync>),
 }
 
-impl JournalRecord {
+impl UndoRecord {
     /// Whether the operation is complete if a crash interrupts the handler at this point.
     ///
     /// A change of a name or a length is atomic: the operating system finishes it once it has begun. A write may stop
@@ -71,28 +71,27 @@ impl JournalRecord {
 /// The point at which a crash, a power failure or a pause interrupts a handler.
 ///
 /// Time alone is ambiguous: an operation begins in the same nanosecond in which the previous one ends, and without latency all
-/// operations happen at one instant. So an interruption also counts the calls that had ended for the event loop.
+/// operations happen at one instant. So an interruption also has the number of calls whose effects the event loop had performed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interruption {
     /// The time.
     pub at: Instant,
     /// The number of calls to this disk that had ended. A later call that starts exactly at `at` has not begun.
-    pub carried_out: u64,
+    pub completed_calls: u64,
 }
 
 impl Interruption {
     /// Whether it comes after this moment of the given call.
-    #[must_use]
-    pub const fn comes_after(self, moment: Instant, call: u64) -> bool {
+    pub(super) const fn comes_after(self, moment: Instant, call: u64) -> bool {
         let (moment, at) = (moment.as_nanos(), self.at.as_nanos());
-        moment < at || (moment == at && call <= self.carried_out)
+        moment < at || (moment == at && call <= self.completed_calls)
     }
 }
 
 /// An interruption by time alone: an operation that starts exactly then has begun.
 impl From<Instant> for Interruption {
     fn from(at: Instant) -> Self {
-        Self { at, carried_out: u64::MAX }
+        Self { at, completed_calls: u64::MAX }
     }
 }
 
@@ -115,36 +114,36 @@ impl BufferPool {
         self.captures.pop().unwrap_or_default()
     }
 
-    pub fn keep(&mut self, unsynced: Unsynced) {
+    pub fn recycle(&mut self, unsynced: Unsynced) {
         if self.unsynced.len() < BUFFERS_MAX {
             self.unsynced.push(unsynced);
         }
     }
 
-    pub fn keep_capture(&mut self, capture: Capture) {
+    pub fn recycle_capture(&mut self, capture: Capture) {
         if self.captures.len() < BUFFERS_MAX {
             self.captures.push(capture);
         }
     }
 }
 
-impl Journal {
+impl UndoLog {
     pub fn push(&mut self, began: Instant, ended: Instant, undo: Undo) {
         assert!(began <= ended, "an operation begins before it ends");
-        let call = self.called;
-        self.records.push(JournalRecord { began, ended, call, undo });
+        let call = self.calls;
+        self.records.push(UndoRecord { began, ended, call, undo });
     }
 
-    /// Clears the journal, because all of its operations have happened.
-    pub fn settle(&mut self, buffers: &mut BufferPool) {
+    /// Clears the log, because all of its operations have happened.
+    pub fn clear(&mut self, buffers: &mut BufferPool) {
         for record in self.records.drain(..) {
             if let Undo::Sync(_, old) = record.undo {
-                buffers.keep(old);
+                buffers.recycle(old);
             }
         }
         for (background, old) in self.completed.drain(..) {
-            buffers.keep(old);
-            buffers.keep_capture(background.capture);
+            buffers.recycle(old);
+            buffers.recycle_capture(background.capture);
         }
         self.saved.clear();
     }

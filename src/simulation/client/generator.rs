@@ -11,41 +11,35 @@ use crate::kernel::distribution::Distribution;
 use crate::kernel::ids::ClientId;
 use crate::kernel::random::Stream;
 
-/// The maximum number of reads and writes in a transaction.
-const TRANSACTION_MAX: u64 = 4;
-/// The maximum amount of a transfer.
-const TRANSFER_MAX: u64 = 9;
+const MICRO_OPERATIONS_MAX: u64 = 4;
+const TRANSFER_AMOUNT_MAX: u64 = 9;
 
-/// One client's source of operations.
 #[derive(Clone, Debug)]
 pub struct OperationGenerator {
     operations: Vec<(Cow<'static, str>, u64)>,
-    total: u64,
+    total_weight: u64,
     arguments: Vec<(String, (i64, i64))>,
     keys: u64,
-    /// The first key of each kind of object that some client changes. Reads go to all of them.
-    changed: Vec<u64>,
+    /// The first key of each key range (registers, counters, lists) that some client writes. Reads pick among them.
+    key_ranges: Vec<u64>,
     think: Distribution,
-    /// The next value to write. Each client of `n` uses every `n`-th number, so that a read identifies its write.
+    /// The next value to write. Each of `n` clients uses every `n`-th number, so that written values are unique.
     next_value: i64,
     clients: i64,
     /// The last value that the client saw at a register, for its compare-and-set.
-    seen: SortedMap<Value, Value>,
-    /// The client's position in each log.
+    last_seen: SortedMap<Value, Value>,
     logs: SortedMap<Value, LogPosition>,
 }
 
-/// A client's position in a log.
 #[derive(Clone, Copy, Debug, Default)]
 struct LogPosition {
     /// The offset from which it polls next.
-    next: i64,
+    poll_offset: i64,
     /// The greatest offset of an event that it sent or saw.
-    known: i64,
+    last_offset: i64,
 }
 
-/// The write function in a workload's transactions; `None` if `function` is no transaction. Unlike register writes, appends show
-/// the order of all writes.
+/// The write micro-operation of a transaction workload, as in Elle; `None` if `function` is not a transaction.
 fn write_in_transaction(function: &str) -> Option<&'static str> {
     match function {
         functions::TRANSACTION => Some("append"),
@@ -61,27 +55,27 @@ impl OperationGenerator {
             .map(|(function, weight)| (Cow::Owned(function.clone()), u64::from(*weight)))
             .collect();
         Self {
-            total: operations.iter().map(|(_, weight)| weight).sum(),
+            total_weight: operations.iter().map(|(_, weight)| weight).sum(),
             operations,
             arguments: workload.arguments.clone(),
             keys: workload.keys.max(1),
-            changed: changed(workload),
+            key_ranges: written_key_ranges(workload),
             think: workload.think,
             next_value: i64::from(id.0) + 1,
             clients: workload.clients.iter().map(|group| i64::from(group.count)).sum(),
-            seen: SortedMap::new(),
+            last_seen: SortedMap::new(),
             logs: SortedMap::new(),
         }
     }
 
-    pub(super) fn think(&self, stream: &mut Stream) -> Duration {
+    pub(super) fn think_time(&self, stream: &mut Stream) -> Duration {
         self.think.draw(stream)
     }
 
-    pub(super) fn operation(&mut self, stream: &mut Stream) -> Operation {
-        let function = self.function(stream);
+    pub(super) fn next_operation(&mut self, stream: &mut Stream) -> Operation {
+        let function = self.pick_function(stream);
         if let Some(write) = write_in_transaction(&function) {
-            let count = 1 + stream.below(TRANSACTION_MAX);
+            let count = 1 + stream.below(MICRO_OPERATIONS_MAX);
             let operations = (0..count).map(|_| self.micro_operation(write, stream));
             let value = Value::list(operations);
             return Operation::new(functions::TRANSACTION, Value::Nil, value);
@@ -92,27 +86,27 @@ impl OperationGenerator {
             _ => {}
         }
         let key = stream.below(self.keys);
-        let from = match &self.changed[..] {
+        let range_start = match &self.key_ranges[..] {
             _ if !functions::is_read(&function) => first_key(&function, self.keys),
             [only] => *only,
-            several => *stream.pick(several).expect("`changed` is never empty"),
+            several => *stream.pick(several).expect("`key_ranges` is never empty"),
         };
-        let key = Value::Int((key + from) as i64);
+        let key = Value::Int((range_start + key) as i64);
         let value = match &*function {
             functions::WRITE | functions::APPEND => self.fresh_value(),
             functions::INCREMENT => Value::Int(1),
             functions::CAS => {
-                let from = self.seen.get(&key).cloned().unwrap_or_default();
-                Value::list([from, self.fresh_value()])
+                let expected = self.last_seen.get(&key).cloned().unwrap_or_default();
+                Value::list([expected, self.fresh_value()])
             }
             custom => match self.arguments.iter().find(|(name, _)| name == custom) {
                 Some(&(_, (low, high))) => {
-                    let more = stream.below(high.abs_diff(low).saturating_add(1));
-                    Value::Int(low.wrapping_add_unsigned(more))
+                    let offset = stream.below(high.abs_diff(low).saturating_add(1));
+                    Value::Int(low.wrapping_add_unsigned(offset))
                 }
                 None if custom == functions::SEND => self.fresh_value(),
                 None if custom == functions::POLL => {
-                    Value::Int(self.logs.get(&key).map_or(0, |position| position.next))
+                    Value::Int(self.logs.get(&key).map_or(0, |position| position.poll_offset))
                 }
                 None => Value::Nil,
             },
@@ -124,7 +118,7 @@ impl OperationGenerator {
     fn transfer(&self, stream: &mut Stream) -> Operation {
         let from = stream.below(self.keys);
         let to = (from + 1 + stream.below((self.keys - 1).max(1))) % self.keys;
-        let amount = 1 + stream.below(TRANSFER_MAX);
+        let amount = 1 + stream.below(TRANSFER_AMOUNT_MAX);
         let value = Value::list([from, to, amount].map(|number| Value::Int(number as i64)));
         Operation::new(functions::TRANSFER, Value::Nil, value)
     }
@@ -144,8 +138,8 @@ impl OperationGenerator {
         Value::list([write.into(), key, self.fresh_value()])
     }
 
-    fn function(&self, stream: &mut Stream) -> Cow<'static, str> {
-        let mut draw = stream.below(self.total.max(1));
+    fn pick_function(&self, stream: &mut Stream) -> Cow<'static, str> {
+        let mut draw = stream.below(self.total_weight.max(1));
         for (function, weight) in &self.operations {
             if draw < *weight {
                 return function.clone();
@@ -173,7 +167,7 @@ impl OperationGenerator {
             (functions::DELETE, _) => Value::Nil,
             _ => return,
         };
-        self.seen.insert(operation.key.clone(), value);
+        self.last_seen.insert(operation.key.clone(), value);
     }
 
     /// A `send` returns an offset, and a `poll` returns a list of events.
@@ -187,61 +181,68 @@ impl OperationGenerator {
         };
         let Some(last) = last else { return };
         let position = self.logs.entry(log.clone()).or_default();
-        position.known = position.known.max(last);
+        position.last_offset = position.last_offset.max(last);
         if matches!(result, Value::List(_)) {
-            position.next = last + 1;
+            position.poll_offset = last + 1;
         }
     }
 
     /// Polls each log from the last event that the client sent or saw.
     pub(super) fn final_polls(&self) -> impl Iterator<Item = Operation> + '_ {
         let poll = |(log, position): (&Value, &LogPosition)| {
-            Operation::new(functions::POLL, log.clone(), position.known)
+            Operation::new(functions::POLL, log.clone(), position.last_offset)
         };
         self.logs.iter().map(poll)
     }
 
-    /// Reads of all keys that the operations use.
-    pub(super) fn final_reads(&self) -> impl Iterator<Item = Operation> + '_ {
-        let is_bank =
-            |function: &str| [functions::TRANSFER, functions::BALANCES].contains(&function);
-        let bank = self.operations.iter().any(|(function, _)| is_bank(function));
-        let others = self.operations.iter().filter(move |(function, _)| !is_bank(function));
-        bank.then(|| self.balances()).into_iter().chain(others.flat_map(move |(function, _)| {
-            (0..self.keys).flat_map(move |key| {
-                let key = Value::Int((first_key(function, self.keys) + key) as i64);
+    /// Reads of all keys that the operations use, possibly with duplicates.
+    pub(super) fn final_reads(&self) -> Vec<Operation> {
+        let mut reads = Vec::new();
+        for (function, _) in &self.operations {
+            if [functions::TRANSFER, functions::BALANCES].contains(&&**function) {
+                reads.push(self.balances());
+                continue;
+            }
+            for offset in 0..self.keys {
+                let key = Value::Int((first_key(function, self.keys) + offset) as i64);
                 if write_in_transaction(function).is_some() {
-                    return vec![read_in_transaction(key)];
+                    reads.push(read_in_transaction(key));
+                } else {
+                    reads.extend(final_reads(&Operation {
+                        function: function.clone(),
+                        key,
+                        value: Value::Nil,
+                    }));
                 }
-                final_reads(&Operation { function: function.clone(), key, value: Value::Nil })
-            })
-        }))
+            }
+        }
+        reads
     }
 }
 
-/// The first key of each kind of object that a workload changes; that of registers if it changes none.
-fn changed(workload: &Workload) -> Vec<u64> {
+/// The first key of each range that the workload writes; the registers' range if it writes nothing.
+fn written_key_ranges(workload: &Workload) -> Vec<u64> {
     let functions = workload.clients.iter().flat_map(|group| workload.operations_of(group));
     let updates = functions.filter(|(function, weight)| {
         *weight > 0 && functions::is_about_a_key(function) && !functions::is_read(function)
     });
-    let kinds: SortedSet<u64> =
+    let ranges: SortedSet<u64> =
         updates.map(|(function, _)| first_key(function, workload.keys)).collect();
-    if kinds.is_empty() { vec![0] } else { kinds.into_iter().collect() }
+    if ranges.is_empty() { vec![0] } else { ranges.into_iter().collect() }
 }
 
 /// Registers, counters and lists have separate keys: a write to a counter would hide lost increments.
 fn first_key(function: &str, keys: u64) -> u64 {
-    let distance = if keys <= 1_000 { 1_000 } else { 1_000_000 };
+    let range_size = if keys <= 1_000 { 1_000 } else { 1_000_000 };
     match function {
-        functions::INCREMENT => distance,
-        functions::APPEND => 2 * distance,
+        functions::INCREMENT => range_size,
+        functions::APPEND => 2 * range_size,
         _ => 0,
     }
 }
 
 /// The value that the history shows for an operation that took effect: its argument, or its result.
-pub(super) fn outcome(operation: &Operation, result: Value) -> Value {
+pub(super) fn history_value(operation: &Operation, result: Value) -> Value {
     match &*operation.function {
         functions::WRITE | functions::CAS | functions::DELETE => operation.value.clone(),
         _ => result,
