@@ -127,7 +127,7 @@ pub(crate) fn run_valid(
         voters: checker_selection::voters(scenario, &config),
         repair: checker_selection::progress_within(scenario, &config),
         relies_on: scenario.system.description.relies_on,
-        clocks_understate: scenario.clock.understate(scenario.length()),
+        clocks_understate: scenario.clock.may_exceed_bound(scenario.length()),
     };
     let mut simulation = simulation_options(scenario, options);
     // Three recovery times: to recover if there was no quiet phase, for the last operations, and for the audit's reads.
@@ -137,8 +137,8 @@ pub(crate) fn run_valid(
     }
     let RunCheckers { checkers, required, staleness } = checkers;
     let context = RunContext { scenario, seed, without, required, staleness, swarm, assumptions };
-    let simulation = Simulation::of(simulation, system.host(config), checkers);
-    let outcome = simulation.run_watched(&mut |now| options.progress.reached(now));
+    let simulation = Simulation::with_host(simulation, system.host(config), checkers);
+    let outcome = simulation.run_with_progress(&mut |now| options.progress.reached(now));
     Ok(overview::report(context, outcome))
 }
 

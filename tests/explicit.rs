@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use elara::client::script::script_of;
+use elara::client::script::script_from_trace;
 use elara::kernel::random::Probability;
 use elara::kernel::time::Instant;
 use elara::run::options::RunOptions;
@@ -10,7 +10,7 @@ use elara::run::report::{Event, Fact, RunReport, RunVerdict};
 use elara::scenario::Scenario;
 use elara::scenario::expectations::Checks;
 use elara::world::fault::Target;
-use elara::world::network::fates::{DeliveryPlan, ExplicitFate, fates_of};
+use elara::world::network::fates::{DeliveryPlan, ExplicitFate, fates_from_trace};
 
 use crate::common;
 
@@ -42,7 +42,7 @@ fn scripted(scenario: &Scenario, run: &RunReport) -> Scenario {
     let clients = scenario.workload.clients.iter().map(|group| group.count).sum();
     let mut scripted = scenario.clone();
     let audit = Instant::ZERO + scenario.length();
-    scripted.workload.script = Some(script_of(&run.recording.trace, clients, audit));
+    scripted.workload.script = Some(script_from_trace(&run.recording.trace, clients, audit));
     scripted
 }
 
@@ -114,8 +114,8 @@ fn a_run_is_the_same_if_the_fates_of_its_messages_are_said_and_not_drawn() {
         for seed in SEEDS {
             let drawn = traced(&scenario, seed);
             let mut said = scenario.clone();
-            said.network = scenario.network.without_chance(Duration::from_micros(700));
-            said.network.fates = fates_of(&drawn.recording.trace, scenario.cluster.size());
+            said.network = scenario.network.without_randomness(Duration::from_micros(700));
+            said.network.fates = fates_from_trace(&drawn.recording.trace, scenario.cluster.size());
             let again = traced(&said, seed);
             let difference =
                 elara::trace::first_difference(&drawn.recording.trace, &again.recording.trace);
@@ -131,7 +131,7 @@ fn a_run_is_the_same_if_the_fates_of_its_messages_are_said_and_not_drawn() {
 fn the_seed_decides_about_messages_that_the_scenario_does_not_name() {
     let scenario = chancy(FILES[1]);
     let drawn = traced(&scenario, 5);
-    let mut fates = fates_of(&drawn.recording.trace, scenario.cluster.size());
+    let mut fates = fates_from_trace(&drawn.recording.trace, scenario.cluster.size());
     let all = fates.len();
     fates.retain_mut(|message| match &mut message.fate {
         ExplicitFate::Lost => true,

@@ -113,7 +113,7 @@ fn a_service_is_blamed_neither_for_lost_messages_nor_for_repeated_requests() {
 fn final_reads_are_repeated_until_they_are_answered() {
     // The quiet phase ends after 15 s.
     let drops: Drops = |_, _, up| (15_000..18_000).contains(&up.as_millis());
-    assert_eq!(counting(drops).simulate().unread.len(), 0);
+    assert_eq!(counting(drops).simulate().failed_final_reads.len(), 0);
     let drops: Drops = |_, _, up| up.as_millis() >= 15_000;
-    assert!(!counting(drops).simulate().unread.is_empty());
+    assert!(!counting(drops).simulate().failed_final_reads.is_empty());
 }

@@ -20,7 +20,8 @@ use elara::systems::raft_kv::description::{DESCRIPTION, settings};
 use elara::trace::Fact;
 use elara::world::cluster::Cluster;
 use elara::world::fault::{
-    Fault, MachineFault, Partition, PartitionMode, PowerFailure, ScheduledFault, Split, Target,
+    Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault,
+    Target,
 };
 
 /// One situation.
@@ -127,10 +128,10 @@ const OPERATIONS: &[(&str, u32)] = &[
 fn sides(first: &[u32], second: &[u32]) -> Fault {
     let side =
         |nodes: &[u32]| Target::List(nodes.iter().map(|&n| Target::Node(NodeId(n))).collect());
-    cut(Split::Sides(vec![side(first), side(second)]))
+    cut(PartitionShape::Sides(vec![side(first), side(second)]))
 }
 
-fn cut(shape: Split) -> Fault {
+fn cut(shape: PartitionShape) -> Fault {
     let mode = PartitionMode::Cut;
     Fault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: false })
 }
@@ -213,7 +214,7 @@ fn a_leader_that_is_cut_off_steps_down_and_refuses() {
 #[test]
 fn a_follower_that_missed_what_was_discarded_gets_a_snapshot() {
     let outcome = Situation { options: first(0), ..Situation::default() }
-        .with(2_000, Some(5_000), cut(Split::Isolate(Target::Node(NodeId(2)))))
+        .with(2_000, Some(5_000), cut(PartitionShape::Isolate(Target::Node(NodeId(2)))))
         .run();
     assert_sound(&outcome);
     assert!(reached(&outcome, "raft.snapshot-installed") >= 1);
@@ -268,7 +269,7 @@ fn a_jump_to_new_members_splits_the_cluster_and_joint_consensus_does_not() {
 fn a_node_that_lost_its_disk_is_admitted_again_and_counts_again() {
     let outcome = Situation { options: first(0), ..Situation::default() }
         .with(2_000, None, wipe(Target::Node(NodeId(1))))
-        .with(5_000, Some(2_000), cut(Split::Isolate(Target::Node(NodeId(2)))))
+        .with(5_000, Some(2_000), cut(PartitionShape::Isolate(Target::Node(NodeId(2)))))
         .run();
     assert_sound(&outcome);
     assert_eq!(reached(&outcome, "raft.amnesia-rejoined"), 1);
@@ -333,9 +334,9 @@ fn a_voter_that_forgets_its_vote_makes_two_leaders_in_one_generation() {
             survival: Probability::NEVER,
             ..Situation::default()
         }
-        .with(0, Some(4_000), cut(Split::Pairs(vec![(NodeId(0), NodeId(2))])))
+        .with(0, Some(4_000), cut(PartitionShape::Pairs(vec![(NodeId(0), NodeId(2))])))
         .with(415, None, Fault::PowerFailure(PowerFailure::of(voter(), restart)))
-        .with(415, Some(3_000), cut(Split::OneWay(Target::Node(NodeId(0)), voter())))
+        .with(415, Some(3_000), cut(PartitionShape::OneWay(Target::Node(NodeId(0)), voter())))
         .run()
     };
     assert_sound(&election(&[]));

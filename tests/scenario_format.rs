@@ -27,7 +27,7 @@ use elara::world::assumptions::Budget;
 use elara::world::cluster::{Cluster, Region};
 use elara::world::fault::{
     ClockFault, DiskFault, DropMessage, Fault, LinkChange, LinkFault, MachineFault, Partition,
-    PartitionMode, PowerFailure, ScheduledFault, Split, Target, Trigger,
+    PartitionMode, PartitionShape, PowerFailure, ScheduledFault, Target, Trigger,
 };
 use elara::world::nemesis::{Generator, HealScope, Nemesis};
 use elara::world::network::fates::{DeliveryPlan, ExplicitFate, LinkEnd, MessageFate};
@@ -116,14 +116,17 @@ fn change() -> BoxedStrategy<LinkChange> {
 
 fn partition() -> BoxedStrategy<Fault> {
     let shape = prop_oneof![
-        Just(Split::Sides(vec![Target::Region(0), Target::Region(1)])),
-        Just(Split::Sides(vec![Target::Leader, Target::List(vec![Target::Node(NodeId(1))])])),
-        target().prop_map(Split::Isolate),
-        Just(Split::OneWay(Target::Region(1), Target::Node(NodeId(0)))),
-        Just(Split::RandomSides),
-        target().prop_map(Split::Bridge),
-        Just(Split::RingMajority),
-        Just(Split::Pairs(vec![(NodeId(0), NodeId(1)), (NodeId(2), NodeId(1))])),
+        Just(PartitionShape::Sides(vec![Target::Region(0), Target::Region(1)])),
+        Just(PartitionShape::Sides(vec![
+            Target::Leader,
+            Target::List(vec![Target::Node(NodeId(1))])
+        ])),
+        target().prop_map(PartitionShape::Isolate),
+        Just(PartitionShape::OneWay(Target::Region(1), Target::Node(NodeId(0)))),
+        Just(PartitionShape::RandomSides),
+        target().prop_map(PartitionShape::Bridge),
+        Just(PartitionShape::RingMajority),
+        Just(PartitionShape::Pairs(vec![(NodeId(0), NodeId(1)), (NodeId(2), NodeId(1))])),
     ];
     let mode = prop_oneof![
         Just(PartitionMode::Cut),
@@ -246,7 +249,7 @@ fn scheduled() -> BoxedStrategy<ScheduledFault> {
 }
 
 fn means_there(fault: &Fault) -> bool {
-    fault.targets().iter().any(|target| target.is_trigger_node())
+    fault.targets().iter().any(|target| target.contains_trigger_node())
 }
 
 fn trigger() -> BoxedStrategy<Trigger> {

@@ -19,7 +19,9 @@ use elara::scenario::expectations::Checks;
 use elara::scenario::systems::SystemChoice;
 use elara::system::OptionValue;
 use elara::world::cluster::{Cluster, Region};
-use elara::world::fault::{Fault, Partition, PartitionMode, ScheduledFault, Split, Target};
+use elara::world::fault::{
+    Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
+};
 use elara::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
 use elara_proptest as strategies;
 use proptest::prelude::*;
@@ -121,7 +123,7 @@ const SLIPS: &[Slip] = &[
     }),
     ("faults[0].partition: a partition has at least two sides", |it| {
         crash(it, Target::Any).fault = Fault::Partition(Partition {
-            shape: Split::Sides(vec![Target::Region(0)]),
+            shape: PartitionShape::Sides(vec![Target::Region(0)]),
             mode: PartitionMode::Cut,
             flapping: None,
             keeps_in_flight: false,

@@ -24,7 +24,7 @@ use elara::scenario::Scenario;
 use elara::world::cluster::Cluster;
 use elara::world::fault::ScheduledFault;
 use elara::world::nemesis::Nemesis;
-use elara::world::nemesis::swarm::one_fault;
+use elara::world::nemesis::swarm::draw_one_fault;
 use elara::world::options::NetworkOptions;
 
 /// The maximum number of faults in a schedule.
@@ -47,7 +47,7 @@ pub fn fault_schedule_of(
     cluster: &Cluster,
     window: Duration,
 ) -> BoxedStrategy<Vec<ScheduledFault>> {
-    let is_possible = |kind| one_fault(0, cluster, &[kind]).is_some();
+    let is_possible = |kind| draw_one_fault(0, cluster, &[kind]).is_some();
     assert!(
         kinds.iter().copied().all(is_possible),
         "not all of {kinds:?} can happen in this cluster"
@@ -58,7 +58,7 @@ pub fn fault_schedule_of(
     let lasts = option::weighted(0.9, 50..=LASTS_MAX);
     let scheduled = move |(at, lasts, number): (u64, Option<u64>, u32)| {
         let kinds: Vec<&str> = kinds.iter().map(String::as_str).collect();
-        let drawn = one_fault(number.into(), &cluster, &kinds).expect("each kind is possible");
+        let drawn = draw_one_fault(number.into(), &cluster, &kinds).expect("each kind is possible");
         ScheduledFault {
             at: Instant::ZERO + Duration::from_millis(at),
             lasts: drawn.lasts.and(lasts).map(Duration::from_millis),

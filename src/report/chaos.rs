@@ -21,7 +21,7 @@ pub fn swarm_generators(run: &RunReport) -> String {
 pub fn held_back(run: &RunReport, width: usize) -> Vec<String> {
     let mut counts: Vec<(String, u64)> = Vec::new();
     for fault in &run.overview.held_back {
-        let reason = run.with_names(&format!("{}: {}", fault.kind, fault.why));
+        let reason = run.with_names(&format!("{}: {}", fault.kind, fault.reason));
         match counts.iter_mut().find(|(other, _)| *other == reason) {
             Some((_, count)) => *count += 1,
             None => counts.push((reason, 1)),

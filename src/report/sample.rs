@@ -18,7 +18,7 @@ use crate::run::report::{
 use crate::run::run;
 use crate::scenario::Scenario;
 use crate::world::cluster::{Cluster, Region};
-use crate::world::fault::{Fault, Partition, PartitionMode, PowerFailure, Split, Target};
+use crate::world::fault::{Fault, Partition, PartitionMode, PartitionShape, PowerFailure, Target};
 
 fn at(seconds: u64) -> Instant {
     Instant::from_nanos(seconds * 1_000_000_000)
@@ -144,15 +144,15 @@ fn overview() -> Overview {
         RunPhase { name, from: at(from), to: at(to), operations }
     };
     let cut = Fault::Partition(Partition {
-        shape: Split::Sides(vec![Target::Region(0), Target::Region(1)]),
+        shape: PartitionShape::Sides(vec![Target::Region(0), Target::Region(1)]),
         mode: PartitionMode::Cut,
         flapping: None,
         keeps_in_flight: false,
     });
     let power = Fault::PowerFailure(PowerFailure::of(Target::Node(NodeId(1)), Duration::ZERO));
-    let absence = |node, why, exit_reason, from, to| {
+    let absence = |node, reason, exit_reason, from, to| {
         let (node, from, to) = (NodeId(node), at(from), at(to));
-        Downtime { node, why, exit_reason, from, to }
+        Downtime { node, reason, exit_reason, from, to }
     };
     let fault = |fault, nodes: &[u32], cut_off: &[u32], from, to| FaultSpan {
         index: 0,

@@ -244,7 +244,7 @@ impl Scene {
             absences: overview
                 .downtimes
                 .iter()
-                .map(|it| Span { lanes: vec![it.node.0], ..span(it.why, it.from, it.to) })
+                .map(|it| Span { lanes: vec![it.node.0], ..span(it.reason, it.from, it.to) })
                 .collect(),
             disks: disks::disks(run, story.map_or(run.virtual_ns, |story| story.at.as_nanos())),
             roles: roles(run),

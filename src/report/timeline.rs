@@ -150,7 +150,7 @@ impl Chart<'_> {
         let downtimes = overview.downtimes.iter().filter(|downtime| downtime.node == node);
         let mut downtimes = downtimes.filter(|it| overlaps(it.from, it.to, &cell)).peekable();
         if downtimes.peek().is_some() {
-            let down = downtimes.any(|downtime| downtime.why != "pause");
+            let down = downtimes.any(|downtime| downtime.reason != "pause");
             return (if down { '·' } else { '░' }, Some(TextColor::Red));
         }
         let mut cuts = overview.faults.iter().filter(|fault| fault.cut_off.contains(&node));

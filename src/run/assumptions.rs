@@ -41,7 +41,7 @@ mod tests {
     #[test]
     fn violations_count_if_found_earlier_or_if_the_checker_needs_no_disk() {
         let at = Instant::from_nanos;
-        let broken = BrokenAssumption { at: at(5), why: String::new() };
+        let broken = BrokenAssumption { at: at(5), reason: String::new() };
         assert!(excuses(&broken, "durability", at(5)));
         assert!(!excuses(&broken, "durability", at(4)));
         assert!(!excuses(&broken, "panic", at(6)));

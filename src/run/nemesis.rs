@@ -50,7 +50,7 @@ pub fn expand(scenario: &Scenario, seed: u64) -> Result<Scenario, RunError> {
         && !generators.is_empty()
     {
         let faults = nemesis::draw(seed, &generators, scenario.chaos());
-        swizzle::number(&mut expanded.faults);
+        swizzle::assign_stream_ids(&mut expanded.faults);
         expanded.faults.extend(faults.map_err(|error| RunError::new(error.to_string()))?);
     }
     let end = scenario.chaos().to;

@@ -16,7 +16,9 @@ use crate::scenario::expectations::Expectation;
 use crate::simulation::outcome::{FaultSpan, Outcome};
 use crate::world::assumptions::{Assumptions, BrokenAssumption};
 use crate::world::cluster::Cluster;
-use crate::world::fault::{Fault, Partition, PartitionMode, ScheduledFault, Split, Target};
+use crate::world::fault::{
+    Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
+};
 
 /// Violations of this checker also show what each node waits for.
 const PROGRESS: &str = "progress";
@@ -45,7 +47,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         violations.iter().filter(|found| !found.excused).map(|found| &*found.checker).collect();
     let mut unknown_because: Vec<String> = broken
         .iter()
-        .map(|broken| format!("assumption broken: {}", overview.with_names(&broken.why)))
+        .map(|broken| format!("assumption broken: {}", overview.with_names(&broken.reason)))
         .collect();
     unknown_because.append(&mut unknown_reasons(&context, &outcome, &overview));
     let verdict = if !conclusive.is_empty() {
@@ -157,7 +159,7 @@ fn waiting_evidence<'a>(
         let text = match (downtime, waits) {
             (Some(downtime), _) => {
                 let reason = if downtime.exit_reason.is_empty() {
-                    downtime.why
+                    downtime.reason
                 } else {
                     downtime.exit_reason
                 };
@@ -214,9 +216,10 @@ fn unknown_reasons(
     let checkers = outcome.ok.iter().copied().chain(context.required.iter().map(String::as_str));
     let needs_reads =
         |name: &str| registry::entry(name).is_some_and(|entry| entry.needs_final_reads);
-    let unread: u64 = outcome.unread.values().sum();
+    let unread: u64 = outcome.failed_final_reads.values().sum();
     if unread > 0 && checkers.into_iter().any(needs_reads) {
-        let reasons = outcome.unread.iter().map(|(reason, count)| format!("{count}: {reason}"));
+        let reasons =
+            outcome.failed_final_reads.iter().map(|(reason, count)| format!("{count}: {reason}"));
         let reasons = reasons.collect::<Vec<_>>().join("; ");
         unknown_reasons.push(format!(
             "{unread} final reads did not end ok ({reasons}), so the final state is not known"
@@ -285,8 +288,8 @@ impl Overview {
         let Fault::Partition(partition) = &span.fault else { return Vec::new() };
         match &partition.shape {
             _ if matches!(partition.mode, PartitionMode::Slowed(_)) => Vec::new(),
-            Split::Sides(sides) => sides.iter().map(|side| self.nodes_of(side)).collect(),
-            Split::Isolate(target) => {
+            PartitionShape::Sides(sides) => sides.iter().map(|side| self.nodes_of(side)).collect(),
+            PartitionShape::Isolate(target) => {
                 let isolated = self.nodes_of(target);
                 let others = self.cluster.nodes().filter(|node| !isolated.contains(node)).collect();
                 vec![isolated, others]
@@ -315,10 +318,10 @@ fn sides(scenario: &Scenario, span: &FaultSpan) -> Option<String> {
 fn describe_sides(cluster: &Cluster, fault: &Fault) -> Option<String> {
     let name = |target: &Target| name_of(cluster, target);
     match fault {
-        Fault::Partition(Partition { shape: Split::Sides(sides), .. }) => {
+        Fault::Partition(Partition { shape: PartitionShape::Sides(sides), .. }) => {
             Some(sides.iter().map(name).collect::<Vec<_>>().join(" | "))
         }
-        Fault::Partition(Partition { shape: Split::OneWay(from, to), .. }) => {
+        Fault::Partition(Partition { shape: PartitionShape::OneWay(from, to), .. }) => {
             Some(format!("{} to {}", name(from), name(to)))
         }
         _ => None,

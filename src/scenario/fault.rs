@@ -31,7 +31,7 @@ use crate::scenario::values::{duration, duration_text, list_of, one_of};
 use crate::world::cluster::Cluster;
 use crate::world::fault::{
     ClockFault, DiskFault, DropMessage, Fault, LinkChange, LinkFault, MachineFault, Partition,
-    PartitionMode, PowerFailure, ScheduledFault, Split, Swizzle, Target,
+    PartitionMode, PartitionShape, PowerFailure, ScheduledFault, Swizzle, Target,
 };
 
 /// A kind of fault: its syntax and its effect.
@@ -83,7 +83,7 @@ pub const FAULTS: [FaultSpec; 15] = [
         has_duration: true,
         default_fault: || {
             Fault::Partition(Partition {
-                shape: Split::RandomSides,
+                shape: PartitionShape::RandomSides,
                 mode: PartitionMode::Cut,
                 flapping: None,
                 keeps_in_flight: false,
@@ -179,7 +179,7 @@ pub const FAULTS: [FaultSpec; 15] = [
         about: "A random half of the nodes fails, one after the other, and recovers in another order.",
         example: r#"{ "at": "7s", "swizzle": "cut", "for": "6s" }"#,
         has_duration: true,
-        default_fault: || Fault::Swizzle { away: Swizzle::Cut },
+        default_fault: || Fault::Swizzle { mode: Swizzle::Cut },
     },
     FaultSpec {
         name: "slow-cpu",
@@ -284,7 +284,7 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
             keys.key(name, "the nodes whose disk is replaced").required(target, FAULT_TARGET);
             restart_key(restart, keys);
         }
-        Fault::Swizzle { away } => keys.key(name, "how the nodes fail").required(away, word()),
+        Fault::Swizzle { mode } => keys.key(name, "how the nodes fail").required(mode, word()),
         Fault::Machine { target, effect } => match effect {
             MachineFault::Pause => {
                 keys.key(name, "the nodes to pause").required(target, FAULT_TARGET);

@@ -14,7 +14,7 @@ use crate::scenario::schema::{self, reference};
 use crate::scenario::target::{self, TARGET};
 use crate::scenario::values::{non_empty_list_of, one_of};
 use crate::world::cluster::Cluster;
-use crate::world::fault::{Partition, PartitionMode, Split, Target};
+use crate::world::fault::{Partition, PartitionMode, PartitionShape, Target};
 
 pub fn keys(partition: &mut Partition, keys: &mut Keys<'_>) {
     keys.key("partition", "the sides that cannot reach each other, or another form")
@@ -30,11 +30,11 @@ pub fn keys(partition: &mut Partition, keys: &mut Keys<'_>) {
         .defaulted(&mut partition.keeps_in_flight, IN_FLIGHT);
 }
 
-const SHAPE: Codec<Split> = Codec::new(
+const SHAPE: Codec<PartitionShape> = Codec::new(
     || {
         schema::any_of([
             schema::with_description(schema::list(&reference("target")), SIDES_ABOUT),
-            schema::with_description(schema::one_of(&names::<Split>()), RANDOM_ABOUT),
+            schema::with_description(schema::one_of(&names::<PartitionShape>()), RANDOM_ABOUT),
             schema::variant(ISOLATE),
             schema::variant(ONE_WAY),
             schema::variant(BRIDGE),
@@ -107,7 +107,7 @@ fn direction_keys(from: &mut Target, to: &mut Target, keys: &mut Keys<'_>) {
 }
 
 /// The shapes without parameters.
-impl Named for Split {
+impl Named for PartitionShape {
     const TYPE_NAME: &'static str = "form of a partition";
     const NAMES: &'static [(&'static str, Self)] =
         &[("random-sides", Self::RandomSides), ("ring-majority", Self::RingMajority)];
@@ -128,7 +128,7 @@ fn read_mode(json: &Json, context: &Context<'_>) -> Decoded<PartitionMode> {
     read_named(json)
 }
 
-fn read_shape(json: &Json, context: &Context<'_>) -> Decoded<Split> {
+fn read_shape(json: &Json, context: &Context<'_>) -> Decoded<PartitionShape> {
     let cluster = context.cluster();
     match &json.content {
         JsonContent::List(items) => read_sides(json, items, cluster),
@@ -143,23 +143,25 @@ fn read_shape(json: &Json, context: &Context<'_>) -> Decoded<Split> {
     }
 }
 
-fn read_variant(json: &Json, context: &Context<'_>) -> Decoded<Split> {
+fn read_variant(json: &Json, context: &Context<'_>) -> Decoded<PartitionShape> {
     let cluster = context.cluster();
     let (name, value) = variant(json, "the partition", &[ISOLATE, ONE_WAY, BRIDGE, PAIRS])?;
     match name {
-        "isolate" => target::read(cluster)(value).map(Split::Isolate),
-        "bridge" => target::read(cluster)(value).map(Split::Bridge),
-        "pairs" => non_empty_list_of(|json| read_pair(json, cluster))(value).map(Split::Pairs),
+        "isolate" => target::read(cluster)(value).map(PartitionShape::Isolate),
+        "bridge" => target::read(cluster)(value).map(PartitionShape::Bridge),
+        "pairs" => {
+            non_empty_list_of(|json| read_pair(json, cluster))(value).map(PartitionShape::Pairs)
+        }
         "one-way" => {
             let [mut from, mut to] = [Target::All, Target::All];
             Keys::read(value, context, |keys| direction_keys(&mut from, &mut to, keys))?;
-            Ok(Split::OneWay(from, to))
+            Ok(PartitionShape::OneWay(from, to))
         }
         other => unreachable!("{other} is not a shape of a partition"),
     }
 }
 
-fn read_sides(json: &Json, items: &[Json], cluster: &Cluster) -> Decoded<Split> {
+fn read_sides(json: &Json, items: &[Json], cluster: &Cluster) -> Decoded<PartitionShape> {
     let sides: Vec<Target> = items.iter().map(target::read(cluster)).collect::<Decoded<_>>()?;
     if sides.len() < 2 {
         let problem = format!("a partition has at least two sides, found {}", sides.len());
@@ -171,7 +173,7 @@ fn read_sides(json: &Json, items: &[Json], cluster: &Cluster) -> Decoded<Split> 
             reject_overlap(&items[index], earlier, side, cluster)?;
         }
     }
-    Ok(Split::Sides(sides))
+    Ok(PartitionShape::Sides(sides))
 }
 
 fn reject_overlap(json: &Json, first: &Target, second: &Target, cluster: &Cluster) -> Decoded<()> {
@@ -199,19 +201,21 @@ fn read_pair(json: &Json, cluster: &Cluster) -> Decoded<(NodeId, NodeId)> {
     }
 }
 
-fn write_shape(shape: &Split, cluster: &Cluster) -> Value {
+fn write_shape(shape: &PartitionShape, cluster: &Cluster) -> Value {
     let target = |target: &Target| target::write(target, cluster);
     match shape {
-        Split::Sides(sides) => sides.iter().map(target).collect(),
-        Split::Isolate(nodes) => json!({ "isolate": target(nodes) }),
-        Split::OneWay(from, to) => {
+        PartitionShape::Sides(sides) => sides.iter().map(target).collect(),
+        PartitionShape::Isolate(nodes) => json!({ "isolate": target(nodes) }),
+        PartitionShape::OneWay(from, to) => {
             let (mut from, mut to) = (from.clone(), to.clone());
             let keys = |keys: &mut Keys<'_>| direction_keys(&mut from, &mut to, keys);
             json!({ "one-way": Keys::write(cluster, keys) })
         }
-        Split::Bridge(nodes) => json!({ "bridge": target(nodes) }),
-        random @ (Split::RandomSides | Split::RingMajority) => write_named(random),
-        Split::Pairs(pairs) => {
+        PartitionShape::Bridge(nodes) => json!({ "bridge": target(nodes) }),
+        random @ (PartitionShape::RandomSides | PartitionShape::RingMajority) => {
+            write_named(random)
+        }
+        PartitionShape::Pairs(pairs) => {
             let pair = |&(a, b): &(NodeId, NodeId)| {
                 json!([target::node_value(a, cluster), target::node_value(b, cluster)])
             };

@@ -48,7 +48,7 @@ fn read(json: &Json) -> Decoded<Trigger> {
 
 /// Rejects the target `there` without a trigger, and a trigger for a fault that cannot wait.
 pub fn check(json: &Json, fault: &Fault, trigger: Option<Trigger>) -> Decoded<()> {
-    if trigger.is_none() && fault.targets().iter().any(|target| target.is_trigger_node()) {
+    if trigger.is_none() && fault.targets().iter().any(|target| target.contains_trigger_node()) {
         let problem =
             "`there` is the node at which a trigger happened, but the fault has no trigger";
         let hint = "add one, such as \"upon\": \"commit\", or name another target";

@@ -11,7 +11,7 @@
 //! `progress` can demand that every operation is answered, and the final reads can wait for their answers.
 
 pub(crate) mod final_reads;
-mod generator;
+pub(crate) mod generator;
 mod operation;
 pub mod script;
 pub mod workload;
@@ -89,7 +89,7 @@ pub(crate) struct Client {
     /// Draws everything else: the nodes for requests, and the pauses between listed operations. It is separate, so that a client
     /// that follows a script sends to the same nodes as the client that drew the script.
     stream: Stream,
-    generator: OperationGenerator,
+    pub generator: OperationGenerator,
     source: OperationSource,
     routing: Routing,
     sessions: SessionSupport,
@@ -275,16 +275,6 @@ impl Client {
             self.state = State::Thinking;
             actions.push(Action::Wake(now));
         }
-    }
-
-    /// The final reads of all keys that the client's drawn operations use.
-    pub fn final_reads(&self) -> Vec<Operation> {
-        self.generator.final_reads()
-    }
-
-    /// A poll of each log that the client used, from the last event that it sent or saw.
-    pub fn final_polls(&self) -> impl Iterator<Item = Operation> + '_ {
-        self.generator.final_polls()
     }
 
     /// Adds an operation to the administrator's list.

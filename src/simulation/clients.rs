@@ -1,6 +1,7 @@
 //! Connects the clients to the simulation: wakes them, carries out their actions, and passes replies to them.
 
 use crate::client::final_reads::final_reads;
+use crate::client::generator::OperationGenerator;
 use crate::client::{Action, Client};
 use crate::history::Operation;
 use crate::kernel::time::Instant;
@@ -38,7 +39,11 @@ impl Simulation {
         }
         let cause = slot.cause;
         self.with_client(client as usize, cause, Client::wake);
-        self.end_if_audit_is_done();
+        if self.phase == SimulationPhase::Audit
+            && self.clients.iter().all(|slot| slot.client.is_done())
+        {
+            self.ended = true;
+        }
     }
 
     pub(super) fn on_client_reply(
@@ -62,10 +67,6 @@ impl Simulation {
         });
     }
 
-    pub(super) fn make_clients_retry_forever(&mut self) {
-        self.clients.iter_mut().for_each(|slot| slot.client.retry_forever());
-    }
-
     /// Distributes the final reads of all keys among the clients.
     pub(super) fn begin_audit(&mut self) {
         let count = self.clients.len() - 1;
@@ -73,13 +74,12 @@ impl Simulation {
             self.ended = true;
             return;
         }
+        let generators = self.clients[..count].iter().map(|slot| &slot.client.generator);
         let mut reads: Vec<Operation> = match &self.options.workload.script {
             Some(script) => script.iter().flat_map(|entry| final_reads(&entry.operation)).collect(),
-            None => {
-                self.clients[..count].iter().flat_map(|slot| slot.client.final_reads()).collect()
-            }
+            None => generators.clone().flat_map(OperationGenerator::final_reads).collect(),
         };
-        reads.extend(self.clients[..count].iter().flat_map(|slot| slot.client.final_polls()));
+        reads.extend(generators.flat_map(OperationGenerator::final_polls));
         reads.sort_unstable();
         reads.dedup();
         for index in 0..count {
@@ -100,14 +100,6 @@ impl Simulation {
             slot.reads_left = reads_left;
         }
         all_progress
-    }
-
-    fn end_if_audit_is_done(&mut self) {
-        if self.phase == SimulationPhase::Audit
-            && self.clients.iter().all(|slot| slot.client.is_done())
-        {
-            self.ended = true;
-        }
     }
 
     /// Runs a client's code, and carries out its actions. Actions after a history event are caused by it.

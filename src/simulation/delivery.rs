@@ -103,8 +103,7 @@ impl Simulation {
             self.describe_content(from, &content);
             let frame = Frame::Intact;
             let packet = Packet { from, to, number: 0, epoch: 0, kind, cause, frame, content };
-            let key = self.packets.insert(packet);
-            self.queue.push(self.now, QueuedEvent::Arrive(key));
+            self.queue.push(self.now, QueuedEvent::Arrive(self.packets.insert(packet)));
             return;
         }
         let sent = self.network.send(self.now, envelope);
@@ -126,8 +125,7 @@ impl Simulation {
             let content = PacketContent::Message(copy);
             let frame = Frame::Intact;
             let packet = Packet { from, to, number, epoch, kind, cause, frame, content };
-            let key = self.packets.insert(packet);
-            self.queue.push(at, QueuedEvent::Arrive(key));
+            self.queue.push(at, QueuedEvent::Arrive(self.packets.insert(packet)));
         }
         self.push_to_stream(from, to, number);
         let packet = Packet { from, to, number, epoch, kind, cause, frame, content };

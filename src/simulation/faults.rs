@@ -87,8 +87,7 @@ impl Simulation {
         &self.options.faults[self.faults.injected[fault_id as usize].index as usize]
     }
 
-    /// Begins a fault that is due, or arms it if it has a trigger. No fault begins in the quiet phase, because nothing would heal
-    /// it.
+    /// Begins or arms a fault that is due. No fault begins in the quiet phase, because nothing would heal it.
     pub(super) fn on_fault_due(&mut self, index: ScheduleIndex) {
         self.faults.took_effect.entry(index).or_insert(false);
         if self.phase >= SimulationPhase::Quiet {
@@ -250,8 +249,7 @@ impl Simulation {
         self.start_nodes(&nodes);
     }
 
-    /// All faults in the order of healing. Those that stop or pause nodes come last, so that a node finds its disk and network
-    /// healed.
+    /// All faults, those that stop or pause nodes last: a node that resumes must find its disk and network healed.
     fn healing_order(&self) -> Vec<FaultId> {
         let stops_or_pauses = |&fault_id: &FaultId| {
             let fault = &self.scheduled_fault(fault_id).fault;

@@ -333,7 +333,7 @@ impl Simulation {
             SimulationPhase::Quiet => {
                 self.cause = self.record(0, None, Fact::PhaseBegan("quiet"));
                 self.begin_quiet_phase();
-                self.make_clients_retry_forever();
+                self.clients.iter_mut().for_each(|slot| slot.client.retry_forever());
                 self.cause = 0;
             }
             SimulationPhase::Audit => {

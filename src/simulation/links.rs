@@ -31,11 +31,10 @@ const LINK_TIMEOUT: Duration = Duration::from_millis(500);
 const HELLO_BYTES: usize = 64;
 
 /// The messages in flight on ordered links, by sender and receiver.
-#[derive(Debug, Default)]
-pub(super) struct OrderedStreams(SortedMap<(Endpoint, Endpoint), OrderedStream>);
+pub(super) type OrderedStreams = SortedMap<(Endpoint, Endpoint), OrderedStream>;
 
 #[derive(Debug, Default)]
-struct OrderedStream {
+pub(super) struct OrderedStream {
     /// The numbers of the messages in flight, in the order in which they were sent.
     in_flight: VecDeque<u64>,
     /// The packets that arrived out of order, by number.
@@ -49,17 +48,17 @@ impl Simulation {
 
     pub(super) fn push_to_stream(&mut self, from: Endpoint, to: Endpoint, number: u64) {
         if self.is_ordered(from, to) {
-            self.streams.0.entry((from, to)).or_default().in_flight.push_back(number);
+            self.streams.entry((from, to)).or_default().in_flight.push_back(number);
         }
     }
 
     /// Buffers a message that has overtaken an earlier one. Returns whether it did.
     pub(super) fn buffer_if_out_of_order(&mut self, key: u32) -> bool {
-        if self.streams.0.is_empty() {
+        if self.streams.is_empty() {
             return false;
         }
         let packet = self.packets.get(key);
-        let Some(stream) = self.streams.0.get_mut(&(packet.from, packet.to)) else { return false };
+        let Some(stream) = self.streams.get_mut(&(packet.from, packet.to)) else { return false };
         let is_early = stream.in_flight.front().is_some_and(|&first| first < packet.number);
         if is_early {
             stream.out_of_order.insert(packet.number, key);
@@ -70,13 +69,13 @@ impl Simulation {
     /// Removes a message that arrived or was lost. The next one may be waiting already.
     #[inline]
     pub(super) fn remove_from_stream(&mut self, from: Endpoint, to: Endpoint, number: u64) {
-        if !self.streams.0.is_empty() {
+        if !self.streams.is_empty() {
             self.release_next(from, to, number);
         }
     }
 
     fn release_next(&mut self, from: Endpoint, to: Endpoint, number: u64) {
-        let Some(stream) = self.streams.0.get_mut(&(from, to)) else { return };
+        let Some(stream) = self.streams.get_mut(&(from, to)) else { return };
         if let Some(index) = stream.in_flight.iter().position(|&other| other == number) {
             stream.in_flight.remove(index);
         }

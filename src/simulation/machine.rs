@@ -236,8 +236,7 @@ impl SimulatedMachine {
         }
     }
 
-    /// Postpones the pending effects by `span`, for a pause that began at `from`. Timers are not postponed, because the clock
-    /// continued.
+    /// Delays the pending effects by a pause of `span` that began at `from`. Timers stay, because the clock kept running.
     fn postpone(&mut self, from: Instant, span: Duration) {
         for PendingEffect { at, effect, .. } in &mut self.pending {
             *at = *at + span;

@@ -83,7 +83,7 @@ pub(super) fn silence(run: &RunReport, now: &Event, node: NodeId, other: NodeId)
         .filter(|downtime| downtime.node == other)
         .find(|downtime| downtime.from <= now.at && now.at <= downtime.to);
     let explanation = match (downtime, lost) {
-        (Some(downtime), _) => format!(" ({name} {})", describe_downtime(downtime.why)),
+        (Some(downtime), _) => format!(" ({name} {})", describe_downtime(downtime.reason)),
         (None, Some(reason)) => format!(" ({})", describe_loss(reason, &name)),
         (None, None) if is_late => format!(" (messages from {name} are still in flight)"),
         (None, None) => String::new(),

@@ -143,7 +143,7 @@ fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static str> 
     // A restart ends a downtime at the same instant, so for a restart the end of the downtime counts as down.
     let is_down = |node: &NodeId| {
         let mut downtimes =
-            overview.downtimes.iter().filter(|it| it.node == *node && it.why != "pause");
+            overview.downtimes.iter().filter(|it| it.node == *node && it.reason != "pause");
         downtimes.any(|it| it.from < at && (at < it.to || starts && at == it.to))
     };
     match span.fault {
@@ -165,9 +165,9 @@ mod tests {
     /// Describes a fault of a node that is down from 1 s to 2 s.
     fn at(millis: u64, fault: Fault) -> String {
         let instant = |millis: u64| Instant::from_nanos(millis * 1_000_000);
-        let (node, why) = (NodeId(0), "crash");
+        let (node, reason) = (NodeId(0), "crash");
         let downtime =
-            Downtime { node, why, exit_reason: "", from: instant(1_000), to: instant(2_000) };
+            Downtime { node, reason, exit_reason: "", from: instant(1_000), to: instant(2_000) };
         let cluster = Cluster::of_size(1);
         let overview = Overview { cluster, downtimes: vec![downtime], ..Overview::default() };
         let (from, to) = (instant(millis), Instant::MAX);

@@ -8,7 +8,7 @@ use crate::kernel::random::Probability;
 use crate::world::cluster::Cluster;
 use crate::world::fault::{
     ClockFault, DiskFault, Fault, LinkChange, LinkFault, MachineFault, Partition, PartitionMode,
-    Split, Target,
+    PartitionShape, Target,
 };
 
 /// Describes a fault on these nodes as a clause, with its duration if it has one.
@@ -90,7 +90,7 @@ fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> St
         None => state.to_owned(),
     };
     match &partition.shape {
-        Split::Sides(sides) => {
+        PartitionShape::Sides(sides) => {
             let side = |side: &Target| match side {
                 Target::List(nodes) if nodes.len() > 1 => {
                     format!("({})", describe_target(side, cluster))
@@ -100,19 +100,21 @@ fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> St
             let sides: Vec<String> = sides.iter().map(side).collect();
             format!("the links between {} are {state}", join_list(sides))
         }
-        Split::Isolate(_) => format!("the links between {names} and everybody else are {state}"),
-        Split::OneWay(from, to) => {
+        PartitionShape::Isolate(_) => {
+            format!("the links between {names} and everybody else are {state}")
+        }
+        PartitionShape::OneWay(from, to) => {
             let (from, to) = (describe_target(from, cluster), describe_target(to, cluster));
             format!("the links from {from} to {to} are {state}")
         }
-        Split::Pairs(pairs) if pairs.is_empty() => format!("no links are {state}"),
-        Split::Pairs(pairs) => {
+        PartitionShape::Pairs(pairs) if pairs.is_empty() => format!("no links are {state}"),
+        PartitionShape::Pairs(pairs) => {
             let pair =
                 |&(a, b): &(NodeId, NodeId)| format!("{} | {}", cluster.name(a), cluster.name(b));
             format!("the links {} are {state}", join_list(pairs.iter().map(pair).collect()))
         }
         // They are resolved to sides or pairs when the fault begins.
-        Split::RandomSides | Split::Bridge(_) | Split::RingMajority => {
+        PartitionShape::RandomSides | PartitionShape::Bridge(_) | PartitionShape::RingMajority => {
             format!("some links of {names} are {state}")
         }
     }
@@ -234,7 +236,7 @@ mod tests {
     fn the_sides_of_a_partition_are_distinguishable() {
         let sides = [[0, 1], [2, 3]].map(|side| Target::of(&side.map(NodeId)));
         let mut partition = Partition {
-            shape: Split::Sides(sides.to_vec()),
+            shape: PartitionShape::Sides(sides.to_vec()),
             mode: PartitionMode::Cut,
             flapping: None,
             keeps_in_flight: false,

@@ -17,7 +17,7 @@ use elara::system::SystemConfig;
 use elara::systems::gossip_membership::GossipMembership;
 use elara::systems::gossip_membership::description::{DESCRIPTION, settings};
 use elara::trace::{Event, Fact, Interest};
-use elara::world::fault::{Fault, Partition, PartitionMode, Split, Target};
+use elara::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
 
 /// Judges that all others suspect a node soon after it stopped, and nobody else.
 struct CrashIsKnown {
@@ -108,7 +108,7 @@ fn a_leader_that_is_cut_off_from_many_gives_up_before_another_one_leads() {
     for (nodes, seeds) in [(5, 5), (50, 5), (200, 1)] {
         for seed in 1..=seeds {
             let cut = Partition {
-                shape: Split::Isolate(Target::Node(NodeId(0))), // it founds the cluster
+                shape: PartitionShape::Isolate(Target::Node(NodeId(0))), // it founds the cluster
                 mode: PartitionMode::Cut,
                 flapping: None,
                 keeps_in_flight: false,

@@ -27,7 +27,9 @@ use elara::scenario::Scenario;
 use elara::scenario::systems::SystemChoice;
 use elara::system::{Description, TimeBounds};
 use elara::world::cluster::Cluster;
-use elara::world::fault::{Fault, Partition, PartitionMode, ScheduledFault, Split, Target};
+use elara::world::fault::{
+    Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
+};
 use elara::world::nemesis::HealScope;
 
 const ROUND: Duration = Duration::from_millis(50);
@@ -366,7 +368,7 @@ fn greet(mistake: Mistake, seed: u64) -> RunReport {
             Target::List(side.clone().map(|number| Target::Node(NodeId(number))).collect())
         };
         let cut = Partition {
-            shape: Split::Sides(sides.iter().map(side).collect()),
+            shape: PartitionShape::Sides(sides.iter().map(side).collect()),
             mode: PartitionMode::Cut,
             flapping: None,
             keeps_in_flight: false,

@@ -17,8 +17,8 @@ use elara::system::{Assumption, Description};
 use elara::world::assumptions::Budget;
 use elara::world::cluster::{Cluster, Region};
 use elara::world::fault::{
-    DiskFault, Fault, MachineFault, Partition, PartitionMode, ScheduledFault, Split, Target,
-    Trigger,
+    DiskFault, Fault, MachineFault, Partition, PartitionMode, PartitionShape, ScheduledFault,
+    Target, Trigger,
 };
 use elara::world::nemesis::swarm::swarm;
 use elara::world::nemesis::{Generator, HealScope, Nemesis};
@@ -284,7 +284,7 @@ fn the_third_damaged_disk_of_five_is_held_back_if_the_seed_drew_it() {
     assert_eq!(drawn.held_back["disk"], 1);
     assert_eq!(drawn.faults["disk"], 2);
     assert!(
-        drawn.overview.held_back[0].why.contains("3 of 5 voters"),
+        drawn.overview.held_back[0].reason.contains("3 of 5 voters"),
         "{:?}",
         drawn.overview.held_back
     );
@@ -346,7 +346,7 @@ fn a_drawn_fault_that_met_nobody_is_no_doubt_and_a_listed_one_is() {
 fn a_node_that_is_cut_from_itself_leaves_a_doubt() {
     let mut scenario = rotting(true);
     let partition = Partition {
-        shape: Split::Sides(vec![Target::Leader, Target::Leader]),
+        shape: PartitionShape::Sides(vec![Target::Leader, Target::Leader]),
         mode: PartitionMode::Cut,
         flapping: None,
         keeps_in_flight: true,

@@ -23,7 +23,7 @@ use elara::simulation::options::RecordingLevel;
 use elara::system::{DEFAULT_DESCRIPTION, Description};
 use elara::trace::{Event, Fact, Interest};
 use elara::world::cluster::Cluster;
-use elara::world::fault::{Fault, Partition, PartitionMode, Split, Target};
+use elara::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
 use elara::world::nemesis::Nemesis;
 use elara::world::options::{LinkOptions, NetworkOptions};
 
@@ -152,7 +152,7 @@ fn without_connections_messages_overtake_one_another() {
 #[test]
 fn a_cut_in_one_direction_is_one_in_both() {
     let one_way = Partition {
-        shape: Split::OneWay(Target::Node(NodeId(0)), Target::Node(NodeId(1))),
+        shape: PartitionShape::OneWay(Target::Node(NodeId(0)), Target::Node(NodeId(1))),
         mode: PartitionMode::Cut,
         flapping: None,
         keeps_in_flight: false,
@@ -183,7 +183,7 @@ fn a_cut_in_one_direction_is_one_in_both() {
 fn a_peer_that_is_cut_off_again_and_again_is_not_reported_as_down() {
     let downs = |flapping: u64| {
         let fault = Fault::Partition(Partition {
-            shape: Split::Isolate(Target::Node(NodeId(0))),
+            shape: PartitionShape::Isolate(Target::Node(NodeId(0))),
             mode: PartitionMode::Cut,
             flapping: Some(Duration::from_millis(flapping)),
             keeps_in_flight: false,

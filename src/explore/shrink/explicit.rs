@@ -2,7 +2,7 @@
 //!
 //! Each step is a candidate like any other: if the explicit scenario does not fail, that part stays random.
 
-use crate::client::script::{ScriptedOperation, script_of};
+use crate::client::script::{ScriptedOperation, script_from_trace};
 use crate::explore::shrink::lists::{self, client_count};
 use crate::explore::shrink::simplify::constant;
 use crate::explore::shrink::{ScenarioEdit, Shrinker, edit};
@@ -12,7 +12,7 @@ use crate::run::report::FaultSpan;
 use crate::run::run_valid;
 use crate::run::systems::System;
 use crate::scenario::Scenario;
-use crate::world::network::fates::fates_of;
+use crate::world::network::fates::fates_from_trace;
 
 /// The maximal number of messages with an explicit fate (lost, delayed, duplicated or damaged). If the failure needs more, fates
 /// stay random.
@@ -51,7 +51,7 @@ fn fix_stream_ids(scenario: &mut Scenario) {
 /// The operations that clients invoke in the best scenario, with their times and nodes.
 pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
     let report = shrinker.runner.run_with_trace(shrinker.best());
-    script_of(&report.recording.trace, client_count(shrinker.best()), report.audit())
+    script_from_trace(&report.recording.trace, client_count(shrinker.best()), report.audit())
 }
 
 /// Makes the fates of the important messages explicit, if they are still random. Returns whether it did.
@@ -59,13 +59,13 @@ pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System
     let random = shrinker.best.clone();
     let network = &random.scenario.network;
     let Distribution::Constant(delay) = constant(network.link.delay) else { return false };
-    if network.without_chance(delay) == *network {
+    if network.without_randomness(delay) == *network {
         return false;
     }
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let Ok(run) = run_valid(system, &random.scenario, &options) else { return false };
-    let mut explicit = network.without_chance(delay);
-    explicit.fates = fates_of(&run.recording.trace, random.scenario.cluster.size());
+    let mut explicit = network.without_randomness(delay);
+    explicit.fates = fates_from_trace(&run.recording.trace, random.scenario.cluster.size());
     if !shrinker.apply_all(vec![edit(move |scenario| scenario.network = explicit.clone())]) {
         return false;
     }

@@ -4,7 +4,7 @@ use crate::kernel::ids::NodeId;
 use crate::scenario::Scenario;
 use crate::scenario::expectations::WatchedMinority;
 use crate::system::OptionValue;
-use crate::world::fault::{Fault, Partition, ScheduledFault, Split, Target};
+use crate::world::fault::{Fault, Partition, PartitionShape, ScheduledFault, Target};
 use crate::world::network::fates::LinkEnd;
 
 /// The scenario without a node; `None` if another part needs the node.
@@ -65,7 +65,7 @@ fn fault_without(scheduled: &ScheduledFault, removed: NodeId) -> Option<Schedule
     for target in fault.targets_mut() {
         *target = target_without(target, removed)?;
     }
-    if let Fault::Partition(Partition { shape: Split::Pairs(pairs), .. }) = &mut fault {
+    if let Fault::Partition(Partition { shape: PartitionShape::Pairs(pairs), .. }) = &mut fault {
         let kept =
             pairs.iter().filter_map(|&(a, b)| Some((new_id(a, removed)?, new_id(b, removed)?)));
         *pairs = kept.collect();
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn a_node_that_a_fault_needs_cannot_be_removed() {
         assert_eq!(without_node(&scenario_with(pause(&[1])), NodeId(1)), None);
-        let pairs = Split::Pairs(vec![(NodeId(1), NodeId(2))]);
+        let pairs = PartitionShape::Pairs(vec![(NodeId(1), NodeId(2))]);
         let cut = Partition {
             shape: pairs,
             mode: crate::world::fault::PartitionMode::Cut,

@@ -12,8 +12,8 @@ use crate::kernel::time::nanos;
 use crate::scenario::Scenario;
 use crate::system::{OptionKind, OptionValue};
 use crate::world::fault::{
-    ClockFault, DiskFault, Fault, LinkChange, MachineFault, PartitionMode, PowerFailure,
-    ScheduledFault, Split, Target,
+    ClockFault, DiskFault, Fault, LinkChange, MachineFault, PartitionMode, PartitionShape,
+    PowerFailure, ScheduledFault, Target,
 };
 use crate::world::options::{ClockOptions, CpuOptions, DiskOptions};
 
@@ -174,12 +174,15 @@ pub(super) fn faults(shrinker: &mut Shrinker<'_>) -> bool {
         let mut edits = duration_edits(index, fault);
         edits.extend(property_edits(index));
         if let Fault::Partition(partition) = &fault.fault
-            && !matches!(partition.shape, Split::Isolate(_) | Split::Sides(_) | Split::OneWay(..))
+            && !matches!(
+                partition.shape,
+                PartitionShape::Isolate(_) | PartitionShape::Sides(_) | PartitionShape::OneWay(..)
+            )
         {
             edits.extend(nodes.iter().cloned().map(|node| {
                 edit_fault(index, move |it| {
                     if let Fault::Partition(partition) = &mut it.fault {
-                        partition.shape = Split::Isolate(node.clone());
+                        partition.shape = PartitionShape::Isolate(node.clone());
                     }
                 })
             }));

@@ -188,7 +188,7 @@ impl OperationGenerator {
     }
 
     /// Polls each log from the last event that the client sent or saw.
-    pub(super) fn final_polls(&self) -> impl Iterator<Item = Operation> + '_ {
+    pub fn final_polls(&self) -> impl Iterator<Item = Operation> + '_ {
         let poll = |(log, position): (&Value, &LogPosition)| {
             Operation::new(functions::POLL, log.clone(), position.last_offset)
         };
@@ -196,7 +196,7 @@ impl OperationGenerator {
     }
 
     /// Reads of all keys that the operations use, possibly with duplicates.
-    pub(super) fn final_reads(&self) -> Vec<Operation> {
+    pub fn final_reads(&self) -> Vec<Operation> {
         let mut reads = Vec::new();
         for (function, _) in &self.operations {
             if [functions::TRANSFER, functions::BALANCES].contains(&&**function) {

@@ -34,9 +34,8 @@ pub struct Workload {
     pub limit: Option<u64>,
     /// The nodes to which clients send their operations.
     pub routing: Routing,
-    /// An explicit list of all operations, sorted by time for each client. With it, `operations`, `keys` and `limit` have no
-    /// effect, and
-    /// `think` is only the pause between final reads.
+    /// An explicit list of all operations, sorted by time for each client. With it, `operations`, `keys` and `limit` are ignored,
+    /// and `think` is only the pause between final reads.
     pub script: Option<Vec<ScriptedOperation>>,
 }
 
@@ -52,8 +51,7 @@ impl Workload {
         if group.operations.is_empty() { &self.operations } else { &group.operations }
     }
 
-    /// A workload of `clients` clients that choose among these weighted operations on eight keys. Everything else has its
-    /// default.
+    /// The default workload, with this many clients that choose among these weighted operations.
     #[must_use]
     pub fn of(clients: u32, operations: &[(&str, u32)]) -> Self {
         let named = |&(name, weight): &(&str, u32)| (name.to_owned(), weight);

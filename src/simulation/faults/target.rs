@@ -11,8 +11,7 @@ use crate::world::fault::{Fault, Target};
 use crate::world::network::shape::draw_shape;
 
 impl Simulation {
-    /// The fault with its roles and random targets replaced by nodes, and the affected nodes; `None` if a target does not exist
-    /// now.
+    /// The fault with its targets resolved to nodes, and the affected nodes; `None` if a target does not exist now.
     pub(crate) fn resolve_targets(&self, index: ScheduleIndex) -> Option<(Fault, Vec<NodeId>)> {
         let id = self.stream_id(index);
         let mut fault = self.options.faults[index as usize].fault.clone();

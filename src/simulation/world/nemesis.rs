@@ -25,8 +25,7 @@ pub const FAULTS_PER_GENERATOR_MAX: u64 = 100_000;
 /// The shortest duration that a schedule can express.
 const DURATION_MIN: Duration = Duration::from_nanos(1);
 
-/// Generator `i` uses the stream ids from `(i + 1) * STREAM_IDS_PER_GENERATOR` on. Explicit faults use their indices, which are
-/// smaller.
+/// Generator `i` uses the stream ids from `i + 1` times this number on. Explicit faults use their indices.
 const STREAM_IDS_PER_GENERATOR: u64 = 1_000_000;
 const _: () = assert!(
     FAULTS_PER_GENERATOR_MAX < STREAM_IDS_PER_GENERATOR,

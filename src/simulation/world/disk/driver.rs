@@ -372,8 +372,7 @@ impl SimulatedDisk {
         self.statistics.bytes += bytes.len() as u64;
     }
 
-    /// Picks another sector of the same file for a write. The file still gets the length that the correct write would have given
-    /// it.
+    /// Picks another sector of the same file for a write. The file still grows as for the intended write.
     fn misdirect(&mut self, call: &DiskCall, file: InodeId, offset: usize, len: usize) -> usize {
         let content = self.tree.file_mut(file);
         let file_len = content.bytes().len();

@@ -15,7 +15,7 @@
 use std::mem;
 
 use crate::world::disk::PowerLoss;
-use crate::world::disk::sectors::{BufferLength, SECTOR_BYTES, Sector, SectorEntry, SectorState};
+use crate::world::disk::sectors::{SECTOR_BYTES, Sector, SectorEntry, SectorState};
 use crate::world::disk::unsynced::{Capture, Unsynced};
 
 /// The greatest length of a file, in bytes. A longer one is reported as a full disk.
@@ -56,7 +56,7 @@ pub struct FileEdit {
     /// Where this edit's data begins in [`Overwritten`].
     saved_bytes: usize,
     saved_entries: usize,
-    buffer_len: BufferLength,
+    buffer_len: usize,
     truncated_to_before: Option<usize>,
     /// The sectors that this edit made readable again.
     healed: Vec<Sector>,
@@ -285,11 +285,8 @@ impl FileContent {
             let image = old.sectors.bytes_of(entry);
             match (found, entry.state) {
                 (Some(found), SectorState::Dirty) => {
-                    self.write_to_platter(
-                        entry.sector,
-                        capture.sectors.bytes_of(found),
-                        later.clone(),
-                    );
+                    let content = capture.sectors.bytes_of(found);
+                    self.write_to_platter(entry.sector, content, later.clone());
                 }
                 (_, state) => self.keep_on_platter(entry.sector, state, image),
             }

@@ -105,7 +105,7 @@ impl SectorList {
         start..start + count
     }
 
-    /// Lists the sectors `first..=last` as dirty. Those that are listed already, `listed_entries`, keep their bytes; `image`
+    /// Lists the sectors `first..=last` as dirty. Those in `listed_entries` keep their bytes; `image`
     /// gives the bytes of the others.
     pub fn make_dirty<'a>(
         &mut self,
@@ -135,28 +135,23 @@ impl SectorList {
         }
     }
 
-    /// Undoes [`make_dirty`](Self::make_dirty): restores the entries `listed_entries` of the sectors `first..=last`, and the
-    /// buffer's length.
+    /// Undoes [`make_dirty`](Self::make_dirty), given the same arguments and the buffer's length before it.
     pub fn restore(
         &mut self,
         (first, last): (Sector, Sector),
         listed_entries: &[SectorEntry],
-        buffer_len: BufferLength,
+        buffer_len: usize,
     ) {
         let positions = self.positions(first, last);
         self.entries.splice(positions, listed_entries.iter().copied());
-        self.bytes.truncate(buffer_len.0);
+        self.bytes.truncate(buffer_len);
     }
 
     /// The buffer's length, for [`restore`](Self::restore).
-    pub const fn buffer_len(&self) -> BufferLength {
-        BufferLength(self.bytes.len())
+    pub const fn buffer_len(&self) -> usize {
+        self.bytes.len()
     }
 }
-
-/// A length of a list's buffer.
-#[derive(Clone, Copy, Debug)]
-pub struct BufferLength(usize);
 
 fn store(buffer: &mut Vec<u8>, sector: Sector, bytes: &[u8]) -> SectorEntry {
     assert!(bytes.len() <= SECTOR_BYTES, "a sector's bytes fit in a sector");

@@ -17,12 +17,7 @@ use crate::world::fault::{
 
 /// Replaces each swizzle in a schedule by its faults. A swizzle without a duration lasts until `end`. A schedule without
 /// swizzles does not change.
-pub(crate) fn expand(
-    schedule: &mut Vec<ScheduledFault>,
-    seed: u64,
-    cluster: &Cluster,
-    end: Instant,
-) {
+pub fn expand(schedule: &mut Vec<ScheduledFault>, seed: u64, cluster: &Cluster, end: Instant) {
     let is_swizzle = |scheduled: &ScheduledFault| matches!(scheduled.fault, Fault::Swizzle { .. });
     if !schedule.iter().any(is_swizzle) {
         return;

@@ -64,7 +64,11 @@ pub fn partition_links(endpoints: &Endpoints, shape: &PartitionShape) -> LinkSet
         PartitionShape::Sides(sides) => {
             let sides: Vec<Vec<Endpoint>> =
                 sides.iter().map(|side| endpoints.resolve(side)).collect();
-            separate(&mut links, &sides);
+            for (index, side) in sides.iter().enumerate() {
+                for other in &sides[index + 1..] {
+                    links.insert_between(side, other);
+                }
+            }
         }
         PartitionShape::Isolate(target) => {
             let inside = endpoints.resolve(target);
@@ -104,15 +108,6 @@ pub fn drop_links(endpoints: &Endpoints, fault: &DropMessage) -> LinkSet {
     let mut links = LinkSet::empty(endpoints.len());
     links.insert_all(&endpoints.resolve(&fault.from), &endpoints.resolve(&fault.to));
     links
-}
-
-/// Disconnects each side from all others.
-fn separate(links: &mut LinkSet, sides: &[Vec<Endpoint>]) {
-    for (index, side) in sides.iter().enumerate() {
-        for other in &sides[index + 1..] {
-            links.insert_between(side, other);
-        }
-    }
 }
 
 /// The pairs to cut so that each node reaches only its nearest neighbours on the ring: just enough for a majority that includes
