@@ -360,6 +360,15 @@ pub(crate) fn assert_violation(verdict: &Verdict, expected: &str) {
     assert!(!violation.evidence.is_empty(), "a violation has evidence: {text}");
 }
 
+/// Expects a violation that is dated at this millisecond.
+#[track_caller]
+pub(crate) fn assert_violation_at(verdict: &Verdict, millis: u64) {
+    let Verdict::Violation(violation) = verdict else {
+        panic!("expected a violation, not {verdict:?}");
+    };
+    assert_eq!(violation.at, Instant::from_nanos(millis * 1_000_000), "{}", violation.message);
+}
+
 /// Expects a vacuous or unknown verdict whose reason contains `expected`.
 #[track_caller]
 pub(crate) fn assert_unknown(verdict: &Verdict, expected: &str) {

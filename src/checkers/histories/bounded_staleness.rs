@@ -80,7 +80,9 @@ fn check_relaxed<S: SequentialSpecification + ?Sized>(
     (bound, may_be_stale): (Duration, impl Fn(&Call) -> bool),
     options: SearchOptions,
 ) -> HistoryVerdict {
-    let old_lines = shift(&mut recording.calls, bound, may_be_stale);
+    let failed = recording.failures.late.iter_mut().map(|(call, _)| call);
+    let old_lines = shift(recording.calls.iter_mut().chain(failed).collect(), bound, may_be_stale);
+    recording.calls.sort_by_key(|call| call.line);
     let mut verdict = check_recording(recording, specification, options);
     if let HistoryVerdict::Violation(found) = &mut verdict {
         let lines = found.operations.iter_mut().chain(&mut found.order).chain(&mut found.prefix);
@@ -92,7 +94,11 @@ fn check_relaxed<S: SequentialSpecification + ?Sized>(
 }
 
 /// Moves the invocation of each call that may be stale earlier by the bound, and renumbers all lines. Returns the old lines.
-fn shift(calls: &mut [Call], bound: Duration, may_be_stale: impl Fn(&Call) -> bool) -> Vec<usize> {
+fn shift(
+    mut calls: Vec<&mut Call>,
+    bound: Duration,
+    may_be_stale: impl Fn(&Call) -> bool,
+) -> Vec<usize> {
     // Each line: its order (time, moved invocations first, old line), the index of its call, and whether it is the answer.
     let mut lines = Vec::new();
     for (index, call) in calls.iter().enumerate() {
@@ -113,7 +119,6 @@ fn shift(calls: &mut [Call], bound: Duration, may_be_stale: impl Fn(&Call) -> bo
             _ => calls[index].line = line,
         }
     }
-    calls.sort_by_key(|call| call.line);
     lines.into_iter().map(|((_, _, line), _, _)| line).collect()
 }
 
@@ -122,7 +127,9 @@ mod tests {
     use super::*;
     use crate::history::{Operation, Value};
     use crate::models::KeyValue;
-    use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, call, read, write};
+    use crate::testing::{
+        Script, assert_ok, assert_unknown, assert_violation, assert_violation_at, call, read, write,
+    };
     use crate::{CheckerOptions, Verdict};
 
     fn verdict(script: &Script, bound: u64) -> Verdict {
@@ -196,5 +203,13 @@ mod tests {
         let verdict = check(&history, &KeyValue::REGISTER, bound, SearchOptions::default());
         let HistoryVerdict::Violation(found) = verdict else { panic!("not {verdict:?}") };
         assert_eq!(found.operations, [4]);
+    }
+
+    #[test]
+    fn a_read_of_a_failed_write_is_dated_at_the_failure() {
+        let writing = Script::new().invoke(2, Operation::new(functions::WRITE, 1, 5));
+        let read =
+            writing.invoke(1, Operation::new(functions::READ_BOUNDED, 1, Value::Nil)).ok(1, 5);
+        assert_violation_at(&read.at(50).fail(2).check(NAME), 50);
     }
 }

@@ -20,9 +20,10 @@
 //!
 //! A write of unknown outcome took effect if a process read its value.
 
-use crate::histories::ordering::{Call, Recording};
+use crate::histories::ordering::{Call, Failures, Recording};
 use crate::history::{HistoryEvent, Value};
 use crate::kernel::sorted::SortedMap;
+use crate::kernel::time::Instant;
 use crate::models::{Effect, KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
@@ -63,7 +64,7 @@ pub enum CausalStrength {
 /// then the write behind a read is ambiguous.
 #[must_use]
 pub fn check(history: &[HistoryEvent], strength: CausalStrength) -> HistoryVerdict {
-    let Recording { calls, ignored, .. } = Recording::of(history, &KeyValue::REGISTER);
+    let Recording { calls, ignored, failures, .. } = Recording::of(history, &KeyValue::REGISTER);
     if !calls.iter().any(|call| call.effect == Effect::Observes) {
         return HistoryVerdict::Vacuous(format!(
             "no read was answered; {ignored} operations with other functions were ignored"
@@ -83,7 +84,7 @@ pub fn check(history: &[HistoryEvent], strength: CausalStrength) -> HistoryVerdi
         Ok(writers) => writers,
         Err(why) => return HistoryVerdict::Unknown(why),
     };
-    match Causes::of(&calls, &writers).and_then(|causes| causes.check(strength)) {
+    match Causes::of(&calls, &writers, &failures).and_then(|causes| causes.check(strength)) {
         Ok(()) => HistoryVerdict::Ok,
         Err(found) => HistoryVerdict::Violation(found),
     }
@@ -112,7 +113,11 @@ fn writers(calls: &[Call]) -> Result<Writers<'_>, String> {
 }
 
 /// The write that a read reads from; `None` for writes and for reads of nil.
-fn writer_of(call: &Call, writers: &Writers<'_>) -> Result<Option<usize>, Counterexample> {
+fn writer_of(
+    call: &Call,
+    writers: &Writers<'_>,
+    failures: &Failures,
+) -> Result<Option<usize>, Counterexample> {
     let answer = match &call.answer {
         Some(answer) if call.effect == Effect::Observes => &answer.value,
         _ => return Ok(None),
@@ -126,7 +131,11 @@ fn writer_of(call: &Call, writers: &Writers<'_>) -> Result<Option<usize>, Counte
             "ThinAirRead: p{} {} is answered with {answer}, but no write of this value can have taken effect",
             call.process, call.operation
         );
-        counterexample(message, &[call], Vec::new())
+        // A write of this value could explain the read until it failed.
+        let failed = failures.late.iter().filter(|(write, _)| {
+            write.operation.key == call.operation.key && write.operation.value == *answer
+        });
+        not_before(counterexample(message, &[call], Vec::new()), failed.map(|(_, at)| *at))
     })
 }
 
@@ -147,7 +156,11 @@ struct Causes<'a> {
 
 impl<'a> Causes<'a> {
     /// Fails on a read of a value that was never written, and on a cycle.
-    fn of(calls: &'a [Call], writers: &Writers<'a>) -> Result<Self, Counterexample> {
+    fn of(
+        calls: &'a [Call],
+        writers: &Writers<'a>,
+        failures: &Failures,
+    ) -> Result<Self, Counterexample> {
         let mut processes: SortedMap<u64, (usize, Vec<usize>)> = SortedMap::new();
         let mut causes = Self {
             calls,
@@ -163,7 +176,7 @@ impl<'a> Causes<'a> {
             causes.previous.push(done.last().copied());
             done.push(number);
             causes.positions.push((*process, done.len() as u32));
-            causes.reads_from.push(writer_of(call, writers)?);
+            causes.reads_from.push(writer_of(call, writers, failures)?);
             if call.effect == Effect::Changes {
                 let key = (&call.operation.key, *process);
                 causes.writes.entry(key).or_default().push(number);
@@ -220,8 +233,8 @@ impl<'a> Causes<'a> {
     }
 
     fn check(&self, strength: CausalStrength) -> Result<(), Counterexample> {
-        // For each write, the other writes that a reader of its value must have seen before it.
-        let mut conflicts: Vec<Vec<usize>> = vec![Vec::new(); self.calls.len()];
+        // For each write, the other writes that a reader of its value must have seen before it, each with that read.
+        let mut conflicts: Vec<Vec<(usize, usize)>> = vec![Vec::new(); self.calls.len()];
         let reads =
             (0..self.calls.len()).filter(|&call| self.calls[call].effect == Effect::Observes);
         for read in reads {
@@ -231,7 +244,7 @@ impl<'a> Causes<'a> {
                     Some(write) if self.is_cause(write, other) => {
                         return Err(self.missed(Some(write), other, read));
                     }
-                    Some(write) if write != other => conflicts[write].push(other),
+                    Some(write) if write != other => conflicts[write].push((other, read)),
                     Some(_) => {}
                 }
             }
@@ -239,14 +252,22 @@ impl<'a> Causes<'a> {
         if strength == CausalStrength::Causal {
             return Ok(());
         }
-        let before = |number: usize| [self.causes_of(number), conflicts[number].clone()].concat();
+        let before = |number: usize| {
+            let writes = conflicts[number].iter().map(|&(write, _)| write);
+            self.causes_of(number).into_iter().chain(writes).collect()
+        };
         topological_order(self.calls.len(), before).map(|_| ()).map_err(|cycle| {
             let operations: Vec<&Call> = cycle.iter().map(|number| &self.calls[*number]).collect();
             let message = format!(
                 "CyclicCF: the {} processes cannot agree on one order of the writes",
                 self.clocks.first().map_or(0, Vec::len)
             );
-            counterexample(message, &operations, self.chain(&cycle))
+            // The reads that order the writes are not in the cycle, but they are part of the proof.
+            let reads = cycle.windows(2).filter_map(|edge| {
+                let conflicts = conflicts[edge[1]].iter().filter(|(write, _)| *write == edge[0]);
+                conflicts.map(|&(_, read)| self.calls[read].last_event_at()).min()
+            });
+            not_before(counterexample(message, &operations, self.chain(&cycle)), reads)
         })
     }
 
@@ -311,12 +332,21 @@ impl<'a> Causes<'a> {
 }
 
 fn counterexample(message: String, calls: &[&Call], facts: Vec<String>) -> Counterexample {
-    let ends = calls.iter().map(|call| call.answer.as_ref().map_or(call.at, |answer| answer.at));
-    let at = ends.max().expect("a violation involves operations");
+    let at = calls
+        .iter()
+        .map(|call| call.last_event_at())
+        .max()
+        .expect("a violation involves operations");
     let evidence =
         calls.iter().map(|call| call.fact()).chain(facts.into_iter().map(Evidence::from));
     let operations = calls.iter().map(|call| call.line).collect();
     Counterexample::new(evidence.fold(Violation::new(at, message), Violation::because), operations)
+}
+
+/// Dates the violation no earlier than these times.
+fn not_before(mut found: Counterexample, times: impl Iterator<Item = Instant>) -> Counterexample {
+    found.violation.at = times.fold(found.violation.at, Ord::max);
+    found
 }
 
 /// Sorts the numbers below `count` so that each comes after its predecessors. The error is a cycle that begins and ends with

@@ -45,5 +45,5 @@ mod search;
 
 pub(super) use explain::{LongestOrder, describe};
 pub(super) use frontier::{ProgramOrder, RealTime};
-pub(super) use recording::{Call, Recording, prefix};
+pub(super) use recording::{Call, Failures, Recording, prefix};
 pub(super) use search::{Configuration, Search};

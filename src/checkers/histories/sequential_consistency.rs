@@ -16,7 +16,7 @@
 
 use crate::Violation;
 use crate::histories::linearizability;
-use crate::histories::ordering::{Call, LongestOrder, ProgramOrder, Recording, Search};
+use crate::histories::ordering::{Call, Failures, LongestOrder, ProgramOrder, Recording, Search};
 use crate::history::HistoryEvent;
 use crate::models::{KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, SearchOptions};
@@ -61,11 +61,11 @@ pub fn check<S: SequentialSpecification + ?Sized>(
     if matches!(verdict, HistoryVerdict::Ok | HistoryVerdict::Vacuous(_)) {
         return verdict;
     }
-    let calls = Recording::of(history, specification).calls;
+    let Recording { calls, failures, .. } = Recording::of(history, specification);
     let mut search: Search<'_, S, ProgramOrder> = Search::new(specification, &calls);
     match search.run(options.steps - by_time.steps) {
         Some(true) => HistoryVerdict::Ok,
-        Some(false) => violation(specification, &calls),
+        Some(false) => violation(specification, &calls, &failures),
         None => HistoryVerdict::Unknown(format!(
             "the budget of {} steps is spent on {} operations",
             options.steps,
@@ -77,6 +77,7 @@ pub fn check<S: SequentialSpecification + ?Sized>(
 fn violation<S: SequentialSpecification + ?Sized>(
     specification: &S,
     calls: &[Call],
+    failures: &Failures,
 ) -> HistoryVerdict {
     let mut search: Search<'_, S, ProgramOrder> = Search::new(specification, calls);
     search.explore(EXPLAIN);
@@ -94,8 +95,8 @@ fn violation<S: SequentialSpecification + ?Sized>(
         answer.value
     );
     // Only the whole history proves the violation. An early operation may not fit because of a much later fault.
-    let at =
-        calls.iter().filter_map(|call| Some(call.answer.as_ref()?.at)).fold(answer.at, Ord::max);
+    let answers = calls.iter().filter_map(|call| Some(call.answer.as_ref()?.at));
+    let at = answers.chain(failures.late.iter().map(|(_, at)| *at)).fold(answer.at, Ord::max);
     let evidence = longest
         .evidence(|later, earlier| later.process == earlier.process && earlier.line < later.line);
     HistoryVerdict::Violation(Counterexample {
@@ -111,7 +112,9 @@ mod tests {
     use super::*;
     use crate::history::{Operation, Value};
     use crate::models::Queue;
-    use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
+    use crate::testing::{
+        Script, assert_ok, assert_unknown, assert_violation, assert_violation_at,
+    };
     use crate::{CheckerOptions, Verdict};
 
     fn write(key: i64, value: i64) -> Operation {
@@ -230,5 +233,12 @@ mod tests {
         assert_violation(&verdict, "p1 read k1: ok 7: its answer would be 8");
         assert_violation(&verdict, "p1 write k1 1: ok nil: it comes after p1 read k1");
         assert_violation(&verdict, "2 operations do not fit, the first is read k1 of p1");
+    }
+
+    #[test]
+    fn a_read_of_a_failed_write_is_dated_at_the_failure() {
+        let writing = Script::new().invoke(2, crate::testing::write(5));
+        let read = writing.invoke(1, crate::testing::read()).ok(1, 5);
+        assert_violation_at(&read.at(50).fail(2).check(NAME), 50);
     }
 }

@@ -108,7 +108,9 @@ fn in_order(earlier: &StampedTransaction, later: &StampedTransaction) -> Result<
         "request {} began after request {} had taken effect, but its timestamp {} is not after {}",
         later.request, earlier.request, later.timestamp, earlier.timestamp
     );
-    let violation = Violation::new(later.ended, message).because(earlier).because(later);
+    // A write that was seen by a read may end last, and only its end reveals its timestamp.
+    let violation =
+        Violation::new(later.ended.max(earlier.ended), message).because(earlier).because(later);
     Err(violation.about(later.request).about(earlier.request))
 }
 
@@ -133,7 +135,9 @@ impl BuiltInChecker for ExternalConsistency {
 mod tests {
     use super::*;
     use crate::history::{Operation, Value, functions};
-    use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
+    use crate::testing::{
+        Script, assert_ok, assert_unknown, assert_violation, assert_violation_at,
+    };
 
     const NAME: &str = "external-consistency";
 
@@ -232,5 +236,13 @@ mod tests {
             .invoke(1, Operation::new(functions::TRANSACTION, Value::Nil, 1))
             .ok_at(1, 7);
         assert_unknown(&check(&odd), "no transaction");
+    }
+
+    #[test]
+    fn an_early_timestamp_is_dated_at_the_end_of_the_writer() {
+        let writing = Script::new().invoke(1, Script::steps_of(&[("w", "x", 5)]));
+        let script =
+            writing.transaction(2, &[("r", "x", 5)], 30).transaction(3, &[("w", "y", 1)], 20);
+        assert_violation_at(&check(&script.at(50).answered(1, &[("w", "x", 5)], 28)), 50);
     }
 }

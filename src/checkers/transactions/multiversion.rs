@@ -93,6 +93,8 @@ pub(super) struct Transactions {
     done: VecDeque<StampedTransaction>,
     /// The writes of unknown outcome or timestamp, which may have happened at any time.
     unknown: SortedSet<Access>,
+    /// The last writes of aborted transactions, each with the time of the abort.
+    aborted: VecDeque<(Access, Instant)>,
     /// The highest timestamp of a forgotten transaction.
     forgotten: u64,
 }
@@ -116,6 +118,10 @@ impl Transactions {
         let is_done = history.phase == Phase::Ok;
         if history.phase == Phase::Info || (is_done && history.version == 0) {
             self.add_unknown(writes(&operation));
+        }
+        if history.phase == Phase::Fail {
+            self.aborted.extend(writes(&operation).into_iter().map(|write| (write, history.at)));
+            self.aborted.drain(..self.aborted.len().saturating_sub(CAPACITY));
         }
         if !is_done {
             return None;
@@ -177,10 +183,20 @@ impl Transactions {
                 let source =
                     versions.get(key).and_then(|of| of.values().find(|(v, _)| *v == value));
                 let source = source.map(|(_, writer)| *writer);
-                return Some(misread(reader, access, (expected, source)));
+                // The proof needs the outcome of the expected write, and of every write that could explain the read.
+                let ends = expected.map(|(_, writer)| writer.ended).into_iter();
+                let at = ends.chain(self.ends_of_writers(access)).fold(reader.ended, Ord::max);
+                return Some(misread(at, reader, access, (expected, source)));
             }
         }
         None
+    }
+
+    /// The times at which the transactions with this write committed or aborted.
+    fn ends_of_writers(&self, write: &Access) -> impl Iterator<Item = Instant> {
+        let committed = self.done.iter().filter(|done| done.accesses.writes.contains(write));
+        let aborted = self.aborted.iter().filter(move |(aborted, _)| aborted == write);
+        committed.map(|done| done.ended).chain(aborted.map(|(_, at)| *at))
     }
 }
 
@@ -192,6 +208,7 @@ fn writes(operation: &Operation) -> Vec<Access> {
 type Expected<'a> = (Option<(&'a Value, &'a StampedTransaction)>, Option<&'a StampedTransaction>);
 
 fn misread(
+    at: Instant,
     reader: &StampedTransaction,
     (key, value): &Access,
     (expected, source): Expected<'_>,
@@ -207,7 +224,7 @@ fn misread(
     let message = format!(
         "request {request} reads k{key} = {value} at timestamp {timestamp}, {origin}; expected {there}"
     );
-    let violation = Violation::new(reader.ended, message);
+    let violation = Violation::new(at, message);
     let writers = expected.map(|(_, writer)| writer).into_iter().chain(source);
     writers.fold(violation, Violation::because).because(reader).about(*request)
 }
@@ -215,7 +232,7 @@ fn misread(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Script;
+    use crate::testing::{Script, assert_violation_at};
     use crate::trace::Fact;
 
     fn transactions_of(script: &Script) -> Transactions {
@@ -248,5 +265,25 @@ mod tests {
             (transactions_of(&unknown(CAPACITY)), transactions_of(&unknown(CAPACITY + 1)));
         assert_eq!((few.unknown.len(), few.forgotten), (CAPACITY, 0));
         assert_eq!((many.unknown.len(), many.forgotten), (0, u64::MAX));
+    }
+
+    #[test]
+    fn a_wrong_read_is_dated_at_the_end_of_the_writer_that_proves_it() {
+        let write = [("w", "x", 5)];
+        let read = |value| {
+            let writing = Script::new().invoke(1, Script::steps_of(&write));
+            writing.transaction(2, &[("r", "x", value)], 20).at(50)
+        };
+        let missed = read(0).answered(1, &write, 10);
+        let too_new = read(5).answered(1, &write, 30);
+        let aborted = read(5).fail(1);
+        for script in [missed, too_new, aborted] {
+            assert_violation_at(
+                &script.transaction(3, &[("w", "y", 1)], 40).check("snapshot-read"),
+                50,
+            );
+        }
+        let unrelated = read(7).fail(1);
+        assert_violation_at(&unrelated.check("snapshot-read"), 2);
     }
 }

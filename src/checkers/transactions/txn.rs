@@ -6,8 +6,8 @@ use crate::kernel::time::Instant;
 use crate::registry::{AppliesTo, Build, CheckerBuilder, CheckerEntry, PropertyKind, Severity};
 use crate::trace::{Event, Fact, Interest};
 use crate::transactions::{
-    Anomalies, Consistency, Function, MicroOperation, TransactionEvent, TransactionsVerdict,
-    Workload, check,
+    Anomalies, Anomaly, Consistency, Function, MicroOperation, TransactionEvent,
+    TransactionsVerdict, Workload, check,
 };
 use crate::{Checker, Verdict, Violation};
 
@@ -61,6 +61,23 @@ impl Transactions {
         let mut operations = self.history.iter().flat_map(|event| &event.operations);
         let has_writes = operations.any(|operation| operation.function == Function::Write);
         if has_writes { Workload::RwRegister } else { Workload::ListAppend }
+    }
+
+    /// The time at which the history proves this anomaly. The proof may need more than the anomaly's own transactions: a later
+    /// read may show the order of their versions. So this bisects for the shortest prefix that contains these transactions and an
+    /// anomaly of this kind.
+    fn proved_at(&self, anomaly: &Anomaly) -> Instant {
+        let workload = self.workload();
+        let proves = |last: usize| match check(&self.history[..=last], workload, self.consistency) {
+            Ok(TransactionsVerdict::Violation(found)) => found.counts.contains_key(&anomaly.name),
+            _ => false,
+        };
+        let mut last = anomaly.operations.iter().max().map_or(0, |&index| index as usize);
+        if !proves(last) {
+            let longer: Vec<usize> = (last + 1..self.history.len() - 1).collect();
+            last += 1 + longer.partition_point(|&last| !proves(last));
+        }
+        self.requests[last].0
     }
 
     fn add(&mut self, event: &HistoryEvent) -> Result<(), Violation> {
@@ -122,7 +139,7 @@ impl Checker for Transactions {
         }
     }
 
-    fn finish(&mut self, end: Instant) -> Verdict {
+    fn finish(&mut self, _: Instant) -> Verdict {
         match check(&self.history, self.workload(), self.consistency) {
             Ok(TransactionsVerdict::Ok) => Verdict::Ok,
             Ok(TransactionsVerdict::Vacuous(why)) => Verdict::Vacuous(why),
@@ -130,9 +147,8 @@ impl Checker for Transactions {
             Ok(TransactionsVerdict::Violation(Anomalies { examples: mut anomalies, .. })) => {
                 let first = anomalies.swap_remove(0);
                 let shown = first.operations.iter().map(|&index| self.requests[index as usize]);
-                let at = shown.clone().map(|(at, _)| at).max().unwrap_or(end);
                 let message = format!("{}: {}", first.name, first.message);
-                let violation = Violation::new(at, message);
+                let violation = Violation::new(self.proved_at(&first), message);
                 let violation = first.because.into_iter().fold(violation, Violation::because);
                 Verdict::Violation(shown.fold(violation, |it, (_, request)| it.about(request)))
             }
@@ -145,7 +161,7 @@ impl Checker for Transactions {
 mod tests {
     use super::*;
     use crate::history::Operation;
-    use crate::testing::{Script, assert_unknown, assert_violation};
+    use crate::testing::{Script, assert_unknown, assert_violation, assert_violation_at};
     use crate::transactions::CONSISTENCIES;
     use crate::transactions::tests::operations as parsed;
 
@@ -206,5 +222,19 @@ mod tests {
         let script = Script::new().invoke(0, Operation::new(FUNCTION, Value::Nil, 7));
         let refused = checker.observe(&script.events()[0]).expect_err("7 is no transaction");
         assert_eq!(refused.message, "7 is not a transaction");
+    }
+
+    #[test]
+    fn an_anomaly_is_dated_at_the_read_that_shows_the_order_of_versions() {
+        let stale = [(0, "w x 1", "w x 1"), (1, "r x nil", "r x nil"), (2, "w y 1", "w y 1")];
+        assert_violation_at(&verdict(&stale), 3);
+        let swapped = [
+            (0, "a x 1", "a x 1"),
+            (1, "a x 2", "a x 2"),
+            (2, "a y 1", "a y 1"),
+            (3, "r x nil", "r x [2 1]"),
+            (2, "a y 2", "a y 2"),
+        ];
+        assert_violation_at(&verdict(&swapped), 7);
     }
 }

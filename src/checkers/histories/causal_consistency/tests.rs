@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::history::Operation;
-use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
+use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, assert_violation_at};
 use crate::{CheckerOptions, Verdict};
 
 const X: i64 = 1;
@@ -164,4 +164,23 @@ fn ambiguous_reads_are_unknown() {
     };
     assert_unknown(&verdict_of_both(&other("delete")), "has the function delete");
     assert_ok(&verdict_of_both(&other("open-session")));
+}
+
+#[test]
+fn a_read_of_a_failed_write_is_dated_at_the_failure() {
+    let writing = Script::new().invoke(2, Operation::new("write", X, 1));
+    let read = writing.invoke(1, Operation::new("read", X, Value::Nil)).ok(1, 1);
+    assert_violation_at(&verdict_of_both(&read.at(50).fail(2)), 50);
+}
+
+#[test]
+fn a_conflict_of_writes_is_dated_at_the_last_read_that_orders_them() {
+    let script = history(&[
+        (1, "write", X, Some(1)),
+        (2, "write", X, Some(2)),
+        (1, "read", X, Some(2)),
+        (2, "read", X, Some(1)),
+        (3, "read", X, Some(1)),
+    ]);
+    assert_violation_at(&verdict(&script, CausalStrength::Convergent), 7);
 }

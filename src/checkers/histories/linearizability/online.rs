@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use crate::histories::linearizability::segment::{
     Segment, explain, find_orders, initial, nothing_completed,
 };
-use crate::histories::ordering::{Call, Configuration, RealTime, Recording, Search};
+use crate::histories::ordering::{Call, Configuration, Failures, RealTime, Recording, Search};
 use crate::history::{HistoryEvent, Phase, Value};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
@@ -148,15 +148,16 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
         if self.answered == 0 {
             return nothing_completed(self.ignored + ignored);
         }
-        let mut failed = Vec::new();
+        let mut failures = Failures::default();
         let rest = objects.into_values().filter(|object| !object.is_given_up).map(|mut object| {
             object.recording.close();
-            failed.append(&mut object.recording.failed);
+            failures.calls.append(&mut object.recording.failures.calls);
+            failures.late.append(&mut object.recording.failures.late);
             let ObjectHistory { recording, starts, settled, recent, .. } = object;
             Segment { calls: recording.calls, starts, settled, recent: recent.into() }
         });
         let rest: Vec<_> = rest.filter(|segment| !segment.calls.is_empty()).collect();
-        match (find_orders(&rest, &failed, self.specification, self.options), &self.given_up) {
+        match (find_orders(&rest, &failures, self.specification, self.options), &self.given_up) {
             (HistoryVerdict::Ok, Some(why)) => HistoryVerdict::Unknown(why.clone()),
             (verdict, _) => verdict,
         }
@@ -188,7 +189,7 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         segment: usize,
         options: SearchOptions,
     ) -> HistoryVerdict {
-        let failed = &mut self.recording.failed;
+        let failed = &mut self.recording.failures.calls;
         failed.drain(..failed.len().saturating_sub(EVIDENCE_MAX));
         let is_at_rest = self.recording.first_open().is_none();
         if is_at_rest && self.apply_at_once(specification) {
@@ -222,8 +223,8 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
                 let (calls, starts) = (calls.to_vec(), self.starts.clone());
                 let recent = self.recent.iter().cloned().collect();
                 let segment = Segment { calls, starts, settled: self.settled, recent };
-                let failed = &self.recording.failed;
-                HistoryVerdict::Violation(explain(specification, &segment, failed, search.steps))
+                let failures = &self.recording.failures;
+                HistoryVerdict::Violation(explain(specification, &segment, failures, search.steps))
             }
             None if new >= UNDECIDED_MAX => self.too_hard("are too concurrent"),
             None => {
@@ -261,6 +262,7 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         }
         let call = calls.pop();
         self.remember(call);
+        self.recording.failures.late.clear();
         true
     }
 
@@ -330,6 +332,7 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         self.starts = starts;
         calls.extend(new);
         self.recording.calls = calls;
+        self.recording.prune_late_failures();
     }
 }
 

@@ -2,9 +2,10 @@
 //! none, it explains the violation with the shortest prefix that has no legal order.
 
 use crate::histories::ordering::{
-    Call, Configuration, LongestOrder, RealTime, Recording, Search, describe, prefix,
+    Call, Configuration, Failures, LongestOrder, RealTime, Recording, Search, describe, prefix,
 };
 use crate::history::{HistoryEvent, Value};
+use crate::kernel::time::Instant;
 use crate::models::SequentialSpecification;
 use crate::recorded::{Counterexample, HistoryVerdict, SearchOptions};
 use crate::{Evidence, Violation};
@@ -50,13 +51,13 @@ pub(in crate::histories) fn check_recording<S: SequentialSpecification + ?Sized>
     if recording.answered() == 0 {
         return nothing_completed(recording.ignored);
     }
-    let failed = std::mem::take(&mut recording.failed);
+    let failures = std::mem::take(&mut recording.failures);
     let segment_of = |calls| {
         let starts = vec![initial(specification)];
         Segment { calls, starts, settled: 0, recent: Vec::new() }
     };
     let segments: Vec<_> = recording.by_key().into_iter().map(segment_of).collect();
-    find_orders(&segments, &failed, specification, options)
+    find_orders(&segments, &failures, specification, options)
 }
 
 /// The verdict if no operation completed.
@@ -89,7 +90,7 @@ pub(super) struct Segment<T> {
 /// Searches for a legal order of each object's operations.
 pub(super) fn find_orders<S: SequentialSpecification + ?Sized>(
     segments: &[Segment<S::State>],
-    failed: &[Call],
+    failures: &Failures,
     specification: &S,
     options: SearchOptions,
 ) -> HistoryVerdict {
@@ -111,7 +112,7 @@ pub(super) fn find_orders<S: SequentialSpecification + ?Sized>(
             match verdict {
                 Some(true) => {}
                 Some(false) => {
-                    let found = explain(specification, segment, failed, search.steps);
+                    let found = explain(specification, segment, failures, search.steps);
                     return HistoryVerdict::Violation(found);
                 }
                 None => undecided.push((segment, search)),
@@ -139,10 +140,11 @@ fn spent(options: SearchOptions, keys: usize, calls: &[Call]) -> HistoryVerdict 
 pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     specification: &S,
     segment: &Segment<S::State>,
-    failed: &[Call],
+    failures: &Failures,
     steps: u64,
 ) -> Counterexample {
-    let last = shortest_prefix(specification, segment, steps.saturating_mul(2).max(EXPLAIN));
+    let steps = steps.saturating_mul(2).max(EXPLAIN);
+    let last = shortest_prefix(specification, segment, steps);
     let calls = prefix(&segment.calls, last);
     // Choose the start that explains most of the operations.
     let orders = segment.starts.iter().take(STARTS_MAX).map(|start| {
@@ -181,11 +183,16 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     evidence.extend(longest.evidence(|later, earlier| ends_before(earlier, later)));
     let is_read_value =
         |call: &&Call| call.operation.key == operation.key && call.operation.value == answer.value;
-    let denied = failed.iter().filter(is_read_value).take(FAILED_MAX);
+    let denied = failures.calls.iter().filter(is_read_value).take(FAILED_MAX);
     evidence.extend(denied.map(|call| {
         format!("{} {} {} had failed", call.at, call.process_name(), call.operation).into()
     }));
-    let violation = Violation::new(answer.at, message);
+    let was_pending = |(call, failed_at): &&(Call, Instant)| {
+        call.operation.key == operation.key && call.line < last && answer.at < *failed_at
+    };
+    let pending: Vec<_> = failures.late.iter().filter(was_pending).collect();
+    let failed_at = last_needed_failure(specification, &segment.starts, &calls, &pending, steps);
+    let violation = Violation::new(failed_at.unwrap_or(answer.at), message);
     let violation = evidence.into_iter().fold(violation, Violation::because);
     Counterexample {
         violation: violation.about(ended.request),
@@ -193,6 +200,26 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         prefix: Some(last),
         order: longest.order(),
     }
+}
+
+/// `calls` have no legal order, but the `pending` updates could still explain them until they failed. Returns the time of the
+/// failure that completes the proof; `None` if the proof needs none.
+fn last_needed_failure<S: SequentialSpecification + ?Sized>(
+    specification: &S,
+    starts: &[Configuration<S::State>],
+    calls: &[Call],
+    pending: &[&(Call, Instant)],
+    steps: u64,
+) -> Option<Instant> {
+    let is_needed = |&index: &usize| {
+        let mut calls = calls.to_vec();
+        calls.extend(pending[index..].iter().map(|(call, _)| call.clone()));
+        calls.sort_by_key(|call| call.line);
+        let mut search: Search<'_, S, RealTime> =
+            Search::starting_at(specification, starts, &calls, None);
+        search.run(steps) != Some(false)
+    };
+    (0..pending.len()).take_while(is_needed).last().map(|index| pending[index].1)
 }
 
 fn ends_before(earlier: &Call, later: &Call) -> bool {
@@ -224,7 +251,9 @@ mod tests {
     use super::*;
     use crate::history::Operation;
     use crate::models::{Counter, KeyValue};
-    use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, call, read, write};
+    use crate::testing::{
+        Script, assert_ok, assert_unknown, assert_violation, assert_violation_at, call, read, write,
+    };
 
     fn found<S: SequentialSpecification>(script: &Script, specification: &S) -> Counterexample {
         let verdict = check(&script.recorded(), specification, SearchOptions::default());
@@ -322,5 +351,21 @@ mod tests {
     fn a_hard_key_does_not_hide_a_violation_on_another() {
         let script = additions(additions(Script::new(), 1, 12), 2, 4);
         assert_violation(&verdict_within(5_000, &script), "read k2 of p1 is answered with -1");
+    }
+
+    #[test]
+    fn a_violation_is_dated_at_a_later_failure_only_if_the_proof_needs_it() {
+        let writing = Script::new().invoke(2, write(5)).invoke(3, write(6));
+        for (value, millis) in [(7, 3), (5, 50), (6, 60)] {
+            let script = call(writing.clone(), read(), value).at(50).fail(2);
+            // The online checker keeps only a few failures as evidence.
+            let script = (0..10).fold(script.at_once(), |script, _| {
+                script.invoke(4, write(8)).at_once().fail(4).at_once()
+            });
+            let script = script.at(60).fail(3);
+            assert_violation_at(&script.check("linearizability"), millis);
+            let offline = check(&script.recorded(), &KeyValue::REGISTER, SearchOptions::default());
+            assert_violation_at(&offline.into(), millis);
+        }
     }
 }

@@ -26,6 +26,11 @@ impl Call {
     pub fn process_name(&self) -> String {
         self.client.map_or_else(|| format!("p{}", self.process), |client| client.to_string())
     }
+
+    /// The time of its answer, or of its invocation if its outcome is unknown.
+    pub fn last_event_at(&self) -> Instant {
+        self.answer.as_ref().map_or(self.at, |answer| answer.at)
+    }
 }
 
 /// The answer of an operation that took effect.
@@ -37,6 +42,15 @@ pub(in crate::histories) struct Answer {
     pub value: Value,
 }
 
+/// The updates that failed, in the order of their failures.
+#[derive(Clone, Debug, Default)]
+pub(in crate::histories) struct Failures {
+    pub calls: Vec<Call>,
+    /// Those that were pending while another operation was answered, each with the time of its failure. Until then, the update
+    /// could explain that answer.
+    pub late: Vec<(Call, Instant)>,
+}
+
 /// The relevant operations of a history that the model knows, in the order of invocation.
 ///
 /// Failed operations have no effect, and reads of unknown outcome reveal nothing: both are omitted. An operation that never ends
@@ -46,8 +60,8 @@ pub(in crate::histories) struct Recording {
     pub calls: Vec<Call>,
     /// The number of operations that the model does not know.
     pub ignored: usize,
-    /// The updates that failed.
-    pub failed: Vec<Call>,
+    pub failures: Failures,
+    last_answer_line: usize,
     /// The line of the pending invocation of each process.
     open: SortedMap<u64, usize>,
 }
@@ -82,11 +96,15 @@ impl Recording {
                 Phase::Ok => {
                     let value = operation.value.clone();
                     self.calls[call].answer = Some(Answer { line, at, value });
+                    self.last_answer_line = line;
                 }
                 Phase::Fail => {
                     let failed = self.calls.remove(call);
                     if failed.effect == Effect::Changes {
-                        self.failed.push(failed);
+                        if failed.line < self.last_answer_line {
+                            self.failures.late.push((failed.clone(), at));
+                        }
+                        self.failures.calls.push(failed);
                     }
                 }
                 Phase::Info | Phase::Invoke => self.set_unknown(invoked),
@@ -123,6 +141,16 @@ impl Recording {
     fn position_of(&self, invoked: usize) -> usize {
         let position = self.calls.binary_search_by_key(&invoked, |call| call.line);
         position.expect("pending operations are listed")
+    }
+
+    /// Forgets the late failures that precede every answer in `calls`.
+    pub fn prune_late_failures(&mut self) {
+        if !self.failures.late.is_empty() {
+            let first = self.calls.iter().filter_map(|call| Some(call.answer.as_ref()?.at)).min();
+            self.failures
+                .late
+                .retain(|(_, failed_at)| first.is_some_and(|first| first < *failed_at));
+        }
     }
 
     /// The first line that invoked an operation which is still pending.

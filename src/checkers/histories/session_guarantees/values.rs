@@ -258,10 +258,8 @@ fn counterexample(cycle: &[Pair<'_>]) -> Counterexample {
         "{} is broken on key {key}: no order of its values fits what the sessions saw",
         names.join(" or ")
     );
-    let last = cycle.iter().map(|(_, later)| later).max_by_key(|call| call.line);
-    let last = last.expect("a cycle has edges");
-    let mut violation =
-        Violation::new(last.answer.as_ref().map_or(last.at, |answer| answer.at), message);
+    let at = cycle.iter().map(|(_, later)| later.last_event_at()).max();
+    let mut violation = Violation::new(at.expect("a cycle has edges"), message);
     let mut operations = SortedSet::new();
     for edge @ (earlier, later) in cycle {
         let name = guarantee(edge).name();
@@ -280,7 +278,9 @@ fn counterexample(cycle: &[Pair<'_>]) -> Counterexample {
 mod tests {
     use super::*;
     use crate::history::Operation;
-    use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
+    use crate::testing::{
+        Script, assert_ok, assert_unknown, assert_violation, assert_violation_at,
+    };
     use Guarantee::{MonotonicReads, MonotonicWrites, ReadYourWrites, WritesFollowReads};
 
     /// Sessions that write or read values; 0 stands for nil.
@@ -395,5 +395,12 @@ mod tests {
         let script = script.invoke(1, write(2)).ok(1, Value::Nil);
         let read = Operation::new("read", 2, Value::Nil);
         assert_ok(&check(&script.invoke(1, read).ok(1, 1).recorded()).1.into());
+    }
+
+    #[test]
+    fn a_cycle_is_dated_at_its_last_answer() {
+        let read = || Operation::new("read", 1, Value::Nil);
+        let both = history(&[(1, "read", 1), (2, "read", 2)]).invoke(1, read()).invoke(2, read());
+        assert_violation_at(&check(&both.ok(2, 1).at(50).ok(1, 2).recorded()).1.into(), 50);
     }
 }
