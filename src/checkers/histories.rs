@@ -10,6 +10,7 @@ pub mod sequential_consistency;
 pub mod service_level;
 pub mod session_guarantees;
 
+use crate::history::{Operation, functions};
 use crate::registry::CheckerEntry;
 
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
@@ -22,3 +23,8 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
     progress::ENTRY,
     service_level::ENTRY,
 ];
+
+/// Whether the function is `read`, or a variant such as `read-bounded`. A system may define its own variants.
+fn is_read(operation: &Operation) -> bool {
+    operation.function.starts_with(functions::READ)
+}

@@ -5,8 +5,8 @@
 //! [effect](SequentialSpecification::effect) of an operation, and one [step](SequentialSpecification::step). The defaults of the
 //! other functions fit every object whose state determines its answers.
 //!
-//! A model that states what an operation [needs](SequentialSpecification::required_state) makes the search faster by orders of
-//! magnitude, above all with many operations of unknown outcome. A model without it is correct too, but slower.
+//! A model that states the [required state](SequentialSpecification::required_state) of each operation makes the search faster
+//! by orders of magnitude, especially with many operations of unknown outcome.
 
 mod bank;
 mod counter;
@@ -37,9 +37,9 @@ use crate::history::{Operation, Value};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// It never changes the state.
-    Observes,
+    ReadOnly,
     /// It may change the state.
-    Changes,
+    Update,
 }
 
 /// The state that an operation needs to return its answer, or to succeed if its answer is unknown.
@@ -60,9 +60,9 @@ pub struct RemainingOperation<'a> {
     pub operation: &'a Operation,
     /// Its answer, if it is known.
     pub answer: Option<&'a Value>,
-    /// Whether it must take effect, and [`is_dead_end`](SequentialSpecification::is_dead_end) also gets all operations that may
-    /// precede it.
-    pub is_due: bool,
+    /// Whether it must take effect. If so, the lookahead of [`is_dead_end`](SequentialSpecification::is_dead_end) contains all
+    /// operations that may precede it.
+    pub is_required: bool,
     /// The lines of the history between which it takes effect.
     pub span: (usize, usize),
 }
@@ -77,7 +77,7 @@ impl RemainingOperation<'_> {
     /// Whether this operation must take effect before the other one.
     #[must_use]
     pub fn must_precede(&self, other: &Self) -> bool {
-        self.is_due && self.span.1 < other.span.0
+        self.is_required && self.span.1 < other.span.0
     }
 }
 
@@ -90,7 +90,7 @@ pub trait SequentialSpecification: fmt::Debug {
     fn initial(&self) -> Self::State;
 
     /// The state of an object that starts with this value; `None` if the model does not support that.
-    fn begins_with(&self, value: &Value) -> Option<Self::State> {
+    fn initial_from(&self, value: &Value) -> Option<Self::State> {
         let _ = value;
         None
     }
@@ -106,7 +106,7 @@ pub trait SequentialSpecification: fmt::Debug {
     fn step(&self, state: &Self::State, operation: &Operation) -> Option<(Self::State, Value)>;
 
     /// The state after the operation got this answer; `None` if this model never gives that answer in this state.
-    fn answered(
+    fn step_with_answer(
         &self,
         state: &Self::State,
         operation: &Operation,
@@ -117,7 +117,8 @@ pub trait SequentialSpecification: fmt::Debug {
     }
 
     /// The state that the operation needs for this answer, or for any answer if it is unknown. It must agree with
-    /// [`step`](Self::step) and [`answered`](Self::answered). [`Depends`](RequiredState::Depends) is always correct, but slow.
+    /// [`step`](Self::step) and [`step_with_answer`](Self::step_with_answer).
+    /// [`Depends`](RequiredState::Depends) is always correct, but slow.
     fn required_state(
         &self,
         operation: &Operation,
@@ -129,20 +130,20 @@ pub trait SequentialSpecification: fmt::Debug {
 
     /// Whether operations whose required state is [`Depends`](RequiredState::Depends) can turn this state into the other one.
     /// `true` is always correct.
-    fn may_lead(&self, state: &Self::State, goal: &Self::State) -> bool {
+    fn may_reach(&self, state: &Self::State, goal: &Self::State) -> bool {
         let _ = (state, goal);
         true
     }
 
-    /// Whether an object in this state can never give all the remaining answers. `ahead` lists the next operations. `false` is
-    /// always correct. If many clients change an object concurrently, early detection of dead ends saves the search from trying
-    /// all orders.
+    /// Whether an object in this state can never give all the remaining answers. `lookahead` lists the next operations.
+    /// `false` is always correct. If many clients change an object concurrently, early detection of dead ends saves the search
+    /// from trying all orders.
     fn is_dead_end<'a>(
         &self,
         state: &Self::State,
-        ahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+        lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
-        let _ = (state, ahead);
+        let _ = (state, lookahead);
         false
     }
 }
@@ -171,8 +172,13 @@ impl SequentialSpecification for WithInitialState<'_> {
         self.specification.step(state, operation)
     }
 
-    fn answered(&self, state: &Value, operation: &Operation, answer: &Value) -> Option<Value> {
-        self.specification.answered(state, operation, answer)
+    fn step_with_answer(
+        &self,
+        state: &Value,
+        operation: &Operation,
+        answer: &Value,
+    ) -> Option<Value> {
+        self.specification.step_with_answer(state, operation, answer)
     }
 
     fn required_state(
@@ -183,16 +189,16 @@ impl SequentialSpecification for WithInitialState<'_> {
         self.specification.required_state(operation, answer)
     }
 
-    fn may_lead(&self, state: &Value, goal: &Value) -> bool {
-        self.specification.may_lead(state, goal)
+    fn may_reach(&self, state: &Value, goal: &Value) -> bool {
+        self.specification.may_reach(state, goal)
     }
 
     fn is_dead_end<'a>(
         &self,
         state: &Value,
-        ahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+        lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
-        self.specification.is_dead_end(state, ahead)
+        self.specification.is_dead_end(state, lookahead)
     }
 }
 
@@ -379,7 +385,7 @@ mod tests {
         }
 
         fn effect(&self, _operation: &Operation) -> Option<Effect> {
-            Some(Effect::Changes)
+            Some(Effect::Update)
         }
 
         fn step(&self, state: &bool, _operation: &Operation) -> Option<(bool, Value)> {
@@ -390,9 +396,9 @@ mod tests {
     #[test]
     fn by_default_the_state_determines_the_answer() {
         let switch = Operation::new("switch", 1, Value::Nil);
-        assert_eq!(Light.answered(&false, &switch, &1.into()), Some(true));
-        assert_eq!(Light.answered(&true, &switch, &1.into()), None);
+        assert_eq!(Light.step_with_answer(&false, &switch, &1.into()), Some(true));
+        assert_eq!(Light.step_with_answer(&true, &switch, &1.into()), None);
         assert_eq!(Light.required_state(&switch, Some(&1.into())), RequiredState::Depends);
-        assert!(Light.may_lead(&true, &true) && Light.may_lead(&true, &false));
+        assert!(Light.may_reach(&true, &true) && Light.may_reach(&true, &false));
     }
 }

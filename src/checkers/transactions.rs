@@ -11,13 +11,14 @@
 //! ```
 //!
 //! Each stage is linear in the size of the history, except the search for the *shortest* cycle, which has a budget. If the reads
-//! of a register do not reveal the order of its versions, `rw_register/arrange.rs` searches for one, also with a budget. Sources:
-//! Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", VLDB 2020; Adya, "Weak
-//! Consistency", MIT 1999. Where the paper leaves a case open, this code follows the implementation of Elle: a transaction that
+//! of a register do not reveal the order of its versions, `rw_register/polygraph.rs` searches for one, also with a budget.
+//!
+//! Sources: Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", VLDB 2020; Adya,
+//! "Weak Consistency", MIT 1999. Where the paper leaves a case open, this code follows Elle's implementation: a transaction that
 //! ended with `info` may have taken effect, and it did if another transaction read one of its writes. Its own reads are unknown.
 
 pub mod atomic_commitment;
-mod components;
+pub(crate) mod components;
 mod consistency;
 mod cycles;
 pub mod external_consistency;
@@ -51,32 +52,32 @@ use crate::transactions::findings::Findings;
 use crate::transactions::graph::{DependencyKind, GraphBuilder};
 use crate::transactions::list_append::ListAppend;
 use crate::transactions::rw_register::RwRegister;
-use crate::transactions::rw_register::arrange::{Objection, arrange};
+use crate::transactions::rw_register::polygraph::{OrderError, find_version_order};
 use crate::transactions::table::{Status, TransactionTable};
-use crate::transactions::txn::{Transactions, at_level};
+use crate::transactions::txn::{TransactionChecker, level_entry};
 
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     external_consistency::ENTRY,
     snapshot_read::ENTRY,
-    at_level(
+    level_entry(
         "read-committed",
         "Transactions read only final values of committed transactions (PL-2).",
-        |_| Box::new(Transactions::at("read-committed")),
+        |_| Box::new(TransactionChecker::at_level("read-committed")),
     ),
-    at_level(
+    level_entry(
         "snapshot-isolation",
         "Each transaction reads one snapshot; of two that write the same object, one sees the other (PL-SI).",
-        |_| Box::new(Transactions::at("snapshot-isolation")),
+        |_| Box::new(TransactionChecker::at_level("snapshot-isolation")),
     ),
-    at_level(
+    level_entry(
         "serializable",
         "All transactions seem to be executed one after the other (PL-3).",
-        |_| Box::new(Transactions::at("serializable")),
+        |_| Box::new(TransactionChecker::at_level("serializable")),
     ),
-    at_level(
+    level_entry(
         "strict-serializable",
         "Transactions seem to be executed one after the other, in an order that agrees with real time (PL-SS).",
-        |_| Box::new(Transactions::at("strict-serializable")),
+        |_| Box::new(TransactionChecker::at_level("strict-serializable")),
     ),
     atomic_commitment::ENTRY,
 ];
@@ -107,7 +108,7 @@ pub struct MicroOperation {
 /// One line of a history of transactions. The order of lines is the order of real time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionEvent {
-    /// Its number in the history, to which messages and anomalies refer.
+    /// Its index in the history, to which messages and anomalies refer.
     pub index: u64,
     /// The process, in Jepsen's sense: it has one transaction at a time.
     pub process: u64,
@@ -119,7 +120,7 @@ pub struct TransactionEvent {
     pub operations: Vec<MicroOperation>,
 }
 
-/// The type of the values, and the way to write them.
+/// The data type and its update operation, as in Elle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {
     /// Lists, to which unique elements are appended.
@@ -136,7 +137,7 @@ pub struct Anomaly {
     /// The problem, in a sentence.
     pub message: String,
     /// The transactions, and the reason for each dependency between them.
-    pub because: Vec<String>,
+    pub evidence: Vec<String>,
     /// The indices of the transactions' completions, or of their invocations if there are none.
     pub operations: Vec<u64>,
 }
@@ -190,39 +191,39 @@ pub fn check(
     let mut findings = Findings::new(*consistency);
     let mut graph = GraphBuilder::new(table.transactions.len());
     if consistency.order >= Order::Session {
-        orders::process(&table, &mut graph);
+        orders::add_process_edges(&table, &mut graph);
     }
     if consistency.order >= Order::RealTime {
-        orders::real_time(&table, &mut graph);
+        orders::add_real_time_edges(&table, &mut graph);
     }
-    let versions = match workload {
+    let analysis = match workload {
         Workload::ListAppend => {
-            Versions::Lists(ListAppend::analyse(&mut table, &mut findings, &mut graph))
+            Analysis::Lists(ListAppend::analyse(&mut table, &mut findings, &mut graph))
         }
         Workload::RwRegister => {
-            Versions::Registers(RwRegister::analyse(&mut table, &mut findings, &mut graph))
+            Analysis::Registers(RwRegister::analyse(&mut table, &mut findings, &mut graph))
         }
     };
     let graph = graph.build();
     for cycle in cycles(&graph, *consistency) {
-        versions.report(&cycle, &table, &mut findings);
+        analysis.report(&cycle, &table, &mut findings);
     }
     if findings.anomalies.is_empty()
-        && let Versions::Registers(registers) = &versions
+        && let Analysis::Registers(registers) = &analysis
     {
-        match arrange(registers, &table, &graph, *consistency) {
+        match find_version_order(registers, &table, &graph, *consistency) {
             Ok(()) => {}
-            Err(Objection::Impossible(proof)) => proof.report(registers, &table, &mut findings),
-            Err(Objection::Unknown(why)) => return Ok(TransactionsVerdict::Unknown(why)),
+            Err(OrderError::Impossible(proof)) => proof.report(registers, &table, &mut findings),
+            Err(OrderError::Unknown(reason)) => return Ok(TransactionsVerdict::Unknown(reason)),
         }
     }
     if !findings.anomalies.is_empty() {
         let Findings { anomalies, counts, .. } = findings;
         return Ok(TransactionsVerdict::Violation(Anomalies { examples: anomalies, counts }));
     }
-    let read = |operation: &MicroOperation| operation.function == Function::Read;
+    let is_read = |operation: &MicroOperation| operation.function == Function::Read;
     let mut committed = table.transactions.iter().filter(|t| t.status == Status::Committed);
-    Ok(if committed.any(|transaction| transaction.operations.iter().any(read)) {
+    Ok(if committed.any(|transaction| transaction.operations.iter().any(is_read)) {
         TransactionsVerdict::Ok
     } else {
         let count = table.transactions.len();
@@ -230,18 +231,17 @@ pub fn check(
     })
 }
 
-/// The orders of versions, which explain dependencies.
-enum Versions<'a> {
+/// The inferred orders of versions, which explain the dependencies.
+enum Analysis<'a> {
     Lists(ListAppend<'a>),
     Registers(RwRegister),
 }
 
-impl Versions<'_> {
+impl Analysis<'_> {
     fn report(&self, cycle: &Cycle, table: &TransactionTable<'_>, findings: &mut Findings) {
         let transactions: Vec<u32> = cycle.steps.iter().map(|step| step.from).collect();
-        findings.add_proved(cycle.name, table, &transactions, || {
-            let names: Vec<String> =
-                transactions.iter().map(|&number| table.name(number)).collect();
+        findings.add_with_evidence(cycle.name, table, &transactions, || {
+            let names: Vec<String> = transactions.iter().map(|&id| table.name(id)).collect();
             let cycle_text = format!("{} -> {}", names.join(" -> "), names[0]);
             let reasons = cycle.steps.iter().map(|step| self.explain(step, table)).collect();
             (format!("{cycle_text}: each must come before the next, so none can be first"), reasons)
@@ -249,28 +249,28 @@ impl Versions<'_> {
     }
 
     fn explain(&self, step: &Step, table: &TransactionTable<'_>) -> String {
-        explain_step(step, table, |pair, kind| match self {
-            Self::Lists(lists) => lists.explain(table, pair, kind),
-            Self::Registers(registers) => registers.explain(table, pair, kind),
+        explain_step(step, table, |from, to, kind| match self {
+            Self::Lists(lists) => lists.explain(table, from, to, kind),
+            Self::Registers(registers) => registers.explain(table, from, to, kind),
         })
     }
 }
 
-/// Describes a dependency with its reason. `why` explains a dependency that comes from reads and writes.
+/// Describes a dependency with its reason. `explain` gives the reason for a dependency that comes from reads and writes.
 fn explain_step(
     step: &Step,
     table: &TransactionTable<'_>,
-    why: impl FnOnce((u32, u32), DependencyKind) -> Option<String>,
+    explain: impl FnOnce(u32, u32, DependencyKind) -> Option<String>,
 ) -> String {
     let (first, second) = (table.name(step.from), table.name(step.to));
     let reason = match step.kind {
         DependencyKind::Process => {
-            let who = table.transactions[step.from as usize].process_name();
-            format!("{who} executed {first} first")
+            let process = table.transactions[step.from as usize].process_name();
+            format!("{process} executed {first} first")
         }
         DependencyKind::RealTime => format!("{first} completed before {second} was invoked"),
         kind => {
-            why((step.from, step.to), kind).expect("each dependency comes from a read or a write")
+            explain(step.from, step.to, kind).expect("each dependency comes from a read or a write")
         }
     };
     format!("{first} -> {second}: {reason}")

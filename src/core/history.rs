@@ -112,7 +112,7 @@ pub struct Operation {
 
 /// The functions that the key-value systems and their workloads share.
 pub mod functions {
-    /// Returns the value of the key, linearizable.
+    /// Returns the value of the key; a linearizable read.
     pub const READ: &str = "read";
     /// Returns a value of the key that is not older than the system's staleness bound, or refuses.
     pub const READ_BOUNDED: &str = "read-bounded";
@@ -145,10 +145,10 @@ pub mod functions {
     pub const BALANCES: &str = "balances";
     /// Opens a session. Clients send it first if the system requires sessions; it is not part of the history.
     pub const OPEN_SESSION: &str = "open-session";
-    /// Changes the members to the nodes whose numbers are in the value. Only the administrator sends it.
+    /// Changes the membership to the nodes whose ids are in the value. Only the administrator sends it.
     pub const RECONFIGURE: &str = "reconfigure";
 
-    /// Whether it only returns the value of a key.
+    /// Whether the function only returns the value of a key.
     #[must_use]
     pub fn is_read(function: &str) -> bool {
         [READ, READ_BOUNDED, READ_SESSION].contains(&function)
@@ -205,8 +205,7 @@ impl fmt::Display for Phase {
     }
 }
 
-/// The event that ended an operation for its client. It separates systems that answer from systems that let their clients time
-/// out, even if the phase is the same.
+/// The event that ended an operation for its client. The phase does not show this: an `info` may be an answer or a timeout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EndedBy {
     /// The operation has not ended.

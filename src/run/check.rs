@@ -163,7 +163,7 @@ fn for_each_entry(
     mut visit: impl FnMut(&HistoryEntry) -> Result<(), String>,
 ) -> Result<(), RecordedError> {
     while let Some(entry) = reader.next().transpose()? {
-        visit(&entry).map_err(|message| reader.complaint(entry.line, message))?;
+        visit(&entry).map_err(|message| reader.error_at(entry.line, message))?;
         origins.push(Origin { index: entry.index, line: entry.line });
     }
     Ok(())

@@ -208,9 +208,9 @@ pub fn check<S: SequentialSpecification>(history: &[HistoryEvent], model: &S) ->
 pub fn judge(history: &[HistoryEvent]) -> u64 {
     let mut checker = Linearizability::new(&KeyValue::ALL);
     for event in history {
-        checker.take(event).expect("the history is linearizable");
+        checker.observe_line(event).expect("the history is linearizable");
     }
-    assert_eq!(checker.close(), HistoryVerdict::Ok);
+    assert_eq!(checker.finish_history(), HistoryVerdict::Ok);
     history.len() as u64
 }
 

@@ -49,25 +49,24 @@ pub fn check<S: SequentialSpecification + ?Sized>(
     bound: Duration,
     options: SearchOptions,
 ) -> HistoryVerdict {
-    let recording = Recording::of(history, specification);
-    let observes = |call: &Call| call.effect == Effect::Observes;
-    check_relaxed(recording, specification, (bound, observes), options)
+    let recording = Recording::from_history(history, specification);
+    let is_read = |call: &Call| call.effect == Effect::ReadOnly;
+    check_relaxed(recording, specification, bound, is_read, options)
 }
 
 /// The checker for elara's own runs: `read-bounded` may be stale, `read` may not.
-#[must_use]
-pub fn checker(bound: Duration) -> HistoryChecker {
+fn checker(bound: Duration) -> HistoryChecker {
     HistoryChecker::new(move |history| {
-        let recording = Recording::of(history, &KeyValue::WITH_BOUNDED_READS);
+        let recording = Recording::from_history(history, &KeyValue::WITH_BOUNDED_READS);
         let is_bounded = |call: &Call| call.operation.function == functions::READ_BOUNDED;
-        let bounded = recording.calls.iter().filter(|call| is_bounded(call)).count();
-        if bounded == 0 {
+        if !recording.calls.iter().any(is_bounded) {
             return HistoryVerdict::Vacuous("no bounded read was answered".to_owned());
         }
         check_relaxed(
             recording,
             &KeyValue::WITH_BOUNDED_READS,
-            (bound, is_bounded),
+            bound,
+            is_bounded,
             SearchOptions::default(),
         )
     })
@@ -77,29 +76,38 @@ pub fn checker(bound: Duration) -> HistoryChecker {
 fn check_relaxed<S: SequentialSpecification + ?Sized>(
     mut recording: Recording,
     specification: &S,
-    (bound, may_be_stale): (Duration, impl Fn(&Call) -> bool),
+    bound: Duration,
+    may_be_stale: impl Fn(&Call) -> bool,
     options: SearchOptions,
 ) -> HistoryVerdict {
     let failed = recording.failures.late.iter_mut().map(|(call, _)| call);
-    let old_lines = shift(recording.calls.iter_mut().chain(failed).collect(), bound, may_be_stale);
+    let old_lines = backdate_invocations(
+        recording.calls.iter_mut().chain(failed).collect(),
+        bound,
+        may_be_stale,
+    );
     recording.calls.sort_by_key(|call| call.line);
     let mut verdict = check_recording(recording, specification, options);
-    if let HistoryVerdict::Violation(found) = &mut verdict {
-        let lines = found.operations.iter_mut().chain(&mut found.order).chain(&mut found.prefix);
+    if let HistoryVerdict::Violation(counterexample) = &mut verdict {
+        let lines = counterexample
+            .operations
+            .iter_mut()
+            .chain(&mut counterexample.order)
+            .chain(&mut counterexample.prefix);
         lines.for_each(|line| *line = old_lines[*line]);
-        let message = &mut found.violation.message;
+        let message = &mut counterexample.violation.message;
         *message = format!("{message}, although a read may be {bound:?} old");
     }
     verdict
 }
 
 /// Moves the invocation of each call that may be stale earlier by the bound, and renumbers all lines. Returns the old lines.
-fn shift(
+fn backdate_invocations(
     mut calls: Vec<&mut Call>,
     bound: Duration,
     may_be_stale: impl Fn(&Call) -> bool,
 ) -> Vec<usize> {
-    // Each line: its order (time, moved invocations first, old line), the index of its call, and whether it is the answer.
+    // (sort key, index of the call, whether it is the answer). At equal times, moved invocations sort first.
     let mut lines = Vec::new();
     for (index, call) in calls.iter().enumerate() {
         let invoked = call.at.as_nanos();

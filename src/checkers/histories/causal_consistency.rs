@@ -64,17 +64,18 @@ pub enum CausalStrength {
 /// then the write behind a read is ambiguous.
 #[must_use]
 pub fn check(history: &[HistoryEvent], strength: CausalStrength) -> HistoryVerdict {
-    let Recording { calls, ignored, failures, .. } = Recording::of(history, &KeyValue::REGISTER);
-    if !calls.iter().any(|call| call.effect == Effect::Observes) {
+    let Recording { calls, ignored, failures, .. } =
+        Recording::from_history(history, &KeyValue::REGISTER);
+    if !calls.iter().any(|call| call.effect == Effect::ReadOnly) {
         return HistoryVerdict::Vacuous(format!(
             "no read was answered; {ignored} operations with other functions were ignored"
         ));
     }
-    let changes = |event: &&HistoryEvent| {
+    let is_other_update = |event: &&HistoryEvent| {
         KeyValue::REGISTER.effect(&event.operation).is_none()
-            && KeyValue::ALL.effect(&event.operation) == Some(Effect::Changes)
+            && KeyValue::ALL.effect(&event.operation) == Some(Effect::Update)
     };
-    if let Some(other) = history.iter().find(changes) {
+    if let Some(other) = history.iter().find(is_other_update) {
         let function = &other.operation.function;
         return HistoryVerdict::Unknown(format!(
             "only `read` and `write` can be checked, but the history has the function {function}"
@@ -82,28 +83,29 @@ pub fn check(history: &[HistoryEvent], strength: CausalStrength) -> HistoryVerdi
     }
     let writers = match writers(&calls) {
         Ok(writers) => writers,
-        Err(why) => return HistoryVerdict::Unknown(why),
+        Err(reason) => return HistoryVerdict::Unknown(reason),
     };
-    match Causes::of(&calls, &writers, &failures).and_then(|causes| causes.check(strength)) {
+    match CausalOrder::new(&calls, &writers, &failures).and_then(|order| order.check(strength)) {
         Ok(()) => HistoryVerdict::Ok,
         Err(found) => HistoryVerdict::Violation(found),
     }
 }
 
+/// The index of the call that wrote each (key, value).
 type Writers<'a> = SortedMap<(&'a Value, &'a Value), usize>;
 
-/// The write of each value to each key, or the reason why it is ambiguous.
+/// Fails if a read could be ambiguous.
 fn writers(calls: &[Call]) -> Result<Writers<'_>, String> {
     let mut writers = Writers::new();
-    for (number, call) in calls.iter().enumerate() {
-        if call.effect == Effect::Observes {
+    for (index, call) in calls.iter().enumerate() {
+        if call.effect == Effect::ReadOnly {
             continue;
         }
         let (key, value) = (&call.operation.key, &call.operation.value);
         if *value == Value::Nil {
             return Err(format!("nil is written to key {key}, so a read of nil is ambiguous"));
         }
-        if writers.insert((key, value), number).is_some() {
+        if writers.insert((key, value), index).is_some() {
             return Err(format!(
                 "{value} is written to key {key} twice, so a read of it is ambiguous"
             ));
@@ -119,7 +121,7 @@ fn writer_of(
     failures: &Failures,
 ) -> Result<Option<usize>, Counterexample> {
     let answer = match &call.answer {
-        Some(answer) if call.effect == Effect::Observes => &answer.value,
+        Some(answer) if call.effect == Effect::ReadOnly => &answer.value,
         _ => return Ok(None),
     };
     if *answer == Value::Nil {
@@ -140,9 +142,9 @@ fn writer_of(
 }
 
 /// The causal order of the operations.
-struct Causes<'a> {
+struct CausalOrder<'a> {
     calls: &'a [Call],
-    /// The process of each operation, counted from 0, and its position there, counted from 1.
+    /// For each operation, the index of its process (from 0) and its position in that process (from 1).
     positions: Vec<(usize, u32)>,
     /// The previous operation in the same process.
     previous: Vec<Option<usize>>,
@@ -154,15 +156,15 @@ struct Causes<'a> {
     writes: SortedMap<(&'a Value, usize), Vec<usize>>,
 }
 
-impl<'a> Causes<'a> {
+impl<'a> CausalOrder<'a> {
     /// Fails on a read of a value that was never written, and on a cycle.
-    fn of(
+    fn new(
         calls: &'a [Call],
         writers: &Writers<'a>,
         failures: &Failures,
     ) -> Result<Self, Counterexample> {
         let mut processes: SortedMap<u64, (usize, Vec<usize>)> = SortedMap::new();
-        let mut causes = Self {
+        let mut order = Self {
             calls,
             positions: Vec::new(),
             previous: Vec::new(),
@@ -170,50 +172,51 @@ impl<'a> Causes<'a> {
             clocks: Vec::new(),
             writes: SortedMap::new(),
         };
-        for (number, call) in calls.iter().enumerate() {
-            let new = processes.len();
-            let (process, done) = processes.entry(call.process).or_insert((new, Vec::new()));
-            causes.previous.push(done.last().copied());
-            done.push(number);
-            causes.positions.push((*process, done.len() as u32));
-            causes.reads_from.push(writer_of(call, writers, failures)?);
-            if call.effect == Effect::Changes {
+        for (index, call) in calls.iter().enumerate() {
+            let next_index = processes.len();
+            let (process, earlier_calls) =
+                processes.entry(call.process).or_insert((next_index, Vec::new()));
+            order.previous.push(earlier_calls.last().copied());
+            earlier_calls.push(index);
+            order.positions.push((*process, earlier_calls.len() as u32));
+            order.reads_from.push(writer_of(call, writers, failures)?);
+            if call.effect == Effect::Update {
                 let key = (&call.operation.key, *process);
-                causes.writes.entry(key).or_default().push(number);
+                order.writes.entry(key).or_default().push(index);
             }
         }
-        causes.set_clocks(processes.len())?;
-        Ok(causes)
+        order.set_clocks(processes.len())?;
+        Ok(order)
     }
 
     /// Computes the vector clocks, in causal order.
     fn set_clocks(&mut self, processes: usize) -> Result<(), Counterexample> {
-        let order = topological_order(self.calls.len(), |number| self.causes_of(number));
+        let order = topological_order(self.calls.len(), |index| self.direct_causes(index));
         let order = order.map_err(|cycle| {
-            let operations: Vec<&Call> = cycle.iter().map(|number| &self.calls[*number]).collect();
+            let operations: Vec<&Call> = cycle.iter().map(|index| &self.calls[*index]).collect();
             let message = format!(
                 "CyclicCO: p{} {} is a cause of itself",
                 operations[0].process, operations[0].operation
             );
-            counterexample(message, &operations, self.chain(&cycle))
+            counterexample(message, &operations, self.explain_path(&cycle))
         })?;
         self.clocks = vec![Vec::new(); self.calls.len()];
-        for number in order {
+        for index in order {
             let mut clock = vec![0; processes];
-            for cause in self.causes_of(number) {
-                for (mine, other) in clock.iter_mut().zip(&self.clocks[cause]) {
-                    *mine = (*mine).max(*other);
+            for cause in self.direct_causes(index) {
+                for (count, other) in clock.iter_mut().zip(&self.clocks[cause]) {
+                    *count = (*count).max(*other);
                 }
             }
-            let (process, position) = self.positions[number];
+            let (process, position) = self.positions[index];
             clock[process] = position;
-            self.clocks[number] = clock;
+            self.clocks[index] = clock;
         }
         Ok(())
     }
 
-    fn causes_of(&self, number: usize) -> Vec<usize> {
-        self.previous[number].into_iter().chain(self.reads_from[number]).collect()
+    fn direct_causes(&self, index: usize) -> Vec<usize> {
+        self.previous[index].into_iter().chain(self.reads_from[index]).collect()
     }
 
     fn is_cause(&self, cause: usize, effect: usize) -> bool {
@@ -236,13 +239,13 @@ impl<'a> Causes<'a> {
         // For each write, the other writes that a reader of its value must have seen before it, each with that read.
         let mut conflicts: Vec<Vec<(usize, usize)>> = vec![Vec::new(); self.calls.len()];
         let reads =
-            (0..self.calls.len()).filter(|&call| self.calls[call].effect == Effect::Observes);
+            (0..self.calls.len()).filter(|&call| self.calls[call].effect == Effect::ReadOnly);
         for read in reads {
             for other in self.last_writes(read) {
                 match self.reads_from[read] {
-                    None => return Err(self.missed(None, other, read)),
+                    None => return Err(self.stale_read(None, other, read)),
                     Some(write) if self.is_cause(write, other) => {
-                        return Err(self.missed(Some(write), other, read));
+                        return Err(self.stale_read(Some(write), other, read));
                     }
                     Some(write) if write != other => conflicts[write].push((other, read)),
                     Some(_) => {}
@@ -252,12 +255,12 @@ impl<'a> Causes<'a> {
         if strength == CausalStrength::Causal {
             return Ok(());
         }
-        let before = |number: usize| {
-            let writes = conflicts[number].iter().map(|&(write, _)| write);
-            self.causes_of(number).into_iter().chain(writes).collect()
+        let before = |index: usize| {
+            let writes = conflicts[index].iter().map(|&(write, _)| write);
+            self.direct_causes(index).into_iter().chain(writes).collect()
         };
         topological_order(self.calls.len(), before).map(|_| ()).map_err(|cycle| {
-            let operations: Vec<&Call> = cycle.iter().map(|number| &self.calls[*number]).collect();
+            let operations: Vec<&Call> = cycle.iter().map(|index| &self.calls[*index]).collect();
             let message = format!(
                 "CyclicCF: the {} processes cannot agree on one order of the writes",
                 self.clocks.first().map_or(0, Vec::len)
@@ -267,12 +270,12 @@ impl<'a> Causes<'a> {
                 let conflicts = conflicts[edge[1]].iter().filter(|(write, _)| *write == edge[0]);
                 conflicts.map(|&(_, read)| self.calls[read].last_event_at()).min()
             });
-            not_before(counterexample(message, &operations, self.chain(&cycle)), reads)
+            not_before(counterexample(message, &operations, self.explain_path(&cycle)), reads)
         })
     }
 
-    /// A read that missed a write among its causes.
-    fn missed(&self, write: Option<usize>, later: usize, read: usize) -> Counterexample {
+    /// `read` returned the value of `write` (nil if `None`), although the write `later` is among its causes.
+    fn stale_read(&self, write: Option<usize>, later: usize, read: usize) -> Counterexample {
         let Call { process, operation, answer, .. } = &self.calls[read];
         let answer = &answer.as_ref().expect("the read was answered").value;
         let name = if write.is_some() { "WriteCORead" } else { "WriteCOInitRead" };
@@ -284,37 +287,37 @@ impl<'a> Causes<'a> {
         );
         let first = write.map(|write| self.path(write, later)).unwrap_or_default();
         let second = self.path(later, read);
-        let facts = [self.chain(&first), self.chain(&second)].concat();
-        let numbers = write.into_iter().chain([later, read]);
-        let operations: Vec<&Call> = numbers.map(|number| &self.calls[number]).collect();
+        let facts = [self.explain_path(&first), self.explain_path(&second)].concat();
+        let indices = write.into_iter().chain([later, read]);
+        let operations: Vec<&Call> = indices.map(|index| &self.calls[index]).collect();
         counterexample(message, &operations, facts)
     }
 
     /// A shortest chain of causes from one operation to another that it causes.
     fn path(&self, from: usize, to: usize) -> Vec<usize> {
         let mut next: SortedMap<usize, usize> = SortedMap::new();
-        let mut open = std::collections::VecDeque::from([to]);
-        while let Some(number) = open.pop_front() {
-            for cause in self.causes_of(number) {
+        let mut queue = std::collections::VecDeque::from([to]);
+        while let Some(index) = queue.pop_front() {
+            for cause in self.direct_causes(index) {
                 if cause != to && !next.contains_key(&cause) {
-                    next.insert(cause, number);
-                    open.push_back(cause);
+                    next.insert(cause, index);
+                    queue.push_back(cause);
                 }
             }
         }
         let mut path = vec![from];
-        while let Some(number) = path.last().and_then(|last| next.get(last)) {
-            path.push(*number);
+        while let Some(index) = path.last().and_then(|last| next.get(last)) {
+            path.push(*index);
         }
         path
     }
 
     /// Explains why each operation of a chain precedes the next.
-    fn chain(&self, path: &[usize]) -> Vec<String> {
+    fn explain_path(&self, path: &[usize]) -> Vec<String> {
         let pairs = path.windows(2).map(|pair| (pair[0], pair[1]));
         let step = |(cause, effect): (usize, usize)| {
-            let [first, second] = [cause, effect].map(|number| {
-                let Call { process, operation, .. } = &self.calls[number];
+            let [first, second] = [cause, effect].map(|index| {
+                let Call { process, operation, .. } = &self.calls[index];
                 format!("p{process} {operation}")
             });
             if self.reads_from[effect] == Some(cause) {
@@ -338,9 +341,9 @@ fn counterexample(message: String, calls: &[&Call], facts: Vec<String>) -> Count
         .max()
         .expect("a violation involves operations");
     let evidence =
-        calls.iter().map(|call| call.fact()).chain(facts.into_iter().map(Evidence::from));
+        calls.iter().map(|call| call.evidence()).chain(facts.into_iter().map(Evidence::from));
     let operations = calls.iter().map(|call| call.line).collect();
-    Counterexample::new(evidence.fold(Violation::new(at, message), Violation::because), operations)
+    Counterexample::new(Violation::new(at, message).because_all(evidence), operations)
 }
 
 /// Dates the violation no earlier than these times.
@@ -349,39 +352,39 @@ fn not_before(mut found: Counterexample, times: impl Iterator<Item = Instant>) -
     found
 }
 
-/// Sorts the numbers below `count` so that each comes after its predecessors. The error is a cycle that begins and ends with
-/// the same number.
+/// Sorts the indices below `count` so that each comes after its predecessors. The error is a cycle that begins and ends with
+/// the same index.
 fn topological_order(
     count: usize,
     predecessors: impl Fn(usize) -> Vec<usize>,
 ) -> Result<Vec<usize>, Vec<usize>> {
     let mut successors: Vec<Vec<usize>> = vec![Vec::new(); count];
-    let mut missing = vec![0; count];
-    for (number, missing) in missing.iter_mut().enumerate() {
-        for earlier in predecessors(number) {
-            successors[earlier].push(number);
-            *missing += 1;
+    let mut in_degree = vec![0; count];
+    for (index, in_degree) in in_degree.iter_mut().enumerate() {
+        for earlier in predecessors(index) {
+            successors[earlier].push(index);
+            *in_degree += 1;
         }
     }
-    let mut order: Vec<usize> = (0..count).filter(|&number| missing[number] == 0).collect();
+    let mut order: Vec<usize> = (0..count).filter(|&index| in_degree[index] == 0).collect();
     let mut next = 0;
-    while let Some(&number) = order.get(next) {
+    while let Some(&index) = order.get(next) {
         next += 1;
-        for &later in &successors[number] {
-            missing[later] -= 1;
-            if missing[later] == 0 {
+        for &later in &successors[index] {
+            in_degree[later] -= 1;
+            if in_degree[later] == 0 {
                 order.push(later);
             }
         }
     }
-    let Some(stuck) = (0..count).find(|&number| missing[number] > 0) else { return Ok(order) };
-    // Each remaining number has a remaining predecessor, so the way back ends in a cycle.
+    let Some(stuck) = (0..count).find(|&index| in_degree[index] > 0) else { return Ok(order) };
+    // Each remaining index has a remaining predecessor, so following them leads into a cycle.
     let mut path = vec![stuck];
     loop {
         let last = *path.last().expect("the path is not empty");
-        let earlier = predecessors(last).into_iter().find(|&number| missing[number] > 0);
-        let earlier = earlier.expect("a remaining number has a remaining predecessor");
-        if let Some(start) = path.iter().position(|&number| number == earlier) {
+        let earlier = predecessors(last).into_iter().find(|&index| in_degree[index] > 0);
+        let earlier = earlier.expect("a remaining index has a remaining predecessor");
+        if let Some(start) = path.iter().position(|&index| index == earlier) {
             let mut cycle = path.split_off(start);
             cycle.push(earlier);
             cycle.reverse();

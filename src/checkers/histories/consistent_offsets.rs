@@ -38,12 +38,12 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     build: Build::Once(new_checker::<ConsistentOffsets>),
 };
 
-/// The events of one log, each with the answer that showed it first.
+/// The events of one log, by offset, each with the first answer that contained it.
 type EventLog = SortedMap<i64, (Value, Event)>;
 
 /// Checks that a log is the same for all clients.
 #[derive(Debug, Default)]
-pub struct ConsistentOffsets {
+struct ConsistentOffsets {
     logs: SortedMap<Value, EventLog>,
     /// The pending poll of each process: the requested offset, and the time of the invocation.
     polls: SortedMap<u64, (i64, Instant)>,
@@ -53,20 +53,23 @@ pub struct ConsistentOffsets {
 }
 
 impl ConsistentOffsets {
-    /// A client learns that an event is at an offset.
-    fn learn(
+    /// Records that an answer shows `value` at `offset`.
+    fn record(
         &mut self,
-        it: &HistoryEvent,
-        (offset, value): (i64, &Value),
+        history: &HistoryEvent,
+        offset: i64,
+        value: &Value,
         event: &Event,
     ) -> Result<(), Violation> {
-        let key = &it.operation.key;
+        let key = &history.operation.key;
         let log = self.logs.entry(key.clone()).or_default();
-        let (known, shown) = &*log.entry(offset).or_insert_with(|| (value.clone(), event.clone()));
-        if known != value {
-            let text = format!("offset {offset} of log {key} has two events: {known} and {value}");
-            let violation = Violation::new(event.at, text).because_both(shown, event);
-            return Err(violation.about(it.request).about(answered(shown)));
+        let (recorded, witness) =
+            &*log.entry(offset).or_insert_with(|| (value.clone(), event.clone()));
+        if recorded != value {
+            let message =
+                format!("offset {offset} of log {key} has two events: {recorded} and {value}");
+            let violation = Violation::new(event.at, message).because_both(witness, event);
+            return Err(violation.about(history.request).about(request_of(witness)));
         }
         if log.len() > CAPACITY {
             log.pop_first();
@@ -74,46 +77,46 @@ impl ConsistentOffsets {
         Ok(())
     }
 
-    fn polled(
+    fn check_poll(
         &mut self,
-        it: &HistoryEvent,
+        history: &HistoryEvent,
         event: &Event,
         run: &RunState,
     ) -> Result<(), Violation> {
-        let (from, began) = self.polls.remove(&it.process).unwrap_or_default();
-        let Value::List(pairs) = &it.operation.value else { return Ok(()) };
+        let (from, invoked_at) = self.polls.remove(&history.process).unwrap_or_default();
+        let Value::List(pairs) = &history.operation.value else { return Ok(()) };
         let mut offsets = SortedSet::new();
         for pair in &**pairs {
             let Value::List(pair) = pair else { continue };
             let [Value::Int(offset), value] = &**pair else { continue };
-            self.learn(it, (*offset, value), event)?;
+            self.record(history, *offset, value, event)?;
             offsets.insert(*offset);
         }
         self.has_polled |= !offsets.is_empty();
-        let (client, key) = (it.client, &it.operation.key);
+        let (client, key) = (history.client, &history.operation.key);
         let Some(log) = self.logs.get(key) else { return Ok(()) };
         let missing = if let Some(&last) = offsets.last() {
-            let mut due = log.range(from.min(last)..=last);
-            due.find(|(offset, (_, shown))| shown.at < began && !offsets.contains(offset))
+            let mut expected = log.range(from.min(last)..=last);
+            expected
+                .find(|(offset, (_, witness))| witness.at < invoked_at && !offsets.contains(offset))
         } else {
             let quiet = &run.quiet;
-            let is_due = |shown: &Event| {
-                let since = shown.at.max(quiet.last_node_back());
-                run.had_time_to_settle(since, began) && !quiet.is_any_node_away()
+            let is_overdue = |witness: &Event| {
+                let since = witness.at.max(quiet.last_node_back());
+                run.had_time_to_settle(since, invoked_at) && !quiet.is_any_node_away()
             };
-            log.range(from..).find(|(_, (_, shown))| is_due(shown))
+            log.range(from..).find(|(_, (_, witness))| is_overdue(witness))
         };
-        let Some((offset, (value, shown))) = missing else { return Ok(()) };
-        let text = format!(
+        let Some((offset, (value, witness))) = missing else { return Ok(()) };
+        let message = format!(
             "{client} polls log {key} from offset {from} on, and does not get {value} at offset {offset}"
         );
-        let violation = Violation::new(event.at, text).because_both(shown, event);
-        Err(violation.about(it.request).about(answered(shown)))
+        let violation = Violation::new(event.at, message).because_both(witness, event);
+        Err(violation.about(history.request).about(request_of(witness)))
     }
 }
 
-/// The request of a client that got this answer.
-fn answered(event: &Event) -> RequestId {
+fn request_of(event: &Event) -> RequestId {
     match &event.fact {
         Fact::History(answer) => answer.request,
         _ => unreachable!("only answers are remembered"),
@@ -122,22 +125,22 @@ fn answered(event: &Event) -> RequestId {
 
 impl BuiltInChecker for ConsistentOffsets {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
-        let Fact::History(it) = &event.fact else { return Ok(()) };
-        let value = &it.operation.value;
-        match (&*it.operation.function, it.phase) {
+        let Fact::History(history) = &event.fact else { return Ok(()) };
+        let value = &history.operation.value;
+        match (&*history.operation.function, history.phase) {
             (functions::POLL, Phase::Invoke) => {
                 let from = value.as_int().unwrap_or_default();
-                self.polls.insert(it.process, (from, event.at));
+                self.polls.insert(history.process, (from, event.at));
                 Ok(())
             }
-            (functions::POLL, Phase::Ok) => self.polled(it, event, run),
+            (functions::POLL, Phase::Ok) => self.check_poll(history, event, run),
             (functions::SEND, Phase::Invoke) => {
-                self.sends.insert(it.process, value.clone());
+                self.sends.insert(history.process, value.clone());
                 Ok(())
             }
             // The answer is the offset.
-            (functions::SEND, Phase::Ok) => match (value, self.sends.remove(&it.process)) {
-                (Value::Int(offset), Some(sent)) => self.learn(it, (*offset, &sent), event),
+            (functions::SEND, Phase::Ok) => match (value, self.sends.remove(&history.process)) {
+                (Value::Int(offset), Some(sent)) => self.record(history, *offset, &sent, event),
                 _ => Ok(()),
             },
             _ => Ok(()),

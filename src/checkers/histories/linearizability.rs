@@ -25,8 +25,8 @@
 //!
 //! A configuration is the state, and the set of operations that have taken effect although they are pending or their outcome is
 //! unknown. A segment ends where as few operations as possible are pending, at best none, so few configurations are possible
-//! there. If clients never pause, there may be too many configurations to find them all. Then the segment grows to twice its
-//! length, where fewer operations may be pending, and is checked again. Tests compare both checkers with brute force.
+//! there. If clients never pause, there may be too many configurations to find them all. Then the checker retries when the
+//! segment has doubled, since fewer operations may be pending there. Tests compare both checkers with brute force.
 
 mod online;
 mod segment;

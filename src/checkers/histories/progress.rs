@@ -2,7 +2,7 @@
 //! time.
 //!
 //! The bound L applies twice. The system has L from the beginning of the quiet phase to recover. Then it has L to answer each
-//! operation, including those that were pending when it recovered. In the quiet phase a client sends a request again until it is
+//! operation, including those that were pending when it recovered. In the quiet phase a client retries a request until it is
 //! answered. If the system could then execute an update twice, the client gives up the operation instead, and invokes the same
 //! update as a new operation; L still counts from the first invocation. With `once` in the workload, it does not invoke the
 //! update again. Then an unanswered update counts only if its request must have arrived: no link loses messages, and all nodes
@@ -15,6 +15,7 @@
 //! write makes no progress.
 
 use crate::checker_set::BuiltInChecker;
+use crate::histories::is_read;
 use crate::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
 use crate::kernel::ids::{ClientId, RequestId};
 use crate::kernel::sorted::SortedMap;
@@ -39,11 +40,11 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 };
 
 /// The maximum number of operations in the evidence.
-const SHOWN_MAX: usize = 5;
+const EVIDENCE_MAX: usize = 5;
 
 /// An operation without an answer so far.
 #[derive(Debug)]
-struct Pending {
+struct PendingOperation {
     since: Instant,
     request: RequestId,
     operation: Operation,
@@ -51,56 +52,59 @@ struct Pending {
 
 /// Checks that operations are answered in the quiet phase.
 #[derive(Debug, Default)]
-pub struct Progress {
-    /// Whether the final reads have begun.
-    is_over: bool,
+struct Progress {
+    final_reads_began: bool,
     /// The pending operation of each client.
-    pending: SortedMap<ClientId, Option<Pending>>,
+    pending: SortedMap<ClientId, Option<PendingOperation>>,
     answered: u64,
     missed: u64,
     evidence: Vec<(RequestId, Evidence)>,
 }
 
 impl Progress {
-    fn invoked(&mut self, event: &HistoryEvent) {
-        if !self.is_over {
-            // A repeated operation is pending since its first invocation.
+    fn on_invoke(&mut self, event: &HistoryEvent) {
+        if !self.final_reads_began {
+            // A retried operation is pending since its first invocation.
             let HistoryEvent { at: since, request, .. } = *event;
-            let new = || Pending { since, request, operation: event.operation.clone() };
-            self.pending.entry(event.client).or_default().get_or_insert_with(new);
+            let first = || PendingOperation { since, request, operation: event.operation.clone() };
+            self.pending.entry(event.client).or_default().get_or_insert_with(first);
         }
     }
 
-    fn ended(&mut self, event: &HistoryEvent, run: &RunState) {
+    fn on_completion(&mut self, event: &HistoryEvent, run: &RunState) {
         let pending = self.pending.get_mut(&event.client).and_then(Option::take);
         let Some(pending) = pending else { return };
         let within = run.options.progress_within;
         let Some(deadline) = deadline(&pending, run) else { return };
         let is_answer = event.ended_by == EndedBy::Answer && event.phase != Phase::Info;
-        let started = Instant::ZERO + within;
-        let has_arrived = (run.is_fault_free && started <= pending.since)
+        let warmed_up = Instant::ZERO + within;
+        let has_arrived = (run.is_fault_free && warmed_up <= pending.since)
             || (run.options.once && must_have_arrived(&pending, run));
         let is_missed = event.ended_by == EndedBy::Timeout && has_arrived;
         if !is_answer && !is_missed {
             if !run.options.once || is_read(&pending.operation) {
-                self.pending.insert(event.client, Some(pending)); // the client invokes it again
+                self.pending.insert(event.client, Some(pending)); // the client retries it
             }
             return;
         }
-        let is_done = event.phase == Phase::Ok || (is_answer && may_fail(&pending.operation));
-        if is_done && event.at <= deadline {
+        let is_served = event.phase == Phase::Ok || (is_answer && may_fail(&pending.operation));
+        if is_served && event.at <= deadline {
             self.answered += 1;
             return;
         }
-        let took = event.at.since(pending.since);
+        let latency = event.at.since(pending.since);
         let reason = if event.reason.is_empty() { "no reason given" } else { event.reason };
-        self.miss(event.client, &pending, &format!("{} after {took:?} ({reason})", event.phase));
+        self.record_miss(
+            event.client,
+            &pending,
+            &format!("{} after {latency:?} ({reason})", event.phase),
+        );
     }
 
-    fn miss(&mut self, client: ClientId, pending: &Pending, outcome: &str) {
+    fn record_miss(&mut self, client: ClientId, pending: &PendingOperation, outcome: &str) {
         self.missed += 1;
-        if self.evidence.len() < SHOWN_MAX {
-            let Pending { since, request, operation } = pending;
+        if self.evidence.len() < EVIDENCE_MAX {
+            let PendingOperation { since, request, operation } = pending;
             let text = format_args!("invokes {operation}: {outcome}");
             self.evidence.push((*request, Evidence::at(*since, client, text).about(*request)));
         }
@@ -108,23 +112,19 @@ impl Progress {
 }
 
 /// The time limit for an answer; the system must have recovered first. `None` before the quiet phase.
-fn deadline(pending: &Pending, run: &RunState) -> Option<Instant> {
+fn deadline(pending: &PendingOperation, run: &RunState) -> Option<Instant> {
     let within = run.options.progress_within;
     let recovered = run.quiet.deadline(Instant::ZERO, within)?;
     Some(recovered.max(pending.since) + within)
 }
 
 /// Whether all nodes had been back for L at the invocation, and no link loses messages.
-fn must_have_arrived(pending: &Pending, run: &RunState) -> bool {
+fn must_have_arrived(pending: &PendingOperation, run: &RunState) -> bool {
     let quiet = &run.quiet;
     let recovered = quiet.deadline(quiet.last_node_back(), run.options.progress_within);
     run.options.lossless
         && !quiet.is_any_node_away()
         && recovered.is_some_and(|recovered| recovered < pending.since)
-}
-
-fn is_read(operation: &Operation) -> bool {
-    operation.function.starts_with(functions::READ)
 }
 
 /// Whether an operation can fail because of the state, as a compare-and-set can. Unknown functions count as such.
@@ -135,9 +135,9 @@ fn may_fail(operation: &Operation) -> bool {
 impl BuiltInChecker for Progress {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         match &event.fact {
-            Fact::PhaseBegan("audit") => self.is_over = true,
-            Fact::History(history) if history.phase == Phase::Invoke => self.invoked(history),
-            Fact::History(history) => self.ended(history, run),
+            Fact::PhaseBegan("audit") => self.final_reads_began = true,
+            Fact::History(history) if history.phase == Phase::Invoke => self.on_invoke(history),
+            Fact::History(history) => self.on_completion(history, run),
             _ => {}
         }
         Ok(())
@@ -147,15 +147,17 @@ impl BuiltInChecker for Progress {
         let mut waiting: Vec<_> = std::mem::take(&mut self.pending).into_iter().collect();
         waiting.sort_by_key(|(_, pending)| pending.as_ref().map(|pending| pending.since));
         for (client, pending) in waiting {
-            let is_late = |it: &Pending| deadline(it, run).is_some_and(|deadline| deadline < end);
+            let is_late = |pending: &PendingOperation| {
+                deadline(pending, run).is_some_and(|deadline| deadline < end)
+            };
             if let Some(pending) = pending.filter(is_late) {
-                self.miss(client, &pending, "no answer when the run ended");
+                self.record_miss(client, &pending, "no answer when the run ended");
             }
         }
         let total = self.answered + self.missed;
         if total == 0 {
-            let why = "no operation was sent in the quiet phase (`\"checks\": \"safety\"` skips this checker)";
-            return Verdict::Vacuous(why.into());
+            let reason = "no operation was sent in the quiet phase (`\"checks\": \"safety\"` skips this checker)";
+            return Verdict::Vacuous(reason.into());
         }
         if self.missed == 0 {
             return Verdict::Ok;
@@ -283,10 +285,10 @@ mod tests {
     #[test]
     fn the_evidence_shows_only_the_first_unanswered_operations() {
         let invoke = |script: Script, process| script.at_once().invoke(process, read());
-        let verdict = check(&(0..SHOWN_MAX as u64 + 3).fold(quiet(), invoke).at(200));
+        let verdict = check(&(0..EVIDENCE_MAX as u64 + 3).fold(quiet(), invoke).at(200));
         assert_violation(&verdict, "8 of 8 operations");
         let Verdict::Violation(violation) = verdict else { panic!("not {verdict:?}") };
-        assert_eq!(violation.evidence.len(), SHOWN_MAX);
+        assert_eq!(violation.evidence.len(), EVIDENCE_MAX);
     }
 
     #[test]

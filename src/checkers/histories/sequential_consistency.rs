@@ -11,7 +11,7 @@
 //! linearizability, the property is not local: it may hold for each key, but not for all together (Herlihy and Wing 1990, section
 //! 3.3). A prefix of a sequentially consistent history may violate it: a read may return a value that is written only later.
 //!
-//! The cost grows with the number of processes (Gibbons and Korach 1997), and without real time the search can exclude less than
+//! The cost grows with the number of processes (Gibbons and Korach 1997), and without real time the search can prune less than
 //! for linearizability. So linearizability is checked first: a linearizable history is also sequentially consistent.
 
 use crate::Violation;
@@ -44,26 +44,26 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 /// The name of the checker.
 pub const NAME: &str = "sequential-consistency";
 
-/// The steps to find the longest legal order for an explanation.
-const EXPLAIN: u64 = 1 << 16;
+/// The step budget to find the longest legal order for an explanation.
+const EXPLAIN_STEPS: u64 = 1 << 16;
 
 /// Checks that there is one legal order of all operations that keeps the order of each process.
 ///
 /// Operations of unknown outcome, and those that never end, may take effect at any time after the earlier answered operations of
-/// their process, once or never; failed operations have no effect. The verdict is exact, or unknown if the steps are spent.
+/// their process, once or never; failed operations have no effect. The verdict is exact, or unknown if the budget is spent.
 pub fn check<S: SequentialSpecification + ?Sized>(
     history: &[HistoryEvent],
     specification: &S,
     options: SearchOptions,
 ) -> HistoryVerdict {
-    let by_time = SearchOptions { steps: options.steps / 4 };
-    let verdict = linearizability::check(history, specification, by_time);
+    let for_linearizability = SearchOptions { steps: options.steps / 4 };
+    let verdict = linearizability::check(history, specification, for_linearizability);
     if matches!(verdict, HistoryVerdict::Ok | HistoryVerdict::Vacuous(_)) {
         return verdict;
     }
-    let Recording { calls, failures, .. } = Recording::of(history, specification);
+    let Recording { calls, failures, .. } = Recording::from_history(history, specification);
     let mut search: Search<'_, S, ProgramOrder> = Search::new(specification, &calls);
-    match search.run(options.steps - by_time.steps) {
+    match search.run(options.steps - for_linearizability.steps) {
         Some(true) => HistoryVerdict::Ok,
         Some(false) => violation(specification, &calls, &failures),
         None => HistoryVerdict::Unknown(format!(
@@ -80,7 +80,7 @@ fn violation<S: SequentialSpecification + ?Sized>(
     failures: &Failures,
 ) -> HistoryVerdict {
     let mut search: Search<'_, S, ProgramOrder> = Search::new(specification, calls);
-    search.explore(EXPLAIN);
+    search.find_longest(EXPLAIN_STEPS);
     let longest =
         LongestOrder::new(specification, calls, search.longest(), &specification.initial());
     let unplaced = longest.unplaced();
@@ -100,7 +100,7 @@ fn violation<S: SequentialSpecification + ?Sized>(
     let evidence = longest
         .evidence(|later, earlier| later.process == earlier.process && earlier.line < later.line);
     HistoryVerdict::Violation(Counterexample {
-        violation: evidence.into_iter().fold(Violation::new(at, message), Violation::because),
+        violation: Violation::new(at, message).because_all(evidence),
         operations: unplaced.iter().map(|call| call.line).collect(),
         prefix: None,
         order: longest.order(),

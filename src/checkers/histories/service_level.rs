@@ -3,8 +3,8 @@
 //! Some patterns add no correctness, but save messages, syncs or round trips. Without them a system is still correct, but too
 //! slow for its load. Time is virtual, so the scenario must define the cost of messages and disk operations.
 //!
-//! Waiting clients send few operations, so an outage hardly changes the share of slow answers. So outages have a limit of their
-//! own: the longest time in which a client waited and no client was answered.
+//! Waiting clients send few operations, so an outage hardly changes the share of slow answers. Outages therefore have a separate
+//! limit: the longest time in which a client waited and no client was answered.
 //!
 //! The service starts with the first answer. From then until the quiet phase, each invoked operation counts. Refused and
 //! abandoned operations count as unanswered, and so do answers that leave the outcome unknown.
@@ -38,11 +38,9 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 
 /// Checks the share of operations that are answered in time, and the throughput.
 #[derive(Debug, Default)]
-pub struct ServiceLevelChecker {
-    /// The time of the first answer.
-    from: Option<Instant>,
-    /// The beginning of the quiet phase.
-    to: Option<Instant>,
+struct ServiceLevelChecker {
+    first_answer_at: Option<Instant>,
+    quiet_phase_at: Option<Instant>,
     pending: SortedMap<ClientId, (Instant, RequestId, Operation)>,
     in_time: u64,
     answered: u64,
@@ -50,39 +48,39 @@ pub struct ServiceLevelChecker {
     /// The slowest operation and its duration.
     slowest: Option<(Duration, RequestId, Evidence)>,
     /// The start of the current outage: a client has been waiting since then, and no client was answered.
-    unanswered: Option<Instant>,
-    /// The longest outage, and its start.
-    outage: (Duration, Instant),
+    outage_since: Option<Instant>,
+    /// The duration and the start.
+    longest_outage: (Duration, Instant),
 }
 
 impl ServiceLevelChecker {
-    fn ended(&mut self, event: &HistoryEvent, run: &RunState) {
+    fn on_completion(&mut self, event: &HistoryEvent, run: &RunState) {
         let is_answer = event.ended_by == EndedBy::Answer && event.phase != Phase::Info;
-        if is_answer {
-            self.from.get_or_insert(event.at);
-        }
         let pending = self.pending.remove(&event.client);
         if is_answer {
+            self.first_answer_at.get_or_insert(event.at);
             self.end_outage(event.at);
         }
         let Some((since, request, operation)) = pending else { return };
-        let took = event.at.since(since);
-        self.answered += u64::from(is_answer && self.to.is_none());
-        let is_in_time = is_answer && run.options.service_level.is_some_and(|it| took <= it.within);
+        let latency = event.at.since(since);
+        self.answered += u64::from(is_answer && self.quiet_phase_at.is_none());
+        let is_in_time =
+            is_answer && run.options.service_level.is_some_and(|level| latency <= level.within);
         self.in_time += u64::from(is_in_time);
-        if self.slowest.as_ref().is_none_or(|(longest, ..)| took > *longest) {
-            let text = format_args!("invokes {operation}: took {took:?}");
+        if self.slowest.as_ref().is_none_or(|(longest, ..)| latency > *longest) {
+            let text = format_args!("invokes {operation}: took {latency:?}");
             self.slowest =
-                Some((took, request, Evidence::at(since, event.client, text).about(request)));
+                Some((latency, request, Evidence::at(since, event.client, text).about(request)));
         }
     }
 
     /// Ends the current outage, if there is one. The next one may start at once.
     fn end_outage(&mut self, at: Instant) {
-        if let Some(since) = self.unanswered.take() {
-            self.outage = self.outage.max((at.since(since), since));
+        if let Some(since) = self.outage_since.take() {
+            self.longest_outage = self.longest_outage.max((at.since(since), since));
         }
-        self.unanswered = (!self.pending.is_empty() && self.to.is_none()).then_some(at);
+        self.outage_since =
+            (!self.pending.is_empty() && self.quiet_phase_at.is_none()).then_some(at);
     }
 }
 
@@ -90,13 +88,17 @@ impl BuiltInChecker for ServiceLevelChecker {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         match &event.fact {
             Fact::PhaseBegan("quiet") => {
-                self.to = Some(event.at);
+                self.quiet_phase_at = Some(event.at);
                 self.end_outage(event.at);
             }
-            Fact::History(history) if history.phase != Phase::Invoke => self.ended(history, run),
-            Fact::History(history) if self.from.is_some() && self.to.is_none() => {
+            Fact::History(history) if history.phase != Phase::Invoke => {
+                self.on_completion(history, run);
+            }
+            Fact::History(history)
+                if self.first_answer_at.is_some() && self.quiet_phase_at.is_none() =>
+            {
                 self.invoked += 1;
-                self.unanswered.get_or_insert(event.at);
+                self.outage_since.get_or_insert(event.at);
                 let operation = (event.at, history.request, history.operation.clone());
                 self.pending.insert(history.client, operation);
             }
@@ -106,33 +108,33 @@ impl BuiltInChecker for ServiceLevelChecker {
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        let (Some(from), Some(promised)) =
-            (self.from.filter(|_| self.invoked > 0), run.options.service_level)
+        let (Some(first_answer_at), Some(promised)) =
+            (self.first_answer_at.filter(|_| self.invoked > 0), run.options.service_level)
         else {
             return Verdict::Vacuous("no operation was invoked after the first answer".into());
         };
-        if self.to.is_none() {
+        if self.quiet_phase_at.is_none() {
             self.end_outage(end);
         }
         let ServiceLevel { within, share, per_second, outage } = promised;
-        let (longest, since) = self.outage;
-        if outage.is_some_and(|most| longest > most) {
+        let (longest, since) = self.longest_outage;
+        if outage.is_some_and(|limit| longest > limit) {
             let message = format!("clients waited for {longest:?}, and no client was answered");
-            let because = format!("{since} to {}: no answer to any client", since + longest);
-            return Verdict::Violation(Violation::new(end, message).because(because));
+            let evidence = format!("{since} to {}: no answer to any client", since + longest);
+            return Verdict::Violation(Violation::new(end, message).because(evidence));
         }
         let (invoked, in_time) = (self.invoked, self.in_time);
-        let served = self.to.unwrap_or(end).since(from);
-        let promised = served.as_secs_f64() * per_second as f64;
+        let duration = self.quiet_phase_at.unwrap_or(end).since(first_answer_at);
+        let answers_min = duration.as_secs_f64() * per_second as f64;
         let message = if (in_time as f64) < share.as_f64() * invoked as f64 {
             let percent = 100.0 * share.as_f64();
             format!(
                 "{in_time} of {invoked} operations were answered within {within:?}; the target is {percent:.1} %"
             )
-        } else if (self.answered as f64) < promised {
+        } else if (self.answered as f64) < answers_min {
             let answered = self.answered;
             format!(
-                "{answered} operations were answered in {served:?}, not {per_second} per second"
+                "{answered} operations were answered in {duration:?}, not {per_second} per second"
             )
         } else {
             return Verdict::Ok;
@@ -142,7 +144,8 @@ impl BuiltInChecker for ServiceLevelChecker {
             let text = format_args!("invokes {operation}: no answer");
             (end.since(*since), *request, Evidence::at(*since, *client, text).about(*request))
         });
-        let slowest = self.slowest.take().into_iter().chain(waiting).max_by_key(|(took, ..)| *took);
+        let slowest =
+            self.slowest.take().into_iter().chain(waiting).max_by_key(|(latency, ..)| *latency);
         let (_, request, slowest) = slowest.expect("an operation was invoked");
         Verdict::Violation(Violation::new(end, message).because(slowest).about(request))
     }

@@ -14,10 +14,12 @@ mod values;
 pub use values::{Guarantee, check};
 
 use crate::checker_set::BuiltInChecker;
+use crate::histories::is_read;
 use crate::history::{HistoryEvent, Operation, Phase, Value, functions};
 use crate::kernel::ids::{ClientId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
+use crate::models::Effect;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
@@ -48,14 +50,14 @@ struct NewestVersion {
 
 /// Checks that no session goes back in time.
 #[derive(Debug, Default)]
-pub struct SessionGuarantees {
+struct SessionGuarantees {
     /// By client, and also by key if there are several logs.
     seen: SortedMap<(ClientId, Option<Value>), NewestVersion>,
     has_read: bool,
 }
 
 impl SessionGuarantees {
-    fn answered(&mut self, history: &HistoryEvent, run: &RunState) -> Result<(), Violation> {
+    fn on_answer(&mut self, history: &HistoryEvent, run: &RunState) -> Result<(), Violation> {
         let HistoryEvent { at, client, version, .. } = *history;
         let key = (client, run.has_several_logs().then(|| history.operation.key.clone()));
         let (request, operation) = (history.request, &history.operation);
@@ -65,7 +67,7 @@ impl SessionGuarantees {
         if let Some(seen) = seen
             && version < seen.version
         {
-            let guarantee = guarantee(operation, &seen.operation);
+            let guarantee = Guarantee::between(effect(&seen.operation), effect(operation)).name();
             let message = format!(
                 "{client} sees version {version} after version {}: {guarantee} is broken",
                 seen.version
@@ -86,18 +88,8 @@ impl SessionGuarantees {
     }
 }
 
-fn is_read(operation: &Operation) -> bool {
-    operation.function.starts_with(functions::READ)
-}
-
-/// The guarantee that is broken if `later` shows an older version than `earlier`.
-fn guarantee(later: &Operation, earlier: &Operation) -> &'static str {
-    match (is_read(later), is_read(earlier)) {
-        (true, true) => "monotonic reads",
-        (true, false) => "read your writes",
-        (false, true) => "writes follow reads",
-        (false, false) => "monotonic writes",
-    }
+fn effect(operation: &Operation) -> Effect {
+    if is_read(operation) { Effect::ReadOnly } else { Effect::Update }
 }
 
 impl BuiltInChecker for SessionGuarantees {
@@ -108,7 +100,7 @@ impl BuiltInChecker for SessionGuarantees {
                 if history.operation.function == functions::READ_BOUNDED {
                     return Ok(());
                 }
-                self.answered(history, run)
+                self.on_answer(history, run)
             }
             _ => Ok(()),
         }

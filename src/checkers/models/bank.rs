@@ -3,8 +3,6 @@
 use crate::history::{Operation, Value, functions};
 use crate::models::{Effect, RemainingOperation, SequentialSpecification, elements};
 
-const TRANSFER: &str = "transfer";
-
 /// A bank with `transfer` and `read` of all balances. Only the total of the balances is checked: no transfer changes it. The
 /// state is this total; it is nil until the first read sets it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,15 +23,15 @@ impl SequentialSpecification for Bank {
         Value::Nil
     }
 
-    fn begins_with(&self, value: &Value) -> Option<Value> {
+    fn initial_from(&self, value: &Value) -> Option<Value> {
         value.as_int().map(Value::Int)
     }
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
         // The state is the total: a transfer keeps it, and the first read sets it.
         match &*operation.function {
-            TRANSFER => Some(Effect::Observes),
-            functions::READ => Some(Effect::Changes),
+            functions::TRANSFER => Some(Effect::ReadOnly),
+            functions::READ => Some(Effect::Update),
             _ => None,
         }
     }
@@ -42,7 +40,12 @@ impl SequentialSpecification for Bank {
         self.effect(operation).map(|_| (state.clone(), state.clone()))
     }
 
-    fn answered(&self, state: &Value, operation: &Operation, answer: &Value) -> Option<Value> {
+    fn step_with_answer(
+        &self,
+        state: &Value,
+        operation: &Operation,
+        answer: &Value,
+    ) -> Option<Value> {
         if operation.function != functions::READ {
             return Some(state.clone());
         }
@@ -53,13 +56,13 @@ impl SequentialSpecification for Bank {
     fn is_dead_end<'a>(
         &self,
         state: &Value,
-        ahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+        lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
-        let differs = |it: &RemainingOperation<'_>| {
-            let is_read = it.is_due && it.operation.function == functions::READ;
-            is_read && it.answer.is_some_and(|answer| total(answer) != *state)
+        let has_other_total = |remaining: &RemainingOperation<'_>| {
+            let is_read = remaining.is_required && remaining.operation.function == functions::READ;
+            is_read && remaining.answer.is_some_and(|answer| total(answer) != *state)
         };
-        *state != Value::Nil && ahead().iter().any(differs)
+        *state != Value::Nil && lookahead().iter().any(has_other_total)
     }
 }
 
@@ -77,14 +80,14 @@ mod tests {
             )
         };
         let read = Operation::new("read", Value::Nil, Value::Nil);
-        let answered = |state: &Value, of| Bank.answered(state, &read, &balances(of));
+        let answered = |state: &Value, of| Bank.step_with_answer(state, &read, &balances(of));
         let ten = answered(&Value::Nil, [3, 7]).expect("nobody has read before");
         assert_eq!((&ten, answered(&ten, [12, -2])), (&Value::Int(10), Some(10.into())));
         assert_eq!(answered(&ten, [3, 8]), None);
         let transfer = Operation::new("transfer", Value::Nil, Value::Nil);
-        assert_eq!(Bank.answered(&ten, &transfer, &Value::Nil), Some(ten));
+        assert_eq!(Bank.step_with_answer(&ten, &transfer, &Value::Nil), Some(ten));
         assert_eq!(
-            (Bank.begins_with(&100.into()), Bank.begins_with(&"a".into())),
+            (Bank.initial_from(&100.into()), Bank.initial_from(&"a".into())),
             (Some(100.into()), None)
         );
     }

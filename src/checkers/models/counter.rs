@@ -16,37 +16,42 @@ impl SequentialSpecification for Counter {
         Value::Int(0)
     }
 
-    fn begins_with(&self, value: &Value) -> Option<Value> {
+    fn initial_from(&self, value: &Value) -> Option<Value> {
         value.as_int().map(Value::Int)
     }
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
         match &*operation.function {
-            functions::READ => Some(Effect::Observes),
-            ADD | functions::INCREMENT => Some(Effect::Changes),
+            functions::READ => Some(Effect::ReadOnly),
+            ADD | functions::INCREMENT => Some(Effect::Update),
             _ => None,
         }
     }
 
     fn step(&self, state: &Value, operation: &Operation) -> Option<(Value, Value)> {
-        let sum = |by: i64| Some(Value::Int(state.as_int()?.checked_add(by)?));
+        let sum = |delta: i64| Some(Value::Int(state.as_int()?.checked_add(delta)?));
         match (&*operation.function, &operation.value) {
             (functions::READ, _) => Some((state.clone(), state.clone())),
-            (ADD, Value::Int(by)) => sum(*by).map(|sum| (sum, Value::Nil)),
+            (ADD, Value::Int(delta)) => sum(*delta).map(|sum| (sum, Value::Nil)),
             (functions::INCREMENT, Value::Nil) => sum(1).map(|sum| (sum.clone(), sum)),
-            (functions::INCREMENT, Value::Int(by)) => sum(*by).map(|sum| (sum.clone(), sum)),
+            (functions::INCREMENT, Value::Int(delta)) => sum(*delta).map(|sum| (sum.clone(), sum)),
             _ => None,
         }
     }
 
-    fn answered(&self, state: &Value, operation: &Operation, answer: &Value) -> Option<Value> {
+    fn step_with_answer(
+        &self,
+        state: &Value,
+        operation: &Operation,
+        answer: &Value,
+    ) -> Option<Value> {
         let (next, expected) = self.step(state, operation)?;
-        let has_no_information = match &*operation.function {
+        let ignores_answer = match &*operation.function {
             ADD => true,
             functions::INCREMENT => *answer == Value::Nil,
             _ => false,
         };
-        (has_no_information || expected == *answer).then_some(next)
+        (ignores_answer || expected == *answer).then_some(next)
     }
 
     fn required_state(
@@ -57,9 +62,9 @@ impl SequentialSpecification for Counter {
         match (&*operation.function, answer) {
             (functions::READ, Some(answer)) => RequiredState::Exactly(answer.clone()),
             (functions::INCREMENT, Some(Value::Int(sum))) => {
-                let by =
+                let delta =
                     if operation.value == Value::Nil { Some(1) } else { operation.value.as_int() };
-                let before = by.and_then(|by| sum.checked_sub(by));
+                let before = delta.and_then(|delta| sum.checked_sub(delta));
                 before.map_or(RequiredState::Depends, |before| {
                     RequiredState::Exactly(Value::Int(before))
                 })
@@ -78,10 +83,10 @@ mod tests {
         let (add, increment) =
             (Operation::new("add", 1, -2), Operation::new("increment", 1, Value::Nil));
         assert_eq!(Counter.step(&5.into(), &add), Some((3.into(), Value::Nil)));
-        assert_eq!(Counter.answered(&5.into(), &add, &(-2).into()), Some(3.into()));
+        assert_eq!(Counter.step_with_answer(&5.into(), &add, &(-2).into()), Some(3.into()));
         assert_eq!(Counter.step(&5.into(), &increment), Some((6.into(), 6.into())));
-        assert_eq!(Counter.answered(&5.into(), &increment, &7.into()), None);
-        assert_eq!(Counter.answered(&5.into(), &increment, &Value::Nil), Some(6.into()));
+        assert_eq!(Counter.step_with_answer(&5.into(), &increment, &7.into()), None);
+        assert_eq!(Counter.step_with_answer(&5.into(), &increment, &Value::Nil), Some(6.into()));
         assert_eq!(
             Counter.required_state(&increment, Some(&6.into())),
             RequiredState::Exactly(5.into())
@@ -94,7 +99,7 @@ mod tests {
         let (read, increment) =
             (Operation::new("read", 1, Value::Nil), Operation::new("increment", 1, 2));
         assert_eq!(Counter.step(&5.into(), &read), Some((5.into(), 5.into())));
-        assert_eq!(Counter.answered(&5.into(), &read, &Value::Nil), None);
+        assert_eq!(Counter.step_with_answer(&5.into(), &read, &Value::Nil), None);
         assert_eq!(
             Counter.required_state(&read, Some(&5.into())),
             RequiredState::Exactly(5.into())

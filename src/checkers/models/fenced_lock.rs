@@ -8,25 +8,25 @@ const ACQUIRE: &str = "acquire";
 const RELEASE: &str = "release";
 
 /// A lock, initially free. `acquire` returns a token, and `release` optionally takes one. The state is
-/// `[holder, last]`: the token that holds the lock, or `nil`, and the highest known token.
+/// `[holder, highest]`: the token that holds the lock, or `nil`, and the highest known token.
 ///
 /// Tokens may skip numbers. So an acquisition of unknown outcome has an unknown token: it holds the lock as `"unknown"`, which
 /// stands for any token above the highest known one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FencedLock;
 
-fn state(holder: Value, last: i64) -> Value {
-    Value::list([holder, Value::Int(last)])
+fn state(holder: Value, highest: i64) -> Value {
+    Value::list([holder, Value::Int(highest)])
 }
 
-fn unknown() -> Value {
+fn unknown_token() -> Value {
     Value::from("unknown")
 }
 
 /// The token that holds the lock, and the highest known token.
-fn parts(state: &Value) -> Option<(&Value, i64)> {
+fn decode(state: &Value) -> Option<(&Value, i64)> {
     match elements(state) {
-        [holder, Value::Int(last)] => Some((holder, *last)),
+        [holder, Value::Int(highest)] => Some((holder, *highest)),
         _ => None,
     }
 }
@@ -40,37 +40,44 @@ impl SequentialSpecification for FencedLock {
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
         match &*operation.function {
-            ACQUIRE | RELEASE => Some(Effect::Changes),
+            ACQUIRE | RELEASE => Some(Effect::Update),
             _ => None,
         }
     }
 
     fn step(&self, from: &Value, operation: &Operation) -> Option<(Value, Value)> {
-        let (holder, last) = parts(from)?;
-        let next = last.checked_add(1);
+        let (holder, highest) = decode(from)?;
+        let next = highest.checked_add(1);
         let after = match (&*operation.function, holder, &operation.value) {
-            (ACQUIRE, Value::Nil, _) => return Some((state(unknown(), last), Value::Int(next?))),
-            (RELEASE, Value::Int(_), Value::Nil) => state(Value::Nil, last),
-            (RELEASE, Value::Int(token), Value::Int(named)) if token == named => {
-                state(Value::Nil, last)
+            (ACQUIRE, Value::Nil, _) => {
+                return Some((state(unknown_token(), highest), Value::Int(next?)));
+            }
+            (RELEASE, Value::Int(_), Value::Nil) => state(Value::Nil, highest),
+            (RELEASE, Value::Int(token), Value::Int(released)) if token == released => {
+                state(Value::Nil, highest)
             }
             // The unknown token was at least the next one.
             (RELEASE, Value::Text(_), Value::Nil) => state(Value::Nil, next?),
-            (RELEASE, Value::Text(_), Value::Int(named)) if *named > last => {
-                state(Value::Nil, *named)
+            (RELEASE, Value::Text(_), Value::Int(released)) if *released > highest => {
+                state(Value::Nil, *released)
             }
             _ => return None,
         };
         Some((after, Value::Nil))
     }
 
-    fn answered(&self, from: &Value, operation: &Operation, answer: &Value) -> Option<Value> {
+    fn step_with_answer(
+        &self,
+        from: &Value,
+        operation: &Operation,
+        answer: &Value,
+    ) -> Option<Value> {
         let (next, _) = self.step(from, operation)?;
         if operation.function == RELEASE {
             return Some(next);
         }
-        let (_, last) = parts(from)?;
-        let token = answer.as_int().filter(|token| *token > last)?;
+        let (_, highest) = decode(from)?;
+        let token = answer.as_int().filter(|token| *token > highest)?;
         Some(state(Value::Int(token), token))
     }
 }
@@ -83,7 +90,8 @@ mod tests {
     fn tokens_grow_and_may_skip_numbers() {
         let acquire = Operation::new("acquire", 1, Value::Nil);
         let free = state(Value::Nil, 3);
-        let answered = |from: &Value, answer: Value| FencedLock.answered(from, &acquire, &answer);
+        let answered =
+            |from: &Value, answer: Value| FencedLock.step_with_answer(from, &acquire, &answer);
         assert_eq!(answered(&free, 4.into()), Some(state(4.into(), 4)));
         assert_eq!(answered(&free, 9.into()), Some(state(9.into(), 9)));
         assert_eq!(answered(&free, 3.into()), None);

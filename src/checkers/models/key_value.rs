@@ -2,7 +2,7 @@
 
 use crate::history::functions::{APPEND, CAS, DELETE, INCREMENT, READ, READ_BOUNDED, WRITE};
 use crate::history::{Operation, Value};
-use crate::models::{Effect, RequiredState, SequentialSpecification};
+use crate::models::{Effect, RequiredState, SequentialSpecification, elements};
 
 /// A value under a key; `Nil` until it is written, and after it is deleted. Each variant knows certain functions, and ignores the
 /// others.
@@ -23,15 +23,9 @@ impl KeyValue {
         Self { functions: &[READ, READ_BOUNDED, WRITE, CAS, DELETE, INCREMENT, APPEND] };
 }
 
-/// The two values of a compare-and-set.
-fn from_to(operation: &Operation) -> Option<(&Value, &Value)> {
-    match &operation.value {
-        Value::List(values) => match &**values {
-            [from, to] => Some((from, to)),
-            _ => None,
-        },
-        _ => None,
-    }
+fn cas_arguments(operation: &Operation) -> Option<(&Value, &Value)> {
+    let [from, to] = elements(&operation.value) else { return None };
+    Some((from, to))
 }
 
 impl SequentialSpecification for KeyValue {
@@ -41,15 +35,15 @@ impl SequentialSpecification for KeyValue {
         Value::Nil
     }
 
-    fn begins_with(&self, value: &Value) -> Option<Value> {
+    fn initial_from(&self, value: &Value) -> Option<Value> {
         Some(value.clone())
     }
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
         let function = &*operation.function;
         let effect = match function {
-            READ | READ_BOUNDED => Effect::Observes,
-            _ => Effect::Changes,
+            READ | READ_BOUNDED => Effect::ReadOnly,
+            _ => Effect::Update,
         };
         self.functions.contains(&function).then_some(effect)
     }
@@ -61,7 +55,7 @@ impl SequentialSpecification for KeyValue {
             WRITE => Some((argument.clone(), Value::Nil)),
             DELETE => Some((Value::Nil, Value::Nil)),
             CAS => {
-                let (from, to) = from_to(operation)?;
+                let (from, to) = cas_arguments(operation)?;
                 (from == state).then(|| (to.clone(), Value::Nil))
             }
             INCREMENT => {
@@ -86,7 +80,12 @@ impl SequentialSpecification for KeyValue {
         }
     }
 
-    fn answered(&self, state: &Value, operation: &Operation, answer: &Value) -> Option<Value> {
+    fn step_with_answer(
+        &self,
+        state: &Value,
+        operation: &Operation,
+        answer: &Value,
+    ) -> Option<Value> {
         let (next, expected) = self.step(state, operation)?;
         let agrees = match (&*operation.function, answer) {
             (READ | READ_BOUNDED, _) | (INCREMENT, Value::Int(_)) | (APPEND, Value::List(_)) => {
@@ -106,7 +105,7 @@ impl SequentialSpecification for KeyValue {
         match (&*operation.function, answer) {
             (READ | READ_BOUNDED, Some(answer)) => RequiredState::Exactly(answer.clone()),
             (WRITE | DELETE, _) => RequiredState::Any,
-            (CAS, _) => from_to(operation)
+            (CAS, _) => cas_arguments(operation)
                 .map_or(RequiredState::Depends, |(from, _)| RequiredState::Exactly(from.clone())),
             (INCREMENT, Some(Value::Int(sum))) => {
                 let before = operation.value.as_int().and_then(|added| sum.checked_sub(added));
@@ -126,7 +125,7 @@ impl SequentialSpecification for KeyValue {
     }
 
     /// Only `increment` and `append` depend on the state.
-    fn may_lead(&self, state: &Value, goal: &Value) -> bool {
+    fn may_reach(&self, state: &Value, goal: &Value) -> bool {
         match (state, goal) {
             (Value::Nil, _) | (Value::Int(_), Value::Int(_)) => true,
             (Value::List(list), Value::List(goal)) => goal.starts_with(list),
@@ -169,7 +168,9 @@ mod tests {
     #[test]
     fn only_answers_with_information_are_compared() {
         let answered = |function, state: Value, answer: Value| {
-            KeyValue::ALL.answered(&state, &Operation::new(function, 1, 1), &answer).is_some()
+            KeyValue::ALL
+                .step_with_answer(&state, &Operation::new(function, 1, 1), &answer)
+                .is_some()
         };
         assert!(answered("read", 5.into(), 5.into()) && !answered("read", 5.into(), 6.into()));
         assert!(!answered("read", 5.into(), Value::Nil), "nil is a value that a read can return");
@@ -188,7 +189,7 @@ mod tests {
         }
         let cas = Operation::new("cas", 1, 1);
         assert_eq!(KeyValue::REGISTER.effect(&cas), None);
-        assert_eq!(KeyValue::CAS_REGISTER.effect(&cas), Some(Effect::Changes));
+        assert_eq!(KeyValue::CAS_REGISTER.effect(&cas), Some(Effect::Update));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! A string under a key, as in the key-value stores of university courses and of porcupine's test data.
+//! A string under a key, as in Porcupine's key-value model.
 
 use crate::history::{Operation, Value};
 use crate::models::{Effect, RequiredState, SequentialSpecification};
@@ -29,14 +29,14 @@ impl SequentialSpecification for Kv {
         Value::from("")
     }
 
-    fn begins_with(&self, value: &Value) -> Option<Value> {
+    fn initial_from(&self, value: &Value) -> Option<Value> {
         text(value)
     }
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
         match &*operation.function {
-            GET => Some(Effect::Observes),
-            PUT | APPEND => Some(Effect::Changes),
+            GET => Some(Effect::ReadOnly),
+            PUT | APPEND => Some(Effect::Update),
             _ => None,
         }
     }
@@ -55,7 +55,12 @@ impl SequentialSpecification for Kv {
         }
     }
 
-    fn answered(&self, state: &Value, operation: &Operation, answer: &Value) -> Option<Value> {
+    fn step_with_answer(
+        &self,
+        state: &Value,
+        operation: &Operation,
+        answer: &Value,
+    ) -> Option<Value> {
         let (next, expected) = self.step(state, operation)?;
         (operation.function != GET || Some(expected) == text(answer)).then_some(next)
     }
@@ -72,7 +77,7 @@ impl SequentialSpecification for Kv {
         }
     }
 
-    fn may_lead(&self, state: &Value, goal: &Value) -> bool {
+    fn may_reach(&self, state: &Value, goal: &Value) -> bool {
         match (state, goal) {
             (Value::Text(state), Value::Text(goal)) => goal.starts_with(&**state),
             _ => true,
@@ -95,14 +100,16 @@ mod tests {
         assert_eq!(after("x", "append", 12), Some("x12".into()));
         assert_eq!(after("x", "put", "y"), Some("y".into()));
         assert_eq!(after("x", "put", Value::list([])), None);
-        assert!(Kv.may_lead(&"x".into(), &"xy".into()) && !Kv.may_lead(&"y".into(), &"xy".into()));
+        assert!(
+            Kv.may_reach(&"x".into(), &"xy".into()) && !Kv.may_reach(&"y".into(), &"xy".into())
+        );
     }
 
     #[test]
     fn nil_is_the_empty_string() {
         let get = Operation::new("get", 1, Value::Nil);
-        assert_eq!(Kv.answered(&"".into(), &get, &Value::Nil), Some("".into()));
-        assert_eq!(Kv.answered(&"x".into(), &get, &Value::Nil), None);
+        assert_eq!(Kv.step_with_answer(&"".into(), &get, &Value::Nil), Some("".into()));
+        assert_eq!(Kv.step_with_answer(&"x".into(), &get, &Value::Nil), None);
         assert_eq!(Kv.required_state(&get, Some(&Value::Nil)), RequiredState::Exactly("".into()));
     }
 

@@ -1,9 +1,8 @@
 //! Registers that are read and written together.
 
+use crate::history::functions::TRANSACTION;
 use crate::history::{Operation, Value};
 use crate::models::{Effect, SequentialSpecification, elements};
-
-const TRANSACTION: &str = "txn";
 
 /// Registers with `txn`, a list of steps `["r", key, nil]` and `["w", key, value]`; all nil at first. Unlike in the
 /// transaction workload `rw-register`, a value may be written repeatedly.
@@ -19,7 +18,7 @@ struct Registers {
 }
 
 impl Registers {
-    fn of(state: &Value) -> Self {
+    fn decode(state: &Value) -> Self {
         let [initial, written] = elements(state) else { unreachable!("the state has two parts") };
         Self { initial: initial.clone(), written: elements(written).to_vec() }
     }
@@ -63,16 +62,16 @@ impl SequentialSpecification for MultiRegister {
         Value::list([Value::Nil, Value::list([])])
     }
 
-    fn begins_with(&self, value: &Value) -> Option<Value> {
+    fn initial_from(&self, value: &Value) -> Option<Value> {
         Some(Value::list([value.clone(), Value::list([])]))
     }
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
-        (operation.function == TRANSACTION).then_some(Effect::Changes)
+        (operation.function == TRANSACTION).then_some(Effect::Update)
     }
 
     fn step(&self, state: &Value, operation: &Operation) -> Option<(Value, Value)> {
-        let mut registers = Registers::of(state);
+        let mut registers = Registers::decode(state);
         let steps = elements(&operation.value).iter().map(|step| registers.step(step));
         let answer = steps.collect::<Option<Vec<Value>>>()?;
         let state = Value::list([registers.initial, Value::list(registers.written)]);
@@ -92,7 +91,7 @@ mod tests {
         let steps = [step("r", 1, Value::Nil), step("w", 1, 5.into()), step("read", 1, Value::Nil)];
         let operation = Operation::new("txn", Value::Nil, Value::list(steps));
         let zero =
-            MultiRegister.begins_with(&0.into()).expect("every value is a valid initial state");
+            MultiRegister.initial_from(&0.into()).expect("every value is a valid initial state");
         let (_, answer) = MultiRegister.step(&zero, &operation).expect("all steps are valid");
         let read = [step("r", 1, 0.into()), step("w", 1, 5.into()), step("read", 1, 5.into())];
         assert_eq!(answer, Value::list(read));

@@ -19,7 +19,7 @@ impl SequentialSpecification for Mutex {
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
         match &*operation.function {
-            ACQUIRE | RELEASE => Some(Effect::Changes),
+            ACQUIRE | RELEASE => Some(Effect::Update),
             _ => None,
         }
     }
@@ -37,7 +37,12 @@ impl SequentialSpecification for Mutex {
         next.map(|next| (next, Value::Nil))
     }
 
-    fn answered(&self, state: &Value, operation: &Operation, _answer: &Value) -> Option<Value> {
+    fn step_with_answer(
+        &self,
+        state: &Value,
+        operation: &Operation,
+        _answer: &Value,
+    ) -> Option<Value> {
         self.step(state, operation).map(|(next, _)| next)
     }
 
@@ -78,8 +83,8 @@ mod tests {
     fn answers_are_ignored_and_the_needed_state_is_exact() {
         let (acquire, release) = (Operation::new("acquire", 1, 7), Operation::new("release", 1, 7));
         let held = Value::list([7.into()]);
-        assert_eq!(Mutex.answered(&Value::Nil, &acquire, &"ok".into()), Some(held.clone()));
-        assert_eq!(Mutex.answered(&held, &acquire, &"ok".into()), None);
+        assert_eq!(Mutex.step_with_answer(&Value::Nil, &acquire, &"ok".into()), Some(held.clone()));
+        assert_eq!(Mutex.step_with_answer(&held, &acquire, &"ok".into()), None);
         assert_eq!(Mutex.required_state(&acquire, None), RequiredState::Exactly(Value::Nil));
         assert_eq!(Mutex.required_state(&release, None), RequiredState::Exactly(held));
         let by_anyone = Operation::new("release", 1, Value::Nil);

@@ -17,13 +17,13 @@ impl SequentialSpecification for Queue {
         Value::list([])
     }
 
-    fn begins_with(&self, value: &Value) -> Option<Value> {
+    fn initial_from(&self, value: &Value) -> Option<Value> {
         matches!(value, Value::List(_)).then(|| value.clone())
     }
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
         match &*operation.function {
-            ENQUEUE | DEQUEUE => Some(Effect::Changes),
+            ENQUEUE | DEQUEUE => Some(Effect::Update),
             _ => None,
         }
     }
@@ -43,7 +43,12 @@ impl SequentialSpecification for Queue {
         }
     }
 
-    fn answered(&self, state: &Value, operation: &Operation, answer: &Value) -> Option<Value> {
+    fn step_with_answer(
+        &self,
+        state: &Value,
+        operation: &Operation,
+        answer: &Value,
+    ) -> Option<Value> {
         let (next, expected) = self.step(state, operation)?;
         (operation.function == ENQUEUE || expected == *answer).then_some(next)
     }
@@ -53,28 +58,29 @@ impl SequentialSpecification for Queue {
     fn is_dead_end<'a>(
         &self,
         state: &Value,
-        ahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+        lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
-        let (waiting, ahead) = (elements(state), ahead());
-        let dequeues = || ahead.iter().filter(|it| it.operation.function == DEQUEUE);
+        let (queued, lookahead) = (elements(state), lookahead());
+        let dequeues = || lookahead.iter().filter(|next| next.operation.function == DEQUEUE);
         let is_blocked = |dequeue: &RemainingOperation<'_>, element: &Value| {
             let earlier = || dequeues().filter(|other| other.may_precede(dequeue));
-            let position = waiting.iter().position(|other| other == element);
-            let arrives = |it: &RemainingOperation<'_>| {
-                it.operation.function == ENQUEUE
-                    && it.operation.value == *element
-                    && it.may_precede(dequeue)
+            let position = queued.iter().position(|other| other == element);
+            let enqueues_it = |other: &RemainingOperation<'_>| {
+                other.operation.function == ENQUEUE
+                    && other.operation.value == *element
+                    && other.may_precede(dequeue)
             };
-            if position.is_none() && *element != Value::Nil && !ahead.iter().any(arrives) {
+            if position.is_none() && *element != Value::Nil && !lookahead.iter().any(enqueues_it) {
                 return true;
             }
-            let before = &waiting[..position.unwrap_or(waiting.len())];
-            let stays = |element: &&Value| !earlier().any(|it| it.answer == Some(*element));
+            // Each dequeue of unknown outcome can remove one of the elements in front that no answer contains.
+            let in_front = &queued[..position.unwrap_or(queued.len())];
+            let stays = |element: &&Value| !earlier().any(|other| other.answer == Some(*element));
             let unknown = earlier().filter(|other| other.answer.is_none()).count();
-            before.iter().filter(stays).nth(unknown).is_some()
+            in_front.iter().filter(stays).nth(unknown).is_some()
         };
-        let mut due = dequeues().filter(|it| it.is_due);
-        due.any(|it| it.answer.is_some_and(|element| is_blocked(it, element)))
+        let mut required = dequeues().filter(|dequeue| dequeue.is_required);
+        required.any(|dequeue| dequeue.answer.is_some_and(|element| is_blocked(dequeue, element)))
     }
 }
 
@@ -90,8 +96,11 @@ mod tests {
         let one = Value::list([1.into()]);
         assert_eq!(Queue.step(&one, &enqueue), Some((pair.clone(), Value::Nil)));
         assert_eq!(Queue.step(&pair, &dequeue), Some((Value::list([3.into()]), 1.into())));
-        assert_eq!(Queue.answered(&pair, &dequeue, &3.into()), None);
-        assert_eq!(Queue.answered(&Value::list([]), &dequeue, &Value::Nil), Some(Value::list([])));
-        assert_eq!(Queue.answered(&one, &dequeue, &Value::Nil), None);
+        assert_eq!(Queue.step_with_answer(&pair, &dequeue, &3.into()), None);
+        assert_eq!(
+            Queue.step_with_answer(&Value::list([]), &dequeue, &Value::Nil),
+            Some(Value::list([]))
+        );
+        assert_eq!(Queue.step_with_answer(&one, &dequeue, &Value::Nil), None);
     }
 }

@@ -25,7 +25,7 @@ impl SequentialSpecification for Set {
         Value::list([])
     }
 
-    fn begins_with(&self, value: &Value) -> Option<Value> {
+    fn initial_from(&self, value: &Value) -> Option<Value> {
         let mut members = elements(&sorted(value)?).to_vec();
         members.dedup();
         Some(Value::list(members))
@@ -33,8 +33,8 @@ impl SequentialSpecification for Set {
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
         match &*operation.function {
-            functions::READ => Some(Effect::Observes),
-            ADD | REMOVE => Some(Effect::Changes),
+            functions::READ => Some(Effect::ReadOnly),
+            ADD | REMOVE => Some(Effect::Update),
             _ => None,
         }
     }
@@ -56,7 +56,12 @@ impl SequentialSpecification for Set {
         Some((next, Value::Nil))
     }
 
-    fn answered(&self, state: &Value, operation: &Operation, answer: &Value) -> Option<Value> {
+    fn step_with_answer(
+        &self,
+        state: &Value,
+        operation: &Operation,
+        answer: &Value,
+    ) -> Option<Value> {
         let (next, expected) = self.step(state, operation)?;
         (operation.function != functions::READ || Some(expected) == sorted(answer)).then_some(next)
     }
@@ -77,37 +82,40 @@ impl SequentialSpecification for Set {
     fn is_dead_end<'a>(
         &self,
         state: &Value,
-        ahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
+        lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
-        let ahead = ahead();
-        let is_blocked = |read: &RemainingOperation<'_>, seen: &[Value]| {
-            let lacks = |function: &str, element: &Value| {
-                let can_cause = |it: &RemainingOperation<'_>| {
-                    it.operation.function == function
-                        && it.operation.value == *element
-                        && it.may_precede(read)
-                };
-                !ahead.iter().any(can_cause)
+        let (members, lookahead) = (elements(state), lookahead());
+        let contains = |sorted: &[Value], element: &Value| sorted.binary_search(element).is_ok();
+        let is_impossible = |read: &RemainingOperation<'_>, answer: &[Value]| {
+            let may_happen = |function: &str, element: &Value| {
+                lookahead.iter().any(|update| {
+                    update.operation.function == function
+                        && update.operation.value == *element
+                        && update.may_precede(read)
+                })
             };
-            let (present, is_in) =
-                (elements(state), |of: &[Value], it: &Value| of.binary_search(it).is_ok());
-            let is_ignored = |change: &RemainingOperation<'_>| {
-                let element = &change.operation.value;
-                match &*change.operation.function {
-                    ADD => !is_in(seen, element) && lacks(REMOVE, element),
-                    REMOVE => is_in(seen, element) && lacks(ADD, element),
+            let is_missing =
+                |element: &Value| !contains(answer, element) && !may_happen(REMOVE, element);
+            let is_lost = |update: &RemainingOperation<'_>| {
+                let element = &update.operation.value;
+                match &*update.operation.function {
+                    ADD => is_missing(element),
+                    REMOVE => contains(answer, element) && !may_happen(ADD, element),
                     _ => false,
                 }
             };
-            present.iter().any(|it| !is_in(seen, it) && lacks(REMOVE, it))
-                || seen.iter().any(|it| !is_in(present, it) && lacks(ADD, it))
-                || ahead.iter().any(|change| change.must_precede(read) && is_ignored(change))
+            members.iter().any(is_missing)
+                || answer
+                    .iter()
+                    .any(|element| !contains(members, element) && !may_happen(ADD, element))
+                || lookahead.iter().any(|update| update.must_precede(read) && is_lost(update))
         };
-        let mut reads =
-            ahead.iter().filter(|it| it.is_due && it.operation.function == functions::READ);
+        let mut reads = lookahead
+            .iter()
+            .filter(|next| next.is_required && next.operation.function == functions::READ);
         reads.any(|read| {
-            let seen = read.answer.and_then(sorted);
-            seen.is_some_and(|seen| is_blocked(read, elements(&seen)))
+            let answer = read.answer.and_then(sorted);
+            answer.is_some_and(|answer| is_impossible(read, elements(&answer)))
         })
     }
 }
@@ -134,14 +142,15 @@ mod tests {
     #[test]
     fn a_read_lists_the_elements_in_any_order_but_each_once() {
         let read = Operation::new("read", 1, Value::Nil);
-        let answered = |answer: &Value| Set.answered(&list(&[1, 3]), &read, answer).is_some();
+        let answered =
+            |answer: &Value| Set.step_with_answer(&list(&[1, 3]), &read, answer).is_some();
         assert!(answered(&list(&[3, 1])));
         assert!(!answered(&list(&[3, 1, 1])) && !answered(&list(&[1])) && !answered(&Value::Nil));
     }
 
     #[test]
     fn an_initial_value_has_each_element_once() {
-        assert_eq!(Set.begins_with(&list(&[3, 1, 3])), Some(list(&[1, 3])));
+        assert_eq!(Set.initial_from(&list(&[3, 1, 3])), Some(list(&[1, 3])));
     }
 
     #[test]

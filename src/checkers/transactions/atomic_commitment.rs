@@ -56,7 +56,7 @@ struct TwoPhaseTransaction {
 
 impl TwoPhaseTransaction {
     /// Adds the votes as evidence.
-    fn with_votes(&self, violation: Violation) -> Violation {
+    fn add_votes(&self, violation: Violation) -> Violation {
         self.votes.iter().fold(violation, |violation, (participant, vote)| {
             let Claimed { value, node, at } = vote;
             let text = format_args!("votes {value:?} for participant {participant}");
@@ -64,8 +64,8 @@ impl TwoPhaseTransaction {
         })
     }
 
-    /// The reason why a commit is wrong, if there is one (AC3).
-    fn forbids_commit(&self) -> Option<String> {
+    /// Checks AC3.
+    fn reason_against_commit(&self) -> Option<String> {
         if let Some((participant, _)) =
             self.votes.iter().find(|(_, vote)| vote.value == CommitVote::No)
         {
@@ -78,19 +78,19 @@ impl TwoPhaseTransaction {
 
     /// Whether all participants are known to have voted yes.
     fn all_voted_yes(&self) -> bool {
-        self.participants.is_some() && self.forbids_commit().is_none()
+        self.participants.is_some() && self.reason_against_commit().is_none()
     }
 }
 
 /// Checks AC1 to AC5.
 #[derive(Debug, Default)]
-pub struct AtomicCommitment {
+struct AtomicCommitment {
     transactions: Recent<u64, TwoPhaseTransaction>,
     has_decided: bool,
 }
 
 impl AtomicCommitment {
-    fn voted(
+    fn on_vote(
         &mut self,
         id: u64,
         participant: u64,
@@ -105,15 +105,18 @@ impl AtomicCommitment {
                 "participant {participant} votes No on transaction {id}, which is committed"
             );
             let violation = Violation::new(vote.at, message);
-            return Err(transaction.with_votes(violation.because(decision(*decider, claim))));
+            return Err(
+                transaction.add_votes(violation.because(decision_evidence(*decider, claim)))
+            );
         }
         Ok(())
     }
 
-    fn decide(
+    fn on_decision(
         &mut self,
         id: u64,
-        (decider, claim): (u64, Claimed<Decision>),
+        decider: u64,
+        claim: Claimed<Decision>,
         run: &RunState,
     ) -> Result<(), Violation> {
         self.has_decided = true;
@@ -123,41 +126,45 @@ impl AtomicCommitment {
         {
             let message =
                 format!("participant {decider} reverses its decision on transaction {id}");
-            return Err(Violation::new(claim.at, message)
-                .because_both(decision(decider, previous), decision(decider, &claim)));
+            return Err(Violation::new(claim.at, message).because_both(
+                decision_evidence(decider, previous),
+                decision_evidence(decider, &claim),
+            ));
         }
         let other = transaction.decisions.iter().find(|(_, other)| other.value != claim.value);
         if let Some((participant, other)) = other {
             let message =
                 format!("transaction {id} is decided {:?} and {:?}", other.value, claim.value);
-            return Err(Violation::new(claim.at, message)
-                .because_both(decision(*participant, other), decision(decider, &claim)));
+            return Err(Violation::new(claim.at, message).because_both(
+                decision_evidence(*participant, other),
+                decision_evidence(decider, &claim),
+            ));
         }
         transaction.decisions.insert(decider, claim);
         match claim.value {
             Decision::Commit => {
-                let Some(why) = transaction.forbids_commit() else { return Ok(()) };
-                let message = format!("transaction {id} is committed although {why}");
+                let Some(reason) = transaction.reason_against_commit() else { return Ok(()) };
+                let message = format!("transaction {id} is committed although {reason}");
                 let violation =
-                    Violation::new(claim.at, message).because(decision(decider, &claim));
-                Err(transaction.with_votes(violation))
+                    Violation::new(claim.at, message).because(decision_evidence(decider, &claim));
+                Err(transaction.add_votes(violation))
             }
             Decision::Abort if run.is_fault_free && transaction.all_voted_yes() => {
                 let message = format!(
                     "transaction {id} is aborted although all voted Yes and nothing failed"
                 );
                 let violation =
-                    Violation::new(claim.at, message).because(decision(decider, &claim));
-                Err(transaction.with_votes(violation))
+                    Violation::new(claim.at, message).because(decision_evidence(decider, &claim));
+                Err(transaction.add_votes(violation))
             }
             Decision::Abort => Ok(()),
         }
     }
 
-    /// The violation if a participant that voted yes has not decided in time (AC5).
-    fn undecided(&self, end: Instant, run: &RunState) -> Option<Violation> {
+    /// Finds a participant that voted yes and has not decided in time (AC5).
+    fn find_undecided(&self, end: Instant, run: &RunState) -> Option<Violation> {
         let settle = run.settle();
-        let late = |vote: &Claimed<CommitVote>, coordinator: NodeId| {
+        let is_overdue = |vote: &Claimed<CommitVote>, coordinator: NodeId| {
             let live = run.quiet.live_since(vote.node).zip(run.quiet.live_since(coordinator));
             vote.value == CommitVote::Yes
                 && live.is_some_and(|(voter, coordinator)| {
@@ -167,21 +174,21 @@ impl AtomicCommitment {
         self.transactions.iter().find_map(|(id, transaction)| {
             let undecided = transaction.votes.iter().find(|(participant, vote)| {
                 let coordinator = transaction.coordinator.unwrap_or(vote.node);
-                late(vote, coordinator) && !transaction.decisions.contains_key(participant)
+                is_overdue(vote, coordinator) && !transaction.decisions.contains_key(participant)
             });
             let (participant, _) = undecided?;
             let message = format!(
                 "participant {participant} has not decided transaction {id} within {settle:?} after the faults"
             );
-            let violation = transaction.with_votes(Violation::new(end, message));
+            let violation = transaction.add_votes(Violation::new(end, message));
             Some(transaction.decisions.iter().fold(violation, |violation, (decider, claim)| {
-                violation.because(decision(*decider, claim))
+                violation.because(decision_evidence(*decider, claim))
             }))
         })
     }
 }
 
-fn decision(decider: u64, claim: &Claimed<Decision>) -> Evidence {
+fn decision_evidence(decider: u64, claim: &Claimed<Decision>) -> Evidence {
     let text = format_args!("decides {:?} for participant {decider}", claim.value);
     Evidence::new(claim.at, claim.node, text)
 }
@@ -198,11 +205,11 @@ impl BuiltInChecker for AtomicCommitment {
                 Ok(())
             }
             Agreement::Voted { transaction, participant, vote } => {
-                self.voted(transaction, participant, Claimed { value: vote, node, at })
+                self.on_vote(transaction, participant, Claimed { value: vote, node, at })
             }
             Agreement::Decided { transaction, participant, decision } => {
                 let claim = Claimed { value: decision, node, at };
-                self.decide(transaction, (participant, claim), run)
+                self.on_decision(transaction, participant, claim, run)
             }
             Agreement::Proposed { .. }
             | Agreement::Accepted { .. }
@@ -212,7 +219,7 @@ impl BuiltInChecker for AtomicCommitment {
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        if let Some(violation) = self.undecided(end, run) {
+        if let Some(violation) = self.find_undecided(end, run) {
             return Verdict::Violation(violation);
         }
         Verdict::ok_if(self.has_decided, "no node ever decided a transaction")

@@ -5,7 +5,7 @@
 //! histories.
 
 /// A graph, or a part of one.
-pub(super) trait View {
+pub(crate) trait View {
     /// Nodes are `0..nodes`.
     fn nodes(&self) -> usize;
 
@@ -14,7 +14,7 @@ pub(super) trait View {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ViewEdge {
+pub(crate) enum ViewEdge {
     /// An edge to this node.
     To(u32),
     /// An edge that is not part of the view.
@@ -26,47 +26,47 @@ pub(super) enum ViewEdge {
 const UNVISITED: u32 = u32::MAX;
 
 /// The components of two or more nodes. Each is sorted, and they are sorted by their first nodes.
-pub(super) fn components(view: &impl View) -> Vec<Vec<u32>> {
+pub(crate) fn components(view: &impl View) -> Vec<Vec<u32>> {
     let nodes = view.nodes();
     // The order in which nodes were first visited; `nodes` once the component is known.
-    let mut visited = vec![UNVISITED; nodes];
-    let done = u32::try_from(nodes).expect("nodes are numbered in 32 bits");
-    let mut low = vec![0_u32; nodes];
+    let mut preorder = vec![UNVISITED; nodes];
+    let finished = u32::try_from(nodes).expect("nodes are numbered in 32 bits");
+    let mut lowlink = vec![0_u32; nodes];
     let mut count = 0;
-    let mut open: Vec<u32> = Vec::new();
+    let mut stack: Vec<u32> = Vec::new();
     let mut path: Vec<(u32, u32)> = Vec::new();
     let mut found = Vec::new();
-    for root in 0..done {
-        if visited[root as usize] != UNVISITED {
+    for root in 0..finished {
+        if preorder[root as usize] != UNVISITED {
             continue;
         }
         path.push((root, 0));
         while let Some((node, next_edge)) = path.last_mut() {
             let at = *node as usize;
             if *next_edge == 0 {
-                visited[at] = count;
-                low[at] = count;
+                preorder[at] = count;
+                lowlink[at] = count;
                 count += 1;
-                open.push(*node);
+                stack.push(*node);
             }
             match view.edge_at(*node, *next_edge) {
                 ViewEdge::Hidden => *next_edge += 1,
                 ViewEdge::To(target) => {
                     *next_edge += 1;
-                    match visited[target as usize] {
+                    match preorder[target as usize] {
                         UNVISITED => path.push((target, 0)),
-                        // The nodes of finished components have the highest number, which `min` ignores.
-                        number => low[at] = low[at].min(number),
+                        // The nodes of finished components have the highest index, which `min` ignores.
+                        index => lowlink[at] = lowlink[at].min(index),
                     }
                 }
                 ViewEdge::End => {
                     path.pop();
                     if let Some((parent, _)) = path.last() {
                         let parent = *parent as usize;
-                        low[parent] = low[parent].min(low[at]);
+                        lowlink[parent] = lowlink[parent].min(lowlink[at]);
                     }
-                    if low[at] == visited[at] {
-                        close(at as u32, done, (&mut open, &mut visited), &mut found);
+                    if lowlink[at] == preorder[at] {
+                        pop_component(at as u32, finished, &mut stack, &mut preorder, &mut found);
                     }
                 }
             }
@@ -76,23 +76,24 @@ pub(super) fn components(view: &impl View) -> Vec<Vec<u32>> {
     found
 }
 
-/// All nodes that were opened since `root` form one component with it.
-fn close(
+/// Pops `root` and all nodes above it from the stack: they form one component.
+fn pop_component(
     root: u32,
-    done: u32,
-    (open, visited): (&mut Vec<u32>, &mut [u32]),
+    finished: u32,
+    stack: &mut Vec<u32>,
+    preorder: &mut [u32],
     found: &mut Vec<Vec<u32>>,
 ) {
-    let first = open.iter().rposition(|&node| node == root).expect("a root is open");
-    for &node in &open[first..] {
-        visited[node as usize] = done;
+    let first = stack.iter().rposition(|&node| node == root).expect("a root is on the stack");
+    for &node in &stack[first..] {
+        preorder[node as usize] = finished;
     }
-    if open.len() - first > 1 {
-        let mut component = open[first..].to_vec();
+    if stack.len() - first > 1 {
+        let mut component = stack[first..].to_vec();
         component.sort_unstable();
         found.push(component);
     }
-    open.truncate(first);
+    stack.truncate(first);
 }
 
 #[cfg(test)]

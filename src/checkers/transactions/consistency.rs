@@ -18,8 +18,8 @@ pub(super) enum Isolation {
     ReadCommitted,
     /// Also cycles without two adjacent anti-dependencies.
     Snapshot,
-    /// Also all other cycles. But as in Elle, it allows the anomaly `internal`, which snapshot isolation forbids: a transaction
-    /// that contradicts itself.
+    /// Also all other cycles. As in Elle, this level allows the anomaly `internal` (a transaction that contradicts itself),
+    /// although snapshot isolation forbids it.
     RepeatableRead,
     /// All anomalies.
     Serializable,

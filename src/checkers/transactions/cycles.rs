@@ -33,16 +33,14 @@ pub(super) struct Step {
     pub kind: DependencyKind,
 }
 
-/// A cycle and its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Cycle {
     pub name: &'static str,
     pub steps: Vec<Step>,
 }
 
-/// A class of cycles to search for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Class {
+enum CycleClass {
     /// Only write-write dependencies.
     G0,
     /// Write-write and write-read dependencies, at least one write-read.
@@ -60,37 +58,37 @@ enum Class {
 /// The number of states of the automata that recognise the classes.
 const STATES: usize = 3;
 
-impl Class {
+impl CycleClass {
     /// The state after an edge of this kind; `None` if no cycle of the class can continue with this edge. State 0 is before the
     /// first edge.
     fn next(self, state: u8, kind: DependencyKind) -> Option<u8> {
         if kind == DependencyKind::Pass {
             return Some(state);
         }
-        let (anti, first) = (kind == DependencyKind::ReadWrite, state == 0);
+        let (is_anti, first) = (kind == DependencyKind::ReadWrite, state == 0);
         match self {
             Self::Any => Some(1),
-            Self::G0 => (!anti && kind != DependencyKind::WriteRead).then_some(1),
+            Self::G0 => (!is_anti && kind != DependencyKind::WriteRead).then_some(1),
             // The first edge is a write-read dependency.
-            Self::G1c => (!anti && (!first || kind == DependencyKind::WriteRead)).then_some(1),
+            Self::G1c => (!is_anti && (!first || kind == DependencyKind::WriteRead)).then_some(1),
             // The other classes start with an anti-dependency.
-            Self::Single => (anti == first).then_some(1),
+            Self::Single => (is_anti == first).then_some(1),
             // State 1: the last edge was an anti-dependency. State 2: it was not.
-            Self::Nonadjacent if anti => (state != 1).then_some(1),
+            Self::Nonadjacent if is_anti => (state != 1).then_some(1),
             Self::Nonadjacent => (!first).then_some(2),
             // State 2: two anti-dependencies were adjacent.
-            Self::Adjacent => (anti || state == 2).then_some((state + 1).min(2)),
+            Self::Adjacent => (is_anti || state == 2).then_some((state + 1).min(2)),
         }
     }
 
-    /// Whether each strongly connected component of the edges that the class may use contains a cycle of this class, or of one
-    /// that is searched for earlier.
+    /// Whether a strongly connected component of the usable edges always contains a cycle of this class, or of a class that is
+    /// searched for earlier.
     const fn is_guaranteed(self) -> bool {
         !matches!(self, Self::Single | Self::Adjacent)
     }
 
     /// The state in which a path that is back at its start is a cycle of the class.
-    const fn end(self) -> u8 {
+    const fn accepting_state(self) -> u8 {
         match self {
             Self::G0 | Self::G1c | Self::Single | Self::Any => 1,
             Self::Nonadjacent | Self::Adjacent => 2,
@@ -103,12 +101,12 @@ pub(super) fn cycles(graph: &Graph, consistency: Consistency) -> Vec<Cycle> {
     let mut found = Vec::new();
     let mut scratch = Vec::new();
     let mut steps_left = STEPS_MAX;
-    for members in components(&Part { graph, usable: |_| true }) {
+    for members in components(&Subgraph { graph, usable: |_| true }) {
         scratch.resize(graph.len(), 0);
         let part = graph.induced(&members, &mut scratch);
         let mut search = CycleSearch::new(&part, steps_left);
         search.run(consistency);
-        steps_left = search.walk.steps_left;
+        steps_left = search.bfs.steps_left;
         let original = |node: u32| members[node as usize];
         for mut cycle in search.found {
             for step in &mut cycle.steps {
@@ -121,12 +119,12 @@ pub(super) fn cycles(graph: &Graph, consistency: Consistency) -> Vec<Cycle> {
 }
 
 /// The subgraph with some kinds of edges.
-struct Part<'g, F: Fn(DependencyKind) -> bool> {
+struct Subgraph<'g, F: Fn(DependencyKind) -> bool> {
     graph: &'g Graph,
     usable: F,
 }
 
-impl<F: Fn(DependencyKind) -> bool> View for Part<'_, F> {
+impl<F: Fn(DependencyKind) -> bool> View for Subgraph<'_, F> {
     fn nodes(&self) -> usize {
         self.graph.len()
     }
@@ -142,12 +140,12 @@ impl<F: Fn(DependencyKind) -> bool> View for Part<'_, F> {
 
 /// The graph with two copies of each node. A path reaches the copy `2 * node + 1` by an anti-dependency, so its next edge must be
 /// another kind of dependency.
-struct Product<'g, F: Fn(DependencyKind) -> bool> {
+struct ProductGraph<'g, F: Fn(DependencyKind) -> bool> {
     graph: &'g Graph,
     usable: F,
 }
 
-impl<F: Fn(DependencyKind) -> bool> View for Product<'_, F> {
+impl<F: Fn(DependencyKind) -> bool> View for ProductGraph<'_, F> {
     fn nodes(&self) -> usize {
         2 * self.graph.len()
     }
@@ -168,13 +166,13 @@ impl<F: Fn(DependencyKind) -> bool> View for Product<'_, F> {
 /// The search in one component.
 struct CycleSearch<'g> {
     part: &'g Graph,
-    walk: Walk<'g>,
+    bfs: Bfs<'g>,
     found: Vec<Cycle>,
 }
 
 impl<'g> CycleSearch<'g> {
     fn new(part: &'g Graph, steps_left: u64) -> Self {
-        Self { part, walk: Walk::new(part, steps_left), found: Vec::new() }
+        Self { part, bfs: Bfs::new(part, steps_left), found: Vec::new() }
     }
 
     fn run(&mut self, consistency: Consistency) {
@@ -182,74 +180,74 @@ impl<'g> CycleSearch<'g> {
             if order > consistency.order {
                 break;
             }
-            let flows = move |kind| kind != DependencyKind::ReadWrite && in_order(kind, order);
-            let writes = move |kind| kind != DependencyKind::WriteRead && flows(kind);
-            let inside = components(&Part { graph: self.part, usable: writes }).concat();
-            self.search(Class::G0, &inside, order);
+            let is_flow = move |kind| kind != DependencyKind::ReadWrite && is_usable(kind, order);
+            let is_write_write = move |kind| kind != DependencyKind::WriteRead && is_flow(kind);
+            let members =
+                components(&Subgraph { graph: self.part, usable: is_write_write }).concat();
+            self.search(CycleClass::G0, &members, order);
             if consistency.isolation >= Isolation::ReadCommitted {
-                let inside = components(&Part { graph: self.part, usable: flows }).concat();
-                self.search(Class::G1c, &inside, order);
+                let members = components(&Subgraph { graph: self.part, usable: is_flow }).concat();
+                self.search(CycleClass::G1c, &members, order);
             }
             if consistency.isolation >= Isolation::Snapshot {
                 self.search_nonadjacent(order);
             }
             if consistency.isolation >= Isolation::RepeatableRead {
-                let usable = move |kind| in_order(kind, order);
-                let inside = components(&Part { graph: self.part, usable }).concat();
-                self.search(Class::Adjacent, &inside, order);
+                let usable = move |kind| is_usable(kind, order);
+                let members = components(&Subgraph { graph: self.part, usable }).concat();
+                self.search(CycleClass::Adjacent, &members, order);
                 if self.found.is_empty() {
-                    self.search(Class::Any, &inside, order);
+                    self.search(CycleClass::Any, &members, order);
                 }
             }
         }
     }
 
     fn search_nonadjacent(&mut self, order: Order) {
-        let usable = move |kind| in_order(kind, order);
-        for product in components(&Product { graph: self.part, usable }) {
-            let mut inside: Vec<u32> = product.iter().map(|node| node / 2).collect();
-            inside.dedup();
+        let usable = move |kind| is_usable(kind, order);
+        for product in components(&ProductGraph { graph: self.part, usable }) {
+            let mut members: Vec<u32> = product.iter().map(|node| node / 2).collect();
+            members.dedup();
             let before = self.found.len();
-            self.search(Class::Single, &inside, order);
+            self.search(CycleClass::Single, &members, order);
             if self.found.len() == before {
-                self.search(Class::Nonadjacent, &inside, order);
+                self.search(CycleClass::Nonadjacent, &members, order);
             }
         }
     }
 
     /// Searches for the shortest cycle of a class among these nodes, and keeps it if it is the first of its kind.
-    fn search(&mut self, class: Class, inside: &[u32], order: Order) {
-        let Some(steps) = self.shortest(class, inside, order) else { return };
-        let steps = simple(steps, class);
+    fn search(&mut self, class: CycleClass, members: &[u32], order: Order) {
+        let Some(steps) = self.shortest(class, members, order) else { return };
+        let steps = simplify(steps, class);
         let name = name(&steps);
-        let stem = stem(name);
         // Cycles without edges of an order are searched for first, and take precedence.
-        if !self.found.iter().any(|cycle| self::stem(cycle.name) == stem) {
+        if !self.found.iter().any(|cycle| base_name(cycle.name) == base_name(name)) {
             self.found.push(Cycle { name, steps });
         }
     }
 
-    fn shortest(&mut self, class: Class, inside: &[u32], order: Order) -> Option<Vec<Step>> {
-        self.walk.confine(class, order, inside);
+    fn shortest(&mut self, class: CycleClass, members: &[u32], order: Order) -> Option<Vec<Step>> {
+        self.bfs.restrict(class, order, members);
         let mut best: Option<Vec<Step>> = None;
-        for &start in inside.iter().filter(|&&node| !self.part.is_gate(node)) {
+        for &start in members.iter().filter(|&&node| !self.part.is_gate(node)) {
             // If a cycle is guaranteed, the step budget applies only after the first one was found.
             let may_stop = best.is_some() || !class.is_guaranteed();
             // No cycle is shorter than two edges.
             if best.as_ref().is_some_and(|best| best.len() == 2)
-                || (may_stop && self.walk.steps_left == 0)
+                || (may_stop && self.bfs.steps_left == 0)
             {
                 break;
             }
             let length_max = best.as_ref().map_or(u32::MAX, |best| best.len() as u32 - 1);
-            best = self.walk.shortest_through(start, length_max).or(best);
+            best = self.bfs.shortest_through(start, length_max).or(best);
         }
         best
     }
 }
 
 /// Whether cycles of this order may use this kind of edge.
-fn in_order(kind: DependencyKind, order: Order) -> bool {
+fn is_usable(kind: DependencyKind, order: Order) -> bool {
     match kind {
         DependencyKind::Process => order >= Order::Session,
         DependencyKind::RealTime => order >= Order::RealTime,
@@ -258,16 +256,17 @@ fn in_order(kind: DependencyKind, order: Order) -> bool {
 }
 
 /// Breadth-first searches for cycles of a class. Edges out of gates have no length.
-struct Walk<'g> {
+struct Bfs<'g> {
     part: &'g Graph,
-    class: Class,
+    class: CycleClass,
     order: Order,
-    /// The number of calls of `confine`, and for each node the last call that included it. A large component may contain
-    /// thousands of small ones, so a call must not allocate memory for the whole graph.
-    confined: u32,
+    /// The number of calls of `restrict`. A large component may contain thousands of small ones, so a call must not touch the
+    /// whole graph.
+    epoch: u32,
+    /// For each node, the last epoch that included it.
     inside: Vec<u32>,
     /// For each node and state: the search that reached it, its distance, and its predecessor.
-    reached: Vec<Reached>,
+    visits: Vec<Visit>,
     search: u32,
     queue: VecDeque<(u32, u8, u32)>,
     /// The number of edges that may still be followed.
@@ -275,23 +274,23 @@ struct Walk<'g> {
 }
 
 #[derive(Clone, Copy)]
-struct Reached {
+struct Visit {
     search: u32,
     distance: u32,
     from: (u32, u8),
     kind: DependencyKind,
 }
 
-impl<'g> Walk<'g> {
+impl<'g> Bfs<'g> {
     fn new(part: &'g Graph, steps_left: u64) -> Self {
-        let never = Reached { search: 0, distance: 0, from: (0, 0), kind: DependencyKind::Pass };
+        let never = Visit { search: 0, distance: 0, from: (0, 0), kind: DependencyKind::Pass };
         Self {
             part,
-            class: Class::Any,
+            class: CycleClass::Any,
             order: Order::Free,
-            confined: 0,
+            epoch: 0,
             inside: vec![0; part.len()],
-            reached: vec![never; part.len() * STATES],
+            visits: vec![never; part.len() * STATES],
             search: 0,
             queue: VecDeque::new(),
             steps_left,
@@ -299,11 +298,11 @@ impl<'g> Walk<'g> {
     }
 
     /// Restricts the next searches to a class of cycles among these nodes.
-    fn confine(&mut self, class: Class, order: Order, members: &[u32]) {
+    fn restrict(&mut self, class: CycleClass, order: Order, members: &[u32]) {
         (self.class, self.order) = (class, order);
-        self.confined += 1;
+        self.epoch += 1;
         for &member in members {
-            self.inside[member as usize] = self.confined;
+            self.inside[member as usize] = self.epoch;
         }
     }
 
@@ -314,21 +313,21 @@ impl<'g> Walk<'g> {
         self.queue.push_back((start, 0, 0));
         let part = self.part;
         while let Some((node, state, distance)) = self.queue.pop_front() {
-            let reached = &self.reached[node as usize * STATES + state as usize];
-            if distance > length_max || reached.distance < distance {
+            let visit = &self.visits[node as usize * STATES + state as usize];
+            if distance > length_max || visit.distance < distance {
                 continue;
             }
-            if (node, state) == (start, self.class.end()) {
+            if (node, state) == (start, self.class.accepting_state()) {
                 return Some(self.path(start));
             }
             for (target, kind) in part.edges(node) {
                 self.steps_left = self.steps_left.saturating_sub(1);
-                if self.inside[target as usize] != self.confined || !in_order(kind, self.order) {
+                if self.inside[target as usize] != self.epoch || !is_usable(kind, self.order) {
                     continue;
                 }
                 let Some(next) = self.class.next(state, kind) else { continue };
                 let cost = u32::from(kind != DependencyKind::Pass);
-                self.reach((target, next), (node, state), (distance + cost, kind));
+                self.reach((target, next), (node, state), distance + cost, kind);
             }
         }
         None
@@ -338,13 +337,14 @@ impl<'g> Walk<'g> {
         &mut self,
         (node, state): (u32, u8),
         from: (u32, u8),
-        (distance, kind): (u32, DependencyKind),
+        distance: u32,
+        kind: DependencyKind,
     ) {
-        let reached = &mut self.reached[node as usize * STATES + state as usize];
-        if reached.search == self.search && reached.distance <= distance {
+        let visit = &mut self.visits[node as usize * STATES + state as usize];
+        if visit.search == self.search && visit.distance <= distance {
             return;
         }
-        *reached = Reached { search: self.search, distance, from, kind };
+        *visit = Visit { search: self.search, distance, from, kind };
         if kind == DependencyKind::Pass {
             self.queue.push_front((node, state, distance));
         } else {
@@ -355,14 +355,14 @@ impl<'g> Walk<'g> {
     /// The path from the start back to it, without gates.
     fn path(&self, start: u32) -> Vec<Step> {
         let mut steps: Vec<Step> = Vec::new();
-        let mut at = (start, self.class.end());
+        let mut at = (start, self.class.accepting_state());
         let mut to = start;
         loop {
-            let reached = self.reached[at.0 as usize * STATES + at.1 as usize];
-            at = reached.from;
+            let visit = self.visits[at.0 as usize * STATES + at.1 as usize];
+            at = visit.from;
             // A dependency through gates has the kind of its first edge.
             if !self.part.is_gate(at.0) {
-                steps.push(Step { from: at.0, to, kind: reached.kind });
+                steps.push(Step { from: at.0, to, kind: visit.kind });
                 to = at.0;
                 if at == (start, 0) {
                     break;
@@ -375,7 +375,7 @@ impl<'g> Walk<'g> {
 }
 
 /// Shortens a closed walk that visits a transaction twice to a simple cycle that is also forbidden.
-fn simple(mut steps: Vec<Step>, class: Class) -> Vec<Step> {
+fn simplify(mut steps: Vec<Step>, class: CycleClass) -> Vec<Step> {
     loop {
         let repeated = (0..steps.len()).find_map(|end| {
             let first = (0..end).find(|&first| steps[first].from == steps[end].from)?;
@@ -387,7 +387,7 @@ fn simple(mut steps: Vec<Step>, class: Class) -> Vec<Step> {
         outer.extend_from_slice(&steps[end..]);
         // If a walk without adjacent anti-dependencies is cut, one of the parts has none either.
         let keeps_outer = match class {
-            Class::Nonadjacent => has_adjacent(&inner),
+            CycleClass::Nonadjacent => has_adjacent(&inner),
             _ => !has_adjacent(&inner) && has_adjacent(&outer),
         };
         steps = if keeps_outer { outer } else { inner };
@@ -411,20 +411,20 @@ const NAMES: [[&str; 3]; 5] = [
 ];
 
 fn name(steps: &[Step]) -> &'static str {
-    let (kind, order) = ranks(steps);
+    let (kind, order) = name_index(steps);
     NAMES[kind][order]
 }
 
 /// The name to report if it is unknown which of these cycles exists. A level that forbids this name forbids them all.
 pub(super) fn common_name<'s>(cycles: impl Iterator<Item = &'s [Step]>) -> &'static str {
-    let ranks = cycles.map(ranks);
+    let indices = cycles.map(name_index);
     let (kind, order) =
-        ranks.fold((0, 0), |(kind, order), (other, by)| (kind.max(other), order.max(by)));
+        indices.fold((0, 0), |(kind, order), other| (kind.max(other.0), order.max(other.1)));
     NAMES[kind][order]
 }
 
 /// The position of a cycle's name in [`NAMES`].
-fn ranks(steps: &[Step]) -> (usize, usize) {
+fn name_index(steps: &[Step]) -> (usize, usize) {
     let count = |kind| steps.iter().filter(|step| step.kind == kind).count();
     let kind = match count(DependencyKind::ReadWrite) {
         0 if count(DependencyKind::WriteRead) == 0 => 0,
@@ -441,8 +441,8 @@ fn ranks(steps: &[Step]) -> (usize, usize) {
     (kind, order)
 }
 
-/// The name without its order.
-fn stem(name: &'static str) -> &'static str {
+/// The name without its suffix.
+fn base_name(name: &'static str) -> &'static str {
     name.trim_end_matches("-process").trim_end_matches("-realtime")
 }
 

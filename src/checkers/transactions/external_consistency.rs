@@ -16,7 +16,7 @@ use crate::kernel::time::Instant;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
-use crate::transactions::multiversion::{Access, StampedTransaction, Transactions};
+use crate::transactions::multiversion::{KeyValuePair, MultiversionHistory, StampedTransaction};
 use crate::{Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -35,17 +35,17 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 
 /// Checks that timestamps follow real time, and that reads follow timestamps.
 #[derive(Debug, Default)]
-pub struct ExternalConsistency {
-    transactions: Transactions,
+struct ExternalConsistency {
+    transactions: MultiversionHistory,
     /// The completed transaction with writes that has the highest timestamp.
     latest: Option<StampedTransaction>,
-    /// The value of `latest` when each open transaction began, by process.
+    /// The value of `latest` when each pending transaction began, by process.
     latest_before: SortedMap<u64, StampedTransaction>,
     checked: u64,
 }
 
 impl ExternalConsistency {
-    fn history(&mut self, history: &HistoryEvent) -> Result<(), Violation> {
+    fn on_history(&mut self, history: &HistoryEvent) -> Result<(), Violation> {
         let earlier = if history.phase == Phase::Invoke {
             if let Some(latest) = &self.latest {
                 self.latest_before.insert(history.process, latest.clone());
@@ -54,23 +54,24 @@ impl ExternalConsistency {
         } else {
             self.latest_before.remove(&history.process)
         };
-        let done = self.transactions.observe(history).filter(|done| done.timestamp > 0);
-        let Some(done) = done else { return Ok(()) };
+        let committed =
+            self.transactions.observe(history).filter(|committed| committed.timestamp > 0);
+        let Some(committed) = committed else { return Ok(()) };
         self.checked += 1;
         if let Some(earlier) = earlier {
-            in_order(&earlier, done)?;
+            check_order(&earlier, committed)?;
         }
-        let is_later = |latest: &StampedTransaction| latest.timestamp < done.timestamp;
-        if !done.is_read_only() && self.latest.as_ref().is_none_or(is_later) {
-            self.latest = Some(done.clone());
+        let is_later = |latest: &StampedTransaction| latest.timestamp < committed.timestamp;
+        if !committed.is_read_only() && self.latest.as_ref().is_none_or(is_later) {
+            self.latest = Some(committed.clone());
         }
         Ok(())
     }
 
-    /// The violation if a transaction began after another one had read a write, but has an earlier timestamp than the write.
-    fn early_timestamp(&self) -> Option<Violation> {
-        let mut writers: SortedMap<&Access, &StampedTransaction> = SortedMap::new();
-        for writer in self.transactions.done() {
+    /// Finds a transaction that began after another one had read a write, but has an earlier timestamp than that write.
+    fn find_early_timestamp(&self) -> Option<Violation> {
+        let mut writers: SortedMap<&KeyValuePair, &StampedTransaction> = SortedMap::new();
+        for writer in self.transactions.committed() {
             for access in &writer.accesses.writes {
                 let first = writers.entry(access).or_insert(writer);
                 if writer.timestamp < first.timestamp {
@@ -79,29 +80,29 @@ impl ExternalConsistency {
             }
         }
         // The end of each reader, and the latest write that had been read by then.
-        let mut read: Vec<(Instant, &StampedTransaction)> = Vec::new();
-        for reader in self.transactions.done() {
+        let mut visible_writes: Vec<(Instant, &StampedTransaction)> = Vec::new();
+        for reader in self.transactions.committed() {
             // Two transactions may write the same value: if this writer is later than the reader, the reader saw the other write.
-            let own =
+            let sources =
                 reader.accesses.reads.iter().filter_map(|access| writers.get(access).copied());
-            let own = own.filter(|writer| writer.timestamp <= reader.timestamp);
-            let before = read.last().map(|(_, writer)| *writer);
-            let latest = own.chain(before).max_by_key(|writer| writer.timestamp);
-            read.extend(latest.map(|writer| (reader.ended, writer)));
+            let sources = sources.filter(|writer| writer.timestamp <= reader.timestamp);
+            let before = visible_writes.last().map(|(_, writer)| *writer);
+            let latest = sources.chain(before).max_by_key(|writer| writer.timestamp);
+            visible_writes.extend(latest.map(|writer| (reader.ended, writer)));
         }
-        let mut stamped = self.transactions.done().filter(|it| it.timestamp > 0);
+        let mut stamped = self.transactions.committed().filter(|later| later.timestamp > 0);
         stamped.find_map(|later| {
-            let before = read.partition_point(|(ended, _)| *ended < later.invoked);
-            let (_, writer) = read.get(before.checked_sub(1)?)?;
-            in_order(writer, later).err()
+            let before = visible_writes.partition_point(|(ended, _)| *ended < later.invoked);
+            let (_, writer) = visible_writes.get(before.checked_sub(1)?)?;
+            check_order(writer, later).err()
         })
     }
 }
 
 /// Compares the timestamps of two transactions. The later one began after the earlier one had ended, or after a read had seen it.
-fn in_order(earlier: &StampedTransaction, later: &StampedTransaction) -> Result<(), Violation> {
-    let least = earlier.timestamp + u64::from(!later.is_read_only());
-    if later.timestamp >= least {
+fn check_order(earlier: &StampedTransaction, later: &StampedTransaction) -> Result<(), Violation> {
+    let minimum = earlier.timestamp + u64::from(!later.is_read_only());
+    if later.timestamp >= minimum {
         return Ok(());
     }
     let message = format!(
@@ -117,7 +118,7 @@ fn in_order(earlier: &StampedTransaction, later: &StampedTransaction) -> Result<
 impl BuiltInChecker for ExternalConsistency {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         match &event.fact {
-            Fact::History(history) => self.history(history),
+            Fact::History(history) => self.on_history(history),
             _ => Ok(()),
         }
     }
@@ -126,7 +127,8 @@ impl BuiltInChecker for ExternalConsistency {
         if self.checked == 0 {
             return Verdict::Vacuous("no transaction was answered with a timestamp".into());
         }
-        let violation = self.early_timestamp().or_else(|| self.transactions.misread(|_| true));
+        let violation =
+            self.find_early_timestamp().or_else(|| self.transactions.find_wrong_read(|_| true));
         violation.map_or(Verdict::Ok, Verdict::Violation)
     }
 }

@@ -31,11 +31,11 @@ impl Findings {
         transactions: &[u32],
         message: impl FnOnce() -> String,
     ) {
-        self.add_proved(name, table, transactions, || (message(), Vec::new()));
+        self.add_with_evidence(name, table, transactions, || (message(), Vec::new()));
     }
 
-    /// The same, with evidence.
-    pub fn add_proved(
+    /// Like [`Self::add`]; `explain` returns the message and further evidence.
+    pub fn add_with_evidence(
         &mut self,
         name: &'static str,
         table: &TransactionTable<'_>,
@@ -50,25 +50,24 @@ impl Findings {
         if *count > DESCRIBED_MAX {
             return;
         }
-        let (message, because) = explain();
-        let described = transactions.iter().map(|&transaction| describe(table, transaction));
-        let operations =
-            transactions.iter().map(|&number| table.transactions[number as usize].index);
+        let (message, reasons) = explain();
+        let descriptions = transactions.iter().map(|&transaction| describe(table, transaction));
+        let operations = transactions.iter().map(|&id| table.transactions[id as usize].index);
         self.anomalies.push(Anomaly {
             name,
             message,
-            because: described.chain(because).collect(),
+            evidence: descriptions.chain(reasons).collect(),
             operations: operations.collect(),
         });
     }
 }
 
 /// A transaction in one line.
-fn describe(table: &TransactionTable<'_>, number: u32) -> String {
-    let transaction = &table.transactions[number as usize];
+fn describe(table: &TransactionTable<'_>, id: u32) -> String {
+    let transaction = &table.transactions[id as usize];
     let is_committed = transaction.status == Status::Committed;
     let operations = transaction.operations.iter().take(SHOWN_MAX).map(|operation| {
-        let value = show(&operation.value);
+        let value = format_value(&operation.value);
         match operation.function {
             Function::Read if is_committed => format!("r {} {value}", operation.key),
             Function::Read => format!("r {} ?", operation.key),
@@ -85,19 +84,19 @@ fn describe(table: &TransactionTable<'_>, number: u32) -> String {
         Status::Unknown => ", outcome unknown",
         Status::Aborted => ", aborted",
     };
-    format!("{} of {}{outcome}: {text}", table.name(number), transaction.process_name())
+    format!("{} of {}{outcome}: {text}", table.name(id), transaction.process_name())
 }
 
 /// Formats a value. A long list is cut to its last elements.
-pub(super) fn show(value: &Value) -> String {
+pub(super) fn format_value(value: &Value) -> String {
     match value {
-        Value::List(elements) => show_list(elements),
+        Value::List(elements) => format_list(elements),
         _ => value.to_string(),
     }
 }
 
 /// Formats a list. A long list is cut to its last elements.
-pub(super) fn show_list(elements: &[Value]) -> String {
+pub(super) fn format_list(elements: &[Value]) -> String {
     let hidden = elements.len().saturating_sub(SHOWN_MAX);
     let shown: Vec<String> = elements[hidden..].iter().map(Value::to_string).collect();
     let dots = if hidden > 0 { "..., " } else { "" };

@@ -41,11 +41,11 @@ const KINDS: [DependencyKind; 6] = [
 
 /// A target and a kind in one word, since large histories have many edges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Packed(u32);
+struct PackedEdge(u32);
 
 const TARGET_BITS: u32 = 29;
 
-impl Packed {
+impl PackedEdge {
     fn new(target: u32, kind: DependencyKind) -> Self {
         assert!(target >> TARGET_BITS == 0, "fewer than 2^29 nodes");
         Self(((kind as u32) << TARGET_BITS) | target)
@@ -65,7 +65,7 @@ impl Packed {
 pub(super) struct GraphBuilder {
     transactions: u32,
     nodes: u32,
-    edges: Vec<(u32, Packed)>,
+    edges: Vec<(u32, PackedEdge)>,
 }
 
 impl GraphBuilder {
@@ -84,7 +84,7 @@ impl GraphBuilder {
     /// Adds an edge: `from` precedes `to`. Ignores edges from a node to itself.
     pub fn edge(&mut self, from: u32, to: u32, kind: DependencyKind) {
         if from != to {
-            self.edges.push((from, Packed::new(to, kind)));
+            self.edges.push((from, PackedEdge::new(to, kind)));
         }
     }
 
@@ -134,7 +134,7 @@ impl GraphBuilder {
             starts[node] += starts[node - 1];
         }
         let mut next = starts.clone();
-        let mut edges = vec![Packed(0); self.edges.len()];
+        let mut edges = vec![PackedEdge(0); self.edges.len()];
         for (from, edge) in self.edges {
             let index = &mut next[from as usize];
             edges[*index as usize] = edge;
@@ -149,7 +149,7 @@ impl GraphBuilder {
 pub(super) struct Graph {
     transactions: u32,
     starts: Vec<u32>,
-    edges: Vec<Packed>,
+    edges: Vec<PackedEdge>,
 }
 
 impl Graph {
@@ -183,8 +183,8 @@ impl Graph {
     /// The subgraph of these nodes, which are renumbered in their order; transactions precede gates. `scratch` has a zero for
     /// each node, before the call and after it.
     pub fn induced(&self, members: &[u32], scratch: &mut [u32]) -> Self {
-        for (number, &node) in members.iter().enumerate() {
-            scratch[node as usize] = number as u32 + 1;
+        for (index, &node) in members.iter().enumerate() {
+            scratch[node as usize] = index as u32 + 1;
         }
         let transactions = members.partition_point(|&node| !self.is_gate(node));
         let mut part =
@@ -192,7 +192,7 @@ impl Graph {
         for &node in members {
             for (target, kind) in self.edges(node) {
                 if let Some(target) = scratch[target as usize].checked_sub(1) {
-                    part.edges.push(Packed::new(target, kind));
+                    part.edges.push(PackedEdge::new(target, kind));
                 }
             }
             part.starts.push(part.edges.len() as u32);

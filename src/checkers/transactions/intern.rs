@@ -1,5 +1,5 @@
-//! Numbers for values, in the order of their first appearance. An analysis looks up the writers of elements millions of times;
-//! numbers make that an array access. They depend only on the order of the history, never on hashes.
+//! Interns values: ids count up in the order of first appearance. An analysis looks up the writers of elements millions of times;
+//! ids make that an array access. They depend only on the order of the history, never on hashes.
 
 use std::hash::Hash;
 
@@ -7,11 +7,11 @@ use crate::hash_index::HashIndex;
 use crate::history::Value;
 use crate::kernel::digest::Digest;
 
-/// Numbers for values, separate for each scope (a key, for example).
+/// Equal values in different scopes (keys, for example) get different ids.
 #[derive(Debug, Default)]
 pub(super) struct Interner<'a> {
     entries: Vec<(u32, &'a Value)>,
-    numbers: HashIndex,
+    index: HashIndex,
 }
 
 impl<'a> Interner<'a> {
@@ -19,28 +19,26 @@ impl<'a> Interner<'a> {
         self.entries.len()
     }
 
-    pub fn value(&self, number: u32) -> &'a Value {
-        self.entries[number as usize].1
+    pub fn value(&self, id: u32) -> &'a Value {
+        self.entries[id as usize].1
     }
 
-    pub fn scope(&self, number: u32) -> u32 {
-        self.entries[number as usize].0
+    pub fn scope(&self, id: u32) -> u32 {
+        self.entries[id as usize].0
     }
 
-    /// The number of a value, which is added if it is new.
     pub fn intern(&mut self, scope: u32, value: &'a Value) -> u32 {
         self.find(scope, value).unwrap_or_else(|| {
-            let number = u32::try_from(self.entries.len()).expect("fewer than 2^32 values");
-            self.numbers.insert(hash(scope, value), number);
+            let id = u32::try_from(self.entries.len()).expect("fewer than 2^32 values");
+            self.index.insert(hash(scope, value), id);
             self.entries.push((scope, value));
-            number
+            id
         })
     }
 
-    /// The number of a value, if it has one.
     pub fn find(&self, scope: u32, value: &Value) -> Option<u32> {
-        let is_same = |number: u32| self.entries[number as usize] == (scope, value);
-        self.numbers.find(hash(scope, value), is_same)
+        let is_same = |id: u32| self.entries[id as usize] == (scope, value);
+        self.index.find(hash(scope, value), is_same)
     }
 }
 
@@ -64,8 +62,8 @@ mod tests {
         let values: Vec<Value> = (0..1_000).map(Value::Int).collect();
         let mut interner = Interner::default();
         assert_eq!(interner.find(0, &values[0]), None);
-        for (number, value) in values.iter().enumerate() {
-            assert_eq!(interner.intern(7, value), number as u32);
+        for (id, value) in values.iter().enumerate() {
+            assert_eq!(interner.intern(7, value), id as u32);
         }
         assert_eq!(interner.intern(7, &values[500]), 500);
         assert_eq!(interner.len(), 1_000);
@@ -77,8 +75,8 @@ mod tests {
     fn scopes_and_types_of_values_are_separate() {
         let values = [Value::Int(1), Value::from("1"), Value::list([Value::Int(1)]), Value::Nil];
         let mut interner = Interner::default();
-        for (number, value) in values.iter().enumerate() {
-            assert_eq!(interner.intern(0, value), number as u32);
+        for (id, value) in values.iter().enumerate() {
+            assert_eq!(interner.intern(0, value), id as u32);
         }
         assert_eq!(interner.find(1, &values[0]), None);
         assert_eq!(interner.intern(1, &values[0]), 4);

@@ -12,24 +12,24 @@ mod messages;
 
 use crate::history::Value;
 use crate::kernel::sorted::SortedSet;
-use crate::transactions::findings::{Findings, show_list};
+use crate::transactions::findings::{Findings, format_list};
 use crate::transactions::graph::{DependencyKind, GraphBuilder};
 use crate::transactions::table::{Access, NONE, Status, TransactionTable};
 use crate::transactions::{Function, MicroOperation};
 
 /// The known versions of one key.
 #[derive(Clone, Debug, Default)]
-struct Versions<'a> {
+struct VersionOrder<'a> {
     /// The longest list that was read.
     longest: &'a [Value],
     /// A transaction that read it.
     witness: u32,
-    /// The elements of the longest list, as numbers of versions.
+    /// The elements of the longest list, as version ids.
     order: Vec<u32>,
     /// The index in `order` of the first element that nobody appended, or that an aborted transaction appended.
     first_invalid: usize,
     /// Whether all reads are prefixes of the longest list, which has no duplicates: then the order is reliable.
-    trusted: bool,
+    is_reliable: bool,
     /// The transactions whose appends were never read.
     unread: Vec<u32>,
 }
@@ -37,7 +37,7 @@ struct Versions<'a> {
 /// The versions of all keys.
 #[derive(Debug)]
 pub(super) struct ListAppend<'a> {
-    keys: Vec<Versions<'a>>,
+    keys: Vec<VersionOrder<'a>>,
     /// The position of each version in its key's order.
     positions: Vec<u32>,
 }
@@ -61,14 +61,14 @@ fn list(operation: &MicroOperation) -> &[Value] {
 /// All reads of committed transactions.
 fn reads<'t, 'a>(table: &'t TransactionTable<'a>) -> impl Iterator<Item = Read<'a>> + use<'t, 'a> {
     let committed = (0..).zip(&table.transactions).filter(|(_, t)| t.status == Status::Committed);
-    committed.flat_map(|(number, transaction)| {
+    committed.flat_map(|(id, transaction)| {
         let operations: &'a [MicroOperation] = transaction.operations;
-        let keys = &table.key_of[transaction.first..];
+        let keys = &table.key_ids[transaction.first_operation..];
         operations
             .iter()
             .zip(keys)
             .filter(|(operation, _)| operation.function == Function::Read)
-            .map(move |(operation, &key)| Read { transaction: number, key, list: list(operation) })
+            .map(move |(operation, &key)| Read { transaction: id, key, list: list(operation) })
     })
 }
 
@@ -79,7 +79,8 @@ impl<'a> ListAppend<'a> {
         findings: &mut Findings,
         graph: &mut GraphBuilder,
     ) -> Self {
-        let mut keys = vec![Versions { trusted: true, ..Versions::default() }; table.keys.len()];
+        let mut keys =
+            vec![VersionOrder { is_reliable: true, ..VersionOrder::default() }; table.keys.len()];
         for read in reads(table) {
             let versions = &mut keys[read.key as usize];
             if read.list.len() > versions.longest.len() {
@@ -89,65 +90,64 @@ impl<'a> ListAppend<'a> {
         }
         for (key, versions) in (0..).zip(&mut keys) {
             versions.order =
-                versions.longest.iter().map(|element| table.read_version(key, element)).collect();
+                versions.longest.iter().map(|element| table.intern_version(key, element)).collect();
         }
         let mut lists = Self { keys, positions: vec![NONE; table.versions.len()] };
         lists.set_positions(table, findings);
-        lists.compare(table, findings);
+        lists.check_prefixes(table, findings);
         lists.check_append_orders(table, findings);
         lists.find_unread(table);
-        lists.write_dependencies(table, graph);
-        lists.read_dependencies(table, findings, graph);
+        lists.add_write_dependencies(table, graph);
+        lists.add_read_dependencies(table, findings, graph);
         lists.check_accesses(table, findings);
-        lists.dirty_updates(table, findings);
+        lists.find_dirty_updates(table, findings);
         lists
     }
 
-    /// Sets the positions of the versions in each order.
     fn set_positions(&mut self, table: &TransactionTable<'a>, findings: &mut Findings) {
         for versions in &mut self.keys {
             for (position, &version) in versions.order.iter().enumerate() {
                 if self.positions[version as usize] == NONE {
                     self.positions[version as usize] = position as u32;
                 } else {
-                    versions.trusted = false;
+                    versions.is_reliable = false;
                 }
             }
             let is_invalid = |version: &u32| table.possible_writer(*version).is_none();
             versions.first_invalid =
                 versions.order.iter().position(is_invalid).unwrap_or(versions.order.len());
-            if !versions.trusted {
+            if !versions.is_reliable {
                 let (key, witness) = (table.versions.scope(versions.order[0]), versions.witness);
                 let read = Read { transaction: witness, key, list: versions.longest };
-                messages::duplicates(read, table, findings);
+                messages::duplicate_elements(read, table, findings);
             }
         }
     }
 
     /// Compares each read with the order of its key.
-    fn compare(&mut self, table: &TransactionTable<'a>, findings: &mut Findings) {
+    fn check_prefixes(&mut self, table: &TransactionTable<'a>, findings: &mut Findings) {
         for read in reads(table) {
             let versions = &mut self.keys[read.key as usize];
             if versions.longest.starts_with(read.list) {
                 continue;
             }
-            versions.trusted = false;
+            versions.is_reliable = false;
             let (longest, witness) = (versions.longest, versions.witness);
             findings.add("incompatible-order", table, &[read.transaction, witness], || {
                 let (reader, other) = (table.name(read.transaction), table.name(witness));
-                let (this, that) = (show_list(read.list), show_list(longest));
+                let (list, other_list) = (format_list(read.list), format_list(longest));
                 let key = table.key(read.key);
                 format!(
-                    "{reader} read {key} = {this} and {other} read {key} = {that}: neither is a prefix of the other"
+                    "{reader} read {key} = {list} and {other} read {key} = {other_list}: neither is a prefix of the other"
                 )
             });
-            messages::duplicates(read, table, findings);
+            messages::duplicate_elements(read, table, findings);
         }
     }
 
     /// If a transaction appends two elements to a key, lists contain them in this order, and never the second one alone.
     fn check_append_orders(&self, table: &TransactionTable<'a>, findings: &mut Findings) {
-        // The versions of a writer have consecutive numbers.
+        // The versions of a writer have consecutive ids. `last` has its latest version of each key.
         let mut last: Vec<(u32, u32)> = Vec::new();
         let mut current = NONE;
         for version in 0..table.writers.len() as u32 {
@@ -157,19 +157,22 @@ impl<'a> ListAppend<'a> {
                 current = writer;
             }
             let (key, position) = (table.versions.scope(version), self.positions[version as usize]);
-            let Some(previous) = last.iter_mut().find(|(of, _)| *of == key) else {
+            let Some(previous) = last.iter_mut().find(|(other, _)| *other == key) else {
                 last.push((key, version));
                 continue;
             };
             let before = std::mem::replace(&mut previous.1, version);
             let versions = &self.keys[key as usize];
-            if !versions.trusted || position == NONE || self.positions[before as usize] < position {
+            if !versions.is_reliable
+                || position == NONE
+                || self.positions[before as usize] < position
+            {
                 continue;
             }
             findings.add("cyclic-versions", table, &[writer, versions.witness], || {
                 let (name, reader) = (table.name(writer), table.name(versions.witness));
-                let [first, second] = [before, version].map(|it| table.versions.value(it));
-                let (list, key) = (show_list(versions.longest), table.key(key));
+                let [first, second] = [before, version].map(|id| table.versions.value(id));
+                let (list, key) = (format_list(versions.longest), table.key(key));
                 format!(
                     "{name} appended {first} to {key} and then {second}, but {reader} read {key} = {list}"
                 )
@@ -190,19 +193,24 @@ impl<'a> ListAppend<'a> {
     }
 
     /// The first version in `order[position..]` whose writer may have taken effect.
-    fn next(&self, table: &TransactionTable<'a>, key: u32, position: usize) -> Option<u32> {
+    fn next_version(&self, table: &TransactionTable<'a>, key: u32, position: usize) -> Option<u32> {
         let order = &self.keys[key as usize].order;
         order[position..].iter().copied().find(|&version| table.possible_writer(version).is_some())
     }
 
     /// The last version in `order[..position]` whose writer may have taken effect.
-    fn previous(&self, table: &TransactionTable<'a>, key: u32, position: usize) -> Option<u32> {
+    fn previous_version(
+        &self,
+        table: &TransactionTable<'a>,
+        key: u32,
+        position: usize,
+    ) -> Option<u32> {
         let order = &self.keys[key as usize].order;
         order[..position].iter().copied().rfind(|&version| table.possible_writer(version).is_some())
     }
 
-    fn write_dependencies(&self, table: &TransactionTable<'a>, graph: &mut GraphBuilder) {
-        for versions in self.keys.iter().filter(|versions| versions.trusted) {
+    fn add_write_dependencies(&self, table: &TransactionTable<'a>, graph: &mut GraphBuilder) {
+        for versions in self.keys.iter().filter(|versions| versions.is_reliable) {
             let mut last = None;
             for writer in
                 versions.order.iter().filter_map(|&version| table.possible_writer(version))
@@ -220,7 +228,7 @@ impl<'a> ListAppend<'a> {
         }
     }
 
-    fn read_dependencies(
+    fn add_read_dependencies(
         &self,
         table: &TransactionTable<'a>,
         findings: &mut Findings,
@@ -232,7 +240,7 @@ impl<'a> ListAppend<'a> {
         for read in reads(table) {
             let Read { transaction, key, list } = read;
             let versions = &self.keys[key as usize];
-            let compatible = versions.trusted || versions.longest.starts_with(list);
+            let compatible = versions.is_reliable || versions.longest.starts_with(list);
             if !compatible || list.len() > versions.first_invalid {
                 messages::bad_elements(read, table, findings, &mut reported);
             }
@@ -242,13 +250,13 @@ impl<'a> ListAppend<'a> {
             {
                 graph.edge(writer, transaction, DependencyKind::WriteRead);
                 if writer != transaction && !table.is_final[last as usize] {
-                    messages::intermediate(read, writer, table, findings);
+                    messages::intermediate_read(read, writer, table, findings);
                 }
             }
-            if !versions.trusted {
+            if !versions.is_reliable {
                 continue;
             }
-            match self.next(table, key, list.len()) {
+            match self.next_version(table, key, list.len()) {
                 Some(next) => {
                     let writer = table.writers[next as usize];
                     graph.edge(transaction, writer, DependencyKind::ReadWrite);
@@ -264,8 +272,9 @@ impl<'a> ListAppend<'a> {
 
     /// Checks the reads of a transaction against its own writes, and finds lost updates.
     fn check_accesses(&self, table: &TransactionTable<'a>, findings: &mut Findings) {
+        // (key, length of the list that was read, transaction) of each read that an append follows.
         let mut updates: Vec<(u32, u32, u32)> = Vec::new();
-        table.accesses(Status::Committed, |access| {
+        table.for_each_access(Status::Committed, |access| {
             check_access(access, table, findings);
             let function = |position: u32| table.operation(access.transaction, position).function;
             let first = access.positions[0];
@@ -274,7 +283,7 @@ impl<'a> ListAppend<'a> {
             {
                 let read = list(table.operation(access.transaction, first));
                 let versions = &self.keys[access.key as usize];
-                if versions.trusted || versions.longest.starts_with(read) {
+                if versions.is_reliable || versions.longest.starts_with(read) {
                     updates.push((access.key, read.len() as u32, access.transaction));
                 }
             }
@@ -285,7 +294,7 @@ impl<'a> ListAppend<'a> {
             findings.add("lost-update", table, &transactions, || {
                 let names: Vec<String> = transactions.iter().map(|&t| table.name(t)).collect();
                 let (key, length) = (group[0].0, group[0].1 as usize);
-                let list = show_list(&self.keys[key as usize].longest[..length]);
+                let list = format_list(&self.keys[key as usize].longest[..length]);
                 let (names, key) = (names.join(" and "), table.key(key));
                 format!("{names} all read {key} = {list} and then appended to it")
             });
@@ -294,7 +303,7 @@ impl<'a> ListAppend<'a> {
 
     /// Finds committed appends after aborted ones: they build on a value that was rolled back. (Kingsbury and Alvaro 2020,
     /// 4.1.5.)
-    fn dirty_updates(&self, table: &TransactionTable<'a>, findings: &mut Findings) {
+    fn find_dirty_updates(&self, table: &TransactionTable<'a>, findings: &mut Findings) {
         for versions in &self.keys {
             let mut aborted = None;
             for &version in &versions.order {
@@ -305,10 +314,10 @@ impl<'a> ListAppend<'a> {
                         findings.add("dirty-update", table, &[other, writer], || {
                             let key = table.key(table.versions.scope(version));
                             let (first, second) = (table.name(other), table.name(writer));
-                            let (undone, built) =
+                            let (dirty, element) =
                                 (table.versions.value(before), table.versions.value(version));
                             format!(
-                                "{first} aborted, but its {undone} stayed in {key}, and {second} committed {built} after it"
+                                "{first} aborted, but its {dirty} stayed in {key}, and {second} committed {element} after it"
                             )
                         });
                         aborted = None;
@@ -329,16 +338,16 @@ fn check_access(access: Access<'_>, table: &TransactionTable<'_>, findings: &mut
         if operation.function == Function::Append {
             let read = last_read.unwrap_or_default();
             if read.contains(&operation.value) {
-                messages::future_read(access, (read, &operation.value), table, findings);
+                messages::future_read(access, read, &operation.value, table, findings);
             }
             appended.push(&operation.value);
             continue;
         }
         let found = list(operation);
         let before = found.len().saturating_sub(appended.len());
-        let begins = last_read.is_none_or(|known| found[..before] == *known);
-        if !begins || !found[before..].iter().eq(appended.iter().copied()) {
-            messages::disagrees(access, (last_read, &appended, found), table, findings);
+        let has_prefix = last_read.is_none_or(|earlier| found[..before] == *earlier);
+        if !has_prefix || !found[before..].iter().eq(appended.iter().copied()) {
+            messages::internal(access, (last_read, &appended, found), table, findings);
             break;
         }
         last_read = Some(found);

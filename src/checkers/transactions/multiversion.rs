@@ -13,30 +13,30 @@ use crate::kernel::ids::{ClientId, RequestId};
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::kernel::time::Instant;
 use crate::recent::CAPACITY;
-use crate::transactions::txn::operations;
+use crate::transactions::txn::parse_operations;
 use crate::transactions::{Function, MicroOperation};
 use crate::{Evidence, Violation};
 
 /// A key, and the value read from it or written to it.
-pub(super) type Access = (Value, Value);
+pub(super) type KeyValuePair = (Value, Value);
 
 /// The values that a transaction read from the state before it, and the last value that it wrote to each key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Accesses {
-    pub reads: Vec<Access>,
-    pub writes: Vec<Access>,
+    pub reads: Vec<KeyValuePair>,
+    pub writes: Vec<KeyValuePair>,
 }
 
 impl Accesses {
     /// The reads and writes of an operation; `None` if it is not a transaction of `r` and `w`.
-    fn of(operation: &Operation) -> Option<Self> {
+    fn parse(operation: &Operation) -> Option<Self> {
         if operation.function != functions::TRANSACTION {
             return None;
         }
         let mut accesses = Self::default();
-        for MicroOperation { function, key, value } in operations(&operation.value)? {
-            let own = accesses.writes.iter().position(|(written, _)| *written == key);
-            match (function, own) {
+        for MicroOperation { function, key, value } in parse_operations(&operation.value)? {
+            let written_index = accesses.writes.iter().position(|(written, _)| *written == key);
+            match (function, written_index) {
                 (Function::Read, None) => accesses.reads.push((key, value)),
                 (Function::Read, Some(_)) => {}
                 (Function::Write, None) => accesses.writes.push((key, value)),
@@ -81,28 +81,28 @@ impl fmt::Display for StampedTransaction {
 }
 
 impl From<&StampedTransaction> for Evidence {
-    fn from(done: &StampedTransaction) -> Self {
-        Self::from(done.to_string()).about(done.request)
+    fn from(transaction: &StampedTransaction) -> Self {
+        Self::from(transaction.to_string()).about(transaction.request)
     }
 }
 
-/// The transactions of a run.
+/// The last [`CAPACITY`] transactions of a run.
 #[derive(Debug, Default)]
-pub(super) struct Transactions {
-    open: SortedMap<u64, (Instant, Operation)>,
-    done: VecDeque<StampedTransaction>,
+pub(super) struct MultiversionHistory {
+    pending: SortedMap<u64, (Instant, Operation)>,
+    committed: VecDeque<StampedTransaction>,
     /// The writes of unknown outcome or timestamp, which may have happened at any time.
-    unknown: SortedSet<Access>,
-    /// The last writes of aborted transactions, each with the time of the abort.
-    aborted: VecDeque<(Access, Instant)>,
-    /// The highest timestamp of a forgotten transaction.
-    forgotten: u64,
+    unknown_writes: SortedSet<KeyValuePair>,
+    /// The most recent writes of aborted transactions, each with the time of the abort.
+    aborted: VecDeque<(KeyValuePair, Instant)>,
+    /// The highest timestamp of an evicted transaction.
+    evicted_timestamp: u64,
 }
 
-impl Transactions {
+impl MultiversionHistory {
     /// The committed transactions, in the order of their ends.
-    pub fn done(&self) -> impl Iterator<Item = &StampedTransaction> {
-        self.done.iter()
+    pub fn committed(&self) -> impl Iterator<Item = &StampedTransaction> {
+        self.committed.iter()
     }
 
     /// Observes a line of the history. Returns the transaction that it commits, if there is one.
@@ -111,122 +111,130 @@ impl Transactions {
             return None;
         }
         if history.phase == Phase::Invoke {
-            self.open.insert(history.process, (history.at, history.operation.clone()));
+            self.pending.insert(history.process, (history.at, history.operation.clone()));
             return None;
         }
-        let (invoked, operation) = self.open.remove(&history.process)?;
-        let is_done = history.phase == Phase::Ok;
-        if history.phase == Phase::Info || (is_done && history.version == 0) {
+        let (invoked, operation) = self.pending.remove(&history.process)?;
+        let is_committed = history.phase == Phase::Ok;
+        if history.phase == Phase::Info || (is_committed && history.version == 0) {
             self.add_unknown(writes(&operation));
         }
         if history.phase == Phase::Fail {
             self.aborted.extend(writes(&operation).into_iter().map(|write| (write, history.at)));
             self.aborted.drain(..self.aborted.len().saturating_sub(CAPACITY));
         }
-        if !is_done {
+        if !is_committed {
             return None;
         }
         let &HistoryEvent { client, request, version: timestamp, at: ended, .. } = history;
-        let accesses = Accesses::of(&history.operation)?;
-        if self.done.len() >= CAPACITY
-            && let Some(oldest) = self.done.pop_front()
+        let accesses = Accesses::parse(&history.operation)?;
+        if self.committed.len() >= CAPACITY
+            && let Some(oldest) = self.committed.pop_front()
         {
-            self.forgotten = self.forgotten.max(oldest.timestamp);
+            self.evicted_timestamp = self.evicted_timestamp.max(oldest.timestamp);
         }
-        let done = StampedTransaction { client, request, timestamp, invoked, ended, accesses };
-        self.done.push_back(done);
-        self.done.back()
+        let transaction =
+            StampedTransaction { client, request, timestamp, invoked, ended, accesses };
+        self.committed.push_back(transaction);
+        self.committed.back()
     }
 
     /// Adds writes of unknown outcome or timestamp.
-    fn add_unknown(&mut self, writes: Vec<Access>) {
-        self.unknown.extend(writes);
-        if self.unknown.len() > CAPACITY {
+    fn add_unknown(&mut self, writes: Vec<KeyValuePair>) {
+        self.unknown_writes.extend(writes);
+        if self.unknown_writes.len() > CAPACITY {
             // Too little is known to check anything.
-            self.unknown.clear();
-            self.forgotten = u64::MAX;
+            self.unknown_writes.clear();
+            self.evicted_timestamp = u64::MAX;
         }
     }
 
-    /// The first read that differs from the state at its transaction's timestamp, for the transactions that `about` selects.
-    pub fn misread(&self, about: impl Fn(&StampedTransaction) -> bool) -> Option<Violation> {
-        let pending = self.open.values().flat_map(|(_, operation)| writes(operation));
-        let unknown: SortedSet<Access> = self.unknown.iter().cloned().chain(pending).collect();
+    /// The first read that differs from the state at its transaction's timestamp, for the transactions that are selected.
+    pub fn find_wrong_read(
+        &self,
+        is_selected: impl Fn(&StampedTransaction) -> bool,
+    ) -> Option<Violation> {
+        let pending_writes = self.pending.values().flat_map(|(_, operation)| writes(operation));
+        let unknown_writes: SortedSet<KeyValuePair> =
+            self.unknown_writes.iter().cloned().chain(pending_writes).collect();
         let mut versions: SortedMap<&Value, SortedMap<u64, (&Value, &StampedTransaction)>> =
             SortedMap::new();
-        // Writes without a timestamp are in `unknown`.
-        for writer in self.done.iter().filter(|done| done.timestamp > 0) {
+        // Writes without a timestamp are in `unknown_writes`.
+        for writer in self.committed.iter().filter(|transaction| transaction.timestamp > 0) {
             for (key, value) in &writer.accesses.writes {
                 versions.entry(key).or_default().insert(writer.timestamp, (value, writer));
             }
         }
-        let checked =
-            self.done.iter().filter(|done| done.timestamp > self.forgotten && about(done));
+        let checked = self.committed.iter().filter(|transaction| {
+            transaction.timestamp > self.evicted_timestamp && is_selected(transaction)
+        });
         for reader in checked {
             for access in &reader.accesses.reads {
                 let (key, value) = access;
                 // This model does not cover appends, so it skips lists.
-                if unknown.contains(access) || matches!(value, Value::List(_)) {
+                if unknown_writes.contains(access) || matches!(value, Value::List(_)) {
                     continue;
                 }
                 // In a transaction that also writes, reads return the state just before its timestamp.
-                let through = reader.timestamp - u64::from(!reader.is_read_only());
-                let before = versions.get(key).and_then(|of| of.range(..=through).next_back());
+                let snapshot = reader.timestamp - u64::from(!reader.is_read_only());
+                let before =
+                    versions.get(key).and_then(|versions| versions.range(..=snapshot).next_back());
                 let expected = before.map(|(_, version)| *version);
-                // A forgotten transaction may have written a newer version than the newest that is left.
+                // An evicted transaction may have written a newer version than the newest that is left.
                 let newest = expected.map_or(0, |(_, writer)| writer.timestamp);
                 if expected.map_or(&Value::Nil, |(value, _)| value) == value
-                    || newest < self.forgotten
+                    || newest < self.evicted_timestamp
                 {
                     continue;
                 }
-                let source =
-                    versions.get(key).and_then(|of| of.values().find(|(v, _)| *v == value));
+                let source = versions
+                    .get(key)
+                    .and_then(|versions| versions.values().find(|(v, _)| *v == value));
                 let source = source.map(|(_, writer)| *writer);
-                // The proof needs the outcome of the expected write, and of every write that could explain the read.
-                let ends = expected.map(|(_, writer)| writer.ended).into_iter();
-                let at = ends.chain(self.ends_of_writers(access)).fold(reader.ended, Ord::max);
-                return Some(misread(at, reader, access, (expected, source)));
+                return Some(self.violation(reader, access, expected, source));
             }
         }
         None
     }
 
+    /// `expected` is the version that the read should have returned, and `source` wrote the value that it did return.
+    fn violation(
+        &self,
+        reader: &StampedTransaction,
+        access @ (key, value): &KeyValuePair,
+        expected: Option<(&Value, &StampedTransaction)>,
+        source: Option<&StampedTransaction>,
+    ) -> Violation {
+        let StampedTransaction { request, timestamp, .. } = reader;
+        let expected_value = expected.map_or(&Value::Nil, |(value, _)| value);
+        let expected_writer = expected.map(|(_, writer)| writer);
+        let origin = match source {
+            Some(writer) if writer.timestamp >= *timestamp => "a later value",
+            Some(_) => "an older value",
+            None if *value == Value::Nil => "as if nobody had written it",
+            None => "which no known transaction wrote",
+        };
+        let message = format!(
+            "request {request} reads k{key} = {value} at timestamp {timestamp}, {origin}; expected {expected_value}"
+        );
+        // The proof needs the outcome of the expected write, and of every write that could explain the read.
+        let ends = self.ends_of_writers(access).chain(expected_writer.map(|writer| writer.ended));
+        let violation = Violation::new(ends.fold(reader.ended, Ord::max), message);
+        let writers = expected_writer.into_iter().chain(source);
+        violation.because_all(writers).because(reader).about(*request)
+    }
+
     /// The times at which the transactions with this write committed or aborted.
-    fn ends_of_writers(&self, write: &Access) -> impl Iterator<Item = Instant> {
-        let committed = self.done.iter().filter(|done| done.accesses.writes.contains(write));
+    fn ends_of_writers(&self, write: &KeyValuePair) -> impl Iterator<Item = Instant> {
+        let writers =
+            self.committed.iter().filter(|transaction| transaction.accesses.writes.contains(write));
         let aborted = self.aborted.iter().filter(move |(aborted, _)| aborted == write);
-        committed.map(|done| done.ended).chain(aborted.map(|(_, at)| *at))
+        writers.map(|transaction| transaction.ended).chain(aborted.map(|(_, at)| *at))
     }
 }
 
-fn writes(operation: &Operation) -> Vec<Access> {
-    Accesses::of(operation).unwrap_or_default().writes
-}
-
-/// The version that a read should have returned, and the writer of the value that it did return.
-type Expected<'a> = (Option<(&'a Value, &'a StampedTransaction)>, Option<&'a StampedTransaction>);
-
-fn misread(
-    at: Instant,
-    reader: &StampedTransaction,
-    (key, value): &Access,
-    (expected, source): Expected<'_>,
-) -> Violation {
-    let StampedTransaction { request, timestamp, .. } = reader;
-    let there = expected.map_or(&Value::Nil, |(value, _)| value);
-    let origin = match source {
-        Some(writer) if writer.timestamp >= *timestamp => "a later value",
-        Some(_) => "an older value",
-        None if *value == Value::Nil => "as if nobody had written it",
-        None => "which no known transaction wrote",
-    };
-    let message = format!(
-        "request {request} reads k{key} = {value} at timestamp {timestamp}, {origin}; expected {there}"
-    );
-    let violation = Violation::new(at, message);
-    let writers = expected.map(|(_, writer)| writer).into_iter().chain(source);
-    writers.fold(violation, Violation::because).because(reader).about(*request)
+fn writes(operation: &Operation) -> Vec<KeyValuePair> {
+    Accesses::parse(operation).unwrap_or_default().writes
 }
 
 #[cfg(test)]
@@ -235,8 +243,8 @@ mod tests {
     use crate::testing::{Script, assert_violation_at};
     use crate::trace::Fact;
 
-    fn transactions_of(script: &Script) -> Transactions {
-        let mut transactions = Transactions::default();
+    fn transactions_of(script: &Script) -> MultiversionHistory {
+        let mut transactions = MultiversionHistory::default();
         for event in script.events() {
             let Fact::History(history) = &event.fact else { continue };
             transactions.observe(history);
@@ -250,21 +258,23 @@ mod tests {
             script.transaction(1, &[("w", "x", 5)], timestamp)
         });
         let transactions = transactions_of(&many);
-        assert_eq!((transactions.done.len(), transactions.forgotten), (CAPACITY, 2));
-        assert!(transactions.open.is_empty());
+        assert_eq!((transactions.committed.len(), transactions.evicted_timestamp), (CAPACITY, 2));
+        assert!(transactions.pending.is_empty());
     }
 
     #[test]
     fn too_many_unknown_writes_end_all_checks() {
-        let unknown = |count: usize| {
+        let unknown_writes = |count: usize| {
             (0..count).fold(Script::new(), |script, value| {
                 script.invoke(1, Script::steps_of(&[("w", "x", value as i64)])).info(1)
             })
         };
-        let (few, many) =
-            (transactions_of(&unknown(CAPACITY)), transactions_of(&unknown(CAPACITY + 1)));
-        assert_eq!((few.unknown.len(), few.forgotten), (CAPACITY, 0));
-        assert_eq!((many.unknown.len(), many.forgotten), (0, u64::MAX));
+        let (few, many) = (
+            transactions_of(&unknown_writes(CAPACITY)),
+            transactions_of(&unknown_writes(CAPACITY + 1)),
+        );
+        assert_eq!((few.unknown_writes.len(), few.evicted_timestamp), (CAPACITY, 0));
+        assert_eq!((many.unknown_writes.len(), many.evicted_timestamp), (0, u64::MAX));
     }
 
     #[test]

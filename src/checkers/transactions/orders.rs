@@ -10,39 +10,39 @@ use crate::transactions::table::{NONE, Status, TransactionTable};
 
 /// Each transaction follows the last committed one of its process. A transaction of unknown outcome precedes no other, since it
 /// may take effect late.
-pub(super) fn process(table: &TransactionTable<'_>, graph: &mut GraphBuilder) {
+pub(super) fn add_process_edges(table: &TransactionTable<'_>, graph: &mut GraphBuilder) {
     let mut last: SortedMap<u64, u32> = SortedMap::new();
-    for (number, transaction) in (0..).zip(&table.transactions) {
+    for (id, transaction) in (0..).zip(&table.transactions) {
         if transaction.status == Status::Aborted {
             continue;
         }
         if let Some(&before) = last.get(&transaction.process) {
-            graph.edge(before, number, DependencyKind::Process);
+            graph.edge(before, id, DependencyKind::Process);
         }
         if transaction.status == Status::Committed {
-            last.insert(transaction.process, number);
+            last.insert(transaction.process, id);
         }
     }
 }
 
 /// A committed transaction precedes those that are invoked after its completion.
-pub(super) fn real_time(table: &TransactionTable<'_>, graph: &mut GraphBuilder) {
+pub(super) fn add_real_time_edges(table: &TransactionTable<'_>, graph: &mut GraphBuilder) {
     let mut events = vec![NONE; table.events];
-    for (number, transaction) in (0..).zip(&table.transactions) {
+    for (id, transaction) in (0..).zip(&table.transactions) {
         if transaction.status != Status::Aborted {
-            events[transaction.invoked as usize] = number;
+            events[transaction.invoked as usize] = id;
         }
         if transaction.status == Status::Committed {
-            events[transaction.completed as usize] = number;
+            events[transaction.completed as usize] = id;
         }
     }
     // Consecutive completions share a gate, which the next invocation closes.
     let mut gate = None;
     let mut is_closed = true;
-    for (index, &number) in (0..).zip(&events).filter(|(_, number)| **number != NONE) {
-        if table.transactions[number as usize].invoked == index {
+    for (index, &id) in (0..).zip(&events).filter(|(_, id)| **id != NONE) {
+        if table.transactions[id as usize].invoked == index {
             if let Some(gate) = gate {
-                graph.edge(gate, number, DependencyKind::Pass);
+                graph.edge(gate, id, DependencyKind::Pass);
             }
             is_closed = true;
             continue;
@@ -55,6 +55,6 @@ pub(super) fn real_time(table: &TransactionTable<'_>, graph: &mut GraphBuilder) 
             gate = Some(next);
             is_closed = false;
         }
-        graph.edge(number, gate.expect("it was just opened"), DependencyKind::RealTime);
+        graph.edge(id, gate.expect("it was just opened"), DependencyKind::RealTime);
     }
 }

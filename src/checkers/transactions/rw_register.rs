@@ -11,11 +11,11 @@
 //!   on).
 //!
 //! If these rules contradict each other, the key is reported as `cyclic-versions`. Then the last rule is ignored for this key, or
-//! all rules if there is still a contradiction. The rules may leave the order of two blind writes open: `arrange.rs` decides
+//! all rules if there is still a contradiction. The rules may leave the order of two blind writes open: `polygraph.rs` decides
 //! whether any order is possible.
 
-pub(super) mod arrange;
-mod order;
+pub(super) mod polygraph;
+mod version_order;
 
 use crate::history::Value;
 use crate::transactions::Function;
@@ -37,7 +37,7 @@ struct KeyAccess {
 #[derive(Debug, Default)]
 pub(super) struct RwRegister {
     /// Sorted pairs (older version, newer version).
-    older: Vec<(u32, u32)>,
+    version_order: Vec<(u32, u32)>,
     /// The reads of other transactions' versions, as sorted pairs (version, reader).
     reads: Vec<(u32, u32)>,
 }
@@ -52,23 +52,23 @@ impl RwRegister {
         graph: &mut GraphBuilder,
     ) -> Self {
         let initial: Vec<u32> =
-            (0..table.keys.len() as u32).map(|key| table.read_version(key, &NIL)).collect();
-        number_reads(table);
+            (0..table.keys.len() as u32).map(|key| table.intern_version(key, &NIL)).collect();
+        intern_reads(table);
         let mut key_accesses = Vec::new();
         let mut reads = Vec::new();
-        table.accesses(Status::Committed, |access| {
+        table.for_each_access(Status::Committed, |access| {
             check_access(access, table, findings, &mut reads);
             key_accesses.push(key_access(access, table));
         });
-        lost_updates(&key_accesses, table, findings);
-        table.accesses(Status::Unknown, |access| {
-            key_accesses.push(KeyAccess { read: None, ..key_access(access, table) });
+        find_lost_updates(&key_accesses, table, findings);
+        table.for_each_access(Status::Unknown, |access| {
+            key_accesses.push(key_access(access, table));
         });
         reads.sort_unstable();
         reads.dedup();
-        let older = order::infer(key_accesses, &initial, table, findings);
-        let registers = Self { older, reads };
-        registers.dependencies(table, graph);
+        let version_order = version_order::infer(key_accesses, &initial, table, findings);
+        let registers = Self { version_order, reads };
+        registers.add_dependencies(table, graph);
         registers
     }
 
@@ -83,15 +83,15 @@ impl RwRegister {
         self.reads.binary_search(&(version, transaction)).is_ok()
     }
 
-    fn dependencies(&self, table: &TransactionTable<'_>, graph: &mut GraphBuilder) {
+    fn add_dependencies(&self, table: &TransactionTable<'_>, graph: &mut GraphBuilder) {
         for &(version, reader) in &self.reads {
             if let Some(writer) = table.possible_writer(version) {
                 graph.edge(writer, reader, DependencyKind::WriteRead);
             }
         }
-        for group in self.older.chunk_by(|a, b| a.0 == b.0) {
+        for group in self.version_order.chunk_by(|a, b| a.0 == b.0) {
             let version = group[0].0;
-            // Versions are numbered in the order of their writers.
+            // Version ids are in the order of their writers.
             let mut writers: Vec<u32> =
                 group.iter().filter_map(|&(_, newer)| table.possible_writer(newer)).collect();
             writers.dedup();
@@ -110,7 +110,8 @@ impl RwRegister {
     pub fn explain(
         &self,
         table: &TransactionTable<'_>,
-        (from, to): (u32, u32),
+        from: u32,
+        to: u32,
         kind: DependencyKind,
     ) -> Option<String> {
         let (first, second) = (table.name(from), table.name(to));
@@ -124,55 +125,46 @@ impl RwRegister {
             let (key, value) = value(read.0);
             return Some(format!("{second} read {key} = {value}, which {first} wrote"));
         }
-        let of_first = |version: u32| match kind {
+        let is_accessed_by_first = |version: u32| match kind {
             DependencyKind::WriteWrite => table.writer(version) == Some(from),
             _ => self.has_read(version, from),
         };
-        let (older, newer) = self
-            .older
-            .iter()
-            .find(|(older, newer)| table.writer(*newer) == Some(to) && of_first(*older))?;
+        let (older, newer) = self.version_order.iter().find(|(older, newer)| {
+            table.writer(*newer) == Some(to) && is_accessed_by_first(*older)
+        })?;
         let verb = if kind == DependencyKind::WriteWrite { "wrote" } else { "read" };
         let ((key, older), (_, newer)) = (value(*older), value(*newer));
         Some(format!("{first} {verb} {key} = {older}, and {second} wrote {newer}, which is newer"))
     }
 }
 
-/// Gives a number to each version that was read.
-fn number_reads(table: &mut TransactionTable<'_>) {
-    for number in 0..table.transactions.len() {
-        let transaction = &table.transactions[number];
+fn intern_reads(table: &mut TransactionTable<'_>) {
+    for id in 0..table.transactions.len() {
+        let transaction = &table.transactions[id];
         if transaction.status != Status::Committed {
             continue;
         }
-        let (first, operations) = (transaction.first, transaction.operations);
+        let (first, operations) = (transaction.first_operation, transaction.operations);
         for (index, operation) in operations.iter().enumerate() {
             if operation.function == Function::Read {
-                table.read_version(table.key_of[first + index], &operation.value);
+                table.intern_version(table.key_ids[first + index], &operation.value);
             }
         }
     }
 }
 
-/// The version that an operation of a transaction read or wrote.
-fn version(access: Access<'_>, position: u32, table: &TransactionTable<'_>) -> u32 {
-    let value = &table.operation(access.transaction, position).value;
-    table.versions.find(access.key, value).expect("every accessed version has a number")
-}
-
 fn key_access(access: Access<'_>, table: &TransactionTable<'_>) -> KeyAccess {
     let is_read =
         |position: u32| table.operation(access.transaction, position).function == Function::Read;
+    // Only the reads of a committed transaction are known.
+    let is_committed = table.status(access.transaction) == Status::Committed;
     let first = access.positions[0];
     let last_write = access.positions.iter().rfind(|&&position| !is_read(position));
     KeyAccess {
         key: access.key,
         transaction: access.transaction,
-        read: is_read(first)
-            .then(|| table.status(access.transaction) == Status::Committed)
-            .filter(|known| *known)
-            .map(|_| version(access, first, table)),
-        write: last_write.map(|&position| version(access, position, table)),
+        read: (is_committed && is_read(first)).then(|| table.version(access, first)),
+        write: last_write.map(|&position| table.version(access, position)),
     }
 }
 
@@ -188,7 +180,7 @@ fn check_access(
     let (reader, name) = (|| table.name(transaction), table.key(key));
     for &position in positions {
         let operation = table.operation(transaction, position);
-        let version = version(access, position, table);
+        let version = table.version(access, position);
         let value = &operation.value;
         if operation.function == Function::Read {
             if let Some(last) = last.filter(|last| *last != version) {
@@ -243,7 +235,11 @@ fn check_writer(
 }
 
 /// Finds transactions that read the same version of a key and then wrote the key.
-fn lost_updates(key_accesses: &[KeyAccess], table: &TransactionTable<'_>, findings: &mut Findings) {
+fn find_lost_updates(
+    key_accesses: &[KeyAccess],
+    table: &TransactionTable<'_>,
+    findings: &mut Findings,
+) {
     let updates = key_accesses.iter().filter(|key_access| key_access.write.is_some());
     let mut updates: Vec<(u32, u32)> =
         updates.filter_map(|key_access| Some((key_access.read?, key_access.transaction))).collect();
@@ -260,11 +256,11 @@ fn lost_updates(key_accesses: &[KeyAccess], table: &TransactionTable<'_>, findin
 }
 
 /// Whether the level implies that a write is newer than a version that was read before.
-const fn reads_come_before(isolation: Isolation) -> bool {
+const fn writes_follow_reads(isolation: Isolation) -> bool {
     !matches!(isolation, Isolation::ReadUncommitted)
 }
 
 /// Whether the level implies that a read returns no version older than those that were accessed before.
-const fn reads_come_after(isolation: Isolation) -> bool {
+const fn reads_are_monotonic(isolation: Isolation) -> bool {
     !matches!(isolation, Isolation::ReadUncommitted | Isolation::ReadCommitted)
 }

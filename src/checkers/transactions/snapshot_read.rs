@@ -14,7 +14,7 @@ use crate::kernel::time::Instant;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
-use crate::transactions::multiversion::{StampedTransaction, Transactions};
+use crate::transactions::multiversion::{MultiversionHistory, StampedTransaction};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -33,13 +33,13 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 
 /// Checks that read-only transactions see one state.
 #[derive(Debug, Default)]
-pub struct SnapshotRead {
-    transactions: Transactions,
+struct SnapshotRead {
+    transactions: MultiversionHistory,
     checked: u64,
 }
 
-/// The sum of all accounts, as a client read them; an account that was never used has 0.
-fn money(balances: &Value) -> Option<i64> {
+/// The sum of all accounts, as a client read them; an account that was never used counts as 0.
+fn total(balances: &Value) -> Option<i64> {
     let Value::List(balances) = balances else { return None };
     balances.iter().try_fold(0_i64, |sum, account| match account {
         Value::List(pair) => match &pair[..] {
@@ -52,10 +52,10 @@ fn money(balances: &Value) -> Option<i64> {
 }
 
 impl SnapshotRead {
-    fn balances(&mut self, history: &HistoryEvent) -> Result<(), Violation> {
+    fn check_balances(&mut self, history: &HistoryEvent) -> Result<(), Violation> {
         let balances = &history.operation.value;
         self.checked += 1;
-        let problem = match money(balances) {
+        let problem = match total(balances) {
             Some(0) => return Ok(()),
             Some(sum) => format!("balances that add up to {sum}, and not to 0"),
             None => "something else than balances".to_owned(),
@@ -71,20 +71,24 @@ impl BuiltInChecker for SnapshotRead {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         let Fact::History(history) = &event.fact else { return Ok(()) };
         if history.operation.function == functions::BALANCES && history.phase == Phase::Ok {
-            return self.balances(history);
+            return self.check_balances(history);
         }
-        let done = self.transactions.observe(history);
-        self.checked += u64::from(done.is_some_and(|it| it.is_read_only() && it.timestamp > 0));
+        let committed = self.transactions.observe(history);
+        self.checked +=
+            u64::from(committed.is_some_and(|transaction| {
+                transaction.is_read_only() && transaction.timestamp > 0
+            }));
         Ok(())
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
         if self.checked == 0 {
-            let why = "no read-only transaction had a timestamp, and no client read all accounts";
-            return Verdict::Vacuous(why.into());
+            let reason =
+                "no read-only transaction had a timestamp, and no client read all accounts";
+            return Verdict::Vacuous(reason.into());
         }
-        let misread = self.transactions.misread(StampedTransaction::is_read_only);
-        misread.map_or(Verdict::Ok, Verdict::Violation)
+        let violation = self.transactions.find_wrong_read(StampedTransaction::is_read_only);
+        violation.map_or(Verdict::Ok, Verdict::Violation)
     }
 }
 

@@ -1,4 +1,4 @@
-//! The transactions of a history, with numbers for keys and versions, and the writer of each version.
+//! The transactions of a history, with ids for keys and versions, and the writer of each version.
 //!
 //! Elements of lists and values of registers are both called *versions* here. Each has one writer: if two transactions write the
 //! same version, the history cannot be checked (Elle: "recoverability").
@@ -34,7 +34,7 @@ pub(super) struct Transaction<'a> {
     /// Its operations, as in its completion if it committed, otherwise as in its invocation.
     pub operations: &'a [MicroOperation],
     /// The position of its first operation among all operations.
-    pub first: usize,
+    pub first_operation: usize,
     /// The position of its invocation among the events.
     pub invoked: u32,
     /// The position of its completion; [`NONE`] if its outcome is unknown.
@@ -42,7 +42,7 @@ pub(super) struct Transaction<'a> {
 }
 
 impl Transaction<'_> {
-    /// The client that executed it, for messages.
+    /// The name of its client, or else of its process.
     pub fn process_name(&self) -> String {
         self.client.map_or_else(|| format!("process {}", self.process), |client| client.to_string())
     }
@@ -56,7 +56,7 @@ pub(super) struct TransactionTable<'a> {
     pub events: usize,
     pub keys: Interner<'a>,
     /// The key of each operation.
-    pub key_of: Vec<u32>,
+    pub key_ids: Vec<u32>,
     /// The versions that were written, in the order of their writers, and then those that were only read. Each key has
     /// versions of its own.
     pub versions: Interner<'a>,
@@ -76,38 +76,38 @@ pub(super) struct Access<'t> {
 }
 
 impl<'a> TransactionTable<'a> {
-    /// Pairs invocations with completions, and numbers the keys and versions.
+    /// Pairs invocations with completions, and interns the keys and versions.
     pub fn new(history: &'a [TransactionEvent], workload: Workload) -> Result<Self, Malformed> {
         let mut table = Self { events: history.len(), ..Self::default() };
-        table.pair(history)?;
-        table.key_of = vec![0; table.operations()];
-        let operations = (0..table.transactions.len()).flat_map(|number| {
-            let transaction = &table.transactions[number];
-            (transaction.first..).zip(transaction.operations)
+        table.pair_events(history)?;
+        table.key_ids = vec![0; table.operation_count()];
+        let operations = (0..table.transactions.len()).flat_map(|id| {
+            let transaction = &table.transactions[id];
+            (transaction.first_operation..).zip(transaction.operations)
         });
         for (position, operation) in operations {
-            table.key_of[position] = table.keys.intern(0, &operation.key);
+            table.key_ids[position] = table.keys.intern(0, &operation.key);
         }
-        for number in 0..table.transactions.len() {
-            table.check_workload(number, workload)?;
-            table.number_writes(number)?;
+        for id in 0..table.transactions.len() {
+            table.check_workload(id, workload)?;
+            table.intern_writes(id)?;
         }
         table.mark_final();
         Ok(table)
     }
 
-    fn operations(&self) -> usize {
-        self.transactions.last().map_or(0, |last| last.first + last.operations.len())
+    fn operation_count(&self) -> usize {
+        self.transactions.last().map_or(0, |last| last.first_operation + last.operations.len())
     }
 
-    fn pair(&mut self, history: &'a [TransactionEvent]) -> Result<(), Malformed> {
-        let mut open: SortedMap<u64, u32> = SortedMap::new();
+    fn pair_events(&mut self, history: &'a [TransactionEvent]) -> Result<(), Malformed> {
+        let mut pending: SortedMap<u64, u32> = SortedMap::new();
         for (position, event) in history.iter().enumerate() {
             let position = u32::try_from(position).expect("fewer than 2^32 events");
             let process = event.process;
             if event.phase == Phase::Invoke {
-                let number = self.transactions.len() as u32;
-                if let Some(other) = open.insert(process, number) {
+                let id = self.transactions.len() as u32;
+                if let Some(other) = pending.insert(process, id) {
                     let first = self.transactions[other as usize].index;
                     return Err(Malformed::new(
                         event,
@@ -123,13 +123,13 @@ impl<'a> TransactionTable<'a> {
                     client: event.client,
                     status: Status::Unknown,
                     operations: &event.operations,
-                    first: 0,
+                    first_operation: 0,
                     invoked: position,
                     completed: NONE,
                 });
                 continue;
             }
-            let Some(number) = open.remove(&process) else {
+            let Some(id) = pending.remove(&process) else {
                 let phase = event.phase;
                 return Err(Malformed::new(
                     event,
@@ -138,7 +138,7 @@ impl<'a> TransactionTable<'a> {
                     ),
                 ));
             };
-            let transaction = &mut self.transactions[number as usize];
+            let transaction = &mut self.transactions[id as usize];
             transaction.index = event.index;
             transaction.status = match event.phase {
                 Phase::Ok => Status::Committed,
@@ -154,15 +154,15 @@ impl<'a> TransactionTable<'a> {
         }
         let mut first = 0;
         for transaction in &mut self.transactions {
-            transaction.first = first;
+            transaction.first_operation = first;
             first += transaction.operations.len();
         }
         Ok(())
     }
 
     /// Checks that the writes, and the values that were read, fit the workload.
-    fn check_workload(&self, number: usize, workload: Workload) -> Result<(), Malformed> {
-        let transaction = &self.transactions[number];
+    fn check_workload(&self, id: usize, workload: Workload) -> Result<(), Malformed> {
+        let transaction = &self.transactions[id];
         let malformed = |message: String| Err(Malformed { index: transaction.index, message });
         for operation in transaction.operations {
             match (workload, operation.function, &operation.value) {
@@ -197,17 +197,17 @@ impl<'a> TransactionTable<'a> {
         Ok(())
     }
 
-    fn number_writes(&mut self, number: usize) -> Result<(), Malformed> {
-        let Transaction { first, operations, .. } = self.transactions[number];
+    fn intern_writes(&mut self, id: usize) -> Result<(), Malformed> {
+        let Transaction { first_operation: first, operations, .. } = self.transactions[id];
         for (position, operation) in operations.iter().enumerate() {
             if operation.function == Function::Read {
                 continue;
             }
-            let key = self.key_of[first + position];
+            let key = self.key_ids[first + position];
             let version = self.versions.intern(key, &operation.value) as usize;
             if version < self.writers.len() {
                 let other = &self.transactions[self.writers[version] as usize];
-                let (index, other) = (self.transactions[number].index, other.index);
+                let (index, other) = (self.transactions[id].index, other.index);
                 return Err(Malformed {
                     index,
                     message: format!(
@@ -217,7 +217,7 @@ impl<'a> TransactionTable<'a> {
                     ),
                 });
             }
-            self.writers.push(number as u32);
+            self.writers.push(id as u32);
         }
         Ok(())
     }
@@ -226,26 +226,26 @@ impl<'a> TransactionTable<'a> {
     fn mark_final(&mut self) {
         let mut is_final = vec![true; self.writers.len()];
         for status in [Status::Committed, Status::Unknown, Status::Aborted] {
-            self.accesses(status, |access| {
-                let written = |position: &&u32| {
+            self.for_each_access(status, |access| {
+                let is_write = |position: &&u32| {
                     self.operation(access.transaction, **position).function != Function::Read
                 };
-                for &position in access.positions.iter().filter(written).rev().skip(1) {
-                    is_final[self.written(access, position) as usize] = false;
+                for &position in access.positions.iter().filter(is_write).rev().skip(1) {
+                    is_final[self.version(access, position) as usize] = false;
                 }
             });
         }
         self.is_final = is_final;
     }
 
-    /// The version that a write of a transaction created.
-    pub fn written(&self, access: Access<'_>, position: u32) -> u32 {
+    /// The version that an operation read or wrote. It must be interned already.
+    pub fn version(&self, access: Access<'_>, position: u32) -> u32 {
         let value = &self.operation(access.transaction, position).value;
-        self.versions.find(access.key, value).expect("all writes are numbered")
+        self.versions.find(access.key, value).expect("every accessed version is interned")
     }
 
-    /// The number of a version that was read, even if no transaction wrote it.
-    pub fn read_version(&mut self, key: u32, value: &'a Value) -> u32 {
+    /// The id of a version that was read, even if no transaction wrote it.
+    pub fn intern_version(&mut self, key: u32, value: &'a Value) -> u32 {
         let version = self.versions.intern(key, value);
         if version as usize == self.writers.len() {
             self.writers.push(NONE);
@@ -275,26 +275,24 @@ impl<'a> TransactionTable<'a> {
     }
 
     /// Visits the operations of each transaction with this status, key by key.
-    pub fn accesses(&self, status: Status, mut visit: impl FnMut(Access<'_>)) {
+    pub fn for_each_access(&self, status: Status, mut visit: impl FnMut(Access<'_>)) {
         let mut by_key: Vec<(u32, u32)> = Vec::new();
         let mut positions: Vec<u32> = Vec::new();
-        for (number, transaction) in self.transactions.iter().enumerate() {
+        for (id, transaction) in self.transactions.iter().enumerate() {
             if transaction.status != status {
                 continue;
             }
-            let range = transaction.first..transaction.first + transaction.operations.len();
+            let range = transaction.first_operation
+                ..transaction.first_operation + transaction.operations.len();
             by_key.clear();
-            by_key
-                .extend(self.key_of[range].iter().zip(0..).map(|(&key, position)| (key, position)));
+            by_key.extend(
+                self.key_ids[range].iter().zip(0..).map(|(&key, position)| (key, position)),
+            );
             by_key.sort_unstable();
             for group in by_key.chunk_by(|a, b| a.0 == b.0) {
                 positions.clear();
                 positions.extend(group.iter().map(|(_, position)| position));
-                visit(Access {
-                    transaction: number as u32,
-                    key: group[0].0,
-                    positions: &positions,
-                });
+                visit(Access { transaction: id as u32, key: group[0].0, positions: &positions });
             }
         }
     }

@@ -200,7 +200,7 @@ fn a_cycle_is_reported_with_the_reason_for_each_dependency() {
     let expected = Anomaly {
         name: "G-single",
         message: "T4 -> T5 -> T4: each must come before the next, so none can be first".into(),
-        because: vec![
+        evidence: vec![
             "T4 of process 0: r \"x\" [5], r \"y\" [1]".into(),
             "T5 of process 1: append \"x\" 1, append \"y\" 1".into(),
             "T4 -> T5: T4 read \"x\" = [5], without the 1 that T5 appended next: T7 read [5, 1]"
@@ -218,7 +218,7 @@ fn reasons_mention_appends_that_were_never_read() {
         concurrent("a x 1; a y 1\n a x 2; a y 2\n r x [2]\n r y [1,2]\n info: r x [2]; r z nil");
     let found = anomalies(&history, Workload::ListAppend, "read-uncommitted");
     assert_eq!(
-        found[0].because[2..],
+        found[0].evidence[2..],
         [
             "T5 -> T6: T5 appended 1 to \"y\" before T6 appended 2: T8 read [1, 2]",
             "T6 -> T5: T6 appended 2 to \"x\" before T5 appended 1: T7 read [2], without 1",
@@ -227,7 +227,7 @@ fn reasons_mention_appends_that_were_never_read() {
     let history = concurrent("r x nil; a y 1\n r y nil; a x 1");
     let found = anomalies(&history, Workload::ListAppend, "serializable");
     assert_eq!(
-        found[0].because[2..],
+        found[0].evidence[2..],
         [
             "T2 -> T3: T2 read \"x\" = [], without the append of T3, which no transaction read",
             "T3 -> T2: T3 read \"y\" = [], without the append of T2, which no transaction read",
@@ -240,7 +240,7 @@ fn reasons_of_registers_name_both_versions() {
     let history = concurrent("r x nil; r y 1\n w x 1; w y 1");
     let found = anomalies(&history, Workload::RwRegister, "serializable");
     assert_eq!(
-        found[0].because,
+        found[0].evidence,
         [
             "T2 of process 0: r \"x\" nil, r \"y\" 1",
             "T3 of process 1: w \"x\" 1, w \"y\" 1",
@@ -381,7 +381,7 @@ fn process_order_counts_from_the_strong_session_levels_on() {
     assert_eq!(found("strict-serializable"), ["G-single-process"]);
     let found = anomalies(&history, Workload::ListAppend, "strong-session-serializable");
     let reason = "T1 -> T3: process 0 executed T1 first";
-    assert!(found[0].because.contains(&reason.into()), "{:?}", found[0].because);
+    assert!(found[0].evidence.contains(&reason.into()), "{:?}", found[0].evidence);
 }
 
 #[test]
@@ -397,7 +397,7 @@ fn real_time_counts_from_the_strong_levels_on() {
     assert_eq!(found("strong-read-committed"), [""; 0]);
     let found = anomalies(&history(stale), Workload::ListAppend, "strict-serializable");
     let reason = "T1 -> T3: T1 completed before T3 was invoked";
-    assert!(found[0].because.contains(&reason.into()), "{:?}", found[0].because);
+    assert!(found[0].evidence.contains(&reason.into()), "{:?}", found[0].evidence);
     // Without a violation while the write is pending.
     let concurrent = "0 invoke a x 1
                       1 invoke r x nil
@@ -611,9 +611,9 @@ fn long_lists_and_transactions_are_shortened() {
     assert_eq!((anomalies.len(), counts["G1a"]), (8, 20));
     assert!(anomalies[0].message.contains("[..., 8, 9, 10,"), "{}", anomalies[0].message);
     assert!(
-        anomalies[0].because[0].ends_with("append \"x\" 11, ..."),
+        anomalies[0].evidence[0].ends_with("append \"x\" 11, ..."),
         "{:?}",
-        anomalies[0].because
+        anomalies[0].evidence
     );
 }
 
@@ -621,7 +621,7 @@ fn long_lists_and_transactions_are_shortened() {
 fn report(lines: &str, level: &str) -> String {
     let found = anomalies(&concurrent(lines), Workload::RwRegister, level);
     let [anomaly] = &found[..] else { panic!("{found:?}") };
-    format!("{}: {}\n{}", anomaly.name, anomaly.message, anomaly.because.join("\n"))
+    format!("{}: {}\n{}", anomaly.name, anomaly.message, anomaly.evidence.join("\n"))
 }
 
 #[test]

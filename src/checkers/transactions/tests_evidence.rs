@@ -19,13 +19,13 @@ fn reads_of_uncommitted_transactions_are_not_shown() {
     let found =
         anomalies(&concurrent("fail: a x 1; r y nil\n r x [1]"), ListAppend, "read-committed");
     assert_eq!(
-        found[0].because,
+        found[0].evidence,
         ["T2 of process 0, aborted: append \"x\" 1, r \"y\" ?", "T3 of process 1: r \"x\" [1]"]
     );
     let history = concurrent("info: w x 1; w x 2; r y nil\n r x 1");
     let found = anomalies(&history, RwRegister, "read-committed");
     assert_eq!(
-        found[0].because[0],
+        found[0].evidence[0],
         "T2 of process 0, outcome unknown: w \"x\" 1, w \"x\" 2, r \"y\" ?"
     );
 }
@@ -36,7 +36,7 @@ fn twelve_operations_and_elements_are_shown() {
         let appends: Vec<String> = (1..=count).map(|element| format!("a x {element}")).collect();
         let elements: Vec<String> = (1..=count).map(|element| element.to_string()).collect();
         let lines = format!("fail: {}\n r x [{}]", appends.join("; "), elements.join(","));
-        anomalies(&concurrent(&lines), ListAppend, "read-committed").swap_remove(0).because
+        anomalies(&concurrent(&lines), ListAppend, "read-committed").swap_remove(0).evidence
     };
     let all = found(12);
     assert!(all[0].ends_with("append \"x\" 11, append \"x\" 12"), "{}", all[0]);
@@ -116,7 +116,7 @@ fn write_dependencies_of_registers_name_both_versions() {
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].name, "G1c");
     assert_eq!(
-        found[0].because[2..],
+        found[0].evidence[2..],
         [
             "T7 -> T6: T6 read \"y\" = 2, which T7 wrote",
             "T6 -> T7: T6 wrote \"x\" = 1, and T7 wrote 2, which is newer",

@@ -1,5 +1,6 @@
 //! Transactions in elara's own histories: the function `txn`, whose value is a list of `["r"|"append"|"w", key, value]`.
 
+use crate::history::functions::TRANSACTION;
 use crate::history::{HistoryEvent, Phase, Value};
 use crate::kernel::ids::RequestId;
 use crate::kernel::time::Instant;
@@ -11,11 +12,8 @@ use crate::transactions::{
 };
 use crate::{Checker, Verdict, Violation};
 
-/// The name of the function in a history.
-pub const FUNCTION: &str = "txn";
-
 /// The entry of the checker for a consistency level.
-pub(super) const fn at_level(
+pub(super) const fn level_entry(
     name: &'static str,
     about: &'static str,
     build: CheckerBuilder,
@@ -35,25 +33,22 @@ pub(super) const fn at_level(
     }
 }
 
-/// Checks the transactions of a run. It keeps them all, since dependencies show only at the end.
+/// Checks the transactions of a run. It keeps them all, since the dependencies are known only at the end.
 #[derive(Debug)]
-pub struct Transactions {
+pub(super) struct TransactionChecker {
     consistency: &'static Consistency,
     history: Vec<TransactionEvent>,
     /// The time and the request of each event in `history`.
     requests: Vec<(Instant, RequestId)>,
 }
 
-impl Transactions {
-    /// Checks transactions against this level.
-    #[must_use]
-    pub const fn new(consistency: &'static Consistency) -> Self {
+impl TransactionChecker {
+    const fn new(consistency: &'static Consistency) -> Self {
         Self { consistency, history: Vec::new(), requests: Vec::new() }
     }
 
-    /// The checker for the level with this name.
-    pub(crate) fn at(level: &str) -> Self {
-        Self::new(Consistency::named(level).expect("callers name levels of the table"))
+    pub(super) fn at_level(level: &str) -> Self {
+        Self::new(Consistency::named(level).expect("the level is in `CONSISTENCIES`"))
     }
 
     /// If any transaction of the run has a `w`, the values are registers, otherwise lists.
@@ -81,7 +76,7 @@ impl Transactions {
     }
 
     fn add(&mut self, event: &HistoryEvent) -> Result<(), Violation> {
-        if event.operation.function != FUNCTION {
+        if event.operation.function != TRANSACTION {
             return Ok(());
         }
         let value = &event.operation.value;
@@ -89,7 +84,7 @@ impl Transactions {
             // The invocation contains the operations, and there are no results.
             Phase::Fail | Phase::Info => Vec::new(),
             // Only a faulty system returns a value of another form.
-            Phase::Invoke | Phase::Ok => operations(value).ok_or_else(|| {
+            Phase::Invoke | Phase::Ok => parse_operations(value).ok_or_else(|| {
                 Violation::new(event.at, format!("{value} is not a transaction"))
                     .because(event.to_string())
                     .about(event.request)
@@ -105,7 +100,7 @@ impl Transactions {
 
 /// The operations in a value, if it has the form of a transaction.
 #[must_use]
-pub fn operations(value: &Value) -> Option<Vec<MicroOperation>> {
+pub fn parse_operations(value: &Value) -> Option<Vec<MicroOperation>> {
     let Value::List(operations) = value else { return None };
     operations
         .iter()
@@ -123,7 +118,7 @@ pub fn operations(value: &Value) -> Option<Vec<MicroOperation>> {
         .collect()
 }
 
-impl Checker for Transactions {
+impl Checker for TransactionChecker {
     fn name(&self) -> &'static str {
         "transactions"
     }
@@ -142,15 +137,16 @@ impl Checker for Transactions {
     fn finish(&mut self, _: Instant) -> Verdict {
         match check(&self.history, self.workload(), self.consistency) {
             Ok(TransactionsVerdict::Ok) => Verdict::Ok,
-            Ok(TransactionsVerdict::Vacuous(why)) => Verdict::Vacuous(why),
-            Ok(TransactionsVerdict::Unknown(why)) => Verdict::Unknown(why),
+            Ok(TransactionsVerdict::Vacuous(reason)) => Verdict::Vacuous(reason),
+            Ok(TransactionsVerdict::Unknown(reason)) => Verdict::Unknown(reason),
             Ok(TransactionsVerdict::Violation(Anomalies { examples: mut anomalies, .. })) => {
                 let first = anomalies.swap_remove(0);
-                let shown = first.operations.iter().map(|&index| self.requests[index as usize]);
+                let requests =
+                    first.operations.iter().map(|&index| self.requests[index as usize].1);
                 let message = format!("{}: {}", first.name, first.message);
                 let violation = Violation::new(self.proved_at(&first), message);
-                let violation = first.because.into_iter().fold(violation, Violation::because);
-                Verdict::Violation(shown.fold(violation, |it, (_, request)| it.about(request)))
+                let violation = violation.because_all(first.evidence);
+                Verdict::Violation(requests.fold(violation, Violation::about))
             }
             Err(malformed) => Verdict::Unknown(malformed.to_string()),
         }
@@ -179,7 +175,7 @@ mod tests {
         };
         let mut script = Script::new();
         for (process, asked, got) in transactions {
-            script = script.invoke(*process, Operation::new(FUNCTION, Value::Nil, form(asked)));
+            script = script.invoke(*process, Operation::new(TRANSACTION, Value::Nil, form(asked)));
             script = match *got {
                 "fail" => script.fail(*process),
                 "info" => script.info(*process),
@@ -188,7 +184,7 @@ mod tests {
         }
         script = script.invoke(9, Operation::new("read", 1, Value::Nil)).ok(9, 7);
         let level = Consistency::named("strict-serializable").expect("the level is known");
-        let mut checker = Transactions::new(level);
+        let mut checker = TransactionChecker::new(level);
         assert_eq!(checker.name(), "transactions");
         for event in script.events() {
             let mut event = event.clone();
@@ -218,8 +214,8 @@ mod tests {
         assert_unknown(&verdict(&[(0, "r x nil", "r x 7")]), "not a list");
         let stale = [(0, "w x 1", "w x 1"), (1, "r x nil", "r x nil")];
         assert_violation(&verdict(&stale), "versions 1, nil of \"x\"");
-        let mut checker = Transactions::new(&CONSISTENCIES[0]);
-        let script = Script::new().invoke(0, Operation::new(FUNCTION, Value::Nil, 7));
+        let mut checker = TransactionChecker::new(&CONSISTENCIES[0]);
+        let script = Script::new().invoke(0, Operation::new(TRANSACTION, Value::Nil, 7));
         let refused = checker.observe(&script.events()[0]).expect_err("7 is no transaction");
         assert_eq!(refused.message, "7 is not a transaction");
     }

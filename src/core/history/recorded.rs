@@ -55,12 +55,12 @@ pub struct HistoryEntry {
     /// The recorded time in nanoseconds.
     pub time: Option<u64>,
     /// The invocation that this entry completes; `None` for an invocation.
-    pub invoked: Option<Invoked>,
+    pub invoked: Option<Invocation>,
 }
 
 /// The invocation that an entry completes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Invoked {
+pub struct Invocation {
     /// The line in the file on which the invocation begins.
     pub line: u64,
     /// Its argument.
@@ -125,7 +125,7 @@ pub struct Reader<R> {
     syntax: Option<Syntax>,
     processes: Processes,
     ignored: u64,
-    ended: bool,
+    is_finished: bool,
 }
 
 impl<R: Read> Reader<R> {
@@ -137,7 +137,7 @@ impl<R: Read> Reader<R> {
             syntax: None,
             processes: Processes::default(),
             ignored: 0,
-            ended: false,
+            is_finished: false,
         }
     }
 
@@ -149,16 +149,16 @@ impl<R: Read> Reader<R> {
 
     /// An error about an entry of this history.
     #[must_use]
-    pub fn complaint(&self, line: u64, message: impl Into<String>) -> RecordedError {
+    pub fn error_at(&self, line: u64, message: impl Into<String>) -> RecordedError {
         RecordedError { file: self.file.clone(), line, message: message.into() }
     }
 
-    fn entry(&mut self) -> Result<Option<HistoryEntry>, LineError> {
+    fn next_entry(&mut self) -> Result<Option<HistoryEntry>, LineError> {
         if self.syntax.is_none() {
-            self.syntax = Some(syntax(self.bytes.head()?, &self.file));
+            self.syntax = Some(detect_syntax(self.bytes.head()?, &self.file));
         }
-        while let Some(fields) = self.fields()? {
-            if let Some(parsed) = fields.entry()? {
+        while let Some(fields) = self.next_fields()? {
+            if let Some(parsed) = fields.parse()? {
                 return self.processes.add(parsed).map(Some);
             }
             self.processes.ignore(&fields)?;
@@ -167,8 +167,8 @@ impl<R: Read> Reader<R> {
         Ok(None)
     }
 
-    fn fields(&mut self) -> Result<Option<Fields>, LineError> {
-        match self.syntax.as_mut().expect("`entry` detected the syntax") {
+    fn next_fields(&mut self) -> Result<Option<Fields>, LineError> {
+        match self.syntax.as_mut().expect("`next_entry` detected the syntax") {
             Syntax::Json(json) => json.next(&mut self.bytes),
             Syntax::Edn(edn) => edn.next(&mut self.bytes),
         }
@@ -179,30 +179,30 @@ impl<R: Read> Iterator for Reader<R> {
     type Item = Result<HistoryEntry, RecordedError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.ended {
+        if self.is_finished {
             return None;
         }
-        let entry = self.entry();
-        self.ended = !matches!(entry, Ok(Some(_)));
-        entry.map_err(|error| self.complaint(error.line, error.message)).transpose()
+        let entry = self.next_entry();
+        self.is_finished = !matches!(entry, Ok(Some(_)));
+        entry.map_err(|error| self.error_at(error.line, error.message)).transpose()
     }
 }
 
 /// Detects the syntax from the first bytes, or else from the file name.
-fn syntax(head: &[u8], name: &str) -> Syntax {
+fn detect_syntax(head: &[u8], name: &str) -> Syntax {
     let is_blank = |byte: &u8| byte.is_ascii_whitespace() || *byte == b',';
-    let mut marks = head.iter().copied().filter(|byte| !is_blank(byte));
-    let mut first = marks.next();
+    let mut non_blank = head.iter().copied().filter(|byte| !is_blank(byte));
+    let mut first = non_blank.next();
     if first == Some(b'[') {
-        first = marks.next();
+        first = non_blank.next();
     }
-    let edn = match (first, marks.next()) {
-        // An object of JSON begins with a key in quotes.
+    let is_edn = match (first, non_blank.next()) {
+        // A JSON object begins with a key in quotes.
         (Some(b'{'), Some(second)) => second != b'"',
         (Some(b'#' | b';' | b'('), _) => true,
         _ => name.to_ascii_lowercase().ends_with(".edn"),
     };
-    if edn { Syntax::Edn(EdnParser::default()) } else { Syntax::Json(JsonParser::default()) }
+    if is_edn { Syntax::Edn(EdnParser::default()) } else { Syntax::Json(JsonParser::default()) }
 }
 
 /// The byte, for error messages.
@@ -216,12 +216,12 @@ fn describe_byte(byte: Option<u8>) -> String {
 }
 
 /// The number if it fits into 64 bits, or else its text.
-fn number(token: &str) -> Value {
+fn number_value(token: &str) -> Value {
     token.parse().map_or_else(|_| Value::from(token), Value::Int)
 }
 
-/// A map as a value: the sorted list of its pairs.
-fn pairs(mut pairs: Vec<Value>) -> Value {
-    pairs.sort();
-    Value::List(pairs.into())
+/// The value of a set, or of a map given as its pairs.
+fn sorted_list(mut elements: Vec<Value>) -> Value {
+    elements.sort();
+    Value::List(elements.into())
 }

@@ -27,7 +27,7 @@ impl Recording {
     ) -> Result<Box<Specification<'static>>, RecordedError> {
         let initial = match initial {
             None => specification.initial(),
-            Some(value) => specification.begins_with(value).ok_or_else(|| {
+            Some(value) => specification.initial_from(value).ok_or_else(|| {
                 self.error_at(0, format!("a {} cannot start with {value}", self.model.name))
             })?,
         };
@@ -100,7 +100,7 @@ impl Recording {
                 let mut observed = completions.filter_map(|event| {
                     let value = &event.operation.value;
                     match specification.effect(&event.operation) {
-                        Some(Effect::Observes) => Some(value.clone()),
+                        Some(Effect::ReadOnly) => Some(value.clone()),
                         _ if event.operation.function == functions::CAS => first_element(value),
                         _ => None,
                     }

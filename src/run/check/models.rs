@@ -4,7 +4,8 @@ use crate::kernel::sorted::SortedSet;
 use std::sync::Arc;
 
 use crate::checkers::models::{MODELS, ModelEntry};
-use crate::checkers::transactions::{Workload, txn};
+use crate::checkers::transactions::Workload;
+use crate::history::functions;
 use crate::run::check::objects::EXTRA_FUNCTIONS;
 use crate::scenario::{name_hint, one_of};
 
@@ -33,7 +34,7 @@ const TRANSACTIONS: [Model; 2] = [
         name: "list-append",
         about: "Transactions that read lists and append unique elements to them.",
         functions: &[(
-            txn::FUNCTION,
+            functions::TRANSACTION,
             "a list of [\"r\", key, nil] and [\"append\", key, element]; answered with the lists that were read",
         )],
         has_keys: false,
@@ -43,7 +44,7 @@ const TRANSACTIONS: [Model; 2] = [
         name: "rw-register",
         about: "Transactions that read registers and write unique values to them.",
         functions: &[(
-            txn::FUNCTION,
+            functions::TRANSACTION,
             "a list of [\"r\", key, nil] and [\"w\", key, value]; answered with the values that were read",
         )],
         has_keys: false,

@@ -5,15 +5,15 @@ use crate::checkers::transactions::{
     Workload, check, txn,
 };
 use crate::history::recorded::HistoryEntry;
-use crate::history::{Phase, Value};
+use crate::history::{Phase, Value, functions};
 use crate::run::check::{AnomalyReport, CheckReport, Level};
 
 pub(super) fn event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
     let HistoryEntry { index, process, phase, ref function, ref value, .. } = *entry;
-    if !function.is_empty() && **function != *txn::FUNCTION {
+    if !function.is_empty() && **function != *functions::TRANSACTION {
         return Err(format!(
             "`{function}` is not a transaction; expected `{}`, or name another model",
-            txn::FUNCTION
+            functions::TRANSACTION
         ));
     }
     // Only a committed transaction has results. The others keep the operations of their invocation.
@@ -44,7 +44,7 @@ pub(super) fn event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
 }
 
 fn operations(value: &Value) -> Result<Vec<MicroOperation>, String> {
-    txn::operations(value).ok_or_else(|| {
+    txn::parse_operations(value).ok_or_else(|| {
         format!(
             "the value is {value}; expected a list of [\"r\", key, value], [\"append\", key, element] \
              or [\"w\", key, value]"
@@ -70,7 +70,7 @@ pub(super) fn check_history(
             for anomaly in examples {
                 let name = anomaly.name.to_owned();
                 let count = counts.get(anomaly.name).copied().unwrap_or(1);
-                let mut evidence = anomaly.because;
+                let mut evidence = anomaly.evidence;
                 let is_repeated = report.anomalies.iter().any(|known| known.name == name);
                 if count > 1 && !is_repeated {
                     evidence.push(format!("{count} of this kind were found in all"));

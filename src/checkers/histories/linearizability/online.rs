@@ -4,9 +4,9 @@
 use std::collections::VecDeque;
 
 use crate::histories::linearizability::segment::{
-    Segment, explain, find_orders, initial, nothing_completed,
+    Segment, explain, find_orders, initial_configuration, nothing_completed,
 };
-use crate::histories::ordering::{Call, Configuration, Failures, RealTime, Recording, Search};
+use crate::histories::ordering::{Call, Configuration, Failures, Recording, Search};
 use crate::history::{HistoryEvent, Phase, Value};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
@@ -17,13 +17,13 @@ use crate::{Checker, Verdict, Violation};
 
 /// The minimum number of new operations in a segment while other operations are pending.
 const SEGMENT_MIN: usize = 64;
-/// The number of configurations to visit per operation. If they are not enough, the segment grows.
+/// The step budget of a search, per operation. If it is not enough, the segment grows.
 const STEPS_PER_OPERATION: u64 = 256;
-/// The same for an object on which a search has already run out of steps; the search is repeated once the segment has doubled.
-const STEPS_IF_BUSY: u64 = 16;
+/// The smaller budget for an object on which a search has run out of steps before.
+const RETRY_STEPS_PER_OPERATION: u64 = 16;
 /// A segment with at least this many new operations gets [`STEPS_MAX`] steps, so that its operations can be forgotten.
 const LONG_SEGMENT: usize = 1 << 11;
-/// The configurations to visit for a long segment: about a second, and 100 MB.
+/// The step budget for a long segment: about a second, and 100 MB.
 const STEPS_MAX: u64 = 1 << 20;
 /// The checker gives up on an object with this many undecided operations.
 const UNDECIDED_MAX: usize = 1 << 16;
@@ -37,8 +37,8 @@ pub struct Linearizability<'a, S: SequentialSpecification + ?Sized> {
     options: SearchOptions,
     segment_min: usize,
     objects: SortedMap<Value, ObjectHistory<S::State>>,
-    /// The reason why the checker gave up on an object, for the first such object.
-    given_up: Option<String>,
+    /// The first reason for which the checker gave up on an object.
+    unknown_reason: Option<String>,
     lines: usize,
     answered: u64,
     ignored: usize,
@@ -54,15 +54,16 @@ struct ObjectHistory<T> {
     carried: usize,
     /// Whether some of them have an answer by now, so that they must take effect.
     carried_has_answers: bool,
-    /// The number of new operations at which the segment is checked: while operations are pending, and while none is.
-    enough: (usize, usize),
-    /// The configurations to visit per operation.
-    steps: u64,
+    /// The number of new operations at which the segment is checked while operations are pending.
+    threshold_busy: usize,
+    /// The same while no operation is pending.
+    threshold_idle: usize,
+    steps_per_operation: u64,
     /// The number of operations that have taken effect in every configuration.
     settled: u64,
     /// The last of these, newest first, kept as evidence.
     recent: VecDeque<Call>,
-    is_given_up: bool,
+    is_abandoned: bool,
 }
 
 impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
@@ -73,29 +74,26 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
     }
 
     /// Like [`new`](Self::new), with another limit for each search.
-    #[must_use]
-    pub const fn with_options(specification: &'a S, options: SearchOptions) -> Self {
+    pub(super) const fn with_options(specification: &'a S, options: SearchOptions) -> Self {
         Self {
             specification,
             options,
             segment_min: SEGMENT_MIN,
             objects: SortedMap::new(),
-            given_up: None,
+            unknown_reason: None,
             lines: 0,
             answered: 0,
             ignored: 0,
         }
     }
 
-    /// Checks a segment as soon as it has this many new operations.
     #[cfg(test)]
-    pub(in crate::histories) fn in_segments_of(self, segment: usize) -> Self {
-        Self { segment_min: segment, ..self }
+    pub(in crate::histories) fn with_segment_min(self, segment_min: usize) -> Self {
+        Self { segment_min, ..self }
     }
 
-    /// The number of operations in memory.
     #[cfg(test)]
-    pub(super) fn operations_kept(&self) -> usize {
+    pub(super) fn operations_in_memory(&self) -> usize {
         self.objects.values().map(|object| object.recording.calls.len()).sum()
     }
 
@@ -103,7 +101,7 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
     ///
     /// # Errors
     /// The violation, soon after the line that proves it.
-    pub fn take(&mut self, event: &HistoryEvent) -> Result<(), Violation> {
+    pub fn observe_line(&mut self, event: &HistoryEvent) -> Result<(), Violation> {
         let key = &event.operation.key;
         let line = self.lines;
         self.lines += 1;
@@ -118,7 +116,7 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
                 self.objects.entry(key.clone()).or_insert(object)
             }
         };
-        if object.is_given_up {
+        if object.is_abandoned {
             return Ok(());
         }
         object.recording.add(line, event, self.specification);
@@ -130,11 +128,11 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
         }
         self.answered += u64::from(event.phase == Phase::Ok);
         match object.check_segment(self.specification, self.segment_min, self.options) {
-            HistoryVerdict::Violation(found) => Err(found.violation),
-            HistoryVerdict::Unknown(why) => {
-                object.is_given_up = true;
+            HistoryVerdict::Violation(counterexample) => Err(counterexample.violation),
+            HistoryVerdict::Unknown(reason) => {
+                object.is_abandoned = true;
                 object.recording = Recording::default();
-                self.given_up.get_or_insert(why);
+                self.unknown_reason.get_or_insert(reason);
                 Ok(())
             }
             HistoryVerdict::Ok | HistoryVerdict::Vacuous(_) => Ok(()),
@@ -142,23 +140,27 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
     }
 
     /// Ends the history: pending operations never get an outcome.
-    pub fn close(&mut self) -> HistoryVerdict {
+    pub fn finish_history(&mut self) -> HistoryVerdict {
         let objects = std::mem::take(&mut self.objects);
         let ignored: usize = objects.values().map(|object| object.recording.ignored).sum();
         if self.answered == 0 {
             return nothing_completed(self.ignored + ignored);
         }
         let mut failures = Failures::default();
-        let rest = objects.into_values().filter(|object| !object.is_given_up).map(|mut object| {
-            object.recording.close();
-            failures.calls.append(&mut object.recording.failures.calls);
-            failures.late.append(&mut object.recording.failures.late);
-            let ObjectHistory { recording, starts, settled, recent, .. } = object;
-            Segment { calls: recording.calls, starts, settled, recent: recent.into() }
-        });
-        let rest: Vec<_> = rest.filter(|segment| !segment.calls.is_empty()).collect();
-        match (find_orders(&rest, &failures, self.specification, self.options), &self.given_up) {
-            (HistoryVerdict::Ok, Some(why)) => HistoryVerdict::Unknown(why.clone()),
+        let segments =
+            objects.into_values().filter(|object| !object.is_abandoned).map(|mut object| {
+                object.recording.close();
+                failures.calls.append(&mut object.recording.failures.calls);
+                failures.late.append(&mut object.recording.failures.late);
+                let ObjectHistory { recording, starts, settled, recent, .. } = object;
+                Segment { calls: recording.calls, starts, settled, recent: recent.into() }
+            });
+        let segments: Vec<_> = segments.filter(|segment| !segment.calls.is_empty()).collect();
+        match (
+            find_orders(&segments, &failures, self.specification, self.options),
+            &self.unknown_reason,
+        ) {
+            (HistoryVerdict::Ok, Some(reason)) => HistoryVerdict::Unknown(reason.clone()),
             (verdict, _) => verdict,
         }
     }
@@ -167,18 +169,19 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
 impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
     fn new<S: SequentialSpecification<State = T> + ?Sized>(
         specification: &S,
-        segment: usize,
+        segment_min: usize,
     ) -> Self {
         Self {
             recording: Recording::default(),
-            starts: vec![initial(specification)],
+            starts: vec![initial_configuration(specification)],
             carried: 0,
             carried_has_answers: false,
-            enough: (segment, 1),
-            steps: STEPS_PER_OPERATION,
+            threshold_busy: segment_min,
+            threshold_idle: 1,
+            steps_per_operation: STEPS_PER_OPERATION,
             settled: 0,
             recent: VecDeque::new(),
-            is_given_up: false,
+            is_abandoned: false,
         }
     }
 
@@ -186,37 +189,38 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
     fn check_segment<S: SequentialSpecification<State = T> + ?Sized>(
         &mut self,
         specification: &S,
-        segment: usize,
+        segment_min: usize,
         options: SearchOptions,
     ) -> HistoryVerdict {
         let failed = &mut self.recording.failures.calls;
         failed.drain(..failed.len().saturating_sub(EVIDENCE_MAX));
-        let is_at_rest = self.recording.first_open().is_none();
-        if is_at_rest && self.apply_at_once(specification) {
+        let is_idle = self.recording.first_pending().is_none();
+        if is_idle && self.try_fast_path(specification) {
             return HistoryVerdict::Ok;
         }
         let calls = &self.recording.calls;
         let new = calls.len() - self.carried;
-        let enough = if is_at_rest { self.enough.1 } else { self.enough.0 };
-        if new < enough {
+        let threshold = if is_idle { self.threshold_idle } else { self.threshold_busy };
+        if new < threshold {
             return HistoryVerdict::Ok;
         }
-        let Some((count, end)) = self.find_end(enough) else {
+        let Some((count, end)) = self.find_end(threshold) else {
             return if new < UNDECIDED_MAX {
                 HistoryVerdict::Ok
             } else {
-                self.too_hard("wait for the outcome of an earlier operation")
+                self.give_up("wait for the outcome of an earlier operation")
             };
         };
         let calls = &calls[..count];
-        let mut search: Search<'_, S, RealTime> =
-            Search::starting_at(specification, &self.starts, calls, Some(end));
-        let steps = if new < LONG_SEGMENT { self.steps * count as u64 } else { STEPS_MAX };
+        let mut search = Search::starting_at(specification, &self.starts, calls, Some(end));
+        let steps =
+            if new < LONG_SEGMENT { self.steps_per_operation * count as u64 } else { STEPS_MAX };
         match search.run(steps.min(options.steps)) {
             Some(true) => {
                 let ends = search.ends(calls);
                 self.start_next_segment(count, end, ends.into_iter().collect());
-                self.enough = (segment.max(self.carried), 1 + self.carried / 4);
+                self.threshold_busy = segment_min.max(self.carried);
+                self.threshold_idle = 1 + self.carried / 4;
                 HistoryVerdict::Ok
             }
             Some(false) => {
@@ -226,18 +230,18 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
                 let failures = &self.recording.failures;
                 HistoryVerdict::Violation(explain(specification, &segment, failures, search.steps))
             }
-            None if new >= UNDECIDED_MAX => self.too_hard("are too concurrent"),
+            None if new >= UNDECIDED_MAX => self.give_up("are too concurrent"),
             None => {
-                self.enough = (2 * new, 2 * new);
-                self.steps = STEPS_IF_BUSY;
+                (self.threshold_busy, self.threshold_idle) = (2 * new, 2 * new);
+                self.steps_per_operation = RETRY_STEPS_PER_OPERATION;
                 HistoryVerdict::Ok
             }
         }
     }
 
-    /// Fast path: an operation without overlap takes effect without a search, if its answer is right in every configuration, and
-    /// if no operation of unknown outcome could matter right before it. Returns whether it did.
-    fn apply_at_once<S: SequentialSpecification<State = T> + ?Sized>(
+    /// Applies an operation that overlaps no other one, without a search. Returns false, and changes nothing, if its answer is
+    /// wrong in some configuration, or if an operation of unknown outcome could matter right before it.
+    fn try_fast_path<S: SequentialSpecification<State = T> + ?Sized>(
         &mut self,
         specification: &S,
     ) -> bool {
@@ -252,7 +256,7 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
             return false;
         }
         let after = |start: &Configuration<T>| {
-            specification.answered(&start.state, operation, &answer.value)
+            specification.step_with_answer(&start.state, operation, &answer.value)
         };
         let Some(states) = self.starts.iter().map(after).collect::<Option<Vec<T>>>() else {
             return false;
@@ -261,13 +265,13 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
             start.state = state;
         }
         let call = calls.pop();
-        self.remember(call);
+        self.settle(call);
         self.recording.failures.late.clear();
         true
     }
 
     /// Counts operations that have taken effect in every configuration, and keeps the last of them as evidence.
-    fn remember(&mut self, settled: impl IntoIterator<Item = Call>) {
+    fn settle(&mut self, settled: impl IntoIterator<Item = Call>) {
         for call in settled {
             self.settled += 1;
             self.recent.truncate(EVIDENCE_MAX - 1);
@@ -275,38 +279,38 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         }
     }
 
-    fn too_hard(&self, why: &str) -> HistoryVerdict {
+    fn give_up(&self, reason: &str) -> HistoryVerdict {
         let calls = &self.recording.calls;
         let key = &calls[0].operation.key;
-        HistoryVerdict::Unknown(format!("{} operations on key {key} {why}", calls.len()))
+        HistoryVerdict::Unknown(format!("{} operations on key {key} {reason}", calls.len()))
     }
 
-    /// The end of the next segment: the number of operations that are invoked before it, and its line. All of them have ended by
-    /// now (ok or unknown); the line is chosen so that as few as possible were still waiting for their answer there.
-    fn find_end(&self, enough: usize) -> Option<(usize, usize)> {
+    /// Chooses the line at which the segment ends: one at which as few operations as possible were pending. Returns the number of
+    /// operations invoked before that line, and the line. All these operations have completed by now (`ok` or `info`).
+    fn find_end(&self, threshold: usize) -> Option<(usize, usize)> {
         let calls = &self.recording.calls;
-        let decided = self
-            .recording
-            .first_open()
-            .map_or(calls.len(), |open| calls.partition_point(|call| call.line < open));
-        let new = decided.checked_sub(self.carried)?;
-        if new < enough.min(UNDECIDED_MAX) {
+        let completed = self.recording.first_pending().map_or(calls.len(), |pending_line| {
+            calls.partition_point(|call| call.line < pending_line)
+        });
+        let new = completed.checked_sub(self.carried)?;
+        if new < threshold.min(UNDECIDED_MAX) {
             return None;
         }
         let line = |count: usize| calls.get(count).map_or(usize::MAX, |call| call.line);
-        let answers = calls[..decided].iter().filter_map(|call| call.answer.as_ref());
+        let answers = calls[..completed].iter().filter_map(|call| call.answer.as_ref());
         let mut answers: Vec<usize> = answers.map(|answer| answer.line).collect();
         answers.sort_unstable();
         let first = self.carried + new.div_ceil(2);
         let mut answered = calls[..first].iter().filter(|call| call.answer.is_some()).count();
+        // (pending operations, distance from the last possible end): of equally good ends, the latest wins.
         let mut best = (usize::MAX, 0);
-        for count in first..=decided {
+        for count in first..=completed {
             let end = line(count);
             let pending = answered - answers.partition_point(|&answer| answer < end);
-            best = best.min((pending, decided - count));
+            best = best.min((pending, completed - count));
             answered += usize::from(calls.get(count).is_some_and(|call| call.answer.is_some()));
         }
-        let count = decided - best.1;
+        let count = completed - best.1;
         Some((count, line(count)))
     }
 
@@ -321,10 +325,10 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         };
         let calls = std::mem::take(&mut self.recording.calls).into_iter();
         let (settled, mut calls): (Vec<Call>, Vec<Call>) = calls.partition(is_settled);
-        self.remember(settled);
-        let is_left = |line: &usize| calls.binary_search_by_key(line, |call| call.line).is_ok();
+        self.settle(settled);
+        let is_carried = |line: &usize| calls.binary_search_by_key(line, |call| call.line).is_ok();
         for start in &mut starts {
-            start.linearized.retain(is_left);
+            start.linearized.retain(is_carried);
         }
         starts.dedup();
         self.carried = calls.len();
@@ -347,12 +351,12 @@ impl<S: SequentialSpecification + ?Sized> Checker for Linearizability<'_, S> {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match &event.fact {
-            Fact::History(history) => self.take(history),
+            Fact::History(history) => self.observe_line(history),
             _ => Ok(()),
         }
     }
 
     fn finish(&mut self, _end: Instant) -> Verdict {
-        self.close().into()
+        self.finish_history().into()
     }
 }

@@ -2,7 +2,7 @@
 //! none, it explains the violation with the shortest prefix that has no legal order.
 
 use crate::histories::ordering::{
-    Call, Configuration, Failures, LongestOrder, RealTime, Recording, Search, describe, prefix,
+    Call, Configuration, Failures, LongestOrder, Recording, Search, describe, prefix,
 };
 use crate::history::{HistoryEvent, Value};
 use crate::kernel::time::Instant;
@@ -10,11 +10,11 @@ use crate::models::SequentialSpecification;
 use crate::recorded::{Counterexample, HistoryVerdict, SearchOptions};
 use crate::{Evidence, Violation};
 
-/// The steps for each key in the first round. Each further round allows four times as many. So a hard key does not delay the
-/// others, and a violation is found soon on any key.
-const FIRST_ROUND: u64 = 1 << 12;
-/// The steps to find the longest legal order for an explanation.
-const EXPLAIN: u64 = 1 << 12;
+/// The step budget for each key in the first round. Each further round allows four times as many steps, so a hard key does
+/// not delay a violation on another key.
+const FIRST_ROUND_STEPS: u64 = 1 << 12;
+/// The step budget to find the longest legal order for an explanation.
+const EXPLAIN_STEPS: u64 = 1 << 12;
 /// The number of start configurations to try for an explanation.
 const STARTS_MAX: usize = 8;
 /// The maximum number of failed writes in the evidence. Only writes of the value that was read are shown.
@@ -24,7 +24,7 @@ const FAILED_MAX: usize = 2;
 /// [`linearizability`](crate::histories::linearizability).
 ///
 /// The history must be in the order of time. Operations of unknown outcome, and those that never end, may take effect at any time
-/// after their invocation, once or never; failed operations have no effect. The verdict is exact, or unknown if the steps are
+/// after their invocation, once or never; failed operations have no effect. The verdict is exact, or unknown if the budget is
 /// spent.
 ///
 /// ```
@@ -39,7 +39,7 @@ pub fn check<S: SequentialSpecification + ?Sized>(
     specification: &S,
     options: SearchOptions,
 ) -> HistoryVerdict {
-    check_recording(Recording::of(history, specification), specification, options)
+    check_recording(Recording::from_history(history, specification), specification, options)
 }
 
 /// Checks recorded operations. Only the order of their lines counts, not their times.
@@ -48,27 +48,25 @@ pub(in crate::histories) fn check_recording<S: SequentialSpecification + ?Sized>
     specification: &S,
     options: SearchOptions,
 ) -> HistoryVerdict {
-    if recording.answered() == 0 {
+    if recording.answer_count() == 0 {
         return nothing_completed(recording.ignored);
     }
     let failures = std::mem::take(&mut recording.failures);
     let segment_of = |calls| {
-        let starts = vec![initial(specification)];
+        let starts = vec![initial_configuration(specification)];
         Segment { calls, starts, settled: 0, recent: Vec::new() }
     };
     let segments: Vec<_> = recording.by_key().into_iter().map(segment_of).collect();
     find_orders(&segments, &failures, specification, options)
 }
 
-/// The verdict if no operation completed.
 pub(super) fn nothing_completed(ignored: usize) -> HistoryVerdict {
     HistoryVerdict::Vacuous(format!(
         "no operation of the model completed; {ignored} others were ignored"
     ))
 }
 
-/// The configuration of an object without operations.
-pub(super) fn initial<S: SequentialSpecification + ?Sized>(
+pub(super) fn initial_configuration<S: SequentialSpecification + ?Sized>(
     specification: &S,
 ) -> Configuration<S::State> {
     Configuration { state: specification.initial(), linearized: Vec::new() }
@@ -96,19 +94,17 @@ pub(super) fn find_orders<S: SequentialSpecification + ?Sized>(
 ) -> HistoryVerdict {
     let searches = segments.iter().map(|segment| {
         let Segment { calls, starts, .. } = segment;
-        let search: Search<'_, S, RealTime> =
-            Search::starting_at(specification, starts, calls, None);
-        (segment, search)
+        (segment, Search::starting_at(specification, starts, calls, None))
     });
-    let mut open: Vec<_> = searches.collect();
-    let mut left = options.steps;
-    let mut round = FIRST_ROUND;
-    while !open.is_empty() {
+    let mut searching: Vec<_> = searches.collect();
+    let mut steps_left = options.steps;
+    let mut round = FIRST_ROUND_STEPS;
+    while !searching.is_empty() {
         let mut undecided = Vec::new();
-        for (segment, mut search) in open {
+        for (segment, mut search) in searching {
             let before = search.steps;
-            let verdict = search.run(round.min(left));
-            left = left.saturating_sub(search.steps - before);
+            let verdict = search.run(round.min(steps_left));
+            steps_left = steps_left.saturating_sub(search.steps - before);
             match verdict {
                 Some(true) => {}
                 Some(false) => {
@@ -118,16 +114,16 @@ pub(super) fn find_orders<S: SequentialSpecification + ?Sized>(
                 None => undecided.push((segment, search)),
             }
         }
-        open = undecided;
-        if let (0, Some((segment, _))) = (left, open.first()) {
-            return spent(options, open.len(), &segment.calls);
+        searching = undecided;
+        if let (0, Some((segment, _))) = (steps_left, searching.first()) {
+            return budget_spent(options, searching.len(), &segment.calls);
         }
         round *= 4;
     }
     HistoryVerdict::Ok
 }
 
-fn spent(options: SearchOptions, keys: usize, calls: &[Call]) -> HistoryVerdict {
+fn budget_spent(options: SearchOptions, keys: usize, calls: &[Call]) -> HistoryVerdict {
     let key = &calls[0].operation.key;
     HistoryVerdict::Unknown(format!(
         "the budget of {} steps is spent, and {keys} keys are not decided; the first is key {key} with {} operations",
@@ -143,48 +139,47 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     failures: &Failures,
     steps: u64,
 ) -> Counterexample {
-    let steps = steps.saturating_mul(2).max(EXPLAIN);
+    let steps = steps.saturating_mul(2).max(EXPLAIN_STEPS);
     let last = shortest_prefix(specification, segment, steps);
     let calls = prefix(&segment.calls, last);
     // Choose the start that explains most of the operations.
     let orders = segment.starts.iter().take(STARTS_MAX).map(|start| {
-        let is_left = |call: &&Call| start.linearized.binary_search(&call.line).is_err();
-        let left: Vec<Call> = calls.iter().filter(is_left).cloned().collect();
-        let begin = Configuration { state: start.state.clone(), linearized: Vec::new() };
-        let mut search: Search<'_, S, RealTime> =
-            Search::starting_at(specification, &[begin], &left, None);
-        search.explore(EXPLAIN);
-        (search.longest(), left, &start.state)
+        let is_remaining = |call: &&Call| start.linearized.binary_search(&call.line).is_err();
+        let remaining: Vec<Call> = calls.iter().filter(is_remaining).cloned().collect();
+        let from = Configuration { state: start.state.clone(), linearized: Vec::new() };
+        let mut search = Search::starting_at(specification, &[from], &remaining, None);
+        search.find_longest(EXPLAIN_STEPS);
+        (search.longest(), remaining, &start.state)
     });
-    let (order, left, state) =
+    let (order, remaining, state) =
         orders.max_by_key(|(order, ..)| order.len()).expect("a segment has at least one start");
-    let longest = LongestOrder::new(specification, &left, order, state);
-    let ended =
+    let longest = LongestOrder::new(specification, &remaining, order, state);
+    let last_call =
         calls.iter().find(|call| call.answer.as_ref().is_some_and(|answer| answer.line == last));
-    let ended = ended.expect("the prefix ends with an answer");
-    let Call { operation, answer, .. } = ended;
+    let last_call = last_call.expect("the prefix ends with an answer");
+    let Call { operation, answer, .. } = last_call;
     let answer = answer.as_ref().expect("the operation was found by its answer");
-    let of_key = match &operation.key {
+    let on_key = match &operation.key {
         Value::Nil => String::new(),
         key => format!(" on key {key}"),
     };
     let message = format!(
-        "{operation} of {} is answered with {}, and no legal order of the operations{of_key} explains it",
-        ended.process_name(),
+        "{operation} of {} is answered with {}, and no legal order of the operations{on_key} explains it",
+        last_call.process_name(),
         answer.value
     );
-    let until = format!("the history has a legal order until {}", describe(ended));
-    let mut evidence = vec![Evidence::from(until).about(ended.request)];
+    let until = format!("the history has a legal order until {}", describe(last_call));
+    let mut evidence = vec![Evidence::from(until).about(last_call.request)];
     if segment.settled > 0 {
-        evidence.extend(segment.recent.iter().rev().map(Call::fact));
-        let all = segment.settled;
-        evidence.push(format!("after the first {all} operations, the state is {state}").into());
+        evidence.extend(segment.recent.iter().rev().map(Call::evidence));
+        let settled = segment.settled;
+        evidence.push(format!("after the first {settled} operations, the state is {state}").into());
     }
     evidence.extend(longest.evidence(|later, earlier| ends_before(earlier, later)));
     let is_read_value =
         |call: &&Call| call.operation.key == operation.key && call.operation.value == answer.value;
-    let denied = failures.calls.iter().filter(is_read_value).take(FAILED_MAX);
-    evidence.extend(denied.map(|call| {
+    let failed_writes = failures.calls.iter().filter(is_read_value).take(FAILED_MAX);
+    evidence.extend(failed_writes.map(|call| {
         format!("{} {} {} had failed", call.at, call.process_name(), call.operation).into()
     }));
     let was_pending = |(call, failed_at): &&(Call, Instant)| {
@@ -193,9 +188,9 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     let pending: Vec<_> = failures.late.iter().filter(was_pending).collect();
     let failed_at = last_needed_failure(specification, &segment.starts, &calls, &pending, steps);
     let violation = Violation::new(failed_at.unwrap_or(answer.at), message);
-    let violation = evidence.into_iter().fold(violation, Violation::because);
+    let violation = violation.because_all(evidence);
     Counterexample {
-        violation: violation.about(ended.request),
+        violation: violation.about(last_call.request),
         operations: longest.unplaced().iter().map(|call| call.line).collect(),
         prefix: Some(last),
         order: longest.order(),
@@ -215,8 +210,7 @@ fn last_needed_failure<S: SequentialSpecification + ?Sized>(
         let mut calls = calls.to_vec();
         calls.extend(pending[index..].iter().map(|(call, _)| call.clone()));
         calls.sort_by_key(|call| call.line);
-        let mut search: Search<'_, S, RealTime> =
-            Search::starting_at(specification, starts, &calls, None);
+        let mut search = Search::starting_at(specification, starts, &calls, None);
         search.run(steps) != Some(false)
     };
     (0..pending.len()).take_while(is_needed).last().map(|index| pending[index].1)
@@ -238,8 +232,7 @@ fn shortest_prefix<S: SequentialSpecification + ?Sized>(
     let mut lines: Vec<usize> = answers.map(|answer| answer.line).collect();
     lines.sort_unstable();
     let fails = |last: usize| {
-        let mut search: Search<'_, S, RealTime> =
-            Search::starting_at(specification, starts, &prefix(calls, last), None);
+        let mut search = Search::starting_at(specification, starts, &prefix(calls, last), None);
         search.run(steps) == Some(false)
     };
     let shortest = lines[..lines.len() - 1].partition_point(|&last| !fails(last));

@@ -230,8 +230,9 @@ fn a_history_of_ignored_operations_is_unknown() {
 fn runs(script: &Script) -> (Linearizability<'static, KeyValue>, Option<(usize, Violation)>) {
     let mut checker = Linearizability::new(&KeyValue::ALL);
     let lines = script.recorded();
-    let found =
-        (0..).zip(&lines).find_map(|(line, event)| Some((line, checker.take(event).err()?)));
+    let found = (0..)
+        .zip(&lines)
+        .find_map(|(line, event)| Some((line, checker.observe_line(event).err()?)));
     (checker, found)
 }
 
@@ -272,14 +273,18 @@ fn decided_operations_are_forgotten_and_lost_ones_once_they_are_read() {
     let script = (0..1_000).fold(Script::new(), lost);
     let (checker, found) = runs(&script);
     assert_eq!(found, None);
-    assert!(checker.operations_kept() < 1_000 + 1_100, "the lost writes, and one segment");
+    assert!(checker.operations_in_memory() < 1_000 + 1_100, "the lost writes, and one segment");
     // One write is always pending, and may hide each of the lost ones.
     let script = script.invoke(2, operation(WRITE, -3));
     let seen = (0..1_000).fold(script, |script, value| script.call(read(), value)).ok(2, -3);
     let seen = written(seen, 0..3_000);
     let (checker, found) = runs(&seen);
     assert_eq!(found, None);
-    assert!(checker.operations_kept() < 1_100, "all were seen: {}", checker.operations_kept());
+    assert!(
+        checker.operations_in_memory() < 1_100,
+        "all were seen: {}",
+        checker.operations_in_memory()
+    );
     assert_violation(&seen.call(read(), 17).check(NAME), "answered with 17");
 }
 
@@ -299,7 +304,7 @@ fn operations_of_busy_clients_are_decided_and_forgotten() {
     let script = busy(Script::new(), 4, 3_000, asks);
     let (checker, found) = runs(&script);
     assert_eq!(found, None);
-    assert!(checker.operations_kept() < 1_000, "{}", checker.operations_kept());
+    assert!(checker.operations_in_memory() < 1_000, "{}", checker.operations_in_memory());
     assert_violation(&script.invoke(9, read()).ok(9, 1).check(NAME), "answered with 1");
 }
 
@@ -311,8 +316,8 @@ fn a_key_with_too_much_concurrency_is_unknown_but_others_are_checked() {
     let verdict = |script: &Script| -> Verdict {
         let mut checker =
             Linearizability::with_options(&KeyValue::ALL, SearchOptions { steps: 1_000 });
-        match script.recorded().iter().try_for_each(|event| checker.take(event)) {
-            Ok(()) => checker.close().into(),
+        match script.recorded().iter().try_for_each(|event| checker.observe_line(event)) {
+            Ok(()) => checker.finish_history().into(),
             Err(violation) => Verdict::Violation(violation),
         }
     };
@@ -359,8 +364,8 @@ fn a_burst_of_changes_is_decided_in_few_steps() {
 fn an_outcome_that_is_missing_for_too_long_makes_the_verdict_unknown() {
     let script = written(Script::new().invoke(2, operation(WRITE, -1)), 0..70_000);
     let (mut checker, found) = runs(&script);
-    assert_eq!((found, checker.operations_kept()), (None, 0));
-    let verdict = checker.close();
+    assert_eq!((found, checker.operations_in_memory()), (None, 0));
+    let verdict = checker.finish_history();
     assert!(
         matches!(&verdict, HistoryVerdict::Unknown(why) if why.contains("wait for")),
         "{verdict:?}"

@@ -1,5 +1,5 @@
-//! Operations and states by number. Operations with the same input and the same answer are one *class*, and each step of the
-//! specification is computed once.
+//! Interns operations and states. Operations with the same input and the same answer are one *class*. Each step of the
+//! specification is computed once and cached.
 
 use crate::hash_index::HashIndex;
 use crate::histories::ordering::recording::Call;
@@ -8,14 +8,13 @@ use crate::kernel::digest::Digest;
 use crate::kernel::sorted::SortedMap;
 use crate::models::{Effect, RemainingOperation, RequiredState, SequentialSpecification};
 
-/// The number of a state of one object. States of different objects have different numbers.
+/// States of different objects have different ids.
 pub(super) type StateId = u32;
-/// The number of a class.
 pub(super) type ClassId = u32;
 
-/// The state that a class of operations requires, by number.
+/// [`RequiredState`] with interned states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Requires {
+pub(super) enum Precondition {
     /// Any state; the operation always produces `after`.
     Any { after: StateId },
     /// Exactly `before`, which becomes `after`; `None` if the operation can never take effect.
@@ -30,8 +29,8 @@ pub(super) struct Class {
     pub operation: Operation,
     pub answer: Option<Value>,
     pub object: usize,
-    pub observes: bool,
-    pub requires: Requires,
+    pub is_read_only: bool,
+    pub precondition: Precondition,
 }
 
 /// All classes and states of a search.
@@ -40,12 +39,12 @@ pub(super) struct Classes<'a, S: SequentialSpecification + ?Sized> {
     specification: &'a S,
     objects: SortedMap<Value, usize>,
     items: Vec<Class>,
-    class_numbers: HashIndex,
+    class_index: HashIndex,
     states: Vec<(usize, S::State)>,
-    state_numbers: HashIndex,
-    /// Each computed step: state, class, and the state after it.
+    state_index: HashIndex,
+    /// The cache of [`Self::step`]: its arguments and its result.
     steps: Vec<(StateId, ClassId, Option<StateId>)>,
-    step_numbers: HashIndex,
+    step_index: HashIndex,
 }
 
 impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
@@ -54,18 +53,18 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
             specification,
             objects: SortedMap::new(),
             items: Vec::new(),
-            class_numbers: HashIndex::default(),
+            class_index: HashIndex::default(),
             states: Vec::new(),
-            state_numbers: HashIndex::default(),
+            state_index: HashIndex::default(),
             steps: Vec::new(),
-            step_numbers: HashIndex::default(),
+            step_index: HashIndex::default(),
         }
     }
 
     pub fn class_of(&mut self, call: &Call) -> ClassId {
         let answer = call.answer.as_ref().map(|answer| &answer.value);
         let hash = Digest::of(&(&call.operation, answer));
-        let existing = self.class_numbers.find(hash, |class| {
+        let existing = self.class_index.find(hash, |class| {
             let existing = &self.items[class as usize];
             existing.operation == call.operation && existing.answer.as_ref() == answer
         });
@@ -75,31 +74,31 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
         let (operation, answer) = (call.operation.clone(), answer.cloned());
         let objects = self.objects.len();
         let object = *self.objects.entry(operation.key.clone()).or_insert(objects);
-        let requires = self.requires(object, &operation, answer.as_ref());
-        let observes = call.effect == Effect::Observes;
+        let precondition = self.precondition(object, &operation, answer.as_ref());
+        let is_read_only = call.effect == Effect::ReadOnly;
         let class = self.items.len() as ClassId;
-        self.items.push(Class { operation, answer, object, observes, requires });
-        self.class_numbers.insert(hash, class);
+        self.items.push(Class { operation, answer, object, is_read_only, precondition });
+        self.class_index.insert(hash, class);
         class
     }
 
-    fn requires(
+    fn precondition(
         &mut self,
         object: usize,
         operation: &Operation,
         answer: Option<&Value>,
-    ) -> Requires {
+    ) -> Precondition {
         let apply = |state: &S::State| self.apply(state, operation, answer);
         match self.specification.required_state(operation, answer) {
             RequiredState::Any => match apply(&self.specification.initial()) {
-                Some(after) => Requires::Any { after: self.number(object, after) },
-                None => Requires::Depends,
+                Some(after) => Precondition::Any { after: self.intern_state(object, after) },
+                None => Precondition::Depends,
             },
             RequiredState::Exactly(state) => {
-                let after = apply(&state).map(|after| self.number(object, after));
-                Requires::Exactly { before: self.number(object, state), after }
+                let after = apply(&state).map(|after| self.intern_state(object, after));
+                Precondition::Exactly { before: self.intern_state(object, state), after }
             }
-            RequiredState::Depends => Requires::Depends,
+            RequiredState::Depends => Precondition::Depends,
         }
     }
 
@@ -110,7 +109,7 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
         answer: Option<&Value>,
     ) -> Option<S::State> {
         match answer {
-            Some(answer) => self.specification.answered(state, operation, answer),
+            Some(answer) => self.specification.step_with_answer(state, operation, answer),
             None => self.specification.step(state, operation).map(|(state, _)| state),
         }
     }
@@ -118,34 +117,34 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
     /// The initial state of each object.
     pub fn initial(&mut self) -> Vec<StateId> {
         let objects = 0..self.objects.len();
-        objects.map(|object| self.number(object, self.specification.initial())).collect()
+        objects.map(|object| self.intern_state(object, self.specification.initial())).collect()
     }
 
-    pub fn number(&mut self, object: usize, state: S::State) -> StateId {
+    pub fn intern_state(&mut self, object: usize, state: S::State) -> StateId {
         let hash = Digest::of(&(object, &state));
-        let existing = self.state_numbers.find(hash, |number| {
-            let (other, existing) = &self.states[number as usize];
+        let existing = self.state_index.find(hash, |id| {
+            let (other, existing) = &self.states[id as usize];
             *other == object && *existing == state
         });
         existing.unwrap_or_else(|| {
-            let number = self.states.len() as StateId;
+            let id = self.states.len() as StateId;
             self.states.push((object, state));
-            self.state_numbers.insert(hash, number);
-            number
+            self.state_index.insert(hash, id);
+            id
         })
     }
 
     /// The state after an operation of this class; `None` if it cannot take effect in this state.
     pub fn step(&mut self, state: StateId, class: ClassId) -> Option<StateId> {
-        match self.items[class as usize].requires {
-            Requires::Any { after } => return Some(after),
-            Requires::Exactly { before, after } => return after.filter(|_| before == state),
-            Requires::Depends => {}
+        match self.items[class as usize].precondition {
+            Precondition::Any { after } => return Some(after),
+            Precondition::Exactly { before, after } => return after.filter(|_| before == state),
+            Precondition::Depends => {}
         }
         let hash = Digest::of(&(u64::from(state) << 32 | u64::from(class)));
-        let existing = self.step_numbers.find(hash, |step| {
-            let (from, by, _) = self.steps[step as usize];
-            (from, by) == (state, class)
+        let existing = self.step_index.find(hash, |step| {
+            let (cached_state, cached_class, _) = self.steps[step as usize];
+            (cached_state, cached_class) == (state, class)
         });
         if let Some(step) = existing {
             return self.steps[step as usize].2;
@@ -153,8 +152,8 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
         let Class { operation, answer, object, .. } = &self.items[class as usize];
         let object = *object;
         let after = self.apply(&self.states[state as usize].1, operation, answer.as_ref());
-        let after = after.map(|after| self.number(object, after));
-        self.step_numbers.insert(hash, self.steps.len() as u32);
+        let after = after.map(|after| self.intern_state(object, after));
+        self.step_index.insert(hash, self.steps.len() as u32);
         self.steps.push((state, class, after));
         after
     }
@@ -168,18 +167,18 @@ impl<'a, S: SequentialSpecification + ?Sized> Classes<'a, S> {
     }
 
     /// Whether state-dependent operations may turn the first state into the second.
-    pub fn may_lead(&self, state: StateId, goal: StateId) -> bool {
-        let ((object, state), (of, goal)) = (self.state(state), self.state(goal));
-        object == of && self.specification.may_lead(state, goal)
+    pub fn may_reach(&self, state: StateId, goal: StateId) -> bool {
+        let ((object, state), (goal_object, goal)) = (self.state(state), self.state(goal));
+        object == goal_object && self.specification.may_reach(state, goal)
     }
 
     /// Whether an object in this state can never give all the remaining answers.
     pub fn is_dead_end<'b>(
         &self,
         state: StateId,
-        ahead: &mut dyn FnMut() -> Vec<RemainingOperation<'b>>,
+        lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'b>>,
     ) -> bool {
-        self.specification.is_dead_end(self.state(state).1, ahead)
+        self.specification.is_dead_end(self.state(state).1, lookahead)
     }
 
     pub fn objects(&self) -> usize {
@@ -211,7 +210,7 @@ mod tests {
     fn operations_with_the_same_input_and_answer_are_one_class() {
         let script = Script::new().invoke(1, append(1)).invoke(2, append(1));
         let script = script.invoke(3, append(1)).ok(3, Value::Nil).invoke(4, append(2));
-        let calls = Recording::of(&script.recorded(), &Kv).calls;
+        let calls = Recording::from_history(&script.recorded(), &Kv).calls;
         let mut classes = Classes::new(&Kv);
         let numbers: Vec<ClassId> = calls.iter().map(|call| classes.class_of(call)).collect();
         assert_eq!(numbers, [0, 0, 1, 2]);
@@ -219,7 +218,8 @@ mod tests {
 
     #[test]
     fn each_step_is_computed_once() {
-        let calls = Recording::of(&Script::new().invoke(1, append(1)).recorded(), &Kv).calls;
+        let calls =
+            Recording::from_history(&Script::new().invoke(1, append(1)).recorded(), &Kv).calls;
         let mut classes = Classes::new(&Kv);
         let append = classes.class_of(&calls[0]);
         let empty = classes.initial()[0];
@@ -235,7 +235,7 @@ mod tests {
     fn states_with_similar_hashes_are_distinguished() {
         // The table keeps half of each hash; some of these states agree in it.
         let mut classes = Classes::new(&Kv);
-        let numbers = (0..150_000).map(|state| classes.number(0, Value::Int(state)));
+        let numbers = (0..150_000).map(|state| classes.intern_state(0, Value::Int(state)));
         assert!(numbers.eq(0..150_000));
     }
 
@@ -243,8 +243,8 @@ mod tests {
     fn states_of_different_objects_never_follow_each_other() {
         let mut classes = Classes::new(&Kv);
         let [x, xy, y, other] = [(0, "x"), (0, "xy"), (0, "y"), (1, "xy")]
-            .map(|(object, text)| classes.number(object, text.into()));
-        assert!(classes.may_lead(x, xy));
-        assert!(!classes.may_lead(y, xy) && !classes.may_lead(x, other));
+            .map(|(object, text)| classes.intern_state(object, text.into()));
+        assert!(classes.may_reach(x, xy));
+        assert!(!classes.may_reach(y, xy) && !classes.may_reach(x, other));
     }
 }

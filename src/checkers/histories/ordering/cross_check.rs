@@ -293,7 +293,7 @@ impl BruteForce<'_> {
 
     /// All states in which the operation may leave its object.
     fn after(&self, state: &Value, call: &Call) -> Vec<Value> {
-        let answered = |answer| self.model.answered(state, &call.operation, answer);
+        let answered = |answer| self.model.step_with_answer(state, &call.operation, answer);
         if call.end == Phase::Ok {
             return answered(&call.answer).into_iter().collect();
         }
@@ -379,8 +379,8 @@ fn online_linearizability_agrees_with_brute_force() {
 
 /// The verdict of the online checker, which checks a segment as soon as it has this many new operations.
 fn is_linearizable(lines: &[HistoryEvent], model: Model<'static>, segment: usize) -> bool {
-    let mut checker = Linearizability::new(model).in_segments_of(segment);
-    lines.iter().all(|line| checker.take(line).is_ok()) && holds(&checker.close())
+    let mut checker = Linearizability::new(model).with_segment_min(segment);
+    lines.iter().all(|line| checker.observe_line(line).is_ok()) && holds(&checker.finish_history())
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::models::SequentialSpecification;
 
 /// The maximum number of operations listed per kind.
-const SHOWN: usize = 8;
+const LISTED_MAX: usize = 8;
 
 /// The longest legal order that a search found. Some answered operations do not fit into it.
 #[derive(Debug)]
@@ -32,7 +32,9 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         for call in order.iter().map(|index| &calls[*index]) {
             let state = states.get_mut(&call.operation.key).expect("every key has a state");
             let after = match &call.answer {
-                Some(answer) => specification.answered(state, &call.operation, &answer.value),
+                Some(answer) => {
+                    specification.step_with_answer(state, &call.operation, &answer.value)
+                }
                 None => specification.step(state, &call.operation).map(|(after, _)| after),
             };
             *state = after.expect("the order is legal");
@@ -60,31 +62,31 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         let answered = self.calls.iter().filter(|call| call.answer.is_some()).count();
         let unplaced = self.unplaced();
         let placed = answered - unplaced.len();
-        let mut facts: Vec<Evidence> = vec![
+        let mut evidence: Vec<Evidence> = vec![
             format!(
                 "the longest legal order contains {placed} of {answered} answered operations{}",
-                if self.order.len() > SHOWN { "; it ends:" } else { ":" }
+                if self.order.len() > LISTED_MAX { "; it ends:" } else { ":" }
             )
             .into(),
         ];
-        let first = self.order.len().saturating_sub(SHOWN);
-        facts.extend(self.order[first..].iter().map(|index| self.calls[*index].fact()));
+        let first = self.order.len().saturating_sub(LISTED_MAX);
+        evidence.extend(self.order[first..].iter().map(|index| self.calls[*index].evidence()));
         let keys: SortedSet<&Value> = unplaced.iter().map(|call| &call.operation.key).collect();
-        for key in keys.into_iter().take(SHOWN) {
+        for key in keys.into_iter().take(LISTED_MAX) {
             let of_key = if *key == Value::Nil { String::new() } else { format!(" of k{key}") };
-            facts.push(format!("after it, the state{of_key} is {}", self.states[key]).into());
+            evidence.push(format!("after it, the state{of_key} is {}", self.states[key]).into());
         }
-        for call in unplaced.iter().take(SHOWN) {
+        for call in unplaced.iter().take(LISTED_MAX) {
             let blocker = unplaced.iter().find(|other| waits_for(call, other));
             let text = format!("does not fit: {}: {}", describe(call), self.reason(call, blocker));
-            facts.push(Evidence::from(text).about(call.request));
+            evidence.push(Evidence::from(text).about(call.request));
         }
-        if unplaced.len() > SHOWN {
-            facts.push(format!("and {} more do not fit", unplaced.len() - SHOWN).into());
+        if unplaced.len() > LISTED_MAX {
+            evidence.push(format!("and {} more do not fit", unplaced.len() - LISTED_MAX).into());
         }
         let unknown = self.calls.iter().filter(|call| call.answer.is_none());
-        facts.extend(unknown.take(SHOWN).map(Call::fact));
-        facts
+        evidence.extend(unknown.take(LISTED_MAX).map(Call::evidence));
+        evidence
     }
 
     fn reason(&self, call: &Call, blocker: Option<&&Call>) -> String {
@@ -95,7 +97,7 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         let Call { operation, answer, .. } = call;
         let answer = &answer.as_ref().expect("an operation that does not fit has an answer").value;
         let state = &self.states[&operation.key];
-        if let Some(next) = self.specification.answered(state, operation, answer) {
+        if let Some(next) = self.specification.step_with_answer(state, operation, answer) {
             return format!(
                 "it could come next and leave the state {next}, but the others could not follow"
             );
@@ -108,21 +110,19 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
 }
 
 impl Call {
-    /// The operation as a fact.
-    pub fn fact(&self) -> Evidence {
+    pub fn evidence(&self) -> Evidence {
         Evidence::from(describe(self)).about(self.request)
     }
 }
 
-/// An operation in words.
 pub(in crate::histories) fn describe(call: &Call) -> String {
     let Call { operation, at, answer, .. } = call;
-    let who = call.process_name();
+    let process = call.process_name();
     match answer {
         Some(answer) => {
-            format!("{at} to {} {who} {operation}: ok {}", answer.at, answer.value)
+            format!("{at} to {} {process} {operation}: ok {}", answer.at, answer.value)
         }
-        None => format!("{at} to ? {who} {operation}: outcome unknown"),
+        None => format!("{at} to ? {process} {operation}: outcome unknown"),
     }
 }
 
@@ -139,7 +139,7 @@ mod tests {
     }
 
     fn evidence(script: &Script, order: Vec<usize>) -> Vec<String> {
-        let calls = Recording::of(&script.recorded(), &KeyValue::REGISTER).calls;
+        let calls = Recording::from_history(&script.recorded(), &KeyValue::REGISTER).calls;
         LongestOrder::new(&KeyValue::REGISTER, &calls, order, &Value::Nil)
             .evidence(|_, _| false)
             .iter()
@@ -172,7 +172,7 @@ mod tests {
                 "0.008000s to ? p3 write k1 9: outcome unknown",
             ]
         );
-        let calls = Recording::of(&script.recorded(), &KeyValue::REGISTER).calls;
+        let calls = Recording::from_history(&script.recorded(), &KeyValue::REGISTER).calls;
         assert_eq!(
             LongestOrder::new(&KeyValue::REGISTER, &calls, vec![1], &Value::Nil).order(),
             [2]
@@ -191,25 +191,34 @@ mod tests {
 
     #[test]
     fn a_long_order_and_many_unplaced_operations_are_shortened() {
-        let all = facts(SHOWN as i64, SHOWN);
+        let all = facts(LISTED_MAX as i64, LISTED_MAX);
         assert!(all[0].ends_with("answered operations:"), "{all:#?}");
         assert!(all[1].contains("write 1: ok"), "{all:#?}");
-        assert_eq!((&*all[SHOWN + 1], all.len()), ("after it, the state is 8", 2 * SHOWN + 2));
-        let part = facts(SHOWN as i64 + 1, SHOWN + 1);
+        assert_eq!(
+            (&*all[LISTED_MAX + 1], all.len()),
+            ("after it, the state is 8", 2 * LISTED_MAX + 2)
+        );
+        let part = facts(LISTED_MAX as i64 + 1, LISTED_MAX + 1);
         assert!(part[0].ends_with("answered operations; it ends:"), "{part:#?}");
         assert!(part[1].contains("write 2: ok"), "{part:#?}");
-        assert_eq!((&*part[2 * SHOWN + 2], part.len()), ("and 1 more do not fit", 2 * SHOWN + 3));
+        assert_eq!(
+            (&*part[2 * LISTED_MAX + 2], part.len()),
+            ("and 1 more do not fit", 2 * LISTED_MAX + 3)
+        );
     }
 
     #[test]
     fn many_keys_and_many_unknown_operations_are_shortened() {
-        let many = SHOWN as i64 + 1;
+        let many = LISTED_MAX as i64 + 1;
         let script = (0..many).fold(Script::new(), |script, key| {
             let script = script.invoke(1, read(key)).ok(1, 99);
             script.invoke(2, Operation::new("write", key, 1)).info(2)
         });
         let facts = evidence(&script, Vec::new());
         let count = |text: &str| facts.iter().filter(|fact| fact.contains(text)).count();
-        assert_eq!((count("after it, the state of k"), count("outcome unknown")), (SHOWN, SHOWN));
+        assert_eq!(
+            (count("after it, the state of k"), count("outcome unknown")),
+            (LISTED_MAX, LISTED_MAX)
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! The operations that may take effect next.
 //!
-//! Answered operations are *required*; their numbers are in the order of invocation. Operations of unknown outcome are
+//! Answered operations are *required*; they are indexed in the order of invocation. Operations of unknown outcome are
 //! *optional*: they may take effect at any time from their invocation on, or never.
 
 use crate::histories::ordering::recording::Call;
@@ -11,8 +11,8 @@ type Span = (usize, usize);
 
 /// A line after the end of the history.
 const NEVER: usize = usize::MAX;
-/// [`Frontier::ahead`] returns at least this many required operations beyond those that may be next, if there are enough.
-const LOOKED_AHEAD: usize = 32;
+/// [`Frontier::lookahead`] returns at least this many required operations beyond those that may be next, if there are enough.
+const LOOKAHEAD: usize = 32;
 
 /// The required operations that have taken effect, and those that may be next.
 pub(in crate::histories) trait Frontier {
@@ -22,14 +22,14 @@ pub(in crate::histories) trait Frontier {
     /// Starts with no operation in effect. Both lists are in the order of invocation.
     fn new(required: &[&Call], optional: &[&Call]) -> Self;
 
-    /// The required operations that may be next, the most urgent one first.
+    /// The required operations that may be next, in the order in which the search should try them.
     fn next(&mut self, next: &mut Vec<u32>);
 
-    /// How many of these optional operations, given in order, may be next or have taken effect already. Requires an earlier call
+    /// The number of these optional operations (sorted) that may be next or have taken effect already. Requires an earlier call
     /// of [`Self::next`].
     fn available(&self, optional: &[u32]) -> usize;
 
-    /// A required operation takes effect.
+    /// Adds a required operation to the order.
     fn place(&mut self, call: u32);
 
     /// Undoes the last call of [`Self::place`].
@@ -38,15 +38,15 @@ pub(in crate::histories) trait Frontier {
     /// Whether a required operation has not taken effect.
     fn is_remaining(&self, call: u32) -> bool;
 
-    /// The first required operation that has not taken effect; any number if all have.
+    /// The first required operation that has not taken effect; any index if all have.
     fn first_remaining(&self) -> u32;
 
     /// The next remaining required operations with their spans, and the invocation line of the first one that is left
     /// out. Empty if lines do not determine the order. Requires an earlier call of [`Self::next`].
-    fn ahead(&self) -> (Vec<(u32, Span)>, usize);
+    fn lookahead(&self) -> (Vec<(u32, Span)>, usize);
 
     /// The earliest line at which an optional operation may take effect.
-    fn optional_from(&self, call: u32) -> usize;
+    fn earliest_line(&self, call: u32) -> usize;
 
     /// Appends words that identify the set of operations in effect. Requires an earlier call of [`Self::next`].
     fn key(&self, key: &mut Vec<u64>);
@@ -59,7 +59,7 @@ pub(in crate::histories) trait Frontier {
 pub(in crate::histories) struct RealTime {
     /// The lines of the invocation and the answer of each required operation.
     spans: Vec<Span>,
-    optional_from: Vec<usize>,
+    earliest_line: Vec<usize>,
     /// One bit for each required operation, and at least one more that is never set.
     placed: Vec<u64>,
     /// All operations before this one have taken effect.
@@ -84,7 +84,7 @@ impl Frontier for RealTime {
             |call: &&Call| (call.line, call.answer.as_ref().map_or(NEVER, |answer| answer.line));
         Self {
             spans: required.iter().map(span).collect(),
-            optional_from: optional.iter().map(|call| call.line).collect(),
+            earliest_line: optional.iter().map(|call| call.line).collect(),
             placed: vec![0; required.len() / 64 + 1],
             base: 0,
             limit: 0,
@@ -110,7 +110,7 @@ impl Frontier for RealTime {
     }
 
     fn available(&self, optional: &[u32]) -> usize {
-        optional.partition_point(|&call| self.optional_from[call as usize] < self.horizon)
+        optional.partition_point(|&call| self.earliest_line[call as usize] < self.horizon)
     }
 
     fn place(&mut self, call: u32) {
@@ -135,15 +135,15 @@ impl Frontier for RealTime {
         self.base as u32
     }
 
-    fn ahead(&self) -> (Vec<(u32, Span)>, usize) {
+    fn lookahead(&self) -> (Vec<(u32, Span)>, usize) {
         let remaining = (self.base..self.spans.len()).filter(|&call| !self.is_placed(call));
         let mut remaining = remaining.map(|call| (call as u32, self.spans[call]));
-        let next = remaining.by_ref().take(LOOKED_AHEAD + 2 * (self.limit - self.base)).collect();
+        let next = remaining.by_ref().take(LOOKAHEAD + 2 * (self.limit - self.base)).collect();
         (next, remaining.next().map_or(NEVER, |(_, (from, _))| from))
     }
 
-    fn optional_from(&self, call: u32) -> usize {
-        self.optional_from[call as usize]
+    fn earliest_line(&self, call: u32) -> usize {
+        self.earliest_line[call as usize]
     }
 
     fn key(&self, key: &mut Vec<u64>) {
@@ -158,7 +158,7 @@ pub(in crate::histories) struct ProgramOrder {
     /// The required operations of each process, in order.
     processes: Vec<Vec<u32>>,
     /// The number of required operations of each process that have taken effect.
-    done: Vec<u32>,
+    placed_count: Vec<u32>,
     /// The process of each required operation.
     process_of: Vec<u32>,
     /// The process of each optional operation, and the number of required ones before it there.
@@ -170,14 +170,14 @@ impl Frontier for ProgramOrder {
     const CLASSES_ARE_INTERCHANGEABLE: bool = false;
 
     fn new(required: &[&Call], optional: &[&Call]) -> Self {
-        let mut numbers: SortedMap<u64, u32> = SortedMap::new();
-        let mut number = |call: &&Call| {
-            let new = numbers.len() as u32;
-            *numbers.entry(call.process).or_insert(new)
+        let mut process_ids: SortedMap<u64, u32> = SortedMap::new();
+        let mut process_id = |call: &&Call| {
+            let next_id = process_ids.len() as u32;
+            *process_ids.entry(call.process).or_insert(next_id)
         };
-        let process_of: Vec<u32> = required.iter().map(&mut number).collect();
-        let optional_of: Vec<u32> = optional.iter().map(&mut number).collect();
-        let mut processes = vec![Vec::new(); numbers.len()];
+        let process_of: Vec<u32> = required.iter().map(&mut process_id).collect();
+        let optional_processes: Vec<u32> = optional.iter().map(&mut process_id).collect();
+        let mut processes = vec![Vec::new(); process_ids.len()];
         for (call, process) in process_of.iter().enumerate() {
             processes[*process as usize].push(call as u32);
         }
@@ -186,8 +186,8 @@ impl Frontier for ProgramOrder {
             (process, processes[process as usize].partition_point(earlier) as u32)
         };
         Self {
-            optional_after: optional.iter().zip(optional_of).map(after).collect(),
-            done: vec![0; processes.len()],
+            optional_after: optional.iter().zip(optional_processes).map(after).collect(),
+            placed_count: vec![0; processes.len()],
             processes,
             process_of,
         }
@@ -195,8 +195,10 @@ impl Frontier for ProgramOrder {
 
     fn next(&mut self, next: &mut Vec<u32>) {
         next.clear();
-        let processes = self.processes.iter().zip(&self.done);
-        next.extend(processes.filter_map(|(calls, done)| calls.get(*done as usize)));
+        let processes = self.processes.iter().zip(&self.placed_count);
+        next.extend(
+            processes.filter_map(|(calls, placed_count)| calls.get(*placed_count as usize)),
+        );
         // Real systems nearly keep the order of time, so try that first.
         next.sort_unstable();
     }
@@ -204,41 +206,41 @@ impl Frontier for ProgramOrder {
     fn available(&self, optional: &[u32]) -> usize {
         let is_next = |call: &&u32| {
             let (process, after) = self.optional_after[**call as usize];
-            self.done[process as usize] >= after
+            self.placed_count[process as usize] >= after
         };
         optional.iter().filter(is_next).count()
     }
 
     fn place(&mut self, call: u32) {
-        self.done[self.process_of[call as usize] as usize] += 1;
+        self.placed_count[self.process_of[call as usize] as usize] += 1;
     }
 
     fn undo(&mut self, call: u32) {
-        self.done[self.process_of[call as usize] as usize] -= 1;
+        self.placed_count[self.process_of[call as usize] as usize] -= 1;
     }
 
     fn is_remaining(&self, call: u32) -> bool {
         let process = self.process_of[call as usize] as usize;
-        let next = self.processes[process].get(self.done[process] as usize);
+        let next = self.processes[process].get(self.placed_count[process] as usize);
         next.is_some_and(|next| *next <= call)
     }
 
     fn first_remaining(&self) -> u32 {
-        let processes = self.processes.iter().zip(&self.done);
-        let next = processes.filter_map(|(calls, done)| calls.get(*done as usize));
+        let processes = self.processes.iter().zip(&self.placed_count);
+        let next = processes.filter_map(|(calls, placed_count)| calls.get(*placed_count as usize));
         next.min().copied().unwrap_or(0)
     }
 
-    fn ahead(&self) -> (Vec<(u32, Span)>, usize) {
+    fn lookahead(&self) -> (Vec<(u32, Span)>, usize) {
         (Vec::new(), 0)
     }
 
-    fn optional_from(&self, _: u32) -> usize {
+    fn earliest_line(&self, _: u32) -> usize {
         0
     }
 
     fn key(&self, key: &mut Vec<u64>) {
-        key.extend(self.done.iter().map(|done| u64::from(*done)));
+        key.extend(self.placed_count.iter().map(|placed_count| u64::from(*placed_count)));
     }
 }
 
@@ -253,7 +255,7 @@ mod tests {
 
     /// The frontier of the operations in this script, none of which has taken effect.
     fn frontier<F: Frontier>(script: &Script) -> F {
-        let calls = Recording::of(&script.recorded(), &KeyValue::REGISTER).calls;
+        let calls = Recording::from_history(&script.recorded(), &KeyValue::REGISTER).calls;
         F::new(&calls.iter().collect::<Vec<_>>(), &[])
     }
 

@@ -4,13 +4,12 @@ use crate::hash_index::HashIndex;
 use crate::kernel::digest::Digest;
 
 /// How many optional operations of each group have taken effect: pairs of group and count, in order, without zeros.
-pub(super) type Used = Vec<(u32, u32)>;
+pub(super) type UseCounts = Vec<(u32, u32)>;
 
 /// Marks the end of a list of alternatives.
-const LAST: u32 = u32::MAX;
+const END_OF_LIST: u32 = u32::MAX;
 
-/// The visited keys, each with its *alternatives*: the sets of optional operations that led there, without those that contain an
-/// earlier one.
+/// The visited keys. Each has a linked list of *alternatives*: the sets of optional operations with which the search reached it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Memo {
     table: HashIndex,
@@ -19,36 +18,36 @@ pub(super) struct Memo {
     /// For each key, its end in `words`, and its first alternative.
     entries: Vec<(usize, u32)>,
     /// Each alternative, with the index of the next one of the same key.
-    alternatives: Vec<(Used, u32)>,
+    alternatives: Vec<(UseCounts, u32)>,
 }
 
 impl Memo {
-    /// Whether the configuration is new: no earlier visit with the same key used the same optional operations, or fewer.
-    pub fn enter(&mut self, key: &[u64], used: &Used) -> bool {
+    /// Records a visit. Returns false if an earlier visit with the same key used the same optional operations, or fewer.
+    pub fn enter(&mut self, key: &[u64], used: &UseCounts) -> bool {
         let mut hash = Digest::default();
         for word in key {
             hash.word(*word);
         }
         let hash = hash.value();
-        let new = self.alternatives.len() as u32;
+        let new_alternative = self.alternatives.len() as u32;
         let Some(entry) = self.table.find(hash, |entry| self.key(entry) == key) else {
             self.table.insert(hash, self.entries.len() as u32);
             self.words.extend_from_slice(key);
-            self.entries.push((self.words.len(), new));
-            self.alternatives.push((used.clone(), LAST));
+            self.entries.push((self.words.len(), new_alternative));
+            self.alternatives.push((used.clone(), END_OF_LIST));
             return true;
         };
         let first = &mut self.entries[entry as usize].1;
         let mut index = *first;
-        while index != LAST {
+        while index != END_OF_LIST {
             let (other, next) = &self.alternatives[index as usize];
-            if uses_no_more(other, used) {
+            if subsumes(other, used) {
                 return false;
             }
             index = *next;
         }
         self.alternatives.push((used.clone(), *first));
-        *first = new;
+        *first = new_alternative;
         true
     }
 
@@ -59,14 +58,14 @@ impl Memo {
     }
 }
 
-pub(super) fn use_one(used: &mut Used, group: u32) {
+pub(super) fn increment(used: &mut UseCounts, group: u32) {
     match used.binary_search_by_key(&group, |&(group, _)| group) {
         Ok(index) => used[index].1 += 1,
         Err(index) => used.insert(index, (group, 1)),
     }
 }
 
-pub(super) fn unuse_one(used: &mut Used, group: u32) {
+pub(super) fn decrement(used: &mut UseCounts, group: u32) {
     let index = used.binary_search_by_key(&group, |&(group, _)| group);
     let index = index.expect("only used operations are undone");
     used[index].1 -= 1;
@@ -75,13 +74,13 @@ pub(super) fn unuse_one(used: &mut Used, group: u32) {
     }
 }
 
-pub(super) fn count(used: &Used, group: u32) -> usize {
+pub(super) fn count(used: &UseCounts, group: u32) -> usize {
     let index = used.binary_search_by_key(&group, |&(group, _)| group);
     index.map_or(0, |index| used[index].1 as usize)
 }
 
 /// Whether the first used at most as many operations of each group as the second.
-fn uses_no_more(first: &Used, second: &Used) -> bool {
+fn subsumes(first: &UseCounts, second: &UseCounts) -> bool {
     first.iter().all(|&(group, uses)| uses as usize <= count(second, group))
 }
 
@@ -110,12 +109,12 @@ mod tests {
 
     #[test]
     fn unused_operations_are_not_counted() {
-        let mut used = Used::new();
-        use_one(&mut used, 4);
-        use_one(&mut used, 2);
-        use_one(&mut used, 4);
+        let mut used = UseCounts::new();
+        increment(&mut used, 4);
+        increment(&mut used, 2);
+        increment(&mut used, 4);
         assert_eq!(used, [(2, 1), (4, 2)]);
-        unuse_one(&mut used, 2);
+        decrement(&mut used, 2);
         assert_eq!((used.len(), count(&used, 4), count(&used, 2)), (1, 2, 0));
     }
 }

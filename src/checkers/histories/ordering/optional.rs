@@ -1,6 +1,6 @@
 //! Operations of unknown outcome: they need not take effect, and those with the same input are interchangeable.
 
-use crate::histories::ordering::classes::{ClassId, Classes, Requires, StateId};
+use crate::histories::ordering::classes::{ClassId, Classes, Precondition, StateId};
 use crate::kernel::sorted::SortedMap;
 use crate::models::SequentialSpecification;
 
@@ -8,11 +8,11 @@ use crate::models::SequentialSpecification;
 #[derive(Debug)]
 pub(super) struct Group {
     pub class: ClassId,
-    /// Their numbers among the optional operations, in the order of invocation.
+    /// Their indices among the optional operations, in the order of invocation.
     pub calls: Vec<u32>,
 }
 
-/// The groups of one object, by number.
+/// The indices of the groups of one object.
 #[derive(Debug, Default)]
 pub(super) struct ObjectGroups {
     /// The groups that overwrite the state, by the new state.
@@ -29,7 +29,7 @@ pub(super) struct Optional {
 }
 
 impl Optional {
-    /// Groups operations, given by their classes.
+    /// `calls` contains the class of each optional operation.
     pub fn new<S: SequentialSpecification + ?Sized>(
         classes: &Classes<'_, S>,
         calls: &[ClassId],
@@ -48,8 +48,8 @@ impl Optional {
             optional.groups.push(Group { class, calls: vec![call] });
             let class = classes.class(class);
             let groups = &mut optional.by_object[class.object];
-            match class.requires {
-                Requires::Any { after } => groups.setters.entry(after).or_default().push(group),
+            match class.precondition {
+                Precondition::Any { after } => groups.setters.entry(after).or_default().push(group),
                 _ => groups.modifiers.push(group),
             }
         }
@@ -71,7 +71,7 @@ mod tests {
         let script = (1..).zip(lost).fold(Script::new(), |script, (process, (function, value))| {
             script.invoke(process, Operation::new(function, 1, value))
         });
-        let calls = Recording::of(&script.recorded(), &KeyValue::ALL).calls;
+        let calls = Recording::from_history(&script.recorded(), &KeyValue::ALL).calls;
         let mut classes = Classes::new(&KeyValue::ALL);
         let call_classes: Vec<ClassId> = calls.iter().map(|call| classes.class_of(call)).collect();
         let optional = Optional::new(&classes, &call_classes);

@@ -1,7 +1,7 @@
 //! The states that remaining answers need, and whether remaining operations can still produce them (rule 3 of
 //! [`ordering`](super)).
 
-use crate::histories::ordering::classes::{Class, ClassId, Classes, Requires, StateId};
+use crate::histories::ordering::classes::{Class, ClassId, Classes, Precondition, StateId};
 use crate::kernel::sorted::SortedSet;
 use crate::models::SequentialSpecification;
 
@@ -15,7 +15,7 @@ pub(super) struct Reachability {
     /// For each object, how many updates produce a state that depends on the one before.
     state_dependent: Vec<u32>,
     /// For each state, the needed states that such updates may turn it into.
-    may_reach: Vec<Vec<StateId>>,
+    reachable_goals: Vec<Vec<StateId>>,
     /// For each needed state, how many operations produce a state that such updates may turn into it; `None` if there are no
     /// state-dependent operations, or too many pairs of states to compare.
     sources: Option<Vec<u32>>,
@@ -32,57 +32,58 @@ impl Reachability {
             needed_by: vec![0; states],
             producers: vec![0; states],
             state_dependent: vec![0; objects],
-            may_reach: vec![Vec::new(); states],
+            reachable_goals: vec![Vec::new(); states],
             sources: None,
         };
         let mut produced = SortedSet::new();
         let mut needed = SortedSet::new();
         for class in classes.all() {
             produced.extend(produced_by(class));
-            if let Requires::Exactly { before, .. } = class.requires {
+            if let Precondition::Exactly { before, .. } = class.precondition {
                 needed.insert(before);
             }
         }
-        let has_state_dependent = classes.all().any(|class| class.requires == Requires::Depends);
+        let has_state_dependent =
+            classes.all().any(|class| class.precondition == Precondition::Depends);
         if has_state_dependent && produced.len() * needed.len() <= PAIRS_MAX {
             for state in produced {
-                let reached = needed.iter().copied().filter(|&goal| classes.may_lead(state, goal));
-                counts.may_reach[state as usize] = reached.collect();
+                let reached = needed.iter().copied().filter(|&goal| classes.may_reach(state, goal));
+                counts.reachable_goals[state as usize] = reached.collect();
             }
             counts.sources = Some(vec![0; states]);
         }
         counts
     }
 
-    /// Adds `by` to the number of remaining required operations of this class.
+    /// Adds `delta` to the number of remaining required operations of this class.
     pub fn count_required<S: SequentialSpecification + ?Sized>(
         &mut self,
         classes: &Classes<'_, S>,
         class: ClassId,
-        by: i32,
+        delta: i32,
     ) {
-        if let Requires::Exactly { before, .. } = classes.class(class).requires {
-            change(&mut self.needed_by[before as usize], by);
+        if let Precondition::Exactly { before, .. } = classes.class(class).precondition {
+            add(&mut self.needed_by[before as usize], delta);
         }
-        self.count_optional(classes, class, by);
+        self.count_optional(classes, class, delta);
     }
 
-    /// Adds `by` to the number of remaining optional operations of this class.
+    /// Adds `delta` to the number of remaining optional operations of this class.
     pub fn count_optional<S: SequentialSpecification + ?Sized>(
         &mut self,
         classes: &Classes<'_, S>,
         class: ClassId,
-        by: i32,
+        delta: i32,
     ) {
         let class = classes.class(class);
         if let Some(after) = produced_by(class) {
-            change(&mut self.producers[after as usize], by);
+            add(&mut self.producers[after as usize], delta);
             if let Some(sources) = &mut self.sources {
-                let goals = self.may_reach[after as usize].iter();
-                goals.for_each(|goal| change(&mut sources[*goal as usize], by));
+                let goals = self.reachable_goals[after as usize].iter();
+                goals.for_each(|goal| add(&mut sources[*goal as usize], delta));
             }
-        } else if class.requires == Requires::Depends && !class.observes {
-            change(&mut self.state_dependent[class.object], by);
+        } else if class.precondition == Precondition::Depends && !class.is_read_only {
+            add(&mut self.state_dependent[class.object], delta);
         }
     }
 
@@ -90,7 +91,8 @@ impl Reachability {
     pub fn is_unreachable<S: SequentialSpecification + ?Sized>(
         &self,
         classes: &Classes<'_, S>,
-        (state, current): (StateId, StateId),
+        state: StateId,
+        current: StateId,
     ) -> bool {
         let index = state as usize;
         // States found during the search are not in the counts: no answer needs exactly them.
@@ -102,12 +104,12 @@ impl Reachability {
             return true;
         }
         let sources = self.sources.as_ref();
-        sources.is_some_and(|sources| sources[index] == 0) && !classes.may_lead(current, state)
+        sources.is_some_and(|sources| sources[index] == 0) && !classes.may_reach(current, state)
     }
 
-    /// Whether the search should also check needed states that a step does not leave. They can become unreachable only if some
-    /// updates depend on the state.
-    pub const fn looks_ahead(&self) -> bool {
+    /// Whether a step can make other states unreachable than the one that it leaves. That is possible only if some updates depend
+    /// on the state.
+    pub const fn needs_lookahead(&self) -> bool {
         self.sources.is_some()
     }
 
@@ -118,20 +120,20 @@ impl Reachability {
         current: &[StateId],
     ) -> bool {
         let mut states = 0..self.needed_by.len() as StateId;
-        states.any(|state| self.is_unreachable(classes, (state, current[classes.state(state).0])))
+        states.any(|state| self.is_unreachable(classes, state, current[classes.state(state).0]))
     }
 }
 
-fn change(count: &mut u32, by: i32) {
-    *count = count.checked_add_signed(by).expect("only remaining operations take effect");
+fn add(count: &mut u32, delta: i32) {
+    *count = count.checked_add_signed(delta).expect("only remaining operations take effect");
 }
 
 /// The state that an operation always produces, unless it leaves the state as it was.
 fn produced_by(class: &Class) -> Option<StateId> {
-    match class.requires {
-        Requires::Any { after } => Some(after),
-        Requires::Exactly { before, after } => after.filter(|after| *after != before),
-        Requires::Depends => None,
+    match class.precondition {
+        Precondition::Any { after } => Some(after),
+        Precondition::Exactly { before, after } => after.filter(|after| *after != before),
+        Precondition::Depends => None,
     }
 }
 
@@ -156,7 +158,7 @@ mod tests {
                 None => script,
             }
         });
-        Recording::of(&script.recorded(), specification).calls
+        Recording::from_history(&script.recorded(), specification).calls
     }
 
     #[test]
@@ -168,22 +170,22 @@ mod tests {
         let nil = classes.initial()[0];
         let one = classes.step(nil, write).expect("it can always be written");
         let mut counts = Reachability::new(&classes);
-        assert!(!counts.looks_ahead(), "what a write leads to is known");
+        assert!(!counts.needs_lookahead(), "what a write leads to is known");
         counts.count_required(&classes, write, 1);
         assert!(!counts.any_is_unreachable(&classes, &[nil]), "nobody needs any state");
         counts.count_required(&classes, write, -1);
         counts.count_required(&classes, read, 1);
         assert!(
-            counts.is_unreachable(&classes, (one, nil))
+            counts.is_unreachable(&classes, one, nil)
                 && counts.any_is_unreachable(&classes, &[nil])
         );
-        assert!(!counts.is_unreachable(&classes, (one, one)), "it is there");
+        assert!(!counts.is_unreachable(&classes, one, one), "it is there");
         counts.count_optional(&classes, write, 1);
-        assert!(!counts.is_unreachable(&classes, (one, nil)), "the write is left");
+        assert!(!counts.is_unreachable(&classes, one, nil), "the write is left");
         counts.count_optional(&classes, write, -1);
-        assert!(counts.is_unreachable(&classes, (one, nil)), "the write has taken effect");
+        assert!(counts.is_unreachable(&classes, one, nil), "the write has taken effect");
         counts.count_required(&classes, read, -1);
-        assert!(!counts.is_unreachable(&classes, (one, nil)), "nobody needs it any more");
+        assert!(!counts.is_unreachable(&classes, one, nil), "nobody needs it any more");
     }
 
     #[test]
@@ -202,29 +204,29 @@ mod tests {
         let [state_a, state_b] = [a, b].map(|put| classes.step(empty, put).expect("it is a text"));
         let ab = classes.step(state_a, append).expect("it is a text");
         let mut counts = Reachability::new(&classes);
-        assert!(counts.looks_ahead());
+        assert!(counts.needs_lookahead());
         // An answer that is not a text is no state that an operation could produce.
         counts.count_required(&classes, wrong, 1);
         counts.count_required(&classes, get, 1);
-        assert!(counts.is_unreachable(&classes, (ab, empty)), "there is nothing to append");
+        assert!(counts.is_unreachable(&classes, ab, empty), "there is nothing to append");
         counts.count_required(&classes, wrong, -1);
         counts.count_optional(&classes, append, 1);
         assert!(
-            !counts.is_unreachable(&classes, (ab, empty))
-                && !counts.is_unreachable(&classes, (ab, state_a))
+            !counts.is_unreachable(&classes, ab, empty)
+                && !counts.is_unreachable(&classes, ab, state_a)
         );
-        assert!(counts.is_unreachable(&classes, (ab, state_b)), "a text never loses its front");
+        assert!(counts.is_unreachable(&classes, ab, state_b), "a text never loses its front");
         counts.count_optional(&classes, b, 1);
-        assert!(counts.is_unreachable(&classes, (ab, state_b)), "nor if it is put again");
+        assert!(counts.is_unreachable(&classes, ab, state_b), "nor if it is put again");
         counts.count_optional(&classes, a, 1);
         assert!(
-            !counts.is_unreachable(&classes, (ab, state_b)),
+            !counts.is_unreachable(&classes, ab, state_b),
             "it may be replaced by the right front"
         );
         counts.count_optional(&classes, a, -1);
-        assert!(counts.is_unreachable(&classes, (ab, state_b)), "it was replaced already");
+        assert!(counts.is_unreachable(&classes, ab, state_b), "it was replaced already");
         counts.count_optional(&classes, append, -1);
-        assert!(counts.is_unreachable(&classes, (ab, state_a)), "nothing is left to append");
+        assert!(counts.is_unreachable(&classes, ab, state_a), "nothing is left to append");
     }
 
     #[test]
@@ -239,6 +241,6 @@ mod tests {
         for call in &calls {
             classes.class_of(call);
         }
-        assert!(!Reachability::new(&classes).looks_ahead());
+        assert!(!Reachability::new(&classes).needs_lookahead());
     }
 }

@@ -63,12 +63,11 @@ pub(in crate::histories) struct Recording {
     pub failures: Failures,
     last_answer_line: usize,
     /// The line of the pending invocation of each process.
-    open: SortedMap<u64, usize>,
+    pending: SortedMap<u64, usize>,
 }
 
 impl Recording {
-    /// Reads a whole history.
-    pub fn of<S: SequentialSpecification + ?Sized>(
+    pub fn from_history<S: SequentialSpecification + ?Sized>(
         history: &[HistoryEvent],
         specification: &S,
     ) -> Self {
@@ -88,9 +87,9 @@ impl Recording {
         specification: &S,
     ) {
         let HistoryEvent { process, at, phase, request, ref operation, .. } = *event;
-        let pending = self.open.remove(&process);
+        let previous = self.pending.remove(&process);
         if phase != Phase::Invoke {
-            let Some(invoked) = pending else { return };
+            let Some(invoked) = previous else { return };
             let call = self.position_of(invoked);
             match phase {
                 Phase::Ok => {
@@ -100,7 +99,7 @@ impl Recording {
                 }
                 Phase::Fail => {
                     let failed = self.calls.remove(call);
-                    if failed.effect == Effect::Changes {
+                    if failed.effect == Effect::Update {
                         if failed.line < self.last_answer_line {
                             self.failures.late.push((failed.clone(), at));
                         }
@@ -111,29 +110,29 @@ impl Recording {
             }
             return;
         }
-        if let Some(invoked) = pending {
+        if let Some(invoked) = previous {
             self.set_unknown(invoked);
         }
         let Some(effect) = specification.effect(operation) else {
             self.ignored += 1;
             return;
         };
-        self.open.insert(process, line);
+        self.pending.insert(process, line);
         let (operation, client, answer) = (operation.clone(), None, None);
         self.calls.push(Call { line, process, client, request, operation, effect, at, answer });
     }
 
     /// Ends the history: pending operations never get an answer.
     pub fn close(&mut self) {
-        for invoked in std::mem::take(&mut self.open).into_values() {
+        for invoked in std::mem::take(&mut self.pending).into_values() {
             self.set_unknown(invoked);
         }
     }
 
-    /// The outcome of the operation that was invoked on this line stays unknown.
+    /// Ends the operation invoked on this line without an answer. A read is dropped, since it reveals nothing.
     fn set_unknown(&mut self, invoked: usize) {
         let call = self.position_of(invoked);
-        if self.calls[call].effect == Effect::Observes {
+        if self.calls[call].effect == Effect::ReadOnly {
             self.calls.remove(call);
         }
     }
@@ -154,12 +153,11 @@ impl Recording {
     }
 
     /// The first line that invoked an operation which is still pending.
-    pub fn first_open(&self) -> Option<usize> {
-        self.open.values().min().copied()
+    pub fn first_pending(&self) -> Option<usize> {
+        self.pending.values().min().copied()
     }
 
-    /// The number of operations that have an answer.
-    pub fn answered(&self) -> usize {
+    pub fn answer_count(&self) -> usize {
         self.calls.iter().filter(|call| call.answer.is_some()).count()
     }
 
@@ -178,14 +176,14 @@ impl Recording {
     }
 }
 
-/// The operations in the lines through `last`. Those that end later have an unknown outcome.
+/// The history up to and including line `last`. Operations that end later have an unknown outcome.
 pub(in crate::histories) fn prefix(calls: &[Call], last: usize) -> Vec<Call> {
     let invoked = calls.iter().take_while(|call| call.line <= last).cloned();
     let calls = invoked.map(|mut call| {
         call.answer = call.answer.filter(|answer| answer.line <= last);
         call
     });
-    calls.filter(|call| call.answer.is_some() || call.effect == Effect::Changes).collect()
+    calls.filter(|call| call.answer.is_some() || call.effect == Effect::Update).collect()
 }
 
 #[cfg(test)]
@@ -202,15 +200,15 @@ mod tests {
     fn an_answer_without_a_model_belongs_to_no_other_operation() {
         let script = Script::new().invoke(1, Operation::new("write", 1, 5));
         let script = script.invoke(1, Operation::new("jump", 1, 7)).ok(1, 7);
-        let recording = Recording::of(&script.recorded(), &KeyValue::REGISTER);
-        assert_eq!((recording.calls.len(), recording.answered(), recording.ignored), (1, 0, 1));
+        let recording = Recording::from_history(&script.recorded(), &KeyValue::REGISTER);
+        assert_eq!((recording.calls.len(), recording.answer_count(), recording.ignored), (1, 0, 1));
     }
 
     #[test]
     fn a_prefix_omits_later_answers_and_pending_reads() {
         let script = Script::new().invoke(1, Operation::new("write", 1, 5)).invoke(2, read());
         let script = script.invoke(3, read()).ok(3, 5).ok(1, Value::Nil).ok(2, 5);
-        let calls = Recording::of(&script.recorded(), &KeyValue::REGISTER).calls;
+        let calls = Recording::from_history(&script.recorded(), &KeyValue::REGISTER).calls;
         let of_prefix = |last: usize| -> Vec<(u64, bool)> {
             let calls = prefix(&calls, last);
             calls.iter().map(|call| (call.process, call.answer.is_some())).collect()

@@ -4,29 +4,29 @@ mod ends;
 
 pub(in crate::histories) use ends::Configuration;
 
-use crate::histories::ordering::classes::{Class, ClassId, Classes, Requires, StateId};
+use crate::histories::ordering::classes::{Class, ClassId, Classes, Precondition, StateId};
 use crate::histories::ordering::frontier::Frontier;
-use crate::histories::ordering::memo::{Memo, Used, count, unuse_one, use_one};
+use crate::histories::ordering::memo::{Memo, UseCounts, count, decrement, increment};
 use crate::histories::ordering::optional::Optional;
 use crate::histories::ordering::reachability::Reachability;
 use crate::histories::ordering::search::ends::Start;
 use crate::models::{RemainingOperation, SequentialSpecification};
 
 /// How many of the next operations that need one exact state are checked for unreachable states.
-const LOOKED_AHEAD: usize = 16;
+const LOOKAHEAD: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ObjectState {
     state: StateId,
-    /// Whether an operation of unknown outcome produced the state, and nothing has needed it since. Then the next operation must
-    /// not ignore the state (rule 5).
-    is_unneeded: bool,
+    /// Whether an operation of unknown outcome produced the state, and no operation has depended on it yet. Then the next
+    /// operation must not ignore the state (rule 5).
+    is_unobserved: bool,
 }
 
 /// The operation that takes effect in one step of the search.
 #[derive(Clone, Copy, Debug)]
 enum Choice {
-    /// A required operation, by number.
+    /// A required operation, by index.
     Required(u32),
     /// Any optional operation of this group.
     Optional(u32),
@@ -34,7 +34,7 @@ enum Choice {
 
 /// A candidate for the next step.
 #[derive(Clone, Copy, Debug)]
-struct NextStep {
+struct Move {
     /// The group of an optional operation that sets the state right before (rule 6), and that state.
     setter: Option<(u32, StateId)>,
     choice: Choice,
@@ -48,14 +48,14 @@ enum Change {
     /// A required operation took effect.
     Placed(u32),
     /// An optional operation of this group took effect.
-    Used(u32),
+    UseCounts(u32),
     /// The object was in this state before.
     ObjectState(usize, ObjectState),
 }
 
 /// A visited configuration, with the steps that are left to try.
 #[derive(Clone, Copy, Debug)]
-struct Branch {
+struct Frame {
     /// The length of the trail before this configuration.
     trail: usize,
     /// The index of its first step in `moves`.
@@ -71,44 +71,50 @@ pub(in crate::histories) struct Search<'a, S: SequentialSpecification + ?Sized, 
     /// The class of each required operation.
     required: Vec<ClassId>,
     /// Required operations that are answered after the end of the segment: they take effect in it, or later.
-    due_later: Vec<u32>,
+    deferred: Vec<u32>,
     /// The other required operations that need one exact state.
-    exact: Vec<u32>,
-    /// The number of required operations that must still take effect, without those in `due_later`.
+    needs_exact_state: Vec<u32>,
+    /// The number of required operations that must still take effect, without those in `deferred`.
     remaining: usize,
-    /// The indices of the required and the optional operations in the given calls.
-    indices: (Vec<usize>, Vec<usize>),
+    /// The index of each required operation in the given calls.
+    required_indices: Vec<usize>,
+    optional_indices: Vec<usize>,
     optional: Optional,
     frontier: F,
     states: Vec<ObjectState>,
-    used: Used,
+    used: UseCounts,
     reachability: Reachability,
     memo: Memo,
+    /// The undo log.
     trail: Vec<Change>,
-    branches: Vec<Branch>,
-    moves: Vec<NextStep>,
+    stack: Vec<Frame>,
+    /// The candidate steps of all frames on the stack, one frame after the other.
+    moves: Vec<Move>,
     /// The configurations from which the search has not started yet.
     starts: Vec<Start>,
-    /// The longest legal order so far, with its number of required operations.
-    longest: (usize, Vec<Change>),
+    /// The longest legal order so far.
+    longest: Vec<Change>,
+    /// The number of required operations in `longest`.
+    longest_required: usize,
     verdict: Option<bool>,
     /// Whether to find every possible end, not just one.
-    seeks_all_ends: bool,
-    /// Each end: its state, and the indices of the operations that took effect but need not have.
+    finds_all_ends: bool,
+    /// Each end: its state, and the result of [`Self::linearized`].
     ends: Vec<(StateId, Vec<usize>)>,
-    /// Whether to continue when a needed state is unreachable.
-    seeks_longest: bool,
+    /// Whether to search for the longest order, without pruning unreachable states.
+    finds_longest: bool,
     /// The number of visited configurations.
     pub steps: u64,
     /// The required operations that may take effect next in the current configuration.
     next: Vec<u32>,
+    /// A buffer for the memo key of the current configuration.
     key: Vec<u64>,
 }
 
 impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     /// Searches up to `steps` steps for the longest legal order, if there is no complete one. Call it before [`run`](Self::run).
-    pub fn explore(&mut self, steps: u64) {
-        self.seeks_longest = true;
+    pub fn find_longest(&mut self, steps: u64) {
+        self.finds_longest = true;
         self.run(steps);
     }
 
@@ -116,7 +122,7 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     pub fn run(&mut self, steps: u64) -> Option<bool> {
         let end = self.steps.saturating_add(steps);
         while self.verdict.is_none() {
-            let Some(&Branch { trail, moves, next }) = self.branches.last() else {
+            let Some(&Frame { trail, moves, next }) = self.stack.last() else {
                 self.verdict = match self.starts.pop() {
                     Some(start) => self.start(start).then_some(true),
                     None => Some(!self.ends.is_empty()),
@@ -124,17 +130,17 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
                 continue;
             };
             if next == self.moves.len() {
-                self.remember_longest();
+                self.update_longest();
                 self.moves.truncate(moves);
                 self.undo(trail);
-                self.branches.pop();
+                self.stack.pop();
                 continue;
             }
             if self.steps >= end {
                 return None;
             }
             self.steps += 1;
-            self.branches.last_mut().expect("the last branch was read above").next += 1;
+            self.stack.last_mut().expect("the top frame was read above").next += 1;
             let trail = self.trail.len();
             if !self.apply(self.moves[next]) {
                 self.undo(trail);
@@ -146,14 +152,14 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     }
 
     /// Applies a step. Returns false if a remaining answer needs a state that the step has left, and that is unreachable now.
-    fn apply(&mut self, NextStep { setter, choice, class, after }: NextStep) -> bool {
+    fn apply(&mut self, Move { setter, choice, class, after }: Move) -> bool {
         let object = self.classes.class(class).object;
         let before = self.states[object];
         self.trail.push(Change::ObjectState(object, before));
         if let Some((group, _)) = setter {
             self.take_optional(group);
         }
-        let is_unneeded = match choice {
+        let is_unobserved = match choice {
             Choice::Required(call) => {
                 self.place(call);
                 false
@@ -163,63 +169,69 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
                 true
             }
         };
-        self.states[object] = ObjectState { state: after, is_unneeded };
+        self.states[object] = ObjectState { state: after, is_unobserved };
         let previous = [Some(before.state), setter.map(|(_, state)| state)];
         let mut previous = previous.into_iter().flatten().filter(|state| *state != after);
-        self.seeks_longest
-            || previous
-                .all(|state| !self.reachability.is_unreachable(&self.classes, (state, after)))
+        self.finds_longest
+            || previous.all(|state| !self.reachability.is_unreachable(&self.classes, state, after))
     }
 
     /// Whether one of the next operations needs an unreachable state, or the specification detects a dead end. This runs for
     /// every configuration, so it checks only a few operations; later ones are checked when the search gets near them.
     fn needs_unreachable_state(&self) -> bool {
-        if self.seeks_longest {
+        if self.finds_longest {
             return false;
         }
-        let is_dead_end =
-            |current: &ObjectState| self.classes.is_dead_end(current.state, &mut || self.ahead());
+        let is_dead_end = |current: &ObjectState| {
+            self.classes.is_dead_end(current.state, &mut || self.lookahead())
+        };
         if self.states.len() == 1 && is_dead_end(&self.states[0]) {
             return true;
         }
-        if !self.reachability.looks_ahead() {
+        if !self.reachability.needs_lookahead() {
             return false;
         }
-        let from = self.exact.partition_point(|call| *call < self.frontier.first_remaining());
-        let remaining = self.exact[from..].iter().filter(|call| self.frontier.is_remaining(**call));
-        let mut needed = remaining.take(LOOKED_AHEAD).map(|call| {
+        let from =
+            self.needs_exact_state.partition_point(|call| *call < self.frontier.first_remaining());
+        let remaining =
+            self.needs_exact_state[from..].iter().filter(|call| self.frontier.is_remaining(**call));
+        let mut needed = remaining.take(LOOKAHEAD).map(|call| {
             let class = self.classes.class(self.required[*call as usize]);
-            let Requires::Exactly { before, .. } = class.requires else {
+            let Precondition::Exactly { before, .. } = class.precondition else {
                 unreachable!("`exact` lists only these operations");
             };
             (before, self.states[class.object].state)
         });
-        needed.any(|needed| self.reachability.is_unreachable(&self.classes, needed))
+        needed
+            .any(|(state, current)| self.reachability.is_unreachable(&self.classes, state, current))
     }
 
     /// The next operations, the optional ones last.
-    fn ahead(&self) -> Vec<RemainingOperation<'_>> {
-        let (next, complete_until) = self.frontier.ahead();
-        let of = |class: ClassId, is_due, span| {
+    fn lookahead(&self) -> Vec<RemainingOperation<'_>> {
+        let (next, complete_until) = self.frontier.lookahead();
+        let remaining_operation = |class: ClassId, is_required, span| {
             let class = self.classes.class(class);
             RemainingOperation {
                 operation: &class.operation,
                 answer: class.answer.as_ref(),
-                is_due,
+                is_required,
                 span,
             }
         };
         let required = next.into_iter().map(|(call, span)| {
-            let is_due = span.1 <= complete_until && self.due_later.binary_search(&call).is_err();
-            of(self.required[call as usize], is_due, span)
+            let is_required =
+                span.1 <= complete_until && self.deferred.binary_search(&call).is_err();
+            remaining_operation(self.required[call as usize], is_required, span)
         });
-        let unused = (0..).zip(&self.optional.groups).flat_map(|(number, group)| {
-            let calls = &group.calls[count(&self.used, number)..];
-            let span = |call: &u32| (self.frontier.optional_from(*call), usize::MAX);
+        let unused = (0..).zip(&self.optional.groups).flat_map(|(index, group)| {
+            let calls = &group.calls[count(&self.used, index)..];
+            let span = |call: &u32| (self.frontier.earliest_line(*call), usize::MAX);
             calls.iter().map(move |call| (group.class, span(call)))
         });
         let unused = unused.filter(|(_, span)| span.0 < complete_until);
-        required.chain(unused.map(|(class, span)| of(class, false, span))).collect()
+        required
+            .chain(unused.map(|(class, span)| remaining_operation(class, false, span)))
+            .collect()
     }
 
     fn place(&mut self, call: u32) {
@@ -229,23 +241,23 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     }
 
     fn take_optional(&mut self, group: u32) {
-        use_one(&mut self.used, group);
+        increment(&mut self.used, group);
         self.reachability.count_optional(
             &self.classes,
             self.optional.groups[group as usize].class,
             -1,
         );
-        self.trail.push(Change::Used(group));
+        self.trail.push(Change::UseCounts(group));
     }
 
-    /// Updates the counts after a required operation took effect (`by` is -1) or was undone (1).
-    fn count_remaining(&mut self, call: u32, by: i32) {
+    /// Updates the counts after a required operation took effect (`delta` is -1) or was undone (1).
+    fn count_remaining(&mut self, call: u32, delta: i32) {
         let class = self.required[call as usize];
-        if self.due_later.binary_search(&call).is_ok() {
-            self.reachability.count_optional(&self.classes, class, by);
+        if self.deferred.binary_search(&call).is_ok() {
+            self.reachability.count_optional(&self.classes, class, delta);
         } else {
-            self.remaining = self.remaining.wrapping_add_signed(by as isize);
-            self.reachability.count_required(&self.classes, class, by);
+            self.remaining = self.remaining.wrapping_add_signed(delta as isize);
+            self.reachability.count_required(&self.classes, class, delta);
         }
     }
 
@@ -257,8 +269,8 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
                     self.frontier.undo(call);
                     self.count_remaining(call, 1);
                 }
-                Change::Used(group) => {
-                    unuse_one(&mut self.used, group);
+                Change::UseCounts(group) => {
+                    decrement(&mut self.used, group);
                     let class = self.optional.groups[group as usize].class;
                     self.reachability.count_optional(&self.classes, class, 1);
                 }
@@ -269,15 +281,15 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
 
     /// Enters the current configuration, unless it was visited before. Returns whether the search has succeeded.
     fn enter(&mut self, trail: usize) -> bool {
-        self.observe();
-        if self.remaining == 0 && !self.seeks_all_ends {
+        self.apply_reads();
+        if self.remaining == 0 && !self.finds_all_ends {
             return true;
         }
         self.key.clear();
         self.frontier.key(&mut self.key);
         let words = self.states.iter();
         let words =
-            words.map(|current| u64::from(current.state) << 1 | u64::from(current.is_unneeded));
+            words.map(|current| u64::from(current.state) << 1 | u64::from(current.is_unobserved));
         self.key.extend(words);
         if self.needs_unreachable_state() || !self.memo.enter(&self.key, &self.used) {
             self.undo(trail);
@@ -292,27 +304,27 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         let moves = self.moves.len();
         self.collect_moves();
         if self.moves.len() == moves {
-            self.remember_longest();
+            self.update_longest();
             self.undo(trail);
         } else {
-            self.branches.push(Branch { trail, moves, next: moves });
+            self.stack.push(Frame { trail, moves, next: moves });
         }
         false
     }
 
     /// Executes the read-only operations whose answers the current states explain (rule 1).
-    fn observe(&mut self) {
+    fn apply_reads(&mut self) {
         let mut next = std::mem::take(&mut self.next);
         loop {
             self.frontier.next(&mut next);
             let before = self.trail.len();
             for &call in &next {
                 let class = self.required[call as usize];
-                let Some(object) = self.observed(class) else { continue };
+                let Some(object) = self.object_if_readable(class) else { continue };
                 let current = self.states[object];
-                if current.is_unneeded {
+                if current.is_unobserved {
                     self.trail.push(Change::ObjectState(object, current));
-                    self.states[object].is_unneeded = false;
+                    self.states[object].is_unobserved = false;
                 }
                 self.place(call);
             }
@@ -324,10 +336,10 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     }
 
     /// The object of a read-only class whose answer the current state explains.
-    fn observed(&mut self, class: ClassId) -> Option<usize> {
-        let &Class { observes, object, .. } = self.classes.class(class);
+    fn object_if_readable(&mut self, class: ClassId) -> Option<usize> {
+        let &Class { is_read_only, object, .. } = self.classes.class(class);
         let state = self.states[object].state;
-        (observes && self.classes.step(state, class).is_some()).then_some(object)
+        (is_read_only && self.classes.step(state, class).is_some()).then_some(object)
     }
 
     /// Collects all candidates for the next step.
@@ -339,13 +351,13 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             if F::CLASSES_ARE_INTERCHANGEABLE && self.next[..index].iter().any(is_equal) {
                 continue;
             }
-            self.collect(Choice::Required(call), class);
+            self.collect_moves_of(Choice::Required(call), class);
         }
         for object in 0..self.classes.objects() {
             for index in 0..self.optional.by_object[object].modifiers.len() {
                 let group = self.optional.by_object[object].modifiers[index];
                 if self.is_available(group) {
-                    self.collect(
+                    self.collect_moves_of(
                         Choice::Optional(group),
                         self.optional.groups[group as usize].class,
                     );
@@ -361,38 +373,39 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
 
     /// Collects the ways in which an operation can take effect: in the current state, or after an optional operation has set the
     /// state that it needs (rule 6).
-    fn collect(&mut self, choice: Choice, class: ClassId) {
-        let &Class { requires, object, .. } = self.classes.class(class);
-        let ObjectState { state, is_unneeded } = self.states[object];
-        if is_unneeded && matches!(requires, Requires::Any { .. }) {
+    fn collect_moves_of(&mut self, choice: Choice, class: ClassId) {
+        let &Class { precondition, object, .. } = self.classes.class(class);
+        let ObjectState { state, is_unobserved } = self.states[object];
+        if is_unobserved && matches!(precondition, Precondition::Any { .. }) {
             return;
         }
         if let Some(after) = self.classes.step(state, class) {
-            self.moves.push(NextStep { setter: None, choice, class, after });
+            self.moves.push(Move { setter: None, choice, class, after });
         }
         let setters = &self.optional.by_object[object].setters;
-        let needed: Vec<StateId> = match requires {
-            Requires::Exactly { before, .. } if setters.contains_key(&before) => vec![before],
-            Requires::Any { .. } | Requires::Exactly { .. } => return,
-            Requires::Depends => setters.keys().copied().collect(),
+        let needed: Vec<StateId> = match precondition {
+            Precondition::Exactly { before, .. } if setters.contains_key(&before) => vec![before],
+            Precondition::Any { .. } | Precondition::Exactly { .. } => return,
+            Precondition::Depends => setters.keys().copied().collect(),
         };
         for needed in needed.into_iter().filter(|needed| *needed != state) {
             let groups = &self.optional.by_object[object].setters[&needed];
             let setter = groups.iter().copied().find(|group| self.is_available(*group));
             let Some(setter) = setter else { continue };
             if let Some(after) = self.classes.step(needed, class) {
-                self.moves.push(NextStep { setter: Some((setter, needed)), choice, class, after });
+                self.moves.push(Move { setter: Some((setter, needed)), choice, class, after });
             }
         }
     }
 
-    fn remember_longest(&mut self) {
+    fn update_longest(&mut self) {
         let placed = self.required.len() - self.remaining;
         // Copying the order is expensive, so it is done for explanations only.
-        if self.seeks_longest && placed > self.longest.0 {
+        if self.finds_longest && placed > self.longest_required {
             let order = self.trail.iter().copied();
             let order = order.filter(|change| !matches!(change, Change::ObjectState(..)));
-            self.longest = (placed, order.collect());
+            self.longest = order.collect();
+            self.longest_required = placed;
         }
     }
 
@@ -400,16 +413,16 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
     pub fn longest(&self) -> Vec<usize> {
         let mut used = vec![0; self.optional.groups.len()];
         let index = |change: &Change| match *change {
-            Change::Placed(call) => self.indices.0[call as usize],
-            Change::Used(group) => {
+            Change::Placed(call) => self.required_indices[call as usize],
+            Change::UseCounts(group) => {
                 let uses = &mut used[group as usize];
                 *uses += 1;
                 let group = &self.optional.groups[group as usize];
-                self.indices.1[group.calls[*uses - 1] as usize]
+                self.optional_indices[group.calls[*uses - 1] as usize]
             }
             Change::ObjectState(..) => unreachable!("the order contains only operations"),
         };
-        self.longest.1.iter().map(index).collect()
+        self.longest.iter().map(index).collect()
     }
 }
 

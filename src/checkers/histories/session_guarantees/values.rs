@@ -24,6 +24,7 @@ use crate::history::{HistoryEvent, Value};
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::models::{Effect, KeyValue};
 use crate::recorded::{Counterexample, HistoryVerdict};
+use crate::transactions::components::{View, ViewEdge, components};
 use crate::{Evidence, Violation};
 
 /// One of the four guarantees.
@@ -60,12 +61,12 @@ impl Guarantee {
     }
 
     /// The guarantee that orders two operations of one session.
-    const fn between(earlier: Effect, later: Effect) -> Self {
+    pub(super) const fn between(earlier: Effect, later: Effect) -> Self {
         match (earlier, later) {
-            (Effect::Changes, Effect::Observes) => Self::ReadYourWrites,
-            (Effect::Observes, Effect::Observes) => Self::MonotonicReads,
-            (Effect::Changes, Effect::Changes) => Self::MonotonicWrites,
-            (Effect::Observes, Effect::Changes) => Self::WritesFollowReads,
+            (Effect::Update, Effect::ReadOnly) => Self::ReadYourWrites,
+            (Effect::ReadOnly, Effect::ReadOnly) => Self::MonotonicReads,
+            (Effect::Update, Effect::Update) => Self::MonotonicWrites,
+            (Effect::ReadOnly, Effect::Update) => Self::WritesFollowReads,
         }
     }
 }
@@ -74,30 +75,30 @@ impl Guarantee {
 /// [`Guarantee::ALL`], and one for all of them together.
 #[must_use]
 pub fn check(history: &[HistoryEvent]) -> ([(Guarantee, HistoryVerdict); 4], HistoryVerdict) {
-    let calls = Recording::of(history, &KeyValue::REGISTER).calls;
+    let calls = Recording::from_history(history, &KeyValue::REGISTER).calls;
     let each = Guarantee::ALL.map(|guarantee| (guarantee, check_together(&calls, &[guarantee])));
     (each, check_together(&calls, &Guarantee::ALL))
 }
 
 /// Checks that these guarantees hold together.
 fn check_together(calls: &[Call], guarantees: &[Guarantee]) -> HistoryVerdict {
-    let mut keys: SortedMap<&Value, Order<'_>> = SortedMap::new();
+    let mut keys: SortedMap<&Value, VersionGraph<'_>> = SortedMap::new();
     for call in calls {
-        let order = keys.entry(&call.operation.key).or_default();
-        if let Err(why) = order.add(call, guarantees) {
-            return HistoryVerdict::Unknown(why);
+        let graph = keys.entry(&call.operation.key).or_default();
+        if let Err(reason) = graph.add(call, guarantees) {
+            return HistoryVerdict::Unknown(reason);
         }
     }
-    if keys.values().all(|order| order.compared == 0) {
+    if keys.values().all(|graph| graph.compared == 0) {
         let names: Vec<&str> = guarantees.iter().map(|guarantee| guarantee.name()).collect();
         return HistoryVerdict::Vacuous(format!(
             "no session has two operations to compare for {}",
             names.join(" or ")
         ));
     }
-    for order in keys.values_mut() {
-        order.make_nil_oldest();
-        if let Some(cycle) = order.cycle() {
+    for graph in keys.values_mut() {
+        graph.make_nil_oldest();
+        if let Some(cycle) = graph.cycle() {
             return HistoryVerdict::Violation(counterexample(&cycle));
         }
     }
@@ -105,68 +106,69 @@ fn check_together(calls: &[Call], guarantees: &[Guarantee]) -> HistoryVerdict {
 }
 
 /// The operation behind an edge from or to a value; `None` for other edges.
-type Reason<'a> = Option<&'a Call>;
+type EdgeLabel<'a> = Option<&'a Call>;
 /// The two operations of one session that order two values.
 type Pair<'a> = (&'a Call, &'a Call);
 
 /// The order of the values of one key, as the sessions saw it: edges lead from older to newer values.
 ///
-/// Additional nodes each stand for all earlier operations of one kind in a session, so that each operation adds only a few edges.
+/// A *summary* node stands for all earlier reads, or all earlier writes, of a session. So each operation adds only a few edges.
 #[derive(Default)]
-struct Order<'a> {
+struct VersionGraph<'a> {
     nodes: SortedMap<&'a Value, usize>,
-    edges: Vec<Vec<(usize, Reason<'a>)>>,
-    /// The node that stands for all earlier writes (`true`) or reads (`false`) of a session.
-    before: SortedMap<(u64, bool), usize>,
+    edges: Vec<Vec<(usize, EdgeLabel<'a>)>>,
+    /// The latest summary of the writes (`true`) and of the reads (`false`) of each session.
+    summaries: SortedMap<(u64, bool), usize>,
     written: SortedSet<&'a Value>,
-    /// How often a guarantee ordered an operation after earlier ones; if never, there was nothing to check.
+    /// The number of times that a guarantee ordered two operations. If it is 0, the check is vacuous.
     compared: u64,
 }
 
-impl<'a> Order<'a> {
-    fn node(&mut self) -> usize {
+impl<'a> VersionGraph<'a> {
+    fn add_node(&mut self) -> usize {
         self.edges.push(Vec::new());
         self.edges.len() - 1
     }
 
-    fn value(&mut self, value: &'a Value) -> usize {
+    fn node_of(&mut self, value: &'a Value) -> usize {
         if let Some(node) = self.nodes.get(value) {
             return *node;
         }
-        let node = self.node();
+        let node = self.add_node();
         self.nodes.insert(value, node);
         node
     }
 
     /// Adds an operation. The error is the reason why the history cannot be checked.
     fn add(&mut self, call: &'a Call, guarantees: &[Guarantee]) -> Result<(), String> {
-        let writes = call.effect == Effect::Changes;
-        let shown = match &call.answer {
-            Some(answer) if !writes => &answer.value,
+        let is_write = call.effect == Effect::Update;
+        let value = match &call.answer {
+            Some(answer) if !is_write => &answer.value,
             _ => &call.operation.value,
         };
-        if writes && (*shown == Value::Nil || !self.written.insert(shown)) {
+        if is_write && (*value == Value::Nil || !self.written.insert(value)) {
             let key = &call.operation.key;
             return Err(format!(
-                "{shown} is written to key {key}, which had this value before, so a read of it is ambiguous"
+                "{value} is written to key {key}, which had this value before, so a read of it is ambiguous"
             ));
         }
-        let node = self.value(shown);
-        for earlier in [Effect::Observes, Effect::Changes] {
-            let wrote = earlier == Effect::Changes;
-            let Some(&before) = self.before.get(&(call.process, wrote)) else { continue };
+        let node = self.node_of(value);
+        for earlier in [Effect::ReadOnly, Effect::Update] {
+            let is_earlier_write = earlier == Effect::Update;
+            let Some(&before) = self.summaries.get(&(call.process, is_earlier_write)) else {
+                continue;
+            };
             if guarantees.contains(&Guarantee::between(earlier, call.effect)) {
                 self.edges[before].push((node, Some(call)));
                 self.compared += 1;
             }
         }
-        // The new node stands for this operation and all earlier ones of its kind.
-        let extended = self.node();
-        self.edges[node].push((extended, Some(call)));
-        if let Some(&before) = self.before.get(&(call.process, writes)) {
-            self.edges[before].push((extended, None));
+        let summary = self.add_node();
+        self.edges[node].push((summary, Some(call)));
+        if let Some(&before) = self.summaries.get(&(call.process, is_write)) {
+            self.edges[before].push((summary, None));
         }
-        self.before.insert((call.process, writes), extended);
+        self.summaries.insert((call.process, is_write), summary);
         Ok(())
     }
 
@@ -178,28 +180,31 @@ impl<'a> Order<'a> {
 
     /// A cycle of at least two values, as the pairs of operations along it.
     fn cycle(&self) -> Option<Vec<Pair<'a>>> {
-        let component = components(&self.edges);
-        let mut first: SortedMap<usize, usize> = SortedMap::new();
+        let mut component_of = vec![None; self.edges.len()];
+        for (component, members) in components(self).iter().enumerate() {
+            for &node in members {
+                component_of[node as usize] = Some(component);
+            }
+        }
+        let mut first_value = SortedMap::new();
         for &node in self.nodes.values() {
-            let Some(&other) = first.get(&component[node]) else {
-                first.insert(component[node], node);
-                continue;
-            };
-            let there = self.path(other, node);
-            return Some([there, self.path(node, other)].concat());
+            let Some(component) = component_of[node] else { continue };
+            if let Some(other) = first_value.insert(component, node) {
+                return Some([self.path(other, node), self.path(node, other)].concat());
+            }
         }
         None
     }
 
     /// The pairs of operations along a shortest path between two values of one component.
     fn path(&self, from: usize, to: usize) -> Vec<Pair<'a>> {
-        let mut came_from: SortedMap<usize, (usize, Reason<'a>)> = SortedMap::new();
-        let mut open = VecDeque::from([from]);
-        while let Some(node) = open.pop_front() {
+        let mut came_from: SortedMap<usize, (usize, EdgeLabel<'a>)> = SortedMap::new();
+        let mut queue = VecDeque::from([from]);
+        while let Some(node) = queue.pop_front() {
             for &(next, reason) in &self.edges[node] {
                 if next != from && !came_from.contains_key(&next) {
                     came_from.insert(next, (node, reason));
-                    open.push_back(next);
+                    queue.push_back(next);
                 }
             }
         }
@@ -214,39 +219,15 @@ impl<'a> Order<'a> {
     }
 }
 
-/// The number of the strongly connected component of each node (Kosaraju and Sharir 1981).
-fn components<T>(edges: &[Vec<(usize, T)>]) -> Vec<usize> {
-    let mut reversed: Vec<Vec<usize>> = vec![Vec::new(); edges.len()];
-    for (from, to) in edges.iter().enumerate() {
-        for (to, _) in to {
-            reversed[*to].push(from);
-        }
+impl View for VersionGraph<'_> {
+    fn nodes(&self) -> usize {
+        self.edges.len()
     }
-    let mut finished = Vec::new();
-    let mut seen = vec![false; edges.len()];
-    for root in 0..edges.len() {
-        let mut stack = vec![(root, 0)];
-        while let Some((node, next)) = stack.pop() {
-            if next == 0 && std::mem::replace(&mut seen[node], true) {
-                continue;
-            }
-            match edges[node].get(next) {
-                Some((to, _)) => stack.extend([(node, next + 1), (*to, 0)]),
-                None => finished.push(node),
-            }
-        }
+
+    fn edge_at(&self, node: u32, index: u32) -> ViewEdge {
+        let edge = self.edges[node as usize].get(index as usize);
+        edge.map_or(ViewEdge::End, |&(target, _)| ViewEdge::To(target as u32))
     }
-    let mut component = vec![usize::MAX; edges.len()];
-    for root in finished.into_iter().rev() {
-        let mut stack = vec![root];
-        while let Some(node) = stack.pop() {
-            if component[node] == usize::MAX {
-                component[node] = root;
-                stack.extend(&reversed[node]);
-            }
-        }
-    }
-    component
 }
 
 fn counterexample(cycle: &[Pair<'_>]) -> Counterexample {

@@ -54,7 +54,7 @@ fn found(part: &Graph, name: &str, steps_left: u64) -> (Vec<String>, u64) {
     let mut search = CycleSearch::new(part, steps_left);
     search.run(level(name));
     let found = search.found.iter().map(|cycle| format!("{}: {}", cycle.name, chain(&cycle.steps)));
-    (found.collect(), search.walk.steps_left)
+    (found.collect(), search.bfs.steps_left)
 }
 
 #[track_caller]
@@ -149,7 +149,7 @@ fn without_a_budget_a_cycle_is_found_but_not_the_shortest() {
     assert_eq!(found(&part, "serializable", 0).0, ["G2-item: 0 ww 1 rw 2 rw 0"]);
     // It does not guarantee a single one either, but it does guarantee several without adjacent ones.
     let part = graph(2, "0 rw 1 ww 0");
-    assert_eq!(CycleSearch::new(&part, 0).shortest(Class::Single, &[0, 1], Order::Free), None);
+    assert_eq!(CycleSearch::new(&part, 0).shortest(CycleClass::Single, &[0, 1], Order::Free), None);
     assert_eq!(found(&part, "snapshot-isolation", 0).0, ["G-single: 0 rw 1 ww 0"]);
 }
 
@@ -157,18 +157,18 @@ fn without_a_budget_a_cycle_is_found_but_not_the_shortest() {
 fn a_closed_walk_is_shortened_to_a_forbidden_cycle() {
     for (class, walk, expected) in [
         // The walk visits 1 twice. The inner part would have adjacent anti-dependencies.
-        (Class::Nonadjacent, "0 wr 1 rw 2 wr 3 rw 1 wr 0", "0 wr 1 wr 0"),
-        (Class::Nonadjacent, "0 rw 1 wr 2 rw 3 ww 1 ww 0", "1 wr 2 rw 3 ww 1"),
+        (CycleClass::Nonadjacent, "0 wr 1 rw 2 wr 3 rw 1 wr 0", "0 wr 1 wr 0"),
+        (CycleClass::Nonadjacent, "0 rw 1 wr 2 rw 3 ww 1 ww 0", "1 wr 2 rw 3 ww 1"),
         // The part with adjacent anti-dependencies is kept, whether it is the inner or the outer one.
-        (Class::Adjacent, "0 rw 1 rw 2 wr 1 rw 0", "0 rw 1 rw 0"),
-        (Class::Adjacent, "0 rw 1 rw 2 rw 1 wr 0", "1 rw 2 rw 1"),
-        (Class::Adjacent, "0 rw 1 rw 2 rw 1 rw 0", "1 rw 2 rw 1"),
-        (Class::Adjacent, "0 rw 1 rw 2 wr 1 wr 0", "1 rw 2 wr 1"),
+        (CycleClass::Adjacent, "0 rw 1 rw 2 wr 1 rw 0", "0 rw 1 rw 0"),
+        (CycleClass::Adjacent, "0 rw 1 rw 2 rw 1 wr 0", "1 rw 2 rw 1"),
+        (CycleClass::Adjacent, "0 rw 1 rw 2 rw 1 rw 0", "1 rw 2 rw 1"),
+        (CycleClass::Adjacent, "0 rw 1 rw 2 wr 1 wr 0", "1 rw 2 wr 1"),
         // Cut more than once.
-        (Class::Nonadjacent, "0 wr 1 rw 2 wr 3 wr 2 wr 4 rw 1 wr 0", "2 wr 3 wr 2"),
-        (Class::Nonadjacent, "0 rw 1 wr 0", "0 rw 1 wr 0"),
+        (CycleClass::Nonadjacent, "0 wr 1 rw 2 wr 3 wr 2 wr 4 rw 1 wr 0", "2 wr 3 wr 2"),
+        (CycleClass::Nonadjacent, "0 rw 1 wr 0", "0 rw 1 wr 0"),
     ] {
-        assert_eq!(chain(&simple(steps(walk), class)), expected, "{walk}");
+        assert_eq!(chain(&simplify(steps(walk), class)), expected, "{walk}");
     }
 }
 
@@ -265,7 +265,7 @@ fn reported_cycles_agree_with_all_simple_cycles() {
     for _ in 0..8_000 {
         let graph = random_graph(&mut stream);
         let all = simple_cycles(&dependencies(&graph));
-        let components = components(&Part { graph: &graph, usable: |_| true });
+        let components = components(&Subgraph { graph: &graph, usable: |_| true });
         for consistency in CONSISTENCIES {
             let found = cycles(&graph, *consistency);
             let case = || format!("{}: {found:?} in {:?}", consistency.name, dependencies(&graph));
@@ -294,11 +294,11 @@ fn agrees(reported: &[&Cycle], forbidden: &[&Vec<Step>], case: &dyn Fn() -> Stri
     let mut least: SortedMap<&str, &str> = SortedMap::new();
     for cycle in forbidden {
         let name = name(cycle);
-        let weakest = least.entry(stem(name)).or_insert(name);
+        let weakest = least.entry(base_name(name)).or_insert(name);
         *weakest = if order(name) < order(weakest) { name } else { weakest };
     }
     let reported_as =
-        |kind: &str| reported.iter().filter(|c| stem(c.name) == kind).collect::<Vec<_>>();
+        |kind: &str| reported.iter().filter(|c| base_name(c.name) == kind).collect::<Vec<_>>();
     for (index, [kind, ..]) in NAMES.iter().enumerate() {
         assert!(reported_as(kind).len() <= 1, "{kind} is reported twice: {}", case());
         let Some(&expected) = least.get(kind) else { continue };
@@ -310,7 +310,7 @@ fn agrees(reported: &[&Cycle], forbidden: &[&Vec<Step>], case: &dyn Fn() -> Stri
     }
     for cycle in reported {
         assert_eq!(cycle.name, name(&cycle.steps), "{}", case());
-        let is_anywhere = ["G0", "G1c", "G2-item"].contains(&stem(cycle.name));
+        let is_anywhere = ["G0", "G1c", "G2-item"].contains(&base_name(cycle.name));
         let alike = |other: &&&Vec<Step>| {
             let is_near = other.iter().any(|step| cycle.steps.contains(step));
             name(other) == cycle.name && (is_anywhere || is_near)

@@ -4,18 +4,22 @@ use super::{ListAppend, Read, list};
 use crate::history::Value;
 use crate::kernel::sorted::SortedSet;
 use crate::transactions::Function;
-use crate::transactions::findings::{Findings, show_list};
+use crate::transactions::findings::{Findings, format_list};
 use crate::transactions::graph::DependencyKind;
 use crate::transactions::table::{Access, NONE, Status, TransactionTable};
 
 /// An element is in a list more than once.
-pub(super) fn duplicates(read: Read<'_>, table: &TransactionTable<'_>, findings: &mut Findings) {
+pub(super) fn duplicate_elements(
+    read: Read<'_>,
+    table: &TransactionTable<'_>,
+    findings: &mut Findings,
+) {
     let mut sorted: Vec<&Value> = read.list.iter().collect();
     sorted.sort_unstable();
     let Some(twice) = sorted.windows(2).find(|pair| pair[0] == pair[1]) else { return };
     findings.add("duplicate-elements", table, &[read.transaction], || {
         let (reader, key) = (table.name(read.transaction), table.key(read.key));
-        let list = show_list(read.list);
+        let list = format_list(read.list);
         format!(
             "{reader} read {key} = {list}, which contains {} twice, though it was appended once",
             twice[0]
@@ -38,7 +42,7 @@ pub(super) fn bad_elements(
             continue;
         }
         let (reader, key) = (table.name(read.transaction), table.key(read.key));
-        let list = show_list(read.list);
+        let list = format_list(read.list);
         if let Some(writer) = aborted {
             findings.add("G1a", table, &[writer, read.transaction], || {
                 let writer = table.name(writer);
@@ -55,7 +59,7 @@ pub(super) fn bad_elements(
 }
 
 /// A transaction read an intermediate version of another one.
-pub(super) fn intermediate(
+pub(super) fn intermediate_read(
     read: Read<'_>,
     writer: u32,
     table: &TransactionTable<'_>,
@@ -63,7 +67,7 @@ pub(super) fn intermediate(
 ) {
     findings.add("G1b", table, &[writer, read.transaction], || {
         let (reader, writer) = (table.name(read.transaction), table.name(writer));
-        let (key, list) = (table.key(read.key), show_list(read.list));
+        let (key, list) = (table.key(read.key), format_list(read.list));
         format!(
             "{reader} read {key} = {list}, in the middle of {writer}, which appended more to it"
         )
@@ -73,34 +77,39 @@ pub(super) fn intermediate(
 /// A transaction read an element that it appended only later.
 pub(super) fn future_read(
     access: Access<'_>,
-    (read, element): (&[Value], &Value),
+    read: &[Value],
+    element: &Value,
     table: &TransactionTable<'_>,
     findings: &mut Findings,
 ) {
     findings.add("future-read", table, &[access.transaction], || {
         let (reader, key) = (table.name(access.transaction), table.key(access.key));
-        let list = show_list(read);
+        let list = format_list(read);
         format!("{reader} read {key} = {list} before it appended {element} itself")
     });
 }
 
 /// A transaction read a list that contradicts its earlier operations.
-pub(super) fn disagrees(
+pub(super) fn internal(
     access: Access<'_>,
-    (known, appended, found): (Option<&[Value]>, &[&Value], &[Value]),
+    (last_read, appended, found): (Option<&[Value]>, &[&Value], &[Value]),
     table: &TransactionTable<'_>,
     findings: &mut Findings,
 ) {
     findings.add("internal", table, &[access.transaction], || {
         let (reader, key) = (table.name(access.transaction), table.key(access.key));
-        let own: Vec<String> = appended.iter().map(ToString::to_string).collect();
-        let own = own.join(", ");
-        let expected = match known {
-            Some(known) if appended.is_empty() => format!("had read {} before", show_list(known)),
-            Some(known) => format!("had read {} and appended {own}", show_list(known)),
-            None => format!("had appended {own}"),
+        let elements: Vec<String> = appended.iter().map(ToString::to_string).collect();
+        let elements = elements.join(", ");
+        let expected = match last_read {
+            Some(last_read) if appended.is_empty() => {
+                format!("had read {} before", format_list(last_read))
+            }
+            Some(last_read) => {
+                format!("had read {} and appended {elements}", format_list(last_read))
+            }
+            None => format!("had appended {elements}"),
         };
-        format!("{reader} read {key} = {}, though it {expected}", show_list(found))
+        format!("{reader} read {key} = {}, though it {expected}", format_list(found))
     });
 }
 
@@ -109,49 +118,52 @@ impl ListAppend<'_> {
     pub fn explain(
         &self,
         table: &TransactionTable<'_>,
-        (from, to): (u32, u32),
+        from: u32,
+        to: u32,
         kind: DependencyKind,
     ) -> Option<String> {
         let witness = if kind == DependencyKind::ReadWrite { from } else { to };
         let transaction = &table.transactions[witness as usize];
-        let keys = &table.key_of[transaction.first..];
+        let keys = &table.key_ids[transaction.first_operation..];
         transaction.operations.iter().zip(keys).find_map(|(operation, &key)| {
             match (kind, operation.function) {
                 (DependencyKind::WriteWrite, Function::Append) => {
-                    self.explain_overwrite(table, (from, to), (key, &operation.value))
+                    self.explain_write_write(table, (from, to), key, &operation.value)
                 }
                 (DependencyKind::WriteRead, Function::Read) => {
                     let last = list(operation).last()?;
                     let version = table.versions.find(key, last)?;
                     (table.writer(version) == Some(from)).then(|| {
                         let (reader, writer) = (table.name(to), table.name(from));
-                        let (key, shown) = (table.key(key), show_list(list(operation)));
-                        format!("{reader} read {key} = {shown}, whose last element, {last}, was appended by {writer}")
+                        let (key, list_text) = (table.key(key), format_list(list(operation)));
+                        format!("{reader} read {key} = {list_text}, whose last element, {last}, was appended by {writer}")
                     })
                 }
                 (DependencyKind::ReadWrite, Function::Read) => {
-                    self.explain_unseen(table, (from, to), (key, list(operation)))
+                    self.explain_read_write(table, (from, to), key, list(operation))
                 }
                 _ => None,
             }
         })
     }
 
-    fn explain_overwrite(
+    fn explain_write_write(
         &self,
         table: &TransactionTable<'_>,
         (from, to): (u32, u32),
-        (key, element): (u32, &Value),
+        key: u32,
+        element: &Value,
     ) -> Option<String> {
         let versions = &self.keys[key as usize];
         let version = table.versions.find(key, element)?;
         let position = self.positions[version as usize];
         let before = if position == NONE { versions.order.len() } else { position as usize };
-        let previous = self.previous(table, key, before).filter(|_| versions.trusted)?;
+        let previous =
+            self.previous_version(table, key, before).filter(|_| versions.is_reliable)?;
         (table.writer(previous) == Some(from)).then(|| {
             let (first, second) = (table.name(from), table.name(to));
             let (earlier, witness) = (table.versions.value(previous), table.name(versions.witness));
-            let (key, longest) = (table.key(key), show_list(versions.longest));
+            let (key, longest) = (table.key(key), format_list(versions.longest));
             let missing =
                 if position == NONE { format!(", without {element}") } else { String::new() };
             format!(
@@ -161,29 +173,30 @@ impl ListAppend<'_> {
         })
     }
 
-    fn explain_unseen(
+    fn explain_read_write(
         &self,
         table: &TransactionTable<'_>,
         (from, to): (u32, u32),
-        (key, list): (u32, &[Value]),
+        key: u32,
+        list: &[Value],
     ) -> Option<String> {
         let versions = &self.keys[key as usize];
-        if !versions.trusted {
+        if !versions.is_reliable {
             return None;
         }
         let (reader, writer) = (table.name(from), table.name(to));
-        let (name, shown) = (table.key(key), show_list(list));
-        let Some(next) = self.next(table, key, list.len()) else {
+        let (name, list_text) = (table.key(key), format_list(list));
+        let Some(next) = self.next_version(table, key, list.len()) else {
             let unread = versions.unread.binary_search(&to).is_ok();
             return unread.then(|| {
-                format!("{reader} read {name} = {shown}, without the append of {writer}, which no transaction read")
+                format!("{reader} read {name} = {list_text}, without the append of {writer}, which no transaction read")
             });
         };
         (table.writer(next) == Some(to)).then(|| {
             let (element, witness) = (table.versions.value(next), table.name(versions.witness));
-            let longest = show_list(versions.longest);
+            let longest = format_list(versions.longest);
             format!(
-                "{reader} read {name} = {shown}, without the {element} that {writer} appended next: \
+                "{reader} read {name} = {list_text}, without the {element} that {writer} appended next: \
                  {witness} read {longest}"
             )
         })

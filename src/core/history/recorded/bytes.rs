@@ -5,9 +5,9 @@ use std::io::{ErrorKind, Read};
 
 use crate::history::recorded::{LineError, describe_byte};
 
-const BUFFER: usize = 1 << 16;
+const BUFFER_BYTES: usize = 1 << 16;
 /// The number of bytes that are read to detect the syntax.
-const HEAD: usize = 1 << 12;
+const HEAD_BYTES: usize = 1 << 12;
 /// The maximum length of a token.
 const TOKEN_MAX: usize = 1 << 24;
 
@@ -15,7 +15,7 @@ const TOKEN_MAX: usize = 1 << 24;
 pub(super) struct Bytes<R> {
     input: R,
     buffer: Box<[u8]>,
-    at: usize,
+    position: usize,
     end: usize,
     line: u64,
 }
@@ -28,7 +28,7 @@ impl<R> fmt::Debug for Bytes<R> {
 
 impl<R: Read> Bytes<R> {
     pub fn new(input: R) -> Self {
-        Self { input, buffer: vec![0; BUFFER].into(), at: 0, end: 0, line: 1 }
+        Self { input, buffer: vec![0; BUFFER_BYTES].into(), position: 0, end: 0, line: 1 }
     }
 
     /// The line of the next byte, counted from 1.
@@ -38,12 +38,12 @@ impl<R: Read> Bytes<R> {
 
     /// The first bytes of the file. Call it before any other method.
     pub fn head(&mut self) -> Result<&[u8], LineError> {
-        while self.end < HEAD && self.fill()? > 0 {}
+        while self.end < HEAD_BYTES && self.fill()? > 0 {}
         // Some programs write a byte order mark, although UTF-8 needs none.
         if self.buffer[..self.end].starts_with(b"\xef\xbb\xbf") {
-            self.at = 3;
+            self.position = 3;
         }
-        Ok(&self.buffer[self.at..self.end])
+        Ok(&self.buffer[self.position..self.end])
     }
 
     /// Reads more bytes into the buffer; returns their number.
@@ -62,37 +62,37 @@ impl<R: Read> Bytes<R> {
 
     /// The next byte, without consuming it; `None` at the end.
     pub fn peek(&mut self) -> Result<Option<u8>, LineError> {
-        if self.at == self.end {
-            (self.at, self.end) = (0, 0);
+        if self.position == self.end {
+            (self.position, self.end) = (0, 0);
             self.fill()?;
         }
-        Ok((self.at < self.end).then(|| self.buffer[self.at]))
+        Ok((self.position < self.end).then(|| self.buffer[self.position]))
     }
 
     pub fn next(&mut self) -> Result<Option<u8>, LineError> {
         let byte = self.peek()?;
-        self.at += usize::from(byte.is_some());
+        self.position += usize::from(byte.is_some());
         self.line += u64::from(byte == Some(b'\n'));
         Ok(byte)
     }
 
-    /// Consumes bytes while `is` returns true.
-    pub fn take_while(&mut self, is: impl Fn(u8) -> bool) -> Result<Vec<u8>, LineError> {
+    /// Consumes bytes while `predicate` returns true.
+    pub fn take_while(&mut self, predicate: impl Fn(u8) -> bool) -> Result<Vec<u8>, LineError> {
         let mut taken = Vec::new();
-        while let Some(byte) = self.peek()?.filter(|byte| is(*byte)) {
+        while let Some(byte) = self.peek()?.filter(|byte| predicate(*byte)) {
             self.push(&mut taken, byte)?;
             self.next()?;
         }
         Ok(taken)
     }
 
-    /// The error that the next byte is not `what`.
-    pub fn expected(&mut self, what: &str) -> LineError {
+    /// The error for an unexpected next byte.
+    pub fn expected(&mut self, expected: &str) -> LineError {
         match self.peek() {
             Ok(None) => self.error(format!(
-                "expected {what}, but the file ends here: it is cut off; complete or delete the last entry"
+                "expected {expected}, but the file ends here: it is cut off; complete or delete the last entry"
             )),
-            Ok(found) => self.error(format!("expected {what}, found {}", describe_byte(found))),
+            Ok(found) => self.error(format!("expected {expected}, found {}", describe_byte(found))),
             Err(error) => error,
         }
     }
@@ -108,7 +108,7 @@ impl<R: Read> Bytes<R> {
     }
 
     /// Consumes the four hexadecimal digits after `\u`.
-    pub fn unicode(&mut self) -> Result<u16, LineError> {
+    pub fn hex_code_unit(&mut self) -> Result<u16, LineError> {
         let mut code = 0;
         for _ in 0..4 {
             let digit = self.peek()?.and_then(|byte| (byte as char).to_digit(16));
@@ -121,7 +121,7 @@ impl<R: Read> Bytes<R> {
         Ok(code)
     }
 
-    pub fn text(&self, bytes: Vec<u8>) -> Result<String, LineError> {
+    pub fn decode_utf8(&self, bytes: Vec<u8>) -> Result<String, LineError> {
         String::from_utf8(bytes)
             .map_err(|_| self.error("a text is not in UTF-8; convert the file".to_owned()))
     }

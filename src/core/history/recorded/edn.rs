@@ -9,7 +9,9 @@ use std::io::Read;
 use crate::history::Value;
 use crate::history::recorded::bytes::Bytes;
 use crate::history::recorded::fields::Fields;
-use crate::history::recorded::{DEPTH_MAX, LineError, describe_byte, json, number, pairs};
+use crate::history::recorded::{
+    DEPTH_MAX, LineError, describe_byte, json, number_value, sorted_list,
+};
 
 /// The position of the parser in the file.
 #[derive(Debug, Default)]
@@ -47,7 +49,7 @@ impl EdnParser {
                     match bytes.peek()? {
                         Some(b'_') => {
                             bytes.next()?;
-                            required(bytes, 1)?;
+                            expect_value(bytes, 1)?;
                         }
                         Some(b'{') => return Err(bytes.expected("a map, not a set")),
                         _ => {
@@ -77,7 +79,7 @@ impl EdnParser {
             let read = |bytes: &mut Bytes<_>, fields: &mut Fields| {
                 bytes.next()?;
                 map(bytes, 1, |key, value| match key {
-                    Value::Text(key) => fields.put(&key, value),
+                    Value::Text(key) => fields.insert(&key, value),
                     _ => Ok(()),
                 })
             };
@@ -126,33 +128,33 @@ fn form(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Form, LineError> {
             b'[' => break sequence(bytes, depth, b']').map(Vec::into)?,
             b'(' => break sequence(bytes, depth, b')').map(Vec::into)?,
             b'{' => {
-                let mut all = Vec::new();
+                let mut pairs = Vec::new();
                 map(bytes, depth + 1, |key, value| {
-                    all.push(Value::list([key, value]));
+                    pairs.push(Value::list([key, value]));
                     Ok(())
                 })?;
-                break pairs(all);
+                break sorted_list(pairs);
             }
             b'\\' => break character(bytes)?,
             _ => match bytes.peek()? {
                 Some(b'_') => {
                     bytes.next()?;
-                    required(bytes, depth + 1)?;
+                    expect_value(bytes, depth + 1)?;
                 }
                 Some(b'{') => {
                     bytes.next()?;
-                    break pairs(sequence(bytes, depth, b'}')?);
+                    break sorted_list(sequence(bytes, depth, b'}')?);
                 }
                 // The text of a regular expression.
                 Some(b'"') => {}
                 // `##Inf`, `##NaN`.
                 Some(b'#') => {
                     let token = bytes.take_while(is_symbol)?;
-                    break Value::Text(format!("#{}", bytes.text(token)?).into());
+                    break Value::Text(format!("#{}", bytes.decode_utf8(token)?).into());
                 }
                 _ => {
                     bytes.take_while(is_symbol)?;
-                    break required(bytes, depth + 1)?;
+                    break expect_value(bytes, depth + 1)?;
                 }
             },
         }
@@ -161,7 +163,7 @@ fn form(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Form, LineError> {
 }
 
 /// Reads a value; anything else is an error.
-fn required(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Value, LineError> {
+fn expect_value(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Value, LineError> {
     match form(bytes, depth)? {
         Form::Value(value) => Ok(value),
         Form::Close(byte) => {
@@ -192,11 +194,11 @@ fn sequence(
 fn map(
     bytes: &mut Bytes<impl Read>,
     depth: usize,
-    mut put: impl FnMut(Value, Value) -> Result<(), LineError>,
+    mut on_pair: impl FnMut(Value, Value) -> Result<(), LineError>,
 ) -> Result<(), LineError> {
     loop {
         match form(bytes, depth)? {
-            Form::Value(key) => put(key, required(bytes, depth)?)?,
+            Form::Value(key) => on_pair(key, expect_value(bytes, depth)?)?,
             Form::Close(b'}') => return Ok(()),
             Form::Close(byte) => return Err(mismatch(bytes, b'}', byte)),
             Form::End => return Err(bytes.expected("`}`")),
@@ -212,7 +214,7 @@ fn mismatch(bytes: &Bytes<impl Read>, expected: u8, found: u8) -> LineError {
 /// A symbol, a keyword, a number, `nil`, `true` or `false`.
 fn atom(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
     let token = bytes.take_while(is_symbol)?;
-    let token = bytes.text(token)?;
+    let token = bytes.decode_utf8(token)?;
     if let Some(keyword) = token.strip_prefix(':') {
         return Ok(Value::from(keyword));
     }
@@ -223,7 +225,7 @@ fn atom(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
     let whole = token.strip_suffix('N').unwrap_or(&token);
     let digits = whole.strip_prefix(['-', '+']).unwrap_or(whole);
     if !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Ok(number(whole));
+        return Ok(number_value(whole));
     }
     Ok(Value::Text(token.into()))
 }
@@ -234,7 +236,7 @@ fn character(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
     let Some(first) = bytes.next()? else { return Err(bytes.expected("a character")) };
     let mut token = vec![first];
     token.extend(bytes.take_while(is_symbol)?);
-    let name = bytes.text(token)?;
+    let name = bytes.decode_utf8(token)?;
     let text = match name.as_str() {
         "newline" => "\n".to_owned(),
         "return" => "\r".to_owned(),

@@ -23,11 +23,11 @@ pub(super) struct ParsedEntry {
 #[derive(Debug, Default)]
 pub(super) struct Fields {
     pub line: u64,
-    found: [Option<Value>; NAMES.len()],
+    values: [Option<Value>; KEYS.len()],
 }
 
-/// The known keys, in the order of [`Fields::found`].
-const NAMES: [&str; 6] = ["index", "process", "type", "f", "value", "time"];
+/// The known keys, in the order of [`Fields::values`].
+const KEYS: [&str; 6] = ["index", "process", "type", "f", "value", "time"];
 const INDEX: usize = 0;
 const PROCESS: usize = 1;
 const TYPE: usize = 2;
@@ -54,17 +54,17 @@ impl Fields {
     }
 
     /// Stores the value of a known key; ignores other keys.
-    pub fn put(&mut self, key: &str, value: Value) -> Result<(), LineError> {
-        let Some(field) = NAMES.iter().position(|name| *name == key) else { return Ok(()) };
-        if self.found[field].replace(value).is_some() {
+    pub fn insert(&mut self, key: &str, value: Value) -> Result<(), LineError> {
+        let Some(field) = KEYS.iter().position(|name| *name == key) else { return Ok(()) };
+        if self.values[field].replace(value).is_some() {
             return Err(self.error(format!("the entry has two keys `{key}`; keep one")));
         }
         Ok(())
     }
 
     /// The entry; `None` if the process is not a number.
-    pub fn entry(&self) -> Result<Option<ParsedEntry>, LineError> {
-        let process = match &self.found[PROCESS] {
+    pub fn parse(&self) -> Result<Option<ParsedEntry>, LineError> {
+        let process = match &self.values[PROCESS] {
             Some(Value::Int(number)) => u64::try_from(*number).map_err(|_| {
                 self.error(format!("process {number} is negative; number processes from 0"))
             })?,
@@ -72,50 +72,50 @@ impl Fields {
             None => return Err(self.missing(PROCESS, "the number of the process")),
         };
         let expected = "`invoke`, `ok`, `fail` or `info`";
-        let phase = match &self.found[TYPE] {
+        let phase = match &self.values[TYPE] {
             Some(Value::Text(name)) => match &**name {
                 "invoke" => Phase::Invoke,
                 "ok" => Phase::Ok,
                 "fail" => Phase::Fail,
                 "info" => Phase::Info,
-                _ => return Err(self.wrong(TYPE, expected)),
+                _ => return Err(self.invalid(TYPE, expected)),
             },
-            Some(_) => return Err(self.wrong(TYPE, expected)),
+            Some(_) => return Err(self.invalid(TYPE, expected)),
             None => return Err(self.missing(TYPE, expected)),
         };
-        let function = match &self.found[FUNCTION] {
+        let function = match &self.values[FUNCTION] {
             Some(Value::Text(name)) => Arc::clone(name),
-            Some(_) => return Err(self.wrong(FUNCTION, "the name of a function")),
+            Some(_) => return Err(self.invalid(FUNCTION, "the name of a function")),
             // A model with one function needs no names.
             None => Arc::from(""),
         };
-        let value = self.found[VALUE].clone().unwrap_or_default();
-        let (index, time) = (self.index()?, self.count(TIME, "nanoseconds as a whole number")?);
+        let value = self.values[VALUE].clone().unwrap_or_default();
+        let (index, time) = (self.index()?, self.unsigned(TIME, "nanoseconds as a whole number")?);
         Ok(Some(ParsedEntry { line: self.line, index, process, phase, function, value, time }))
     }
 
     pub fn index(&self) -> Result<Option<u64>, LineError> {
-        self.count(INDEX, "a whole number from 0")
+        self.unsigned(INDEX, "a whole number from 0")
     }
 
-    fn count(&self, field: usize, expected: &str) -> Result<Option<u64>, LineError> {
-        match &self.found[field] {
+    fn unsigned(&self, field: usize, expected: &str) -> Result<Option<u64>, LineError> {
+        match &self.values[field] {
             None | Some(Value::Nil) => Ok(None),
             Some(Value::Int(number)) => match u64::try_from(*number) {
                 Ok(number) => Ok(Some(number)),
-                Err(_) => Err(self.wrong(field, expected)),
+                Err(_) => Err(self.invalid(field, expected)),
             },
-            Some(_) => Err(self.wrong(field, expected)),
+            Some(_) => Err(self.invalid(field, expected)),
         }
     }
 
-    fn wrong(&self, field: usize, expected: &str) -> LineError {
-        let found = self.found[field].as_ref().expect("the caller found a value in this field");
-        self.error(format!("`{}` is {found}; expected {expected}", NAMES[field]))
+    fn invalid(&self, field: usize, expected: &str) -> LineError {
+        let found = self.values[field].as_ref().expect("the caller found a value in this field");
+        self.error(format!("`{}` is {found}; expected {expected}", KEYS[field]))
     }
 
     fn missing(&self, field: usize, expected: &str) -> LineError {
-        self.error(format!("the entry has no `{}`; expected {expected}", NAMES[field]))
+        self.error(format!("the entry has no `{}`; expected {expected}", KEYS[field]))
     }
 
     fn error(&self, message: String) -> LineError {

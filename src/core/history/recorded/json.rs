@@ -7,7 +7,7 @@ use std::io::Read;
 use crate::history::Value;
 use crate::history::recorded::bytes::Bytes;
 use crate::history::recorded::fields::Fields;
-use crate::history::recorded::{DEPTH_MAX, LineError, number, pairs};
+use crate::history::recorded::{DEPTH_MAX, LineError, number_value, sorted_list};
 
 /// The position of the parser in the file.
 #[derive(Debug, Default)]
@@ -39,9 +39,8 @@ impl JsonParser {
                 byte = skip_whitespace(bytes)?;
             }
             if byte.is_none() {
-                let begin = *line;
                 return Err(bytes.error(format!(
-                    "the array that begins on line {begin} is not closed; the file is cut off"
+                    "the array that begins on line {line} is not closed; the file is cut off"
                 )));
             }
             *count += 1;
@@ -50,7 +49,7 @@ impl JsonParser {
             None => Ok(None),
             Some(b'{') => {
                 let read = |bytes: &mut Bytes<_>, fields: &mut Fields| {
-                    object(bytes, 1, |key, value| fields.put(&key, value))
+                    object(bytes, 1, |key, value| fields.insert(&key, value))
                 };
                 Fields::read(bytes, read).map(Some)
             }
@@ -79,12 +78,12 @@ fn skip_whitespace(bytes: &mut Bytes<impl Read>) -> Result<Option<u8>, LineError
     }
 }
 
-/// Skips whitespace and consumes this byte; `what` is for the error.
-fn expect(bytes: &mut Bytes<impl Read>, byte: u8, what: &str) -> Result<(), LineError> {
+/// Skips whitespace and consumes this byte; `expected` is for the error.
+fn expect(bytes: &mut Bytes<impl Read>, byte: u8, expected: &str) -> Result<(), LineError> {
     if skip_whitespace(bytes)? == Some(byte) {
         bytes.next().map(|_| ())
     } else {
-        Err(bytes.expected(what))
+        Err(bytes.expected(expected))
     }
 }
 
@@ -92,7 +91,7 @@ fn expect(bytes: &mut Bytes<impl Read>, byte: u8, what: &str) -> Result<(), Line
 fn object(
     bytes: &mut Bytes<impl Read>,
     depth: usize,
-    mut put: impl FnMut(String, Value) -> Result<(), LineError>,
+    mut on_pair: impl FnMut(String, Value) -> Result<(), LineError>,
 ) -> Result<(), LineError> {
     bytes.next()?;
     if skip_whitespace(bytes)? == Some(b'}') {
@@ -104,7 +103,7 @@ fn object(
         }
         let key = string(bytes, is_printable)?;
         expect(bytes, b':', "`:` after the key")?;
-        put(key, value(bytes, depth)?)?;
+        on_pair(key, value(bytes, depth)?)?;
         match skip_whitespace(bytes)? {
             Some(b',') => bytes.next()?,
             Some(b'}') => return bytes.next().map(|_| ()),
@@ -120,20 +119,20 @@ fn value(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Value, LineError>
         }
         Some(b'[') => array(bytes, depth + 1),
         Some(b'{') => {
-            let mut all = Vec::new();
+            let mut pairs = Vec::new();
             object(bytes, depth + 1, |key, value| {
-                all.push(Value::list([Value::Text(key.into()), value]));
+                pairs.push(Value::list([Value::Text(key.into()), value]));
                 Ok(())
             })?;
-            Ok(pairs(all))
+            Ok(sorted_list(pairs))
         }
         Some(b'"') => string(bytes, is_printable).map(|text| Value::Text(text.into())),
         Some(b'-' | b'0'..=b'9') => {
             let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte);
             let token = bytes.take_while(is_part)?;
-            let token = bytes.text(token)?;
+            let token = bytes.decode_utf8(token)?;
             if is_number(&token) {
-                Ok(number(&token))
+                Ok(number_value(&token))
             } else {
                 Err(bytes.error(format!("`{token}` is not a number")))
             }
@@ -145,7 +144,7 @@ fn value(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Value, LineError>
                 b"true" => Ok(Value::from("true")),
                 b"false" => Ok(Value::from("false")),
                 _ => {
-                    let token = bytes.text(token)?;
+                    let token = bytes.decode_utf8(token)?;
                     Err(bytes
                         .error(format!("expected a value, found `{token}`; texts need quotes")))
                 }
@@ -197,10 +196,10 @@ const fn is_printable(byte: u8) -> bool {
     byte >= b' '
 }
 
-/// Reads a text; the next byte is its opening quote.
+/// Reads a string; the next byte is its opening quote.
 pub(super) fn string(
     bytes: &mut Bytes<impl Read>,
-    is_text: fn(u8) -> bool,
+    is_allowed: fn(u8) -> bool,
 ) -> Result<String, LineError> {
     bytes.next()?;
     let mut text = Vec::new();
@@ -208,14 +207,14 @@ pub(super) fn string(
         let byte = match bytes.peek()? {
             Some(b'"') => {
                 bytes.next()?;
-                return bytes.text(text);
+                return bytes.decode_utf8(text);
             }
             Some(b'\\') => {
                 bytes.next()?;
                 escape(bytes, &mut text)?;
                 continue;
             }
-            Some(byte) if is_text(byte) => byte,
+            Some(byte) if is_allowed(byte) => byte,
             _ => return Err(bytes.expected("the quote that ends the text")),
         };
         bytes.push(&mut text, byte)?;
@@ -245,18 +244,18 @@ fn escape(bytes: &mut Bytes<impl Read>, text: &mut Vec<u8>) -> Result<(), LineEr
 
 /// Reads the character of a `\u` escape. Characters beyond the first 65,536 need two escapes (a surrogate pair).
 fn character(bytes: &mut Bytes<impl Read>) -> Result<char, LineError> {
-    let first = bytes.unicode()?;
-    let mut codes = vec![first];
+    let first = bytes.hex_code_unit()?;
+    let mut code_units = vec![first];
     if (0xd800..0xdc00).contains(&first) {
-        for mark in [b'\\', b'u'] {
-            if bytes.peek()? != Some(mark) {
+        for expected in [b'\\', b'u'] {
+            if bytes.peek()? != Some(expected) {
                 return Err(bytes.expected("the second half of a surrogate pair: `\\u`"));
             }
             bytes.next()?;
         }
-        codes.push(bytes.unicode()?);
+        code_units.push(bytes.hex_code_unit()?);
     }
-    match char::decode_utf16(codes).next() {
+    match char::decode_utf16(code_units).next() {
         Some(Ok(character)) => Ok(character),
         _ => Err(bytes.error("this `\\u` is half of a surrogate pair".to_owned())),
     }

@@ -1,16 +1,16 @@
-//! Matches each completion with its invocation, and refuses a history in which they do not fit: guessing would change the
+//! Matches each completion with its invocation, and rejects a history in which they do not match: guessing would change the
 //! verdict.
 
-use crate::kernel::sorted::SortedMap;
 use std::sync::Arc;
 
 use crate::history::recorded::fields::{Fields, ParsedEntry};
-use crate::history::recorded::{HistoryEntry, Invoked, LineError};
+use crate::history::recorded::{HistoryEntry, Invocation, LineError};
 use crate::history::{Phase, Value};
+use crate::kernel::sorted::SortedMap;
 
 /// The number of nanoseconds by which time may go back between entries without an index: a process reads the clock before it
 /// writes the entry. Only the order of the entries matters.
-const TIME_GOES_BACK_MAX: u64 = 10_000_000;
+const TIME_REGRESSION_MAX: u64 = 10_000_000;
 
 /// The last event of a process that is not idle.
 #[derive(Debug)]
@@ -28,9 +28,8 @@ pub(super) struct Processes {
     /// The smallest valid index of the next entry.
     index_min: u64,
     /// The index that the next entry gets if it was recorded without one. Ignored entries count too.
-    next: u64,
-    /// The greatest time so far.
-    time: u64,
+    next_index: u64,
+    time_max: u64,
 }
 
 impl Processes {
@@ -38,8 +37,8 @@ impl Processes {
     /// them.
     pub fn ignore(&mut self, fields: &Fields) -> Result<(), LineError> {
         match fields.index()? {
-            None => self.next += 1,
-            index => _ = self.number(fields.line, index)?,
+            None => self.next_index += 1,
+            index => _ = self.assign_index(fields.line, index)?,
         }
         Ok(())
     }
@@ -48,19 +47,19 @@ impl Processes {
     pub fn add(&mut self, entry: ParsedEntry) -> Result<HistoryEntry, LineError> {
         let ParsedEntry { line, index, process, phase, mut function, value, time } = entry;
         self.check_time(line, index, time)?;
-        let index = self.number(line, index)?;
+        let index = self.assign_index(line, index)?;
         let invoked = if phase == Phase::Invoke {
             let (function, value) = (Arc::clone(&function), value.clone());
-            self.begin(process, LastEvent::Invoked { line, function, value }, line)?;
+            self.on_invoke(process, LastEvent::Invoked { line, function, value }, line)?;
             None
         } else {
-            Some(self.end((process, phase), &mut function, line)?)
+            Some(self.on_completion(process, phase, &mut function, line)?)
         };
         Ok(HistoryEntry { line, index, process, phase, function, value, time, invoked })
     }
 
-    fn number(&mut self, line: u64, index: Option<u64>) -> Result<u64, LineError> {
-        let index = index.unwrap_or(self.next);
+    fn assign_index(&mut self, line: u64, index: Option<u64>) -> Result<u64, LineError> {
+        let index = index.unwrap_or(self.next_index);
         if index < self.index_min {
             let last = self.index_min - 1;
             let message =
@@ -68,7 +67,7 @@ impl Processes {
             return Err(LineError::new(line, message));
         }
         self.index_min = index.saturating_add(1);
-        self.next = self.index_min;
+        self.next_index = self.index_min;
         Ok(index)
     }
 
@@ -80,54 +79,55 @@ impl Processes {
         time: Option<u64>,
     ) -> Result<(), LineError> {
         let Some(time) = time else { return Ok(()) };
-        if index.is_none() && time.saturating_add(TIME_GOES_BACK_MAX) < self.time {
+        if index.is_none() && time.saturating_add(TIME_REGRESSION_MAX) < self.time_max {
             let message = format!(
                 "time goes back from {} to {time}; sort the entries by time, or give each its `index`",
-                self.time
+                self.time_max
             );
             return Err(LineError::new(line, message));
         }
-        self.time = self.time.max(time);
+        self.time_max = self.time_max.max(time);
         Ok(())
     }
 
-    fn begin(&mut self, process: u64, invoked: LastEvent, line: u64) -> Result<(), LineError> {
+    fn on_invoke(&mut self, process: u64, invoked: LastEvent, line: u64) -> Result<(), LineError> {
         let message = match self.last.insert(process, invoked) {
             None => return Ok(()),
-            Some(LastEvent::Invoked { line: first, function, .. }) => format!(
-                "process {process} invokes while its `{function}` of line {first} is in flight; complete that first, \
+            Some(LastEvent::Invoked { line: earlier, function, .. }) => format!(
+                "process {process} invokes while its `{function}` of line {earlier} is in flight; complete that first, \
                  with `info` if its outcome is unknown"
             ),
-            Some(LastEvent::Info { line: first }) => format!(
-                "process {process} invokes again after its `info` of line {first}, although that operation may \
+            Some(LastEvent::Info { line: earlier }) => format!(
+                "process {process} invokes again after its `info` of line {earlier}, although that operation may \
                  still be in flight; continue with a new process number"
             ),
         };
         Err(LineError::new(line, message))
     }
 
-    fn end(
+    fn on_completion(
         &mut self,
-        (process, phase): (u64, Phase),
+        process: u64,
+        phase: Phase,
         function: &mut Arc<str>,
         line: u64,
-    ) -> Result<Invoked, LineError> {
+    ) -> Result<Invocation, LineError> {
         let message = match self.last.remove(&process) {
-            Some(LastEvent::Invoked { line: first, function: invoked, value })
+            Some(LastEvent::Invoked { line: earlier, function: invoked, value })
                 if invoked == *function || function.is_empty() =>
             {
                 *function = invoked;
                 if phase == Phase::Info {
                     self.last.insert(process, LastEvent::Info { line });
                 }
-                return Ok(Invoked { line: first, value });
+                return Ok(Invocation { line: earlier, value });
             }
-            Some(LastEvent::Invoked { line: first, function: invoked, .. }) => format!(
-                "process {process} completes `{function}`, but it invoked `{invoked}` on line {first}; \
+            Some(LastEvent::Invoked { line: earlier, function: invoked, .. }) => format!(
+                "process {process} completes `{function}`, but it invoked `{invoked}` on line {earlier}; \
                  both entries need the same `f`"
             ),
-            Some(LastEvent::Info { line: first }) => format!(
-                "process {process} completes a `{function}` that already ended with `info` on line {first}; keep one of them"
+            Some(LastEvent::Info { line: earlier }) => format!(
+                "process {process} completes a `{function}` that already ended with `info` on line {earlier}; keep one of them"
             ),
             None => format!(
                 "process {process} has `{phase}` of `{function}` without an `invoke` before it; add the invocation"

@@ -1,8 +1,8 @@
 //! The start of a search, in one or many configurations, and the configurations in which a segment of a history can end.
 
-use crate::histories::ordering::classes::{ClassId, Classes, Requires, StateId};
-use crate::histories::ordering::frontier::Frontier;
-use crate::histories::ordering::memo::{Memo, Used};
+use crate::histories::ordering::classes::{ClassId, Classes, Precondition, StateId};
+use crate::histories::ordering::frontier::{Frontier, RealTime};
+use crate::histories::ordering::memo::{Memo, UseCounts};
 use crate::histories::ordering::optional::{Group, Optional};
 use crate::histories::ordering::reachability::Reachability;
 use crate::histories::ordering::recording::Call;
@@ -26,13 +26,8 @@ pub(super) struct Start {
     linearized: Vec<Choice>,
 }
 
-impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
-    /// A search for a legal order of these operations, given in the order of invocation.
-    pub fn new(specification: &'a S, calls: &[Call]) -> Self {
-        Self::build(specification, calls, None, None)
-    }
-
-    /// The same for one object that may start in any of these configurations.
+impl<'a, S: SequentialSpecification + ?Sized> Search<'a, S, RealTime> {
+    /// A search by real time, for one object that may start in any of these configurations.
     ///
     /// If `end` is given, the history continues on that line, and the search finds every configuration that is possible there.
     /// `calls` then contains all operations that were invoked before `end`, some with answers after it.
@@ -43,6 +38,13 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
         end: Option<usize>,
     ) -> Self {
         Self::build(specification, calls, Some(starts), end)
+    }
+}
+
+impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
+    /// A search for a legal order of these operations, given in the order of invocation.
+    pub fn new(specification: &'a S, calls: &[Call]) -> Self {
+        Self::build(specification, calls, None, None)
     }
 
     fn build(
@@ -58,7 +60,7 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
             assert!(initial.len() <= 1, "a segment belongs to one object");
             starts
                 .iter()
-                .map(|start| vec![classes.number(0, start.state.clone())])
+                .map(|start| vec![classes.intern_state(0, start.state.clone())])
                 .collect::<Vec<_>>()
         });
         let (required, optional): (Vec<usize>, Vec<usize>) =
@@ -67,53 +69,52 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
         let mut search = Self {
             frontier: F::new(&pick(&required), &pick(&optional)),
             required: required.iter().map(|&call| call_classes[call]).collect(),
-            due_later: Vec::new(),
-            exact: Vec::new(),
+            deferred: Vec::new(),
+            needs_exact_state: Vec::new(),
             remaining: 0,
             optional: Optional::default(),
             states: initial
                 .iter()
-                .map(|&state| ObjectState { state, is_unneeded: false })
+                .map(|&state| ObjectState { state, is_unobserved: false })
                 .collect(),
-            used: Used::new(),
+            used: UseCounts::new(),
             reachability: Reachability::new(&classes),
             memo: Memo::default(),
             trail: Vec::new(),
-            branches: Vec::new(),
+            stack: Vec::new(),
             moves: Vec::new(),
             starts: Vec::new(),
-            longest: (0, Vec::new()),
+            longest: Vec::new(),
+            longest_required: 0,
             verdict: None,
-            seeks_all_ends: end.is_some(),
+            finds_all_ends: end.is_some(),
             ends: Vec::new(),
-            seeks_longest: false,
+            finds_longest: false,
             steps: 0,
             next: Vec::new(),
             key: Vec::new(),
-            indices: (required, optional),
+            required_indices: required,
+            optional_indices: optional,
             classes,
         };
         let optional_classes: Vec<ClassId> =
-            search.indices.1.iter().map(|&call| call_classes[call]).collect();
+            search.optional_indices.iter().map(|&call| call_classes[call]).collect();
         search.optional = Optional::new(&search.classes, &optional_classes);
         for class in &optional_classes {
             search.reachability.count_optional(&search.classes, *class, 1);
         }
-        for (call, &index) in (0..).zip(&search.indices.0) {
+        for (call, &index) in (0..).zip(&search.required_indices) {
             let class = search.required[call as usize];
-            if calls[index]
-                .answer
-                .as_ref()
-                .is_some_and(|answer| end.is_some_and(|end| answer.line >= end))
-            {
-                search.due_later.push(call);
+            let answer = calls[index].answer.as_ref().expect("a required operation has an answer");
+            if end.is_some_and(|end| answer.line >= end) {
+                search.deferred.push(call);
                 search.reachability.count_optional(&search.classes, class, 1);
                 continue;
             }
             search.remaining += 1;
             search.reachability.count_required(&search.classes, class, 1);
-            if matches!(search.classes.class(class).requires, Requires::Exactly { .. }) {
-                search.exact.push(call);
+            if matches!(search.classes.class(class).precondition, Precondition::Exactly { .. }) {
+                search.needs_exact_state.push(call);
             }
         }
         search.starts = match (starts, states) {
@@ -122,8 +123,8 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
                 let starts = states.into_iter().zip(linearized);
                 let mut starts: Vec<Start> =
                     starts.map(|(states, linearized)| Start { states, linearized }).collect();
-                // Reversed, so that the search begins with the first start; of equal states, one with fewer operations of unknown
-                // outcome often comes first, and covers those with more (rule 4 in `ordering.rs`).
+                // The search pops starts from the end. It should begin with the first, which often used fewer operations of
+                // unknown outcome than later ones with the same state, and then subsumes them (rule 4 in `ordering.rs`).
                 starts.reverse();
                 starts
             }
@@ -134,18 +135,19 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
 
     /// The operations in `calls` that have taken effect in this configuration.
     fn linearized_in(&self, calls: &[Call], start: &Configuration<S::State>) -> Vec<Choice> {
-        let number = |indices: &[usize], line: usize| {
+        let position_of = |indices: &[usize], line: usize| {
             indices.binary_search_by_key(&line, |&index| calls[index].line).ok()
         };
         let linearized = start.linearized.iter().filter_map(|&line| {
-            let required = number(&self.indices.0, line).map(|call| Choice::Required(call as u32));
+            let required =
+                position_of(&self.required_indices, line).map(|call| Choice::Required(call as u32));
             required.or_else(|| {
-                let call = number(&self.indices.1, line)? as u32;
-                let is_in = |group: &Group| group.calls.binary_search(&call).is_ok();
+                let call = position_of(&self.optional_indices, line)? as u32;
+                let contains_call = |group: &Group| group.calls.binary_search(&call).is_ok();
                 self.optional
                     .groups
                     .iter()
-                    .position(is_in)
+                    .position(contains_call)
                     .map(|group| Choice::Optional(group as u32))
             })
         });
@@ -167,7 +169,7 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
     pub(super) fn start(&mut self, start: Start) -> bool {
         assert!(self.trail.is_empty(), "all earlier changes were undone");
         for (current, &state) in self.states.iter_mut().zip(&start.states) {
-            *current = ObjectState { state, is_unneeded: false };
+            *current = ObjectState { state, is_unobserved: false };
         }
         for choice in start.linearized {
             match choice {
@@ -175,7 +177,7 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
                 Choice::Optional(group) => self.take_optional(group),
             }
         }
-        if !self.seeks_longest && self.reachability.any_is_unreachable(&self.classes, &start.states)
+        if !self.finds_longest && self.reachability.any_is_unreachable(&self.classes, &start.states)
         {
             self.undo(0);
             return false;
@@ -184,14 +186,14 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
         self.enter(0)
     }
 
-    /// The indices of the operations that have taken effect but need not have.
+    /// The indices of the deferred and the optional operations that have taken effect.
     pub(super) fn linearized(&self) -> Vec<usize> {
-        let due_later = self.due_later.iter().filter(|call| !self.frontier.is_remaining(**call));
-        let due_later = due_later.map(|call| self.indices.0[*call as usize]);
+        let deferred = self.deferred.iter().filter(|call| !self.frontier.is_remaining(**call));
+        let deferred = deferred.map(|call| self.required_indices[*call as usize]);
         let optional = self.used.iter().flat_map(|&(group, count)| {
             let calls = &self.optional.groups[group as usize].calls;
-            calls[..count as usize].iter().map(|call| self.indices.1[*call as usize])
+            calls[..count as usize].iter().map(|call| self.optional_indices[*call as usize])
         });
-        due_later.chain(optional).collect()
+        deferred.chain(optional).collect()
     }
 }

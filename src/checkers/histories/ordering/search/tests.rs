@@ -26,7 +26,7 @@ fn search<'a, S: SequentialSpecification, F: Frontier>(
     specification: &'a S,
     script: &Script,
 ) -> Search<'a, S, F> {
-    Search::new(specification, &Recording::of(&script.recorded(), specification).calls)
+    Search::new(specification, &Recording::from_history(&script.recorded(), specification).calls)
 }
 
 /// Whether there is a legal order, and the number of steps to find out.
@@ -39,7 +39,7 @@ fn found<S: SequentialSpecification>(specification: &S, script: &Script) -> (boo
 /// The longest legal order, as indices of the operations.
 fn longest<S: SequentialSpecification>(specification: &S, script: &Script) -> Vec<usize> {
     let mut search: Search<'_, S, RealTime> = search(specification, script);
-    search.explore(1_000);
+    search.find_longest(1_000);
     search.longest()
 }
 

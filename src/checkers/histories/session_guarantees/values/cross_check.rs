@@ -6,7 +6,7 @@ use crate::testing::random::{Access, any_order, for_random_accesses, recorded};
 
 /// Whether some order of the key's values, the oldest first, satisfies these guarantees.
 fn holds(accesses: &[Access], guarantees: &[Guarantee]) -> bool {
-    let effect = |access: &Access| if access.writes { Effect::Changes } else { Effect::Observes };
+    let effect = |access: &Access| if access.writes { Effect::Update } else { Effect::ReadOnly };
     let values: Vec<usize> = accesses
         .iter()
         .filter(|access| access.writes)

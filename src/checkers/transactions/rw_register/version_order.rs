@@ -3,7 +3,7 @@
 //! Along an order of transactions, only the newest versions matter, since the versions that they replaced are older anyway. These
 //! are Elle's frontiers; they grow with the concurrency of the key's transactions.
 
-use super::{KeyAccess, reads_come_after, reads_come_before};
+use super::{KeyAccess, reads_are_monotonic, writes_follow_reads};
 use crate::kernel::sorted::SortedMap;
 use crate::transactions::components::{View, ViewEdge, components};
 use crate::transactions::consistency::Order;
@@ -22,10 +22,10 @@ pub(super) fn infer(
 ) -> Vec<(u32, u32)> {
     let consistency = findings.consistency;
     let mut pairs: Vec<Pair> = Vec::new();
-    for access in accesses.iter().filter_map(|access| access.write.map(|write| (access, write))) {
-        let (access, write) = access;
+    for access in &accesses {
+        let Some(write) = access.write else { continue };
         pairs.push((initial[access.key as usize], write, false));
-        if let Some(read) = access.read.filter(|_| reads_come_before(consistency.isolation)) {
+        if let Some(read) = access.read.filter(|_| writes_follow_reads(consistency.isolation)) {
             pairs.push((read, write, false));
         }
     }
@@ -42,7 +42,7 @@ pub(super) fn infer(
     pairs.retain(|(older, newer, _)| older != newer);
     pairs.sort_unstable();
     pairs.dedup_by_key(|(older, newer, _)| (*older, *newer));
-    without_cycles(pairs, table, findings)
+    remove_cycles(pairs, table, findings)
 }
 
 /// The known versions of a key at a moment.
@@ -64,39 +64,39 @@ fn infer_in_order(
 ) {
     let isolation = findings.consistency.isolation;
     let mut events: Vec<(u32, usize)> = Vec::new();
-    for (number, access) in accesses.iter().enumerate() {
+    for (index, access) in accesses.iter().enumerate() {
         let transaction = &table.transactions[access.transaction as usize];
-        events.push((transaction.invoked, number));
+        events.push((transaction.invoked, index));
         if transaction.status == Status::Committed {
             assert!(transaction.completed != NONE, "a committed transaction has completed");
-            events.push((transaction.completed, number));
+            events.push((transaction.completed, index));
         }
     }
     events.sort_unstable();
     let mut frontier = Frontier::default();
     let mut at_invocation: SortedMap<usize, Frontier> = SortedMap::new();
-    for (event, number) in events {
-        let access = &accesses[number];
-        if let Some(before) = at_invocation.remove(&number) {
-            frontier.complete(access, &before, reads_come_before(isolation));
+    for (event, index) in events {
+        let access = &accesses[index];
+        if let Some(before) = at_invocation.remove(&index) {
+            frontier.complete(access, &before, writes_follow_reads(isolation));
             continue;
         }
         debug_assert_eq!(event, table.transactions[access.transaction as usize].invoked);
         if let Some(write) = access.write {
             pairs.extend(frontier.newest.iter().map(|&older| (older, write, false)));
         }
-        if let Some(read) = access.read.filter(|_| reads_come_after(isolation)) {
+        if let Some(read) = access.read.filter(|_| reads_are_monotonic(isolation)) {
             pairs.extend(frontier.seen.iter().map(|&older| (older, read, true)));
         }
         let now = Frontier { newest: frontier.newest.clone(), seen: frontier.seen.clone() };
-        at_invocation.insert(number, now);
+        at_invocation.insert(index, now);
     }
 }
 
 impl Frontier {
     /// Adds an access when it completes. `before` is the frontier at its invocation.
-    fn complete(&mut self, access: &KeyAccess, before: &Self, reads_count: bool) {
-        let last = access.write.or(access.read.filter(|_| reads_count));
+    fn complete(&mut self, access: &KeyAccess, before: &Self, writes_follow_reads: bool) {
+        let last = access.write.or(access.read.filter(|_| writes_follow_reads));
         let Some(last) = last else { return };
         if access.write.is_some() {
             self.newest.retain(|version| !before.newest.contains(version));
@@ -111,12 +111,12 @@ impl Frontier {
 }
 
 /// A graph from older to newer versions.
-struct Pairs<'p> {
+struct VersionGraph<'p> {
     pairs: &'p [Pair],
     starts: Vec<usize>,
 }
 
-impl<'p> Pairs<'p> {
+impl<'p> VersionGraph<'p> {
     fn new(pairs: &'p [Pair], versions: usize) -> Self {
         let mut starts = vec![0; versions + 1];
         for (older, _, _) in pairs {
@@ -129,7 +129,7 @@ impl<'p> Pairs<'p> {
     }
 }
 
-impl View for Pairs<'_> {
+impl View for VersionGraph<'_> {
     fn nodes(&self) -> usize {
         self.starts.len() - 1
     }
@@ -146,17 +146,17 @@ impl View for Pairs<'_> {
 
 /// Reports the keys whose pairs form a cycle, and drops pairs of these keys: first those that are known only from reads, and
 /// then, if there is still a cycle, all.
-fn without_cycles(
+fn remove_cycles(
     mut pairs: Vec<Pair>,
     table: &TransactionTable<'_>,
     findings: &mut Findings,
 ) -> Vec<(u32, u32)> {
     for drop_all in [false, true] {
-        let found = components(&Pairs::new(&pairs, table.versions.len()));
-        let mut keys: Vec<u32> = found.iter().map(|v| table.versions.scope(v[0])).collect();
+        let cycles = components(&VersionGraph::new(&pairs, table.versions.len()));
+        let mut keys: Vec<u32> = cycles.iter().map(|v| table.versions.scope(v[0])).collect();
         keys.sort_unstable();
         if !drop_all {
-            for versions in &found {
+            for versions in &cycles {
                 report(versions, table, findings);
             }
         }
@@ -168,7 +168,7 @@ fn without_cycles(
 }
 
 fn report(versions: &[u32], table: &TransactionTable<'_>, findings: &mut Findings) {
-    // Versions are numbered in the order of their writers.
+    // Version ids are in the order of their writers.
     let mut writers: Vec<u32> = versions.iter().filter_map(|&v| table.writer(v)).collect();
     writers.dedup();
     findings.add("cyclic-versions", table, &writers, || {
@@ -199,7 +199,7 @@ mod tests {
         let mut findings = Findings::new(*level);
         let registers = RwRegister::analyse(&mut table, &mut findings, &mut graph);
         let value = |version| table.versions.value(version);
-        let pairs = registers.older.iter();
+        let pairs = registers.version_order.iter();
         let pairs: Vec<String> =
             pairs.map(|&(older, newer)| format!("{} < {}", value(older), value(newer))).collect();
         assert_eq!(pairs, expected);

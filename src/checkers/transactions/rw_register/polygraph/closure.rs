@@ -3,7 +3,7 @@
 
 /// Which nodes of an acyclic graph reach which others.
 #[derive(Clone, Debug)]
-pub(super) struct Closure {
+pub(super) struct TransitiveClosure {
     nodes: usize,
     /// The number of words per row.
     words: usize,
@@ -13,12 +13,12 @@ pub(super) struct Closure {
 
 #[derive(Clone, Copy)]
 enum Visit {
-    NotYet,
-    Running,
+    Unvisited,
+    OnStack,
     Done,
 }
 
-impl Closure {
+impl TransitiveClosure {
     /// The number of words in the closure of this many nodes.
     pub const fn size(nodes: usize) -> usize {
         nodes * nodes.div_ceil(64)
@@ -29,30 +29,30 @@ impl Closure {
         let words = nodes.div_ceil(64);
         let mut closure = Self { nodes, words, rows: vec![0; Self::size(nodes)] };
         // Depth-first: the visit of a node is done after those of all nodes that it reaches.
-        let mut visits = vec![Visit::NotYet; nodes];
+        let mut visits = vec![Visit::Unvisited; nodes];
         let mut stack = Vec::new();
         for root in 0..nodes as u32 {
             stack.push(root);
             while let Some(&node) = stack.last() {
                 match visits[node as usize] {
-                    Visit::NotYet => {
-                        visits[node as usize] = Visit::Running;
+                    Visit::Unvisited => {
+                        visits[node as usize] = Visit::OnStack;
                         let mut is_cyclic = false;
                         successors(node, &mut |next| match visits[next as usize] {
-                            Visit::NotYet => stack.push(next),
-                            Visit::Running => is_cyclic = true,
+                            Visit::Unvisited => stack.push(next),
+                            Visit::OnStack => is_cyclic = true,
                             Visit::Done => {}
                         });
                         if is_cyclic {
                             return None;
                         }
                     }
-                    Visit::Running => {
+                    Visit::OnStack => {
                         stack.pop();
                         visits[node as usize] = Visit::Done;
                         successors(node, &mut |next| {
                             let row = closure.row_with_itself(next);
-                            closure.join(node, &row);
+                            closure.union_into(node, &row);
                         });
                     }
                     Visit::Done => {
@@ -72,7 +72,7 @@ impl Closure {
         row
     }
 
-    fn join(&mut self, node: u32, row: &[u64]) {
+    fn union_into(&mut self, node: u32, row: &[u64]) {
         let first = node as usize * self.words;
         self.rows[first..first + self.words].iter_mut().zip(row).for_each(|(to, from)| *to |= from);
     }
@@ -91,7 +91,7 @@ impl Closure {
         let row = self.row_with_itself(to);
         for node in 0..self.nodes as u32 {
             if node == from || self.reaches(node, from) {
-                self.join(node, &row);
+                self.union_into(node, &row);
             }
         }
     }

@@ -1,15 +1,15 @@
-//! Decides whether any order of the versions explains the history.
+//! Decides whether any order of the versions explains the history, with a polygraph as in Cobra and `PolySI`.
 //!
-//! If two transactions write a key without reading it (*blind writes*), `order` cannot infer which version is older. But each of
-//! the two orders adds dependencies. If they close a cycle that the level forbids, the opposite order holds, which may decide
-//! other pairs:
+//! If two transactions write a key without reading it (*blind writes*), `version_order` cannot infer which version is older. Such
+//! a pair is a *constraint*: each of its two orders adds dependencies. If those of one order close a cycle that the level
+//! forbids, the opposite order holds, which may decide other constraints. This is *pruning*:
 //!
 //! ```text
 //!     T1: w a 1; w b 1     T2: w a 2; w b 2     T3: r a 1; r b 2
 //!     if a = 1 is older than 2:  T3 -rw-> T2 -wr-> T3      if it is newer, so is b = 1:  T3 -rw-> T1 -wr-> T3
 //! ```
 //!
-//! If neither order is possible, the history violates the level. If some pairs remain undecided, a search with a budget tries
+//! If neither order is possible, the history violates the level. If some constraints remain, a search with a budget tries
 //! both orders of each. Before all that, `serial` tries to execute the transactions one after the other, which is fast and
 //! usually succeeds. To keep the problem small, the history is divided into the strongly connected components of the graph with
 //! all dependencies that any order could add: no cycle leaves its component, so each is checked alone. Sources: Tan and others,
@@ -19,7 +19,7 @@ mod closure;
 mod proof;
 mod serial;
 
-use self::closure::Closure;
+use self::closure::TransitiveClosure;
 use self::proof::Proof;
 use super::RwRegister;
 use crate::transactions::components::{View, ViewEdge, components};
@@ -31,24 +31,22 @@ use crate::transactions::table::{NONE, Status, TransactionTable};
 const WORDS_MAX: usize = 1 << 25;
 /// The maximum number of undecided pairs of versions in one part.
 const PAIRS_MAX: usize = 1 << 24;
-/// The step limit of the search for an order.
 const STEPS_MAX: usize = 1 << 28;
 
-/// The reason why no order was found.
-pub(in crate::transactions) enum Objection {
+pub(in crate::transactions) enum OrderError {
     /// No order is possible.
     Impossible(Proof),
     /// The search would take too long.
     Unknown(String),
 }
 
-/// A write whose position among the versions of its key is searched for.
+/// A write whose position in the version order of its key must be found.
 #[derive(Clone, Debug)]
 struct Write {
     version: u32,
     key: u32,
     writer: u32,
-    /// The completion of its writer.
+    /// The position of its writer's completion in the history.
     completed: u32,
     readers: Vec<u32>,
 }
@@ -58,64 +56,68 @@ struct Write {
 struct Decision {
     older: u32,
     newer: u32,
-    /// Whether it was only tried, and does not follow from anything.
+    /// Whether the search chose this order. Otherwise pruning forced it.
     is_guess: bool,
 }
 
 /// Searches for an order of versions, in a history without known forbidden cycles.
-pub(in crate::transactions) fn arrange(
+pub(in crate::transactions) fn find_version_order(
     registers: &RwRegister,
     table: &TransactionTable<'_>,
     graph: &Graph,
     consistency: Consistency,
-) -> Result<(), Objection> {
+) -> Result<(), OrderError> {
     if consistency.isolation < Isolation::Snapshot {
         return Ok(()); // these levels ignore anti-dependencies, so the versions can have the order of their writers
     }
-    let writes = writes(registers, table);
-    let possible = Possible::new(graph, &writes, |one, next| {
+    let mut writes = writes(registers, table);
+    let possible = PossibleEdges::new(graph, &writes, |one, next| {
         let [one, next] = [one, next].map(|writer| &table.transactions[writer as usize]);
         consistency.order == Order::RealTime && one.completed < next.invoked
     });
     let parts = components(&possible);
     let mut part_of = vec![NONE; graph.len()];
-    for (number, members) in (0..).zip(&parts) {
+    for (part, members) in (0..).zip(&parts) {
         for &node in members {
-            part_of[node as usize] = number;
+            part_of[node as usize] = part;
         }
     }
-    let mut writes = writes;
     writes.retain(|write| part_of[write.writer as usize] != NONE);
     writes.sort_by_key(|write| part_of[write.writer as usize]);
     let states = if consistency.isolation == Isolation::Snapshot { 2 } else { 1 };
     let mut scratch = vec![0; graph.len()];
     for writes in writes.chunk_by(|a, b| part_of[a.writer as usize] == part_of[b.writer as usize]) {
         let members = &parts[part_of[writes[0].writer as usize] as usize];
-        let number = |node: &u32| members.binary_search(node).ok().map(|number| number as u32);
+        let local_id = |node: &u32| members.binary_search(node).ok().map(|index| index as u32);
         let writes = writes.iter().map(|write| Write {
-            writer: number(&write.writer).expect("a part contains the writers of its writes"),
-            readers: write.readers.iter().filter_map(number).collect(),
+            writer: local_id(&write.writer).expect("a part contains the writers of its writes"),
+            readers: write.readers.iter().filter_map(local_id).collect(),
             ..write.clone()
         });
         let transactions = members.iter().filter(|&&node| !graph.is_gate(node));
         let transactions = transactions.map(|&node| &table.transactions[node as usize]);
-        let mut part = Part {
+        let mut part = Polygraph {
             members,
             graph: graph.induced(members, &mut scratch),
             states,
             writes: writes.collect(),
-            times: transactions.map(|it| (it.invoked, it.completed)).collect(),
+            times: transactions
+                .map(|transaction| (transaction.invoked, transaction.completed))
+                .collect(),
         };
         part.infer_completions();
-        part.arrange()?;
+        part.solve()?;
     }
     Ok(())
 }
 
 /// The last write to each key of each transaction that took effect, sorted by key and then by writer.
 fn writes(registers: &RwRegister, table: &TransactionTable<'_>) -> Vec<Write> {
-    let mut took_effect: Vec<bool> =
-        table.transactions.iter().map(|it| it.status == Status::Committed).collect();
+    let mut took_effect: Vec<bool> = table
+        .transactions
+        .iter()
+        .map(|transaction| transaction.status == Status::Committed)
+        .collect();
     for &(version, _) in &registers.reads {
         if let Some(writer) = table.possible_writer(version) {
             took_effect[writer as usize] = true;
@@ -123,7 +125,8 @@ fn writes(registers: &RwRegister, table: &TransactionTable<'_>) -> Vec<Write> {
     }
     let versions = (0..table.is_final.len() as u32).filter(|&version| {
         let writer = table.writer(version);
-        table.is_final[version as usize] && writer.is_some_and(|it| took_effect[it as usize])
+        table.is_final[version as usize]
+            && writer.is_some_and(|writer| took_effect[writer as usize])
     });
     let mut writes: Vec<Write> = versions
         .map(|version| {
@@ -143,13 +146,13 @@ fn writes(registers: &RwRegister, table: &TransactionTable<'_>) -> Vec<Write> {
 
 /// The graph with the dependencies that any order of versions could add. Only neighbouring writes of a key are connected, in both
 /// directions: the components are the same as with all pairs of writes.
-struct Possible<'g> {
+struct PossibleEdges<'g> {
     graph: &'g Graph,
     starts: Vec<u32>,
     extra: Vec<(u32, u32)>,
 }
 
-impl<'g> Possible<'g> {
+impl<'g> PossibleEdges<'g> {
     /// `comes_first` returns whether the first of two writers of a key precedes the second in real time.
     fn new(graph: &'g Graph, writes: &[Write], comes_first: impl Fn(u32, u32) -> bool) -> Self {
         let mut extra: Vec<(u32, u32)> = Vec::new();
@@ -181,7 +184,7 @@ impl<'g> Possible<'g> {
     }
 }
 
-impl View for Possible<'_> {
+impl View for PossibleEdges<'_> {
     fn nodes(&self) -> usize {
         self.graph.len()
     }
@@ -204,7 +207,7 @@ impl View for Possible<'_> {
 /// Under snapshot isolation, a cycle is forbidden unless it has two adjacent anti-dependencies. So each node has two states: 1 if
 /// it was reached by an anti-dependency, so that no other may follow, and 0 otherwise. Under the other levels, each node has one
 /// state.
-struct Part<'m> {
+struct Polygraph<'m> {
     /// The part's nodes in the whole history.
     members: &'m [u32],
     graph: Graph,
@@ -215,17 +218,17 @@ struct Part<'m> {
     times: Vec<(u32, u32)>,
 }
 
-/// A partial order of the versions.
+/// A partial solution of the constraints.
 #[derive(Clone, Debug)]
-struct Attempt {
+struct Assignment {
     decided: Vec<Decision>,
     /// The dependencies that follow from the decisions, without those that others imply.
     edges: Vec<(u32, u32)>,
     /// Pairs of writes whose order is not decided.
-    open: Vec<(u32, u32)>,
+    constraints: Vec<(u32, u32)>,
 }
 
-impl Part<'_> {
+impl Polygraph<'_> {
     /// A transaction without an answer took effect, at the latest, when the first reader of one of its writes completed.
     fn infer_completions(&mut self) {
         for write in &self.writes {
@@ -237,8 +240,13 @@ impl Part<'_> {
         }
     }
 
+    /// The number of nodes, counting each state.
+    fn node_count(&self) -> usize {
+        self.graph.len() * self.states as usize
+    }
+
     /// The state after an edge of this kind; `None` if no forbidden cycle continues with this edge.
-    fn after(&self, kind: DependencyKind, state: u32) -> Option<u32> {
+    fn next_state(&self, kind: DependencyKind, state: u32) -> Option<u32> {
         match kind {
             DependencyKind::Pass => Some(state),
             DependencyKind::ReadWrite => (state == 0).then_some(self.states - 1),
@@ -247,10 +255,10 @@ impl Part<'_> {
     }
 
     /// The edges out of a node in one of its states.
-    fn steps(&self, at: u32) -> impl Iterator<Item = (u32, DependencyKind)> {
+    fn successors(&self, at: u32) -> impl Iterator<Item = (u32, DependencyKind)> {
         let (node, state) = (at / self.states, at % self.states);
         self.graph.edges(node).filter_map(move |(target, kind)| {
-            Some((target * self.states + self.after(kind, state)?, kind))
+            Some((target * self.states + self.next_state(kind, state)?, kind))
         })
     }
 
@@ -270,45 +278,59 @@ impl Part<'_> {
     }
 
     /// The transitive closure of all known dependencies and the extra ones; `None` if they have a cycle.
-    fn closure(&self, extra: &mut Vec<(u32, u32)>) -> Option<Closure> {
+    fn closure(&self, extra: &mut Vec<(u32, u32)>) -> Option<TransitiveClosure> {
         extra.sort_unstable();
         extra.dedup();
-        Closure::new(self.graph.len() * self.states as usize, |at, visit| {
-            self.steps(at).for_each(|(next, _)| visit(next));
+        TransitiveClosure::new(self.node_count(), |at, visit| {
+            self.successors(at).for_each(|(next, _)| visit(next));
             let first = extra.partition_point(|edge| edge.0 < at);
             extra[first..].iter().take_while(|edge| edge.0 == at).for_each(|edge| visit(edge.1));
         })
     }
 
-    fn arrange(&self) -> Result<(), Objection> {
-        let (nodes, pairs) = (self.graph.len() * self.states as usize, self.pairs());
+    fn solve(&self) -> Result<(), OrderError> {
+        let (nodes, pairs) = (self.node_count(), self.constraint_count());
         if pairs == 0 || self.is_serial(&[]) {
             return Ok(());
         }
-        if pairs > PAIRS_MAX || Closure::size(nodes) > WORDS_MAX {
-            return Err(Objection::Unknown(format!(
+        if pairs > PAIRS_MAX || TransitiveClosure::size(nodes) > WORDS_MAX {
+            return Err(OrderError::Unknown(format!(
                 "the order of {pairs} pairs of writes is unknown, and there are too many to try; read each key before \
                  writing it, or check shorter histories"
             )));
         }
-        let mut attempt = Attempt { decided: Vec::new(), edges: Vec::new(), open: Vec::new() };
+        let mut assignment =
+            Assignment { decided: Vec::new(), edges: Vec::new(), constraints: Vec::new() };
         let mut first = 0;
         for versions in self.writes.chunk_by(|one, next| one.key == next.key) {
             let end = first + versions.len() as u32;
-            attempt.open.extend((first..end).flat_map(|one| (one + 1..end).map(move |o| (one, o))));
+            assignment
+                .constraints
+                .extend((first..end).flat_map(|one| (one + 1..end).map(move |other| (one, other))));
             first = end;
         }
-        if let Err(pair) = self.conclude(&mut attempt) {
-            return Err(Objection::Impossible(Proof::new(self, &attempt.decided, pair, 0)));
+        if let Err(pair) = self.prune(&mut assignment) {
+            return Err(OrderError::Impossible(Proof::new(self, &assignment.decided, pair, 0)));
         }
-        let mut search = Search { part: self, steps_left: STEPS_MAX, failed: 0, example: None };
-        match search.run(&attempt) {
+        let mut search = Backtracking {
+            part: self,
+            steps_left: STEPS_MAX,
+            failed_attempts: 0,
+            first_failure: None,
+        };
+        match search.run(&assignment) {
             Some(true) => Ok(()),
             Some(false) => {
-                let (decided, pair) = search.example.expect("a search fails only after an attempt");
-                Err(Objection::Impossible(Proof::new(self, &decided, pair, search.failed)))
+                let (decided, pair) =
+                    search.first_failure.expect("a search fails only after an attempt");
+                Err(OrderError::Impossible(Proof::new(
+                    self,
+                    &decided,
+                    pair,
+                    search.failed_attempts,
+                )))
             }
-            None => Err(Objection::Unknown(format!(
+            None => Err(OrderError::Unknown(format!(
                 "no order was found for {pairs} pairs of writes, but not all orders were tried; read each key before \
                  writing it, or check shorter histories"
             ))),
@@ -316,25 +338,25 @@ impl Part<'_> {
     }
 
     /// The number of pairs of versions of the same key.
-    fn pairs(&self) -> usize {
+    fn constraint_count(&self) -> usize {
         let keys = self.writes.chunk_by(|one, next| one.key == next.key);
         keys.map(|versions| versions.len() * (versions.len() - 1) / 2).sum()
     }
 
-    fn is_possible(&self, closure: &Closure, older: u32, newer: u32) -> bool {
+    fn is_possible(&self, closure: &TransitiveClosure, older: u32, newer: u32) -> bool {
         self.edges(older, newer).all(|(from, to, _)| !closure.reaches(to, from))
     }
 
     /// Decides each pair with only one possible order, until nothing more follows. The decisions so far must not have a cycle.
     ///
     /// Fails with a pair without a possible order.
-    fn conclude(&self, attempt: &mut Attempt) -> Result<(), (u32, u32)> {
+    fn prune(&self, assignment: &mut Assignment) -> Result<(), (u32, u32)> {
         let mut closure =
-            self.closure(&mut attempt.edges).expect("the decisions so far have no cycle");
+            self.closure(&mut assignment.edges).expect("the decisions so far have no cycle");
         loop {
             let mut new_decisions = Vec::new();
             let mut impossible = None;
-            attempt.open.retain(|&(one, other)| {
+            assignment.constraints.retain(|&(one, other)| {
                 let is_possible = |older, newer| self.is_possible(&closure, older, newer);
                 let (older, newer) = match (is_possible(one, other), is_possible(other, one)) {
                     (true, true) => return true,
@@ -354,16 +376,19 @@ impl Part<'_> {
             if new_decisions.is_empty() {
                 return Ok(());
             }
-            let first_new = attempt.decided.len();
-            for it in &new_decisions {
-                let edges = self.edges(it.older, it.newer).map(|(from, to, _)| (from, to));
-                attempt.edges.extend(edges.filter(|&(from, to)| !closure.reaches(from, to)));
+            let first_new = assignment.decided.len();
+            for decision in &new_decisions {
+                let edges =
+                    self.edges(decision.older, decision.newer).map(|(from, to, _)| (from, to));
+                assignment.edges.extend(edges.filter(|&(from, to)| !closure.reaches(from, to)));
             }
-            attempt.decided.extend(new_decisions);
-            match self.closure(&mut attempt.edges) {
+            assignment.decided.extend(new_decisions);
+            match self.closure(&mut assignment.edges) {
                 Some(next) => closure = next,
                 // Each new decision is possible alone, but together they close a cycle.
-                None => return Err(self.find_conflict(closure, first_new, &mut attempt.decided)),
+                None => {
+                    return Err(self.find_conflict(closure, first_new, &mut assignment.decided));
+                }
             }
         }
     }
@@ -371,14 +396,14 @@ impl Part<'_> {
     /// Returns the first new decision that contradicts those before it. Drops it and all later ones.
     fn find_conflict(
         &self,
-        mut closure: Closure,
+        mut closure: TransitiveClosure,
         first_new: usize,
         decided: &mut Vec<Decision>,
     ) -> (u32, u32) {
-        for number in first_new..decided.len() {
-            let Decision { older, newer, .. } = decided[number];
+        for index in first_new..decided.len() {
+            let Decision { older, newer, .. } = decided[index];
             if !self.is_possible(&closure, older, newer) {
-                decided.truncate(number);
+                decided.truncate(index);
                 return (older, newer);
             }
             self.edges(older, newer).for_each(|(from, to, _)| closure.add(from, to));
@@ -388,34 +413,35 @@ impl Part<'_> {
 }
 
 /// Tries both orders of the pairs that are still undecided.
-struct Search<'p> {
-    part: &'p Part<'p>,
+struct Backtracking<'p> {
+    part: &'p Polygraph<'p>,
     steps_left: usize,
-    /// The number of failed attempts.
-    failed: u64,
+    failed_attempts: u64,
     /// The decisions of the first failed attempt, and the pair without a possible order.
-    example: Option<(Vec<Decision>, (u32, u32))>,
+    first_failure: Option<(Vec<Decision>, (u32, u32))>,
 }
 
-impl Search<'_> {
+impl Backtracking<'_> {
     /// Whether there is an order; `None` if the budget is spent before that is known.
-    fn run(&mut self, attempt: &Attempt) -> Option<bool> {
-        let Some(&(one, other)) = attempt.open.first() else { return Some(true) };
-        if self.part.is_serial(&attempt.edges) {
+    fn run(&mut self, assignment: &Assignment) -> Option<bool> {
+        let Some(&(one, other)) = assignment.constraints.first() else { return Some(true) };
+        if self.part.is_serial(&assignment.edges) {
             return Some(true);
         }
-        let nodes = self.part.graph.len() * self.part.states as usize;
-        let steps = 8 * Closure::size(nodes) + 16 * (attempt.open.len() + attempt.decided.len());
+        let nodes = self.part.node_count();
+        // An estimate of the work of one attempt.
+        let steps = 8 * TransitiveClosure::size(nodes)
+            + 16 * (assignment.constraints.len() + assignment.decided.len());
         for (older, newer) in [(one, other), (other, one)] {
             self.steps_left = self.steps_left.checked_sub(steps + 256)?;
-            let mut attempt = attempt.clone();
-            attempt.open.remove(0);
-            attempt.decided.push(Decision { older, newer, is_guess: true });
-            attempt.edges.extend(self.part.edges(older, newer).map(|(from, to, _)| (from, to)));
-            if let Err(pair) = self.part.conclude(&mut attempt) {
-                self.failed += 1;
-                self.example.get_or_insert((attempt.decided, pair));
-            } else if self.run(&attempt)? {
+            let mut assignment = assignment.clone();
+            assignment.constraints.remove(0);
+            assignment.decided.push(Decision { older, newer, is_guess: true });
+            assignment.edges.extend(self.part.edges(older, newer).map(|(from, to, _)| (from, to)));
+            if let Err(pair) = self.part.prune(&mut assignment) {
+                self.failed_attempts += 1;
+                self.first_failure.get_or_insert((assignment.decided, pair));
+            } else if self.run(&assignment)? {
                 return Some(true);
             }
         }

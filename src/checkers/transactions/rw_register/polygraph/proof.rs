@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Decision, Part};
+use super::{Decision, Polygraph};
 use crate::transactions::cycles::{Step, common_name};
 use crate::transactions::explain_step;
 use crate::transactions::findings::Findings;
@@ -30,24 +30,24 @@ pub(in crate::transactions) struct Proof {
     pair: (u32, u32),
     /// First the cycles of both orders, then those of the decisions that they rely on.
     cycles: Vec<ClosedCycle>,
-    /// Decisions that were only tried.
+    /// The decisions that the search chose.
     guesses: Vec<(u32, u32)>,
     /// The number of failed attempts; 0 if no search was needed.
-    failed: u64,
+    failed_attempts: u64,
 }
 
 impl Proof {
     pub(super) fn new(
-        part: &Part<'_>,
+        part: &Polygraph<'_>,
         decided: &[Decision],
         (one, other): (u32, u32),
-        failed: u64,
+        failed_attempts: u64,
     ) -> Self {
         let version = |write: u32| part.writes[write as usize].version;
         let mut cycles = Vec::new();
         let mut guesses = Vec::new();
         let mut is_explained = vec![false; decided.len()];
-        // Each order with the number of decisions before it.
+        // (older, newer, the number of earlier decisions, whether the cycle proves a decision)
         let mut orders = VecDeque::from([
             (one, other, decided.len(), false),
             (other, one, decided.len(), false),
@@ -56,26 +56,26 @@ impl Proof {
             let (steps, used) = part.cycle(&decided[..count], older, newer);
             let relies_on = used
                 .iter()
-                .map(|&number| {
-                    let Decision { older, newer, .. } = decided[number];
+                .map(|&index| {
+                    let Decision { older, newer, .. } = decided[index];
                     (version(older), version(newer))
                 })
                 .collect();
             let (older, newer) = (version(older), version(newer));
             cycles.push(ClosedCycle { older, newer, proves_decision, steps, relies_on });
-            for number in used {
-                if std::mem::replace(&mut is_explained[number], true) {
+            for index in used {
+                if std::mem::replace(&mut is_explained[index], true) {
                     continue;
                 }
-                let Decision { older, newer, is_guess } = decided[number];
+                let Decision { older, newer, is_guess } = decided[index];
                 if is_guess {
                     guesses.push((version(older), version(newer)));
                 } else {
-                    orders.push_back((newer, older, number, true));
+                    orders.push_back((newer, older, index, true));
                 }
             }
         }
-        Self { pair: (version(one), version(other)), cycles, guesses, failed }
+        Self { pair: (version(one), version(other)), cycles, guesses, failed_attempts }
     }
 
     /// Adds the anomaly to the findings.
@@ -90,13 +90,13 @@ impl Proof {
         transactions.sort_unstable();
         transactions.dedup();
         let kind = common_name(self.cycles.iter().map(|cycle| &cycle.steps[..]));
-        findings.add_proved(kind, table, &transactions, || {
+        findings.add_with_evidence(kind, table, &transactions, || {
             let value = |version: u32| table.versions.value(version);
             let key = |version: u32| table.key(table.versions.scope(version));
             let (one, other) = self.pair;
-            let mut because = Vec::new();
+            let mut evidence = Vec::new();
             for &(older, newer) in &self.guesses {
-                because.push(format!(
+                evidence.push(format!(
                     "suppose that {} = {} is older than {}",
                     key(older),
                     value(older),
@@ -107,32 +107,32 @@ impl Proof {
                 let names: Vec<String> = steps.iter().map(|step| table.name(step.from)).collect();
                 let cycle_text = format!("{} -> {}", names.join(" -> "), names[0]);
                 let (key, one, other) = (key(*older), value(*older), value(*newer));
-                because.push(if *proves_decision {
+                evidence.push(if *proves_decision {
                     format!("{key} = {one} cannot be older than {other}: {cycle_text}")
                 } else {
                     format!("if {key} = {one} is older than {other}: {cycle_text}")
                 });
-                let own = [(*older, *newer)];
-                let orders = relies_on.iter().chain(&own).chain(&registers.older);
+                let assumed = [(*older, *newer)];
+                let orders = relies_on.iter().chain(&assumed).chain(&registers.version_order);
                 let registers = RwRegister {
-                    older: orders.copied().collect(),
+                    version_order: orders.copied().collect(),
                     reads: registers.reads.clone(),
                 };
-                because.extend(steps.iter().map(|step| {
-                    explain_step(step, table, |pair, kind| registers.explain(table, pair, kind))
+                evidence.extend(steps.iter().map(|step| {
+                    explain_step(step, table, |from, to, kind| registers.explain(table, from, to, kind))
                 }));
             }
             let first = key(one);
             let (one, other) = (value(one), value(other));
-            let message = if self.failed == 0 {
+            let message = if self.failed_attempts == 0 {
                 format!("neither {first} = {one} nor {first} = {other} can be the older version")
             } else {
                 format!(
                     "no order of the versions is possible: {} attempts failed, the first one at {first} = {one} and {other}",
-                    self.failed
+                    self.failed_attempts
                 )
             };
-            (message, because)
+            (message, evidence)
         });
     }
 }
@@ -140,24 +140,23 @@ impl Proof {
 /// Each node with the kind of the edge out of it, and the indices of the decisions on the path.
 type Path = (Vec<(u32, DependencyKind)>, Vec<usize>);
 
-impl Part<'_> {
+impl Polygraph<'_> {
     /// A shortest cycle that an order of two versions closes, and the indices of the decisions in it.
     fn cycle(&self, decided: &[Decision], older: u32, newer: u32) -> (Vec<Step>, Vec<usize>) {
         let mut extra: Vec<(u32, u32, DependencyKind, usize)> = Vec::new();
-        for (number, decision) in decided.iter().enumerate() {
+        for (index, decision) in decided.iter().enumerate() {
             let edges = self.edges(decision.older, decision.newer);
-            extra.extend(edges.map(|(from, to, kind)| (from, to, kind, number)));
+            extra.extend(edges.map(|(from, to, kind)| (from, to, kind, index)));
         }
         extra.sort_unstable();
-        let ways = self.edges(older, newer).filter_map(|(from, to, kind)| {
+        let cycles = self.edges(older, newer).filter_map(|(from, to, kind)| {
             let mut path = self.path(&extra, to, from)?;
             path.0.insert(0, (from, kind));
             Some(path)
         });
         let (path, used) =
-            ways.min_by_key(|(path, _)| path.len()).expect("an impossible order closes a cycle");
-        // Gates are helper nodes of the graph, not transactions. A path through them is one dependency, with the kind of its
-        // first edge.
+            cycles.min_by_key(|(path, _)| path.len()).expect("an impossible order closes a cycle");
+        // A path through gates is one dependency, with the kind of its first edge.
         let path: Vec<(u32, DependencyKind)> = path
             .into_iter()
             .map(|(at, kind)| (at / self.states, kind))
@@ -166,16 +165,12 @@ impl Part<'_> {
         let original = |node: u32| self.members[node as usize];
         let next = path.iter().cycle().skip(1);
         let steps = path.iter().zip(next);
-        (
-            steps
-                .map(|(&(from, kind), &(to, _))| Step {
-                    from: original(from),
-                    to: original(to),
-                    kind,
-                })
-                .collect(),
-            used,
-        )
+        let steps = steps.map(|(&(from, kind), &(to, _))| Step {
+            from: original(from),
+            to: original(to),
+            kind,
+        });
+        (steps.collect(), used)
     }
 
     /// The shortest path from one node to another one.
@@ -186,7 +181,7 @@ impl Part<'_> {
         to: u32,
     ) -> Option<Path> {
         let mut before: Vec<Option<(u32, DependencyKind, Option<usize>)>> =
-            vec![None; self.graph.len() * self.states as usize];
+            vec![None; self.node_count()];
         let mut queue = VecDeque::from([from]);
         while let Some(at) = queue.pop_front() {
             if at == to {
@@ -202,9 +197,9 @@ impl Part<'_> {
             }
             let first = extra.partition_point(|edge| edge.0 < at);
             let decided = extra[first..].iter().take_while(|edge| edge.0 == at);
-            let decided = decided.map(|&(_, next, kind, number)| (next, kind, Some(number)));
+            let decided = decided.map(|&(_, next, kind, index)| (next, kind, Some(index)));
             for (next, kind, decision) in
-                self.steps(at).map(|(next, kind)| (next, kind, None)).chain(decided)
+                self.successors(at).map(|(next, kind)| (next, kind, None)).chain(decided)
             {
                 if next != from && before[next as usize].is_none() {
                     before[next as usize] = Some((at, kind, decision));
