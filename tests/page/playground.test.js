@@ -124,6 +124,9 @@ test("the log of a store shows which file has lost something, and clocks show tw
   await page.waitForSelector(".side-1 .orders");
   const crossed = (side) => page.locator(`.side-${side} .orders .crossed`).count();
   assert.deepEqual([await crossed(0), await crossed(1)], [0, 2]);
+  await page.goto(`${address}#hybrid-clock`);
+  await page.getByText("Two orders of timestamps").last().waitFor();
+  assert.deepEqual([await crossed(0), await crossed(1)], [0, 2]);
 });
 
 test("a pattern that is switched on again prevents the bug, and the way back undoes that", { skip }, async (context) => {

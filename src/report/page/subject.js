@@ -72,32 +72,60 @@ function diskOf(runs, failed) {
 }
 
 /**
- * The operations of clients in the order in which they began, and in the order of their timestamps, if the two orders differ in
- * the failed run only.
+ * The order in real time and the order of timestamps, if they differ in the failed run only. The items are the operations of
+ * clients if their timestamps are known, and otherwise the timestamps themselves.
  *
- * @typedef {{ runs: { asked: string[], stamped: number[] }[] }} Orders for each operation, its index in the second order
+ * @typedef {{ text: string, at: number, stamp: string }} Stamped
+ * @typedef {{ texts: string[], ranks: number[] }} Order the items in real time, each with its index in the order of timestamps
+ * @typedef {{ of: "operations" | "timestamps", runs: Order[] }} Orders
  * @param {Run[]} runs
  * @param {import("./data.js").Scene} failed
  * @returns {Orders | undefined}
  */
 function ordersOf(runs, failed) {
-  const both = runs.map(({ scene }) => {
-    const stamps = scene.events.filter(({ stamp }) => stamp !== undefined);
-    /** @param {number} at */
-    const during = (at) => scene.operations.filter((it) => it["from-ns"] <= at && it["to-ns"] >= at);
-    const operations = scene.operations
-      .filter((it) => it["to-ns"] <= scene["focus-ns"] && it.outcome === "ok")
-      .map((operation) => {
-        // A timestamp that was issued during several operations may belong to any of them.
-        const own = stamps.findLast(({ "at-ns": at }) => during(at).length === 1 && during(at)[0] === operation);
-        return { asked: operation.asked, from: operation["from-ns"], stamp: own?.stamp ?? "" };
-      })
-      .filter(({ stamp }) => stamp)
-      .sort((one, other) => one.from - other.from)
-      .slice(-ORDERED_MAX);
-    const order = [...operations].sort((one, other) => (one.stamp < other.stamp ? -1 : 1));
-    return { asked: operations.map(({ asked }) => asked), stamped: operations.map((it) => order.indexOf(it)) };
-  });
-  const isAsExpected = both.every(({ stamped }, side) => stamped.some((at, it) => at !== it) === (runs[side].scene === failed));
-  return isAsExpected ? { runs: both } : undefined;
+  /** @param {Stamped[]} items @returns {Order} */
+  const order = (items) => {
+    const byTime = items.sort((one, other) => one.at - other.at).slice(-ORDERED_MAX);
+    const byStamp = [...byTime].sort((one, other) => one.stamp.localeCompare(other.stamp));
+    return { texts: byTime.map(({ text }) => text), ranks: byTime.map((item) => byStamp.indexOf(item)) };
+  };
+  /** @param {Orders} orders */
+  const differsIfFailed = (orders) =>
+    orders.runs.every(({ ranks }, side) => ranks.some((rank, index) => rank !== index) === (runs[side].scene === failed));
+  /** @type {Orders[]} */
+  const candidates = [{ of: "operations", runs: runs.map(({ scene }) => order(stampedOperations(scene))) }];
+  // Unrelated timestamps may be in any order. They explain a failure only if the same event has another timestamp in each run.
+  const [first, second] = runs.map(({ scene }) => timestamps(scene, failed["focus-ns"]));
+  const cause = first.find((one) => second.some((it) => it.event === one.event && it.at === one.at && it.stamp !== one.stamp));
+  if (cause) candidates.push({ of: "timestamps", runs: runs.map(({ scene }) => order(timestamps(scene, cause.at))) });
+  return candidates.find(differsIfFailed);
+}
+
+/**
+ * The timestamps that nodes have issued until this time.
+ * @param {import("./data.js").Scene} scene
+ * @param {number} end
+ */
+function timestamps(scene, end) {
+  return scene.events.flatMap(({ event, stamp, on, text, "at-ns": at }) =>
+    stamp !== undefined && at <= end ? [{ text: `${on}: ${text?.replace("issues timestamp ", "")}`, event, at, stamp }] : [],
+  );
+}
+
+/**
+ * The successful operations before the violation whose timestamps are known.
+ * @param {import("./data.js").Scene} scene
+ * @returns {Stamped[]}
+ */
+function stampedOperations(scene) {
+  const issued = timestamps(scene, scene["focus-ns"]);
+  /** @param {number} at */
+  const during = (at) => scene.operations.filter((it) => it["from-ns"] <= at && it["to-ns"] >= at);
+  return scene.operations
+    .filter((it) => it["to-ns"] <= scene["focus-ns"] && it.outcome === "ok")
+    .flatMap((operation) => {
+      // A timestamp that was issued during several operations may belong to any of them.
+      const own = issued.findLast(({ at }) => during(at).length === 1 && during(at)[0] === operation);
+      return own ? [{ text: operation.asked, at: operation["from-ns"], stamp: own.stamp }] : [];
+    });
 }

@@ -71,27 +71,27 @@ function files({ node, runs }, side) {
 }
 
 /**
- * Operations in the order in which they began, linked to their positions in the order of timestamps.
+ * Operations or timestamps in the order of real time, linked to their positions in the order of timestamps.
  * @param {import("./subject.js").Orders} orders
  * @param {number} side
  */
-function crossings({ runs }, side) {
-  const { asked, stamped } = runs[side];
+function crossings({ of, runs }, side) {
+  const { texts, ranks } = runs[side];
   const { line, width, from, to } = ORDERS;
   /** @param {number} index */
   const y = (index) => (index + 0.5) * line;
   /** @param {number} x @param {number} index @param {string} anchor @param {string} text */
   const word = (x, index, anchor, text) => draw("text", { x, y: y(index) + 4, "text-anchor": anchor }, text);
-  const rows = asked.flatMap((text, it) => {
-    const isCrossed = stamped.some((index, other) => (it - other) * (stamped[it] - index) < 0);
-    const d = `M${from},${y(it + 1)}L${to},${y(stamped[it] + 1)}`;
+  const rows = texts.flatMap((text, it) => {
+    const isCrossed = ranks.some((index, other) => (it - other) * (ranks[it] - index) < 0);
+    const d = `M${from},${y(it + 1)}L${to},${y(ranks[it] + 1)}`;
     return [
       draw("path", { class: isCrossed ? "crossed" : "", d }),
       word(from - 8, it + 1, "end", text),
-      word(to + 8, stamped[it] + 1, "start", text),
+      word(to + 8, ranks[it] + 1, "start", text),
     ];
   });
-  const heads = [word(from - 8, 0, "end", "by start"), word(to + 8, 0, "start", "by timestamp")];
-  const height = (asked.length + 1) * line;
-  return view("Two orders of operations", draw("svg", { class: "orders", viewBox: `0 0 ${width} ${height}` }, ...heads, ...rows));
+  const heads = [word(from - 8, 0, "end", "in real time"), word(to + 8, 0, "start", "by timestamp")];
+  const height = (texts.length + 1) * line;
+  return view(`Two orders of ${of}`, draw("svg", { class: "orders", viewBox: `0 0 ${width} ${height}` }, ...heads, ...rows));
 }
