@@ -40,8 +40,9 @@ pub fn render(reports: &[RunReport]) -> String {
 pub fn render_sweeps(sweeps: &[SweepReport]) -> String {
     let totals = |sweeps: &[SweepReport]| {
         let count = |tag| {
-            let whole = sweeps.iter().filter(|sweep| whole(sweep).is_some_and(|it| it.0 == tag));
-            whole.count()
+            let sweep_problem =
+                sweeps.iter().filter(|sweep| sweep_problem(sweep).is_some_and(|it| it.0 == tag));
+            sweep_problem.count()
         };
         let causes: usize = sweeps.iter().map(|sweep| sweep.causes.len()).sum();
         let unknown: usize = sweeps.iter().map(errors).sum();
@@ -52,7 +53,8 @@ pub fn render_sweeps(sweeps: &[SweepReport]) -> String {
     };
     let mut xml = format!("{HEAD}<testsuites {}>\n", totals(sweeps));
     for sweep in sweeps {
-        let (name, totals) = (escaped(&sweep.scenario), totals(std::slice::from_ref(sweep)));
+        let name = escaped(&title(&sweep.scenario, &sweep.without));
+        let totals = totals(std::slice::from_ref(sweep));
         xml += &format!("  <testsuite name=\"{name}\" {totals}>\n");
         sweep_cases(sweep, &mut xml);
         xml += "  </testsuite>\n";
@@ -68,7 +70,7 @@ pub fn render_ablation(report: &AblationReport) -> String {
     let totals = format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"0\" time=\"{time}\"");
     let mut xml = format!("{HEAD}<testsuites {totals}>\n  <testsuite name=\"elara\" {totals}>\n");
     for row in &report.rows {
-        let name = escaped(&format!("{} without {}", row.scenario, row.off.join(", ")));
+        let name = escaped(&title(&row.scenario, &row.off));
         xml += &format!("    <testcase classname=\"{}\" name=\"{name}\"", class(&row.system));
         if row.as_expected {
             xml += "/>\n";
@@ -99,8 +101,8 @@ fn errors(sweep: &SweepReport) -> usize {
     sweep.unknown_because.len() + sweep.not_deterministic.len()
 }
 
-/// The problem of a sweep as a whole, if there is one.
-fn whole(sweep: &SweepReport) -> Option<(&'static str, String)> {
+/// The problem of a sweep as a sweep_problem, if there is one.
+fn sweep_problem(sweep: &SweepReport) -> Option<(&'static str, String)> {
     let (failed, runs) = (sweep.failures.len(), sweep.runs + sweep.remembered.runs);
     if failed > 0 {
         return Some((
@@ -109,17 +111,17 @@ fn whole(sweep: &SweepReport) -> Option<(&'static str, String)> {
         ));
     }
     (errors(sweep) > 0)
-        .then(|| ("error", "not all runs could be judged, for the reasons below".into()))
+        .then(|| ("error", "some runs have no verdict, for the reasons below".into()))
 }
 
 fn sweep_cases(sweep: &SweepReport, xml: &mut String) {
     let head = |name: &str| {
-        let name = escaped(&format!("{} {name}", sweep.scenario));
+        let name = escaped(&format!("{} {name}", title(&sweep.scenario, &sweep.without)));
         format!("    <testcase classname=\"{}\" name=\"{name}\"", class(&sweep.system))
     };
     let (all, time) = (format!("seeds {}", sweep.seeds), in_seconds(sweep.wall_ns));
     *xml += &format!("{} time=\"{time}\"", head(&all));
-    match whole(sweep) {
+    match sweep_problem(sweep) {
         None => *xml += "/>\n",
         Some((tag, message)) => {
             *xml += ">\n";
@@ -163,7 +165,7 @@ const fn outcome(run: &RunReport) -> Outcome {
 }
 
 fn case(run: &RunReport, xml: &mut String) {
-    let name = escaped(&format!("{} seed {}", run.scenario, run.seed));
+    let name = escaped(&format!("{} seed {}", title(&run.scenario, &run.without), run.seed));
     let head = format!(
         "    <testcase classname=\"{}\" name=\"{name}\" time=\"{}\"",
         class(&run.system),
@@ -199,6 +201,14 @@ fn details(run: &RunReport) -> String {
         }
     }
     text + &format!("replay: {}", run.replay)
+}
+
+/// The name of a scenario, with the patterns that were off. Otherwise CI would merge the results with and without a pattern.
+fn title(scenario: &str, without: &[String]) -> String {
+    match without {
+        [] => scenario.to_owned(),
+        _ => format!("{scenario} without {}", without.join(", ")),
+    }
 }
 
 fn in_seconds(nanos: u64) -> String {
@@ -250,6 +260,16 @@ mod tests {
         let names: Vec<&str> = heads.filter_map(|line| line.split('"').nth(3)).collect();
         let different: SortedSet<&str> = names.iter().copied().collect();
         assert_eq!((names.len(), different.len()), (6, 6), "{names:?}");
+    }
+
+    #[test]
+    fn names_include_the_patterns_that_were_off() {
+        let (mut run, mut sweep) = (sample::split_brain(), sample::sweep());
+        (run.without, sweep.without) = (vec!["lease".into()], vec!["lease".into()]);
+        assert!(render(&[run]).contains(" without lease seed "));
+        let xml = render_sweeps(&[sweep]);
+        assert!(xml.contains(r#"<testsuite name="coast without lease" "#), "{xml}");
+        assert!(xml.contains(r#"name="coast without lease election-safety""#), "{xml}");
     }
 
     #[test]
