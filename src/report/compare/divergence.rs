@@ -4,7 +4,7 @@
 //! cause, which both runs share, and for each run the consequences that the other run does not have:
 //!
 //! ```text
-//! n2 gets message append-reply from n1. Then
+//! n2 receives message append-reply from n1. Then
 //!   with majority-quorum:     n2 takes no such step
 //!   without majority-quorum:  n2 knows index 2 to be committed; answers c0: ok
 //! ```
@@ -12,7 +12,7 @@
 use serde::Serialize;
 
 use crate::kernel::sorted::SortedMap;
-use crate::report::compare::words::sentence;
+use crate::report::compare::words::{sentence, split_camel_case};
 use crate::report::text::span;
 use crate::run::report::{Claim, DiskAction, Event, Fact, RunReport, first_difference};
 use crate::story;
@@ -57,11 +57,15 @@ impl Divergence {
         let words = |side: usize, event: &Event| sentence(runs[side], event, &contents[side]);
         let all = [0, 1].map(|side| consequences(runs[side], cause, number, &contents[side]));
         let only = [0, 1].map(|side| only_in(&all[side], &all[1 - side]));
-        let most = only.each_ref().map(|it| it.iter().map(|it| it.weight).max().unwrap_or(0));
+        let top_weight = only.each_ref().map(|it| it.iter().map(|it| it.weight).max().unwrap_or(0));
         // A coverage mark is not worth showing if the other run does something.
-        let is_silent = |side: usize| most[side] == 0 && most[1 - side] > 0;
+        let is_silent = |side: usize| top_weight[side] == 0 && top_weight[1 - side] > 0;
         let mut then = [0, 1].map(|side| {
-            if is_silent(side) { String::new() } else { described(&only[side], most[side]) }
+            if is_silent(side) {
+                String::new()
+            } else {
+                format_consequences(&only[side], top_weight[side])
+            }
         });
         if then.iter().all(String::is_empty) {
             then = differing_events(runs, first, words);
@@ -95,14 +99,14 @@ fn consequences(
     let since = run.recording.trace.partition_point(|event| event.number < number);
     let events =
         run.recording.trace[since..].iter().filter(|event| cause > 0 && event.cause == cause);
-    let described = events.map(|event| {
+    let consequences = events.map(|event| {
         let (subject, mut clause) = sentence(run, event, contents);
         if matches!(event.fact, Fact::TimerFired { .. }) {
             clause = format!("fires at {}", span(event.at.as_nanos()));
         }
         Consequence { subject, clause, weight: weight(&event.fact) }
     });
-    described.collect()
+    consequences.collect()
 }
 
 /// Decisions are the most important events, coverage marks the least.
@@ -130,7 +134,7 @@ fn only_in<'a>(own: &'a [Consequence], others: &[Consequence]) -> Vec<&'a Conseq
 }
 
 /// The consequences with this weight, as a sentence.
-fn described(consequences: &[&Consequence], weight: u8) -> String {
+fn format_consequences(consequences: &[&Consequence], weight: u8) -> String {
     let mut sentences: Vec<String> = Vec::new();
     let mut last = "";
     for Consequence { subject, clause, .. } in consequences.iter().filter(|it| it.weight == weight)
@@ -191,7 +195,11 @@ fn differing_events<'a>(
             [words(0, one), words(1, other)].map(|(subject, clause)| format!("{subject} {clause}"))
         });
     }
-    let [first, second] = [0, 1].map(|side| excerpt(contents[side], contents[1 - side]));
+    let [first, second] = [0, 1].map(|side| {
+        let field = excerpt(contents[side], contents[1 - side]);
+        // The case of quoted text is data, and may be the difference.
+        if field.contains('"') { field } else { split_camel_case(&field) }
+    });
     [format!("{}: {first}", texts[0]), format!("{}: {second}", texts[1])]
 }
 
@@ -257,7 +265,7 @@ mod tests {
             (run(vec![delivered(), sync(), commit()]), run(vec![delivered(), commit()]));
         let divergence = Divergence::of([&with, &without]).expect("they differ");
         assert_eq!((divergence.at_ns, divergence.same_events), (2_000_000, 1));
-        assert_eq!(divergence.cause, "e2 gets message append-reply from e1");
+        assert_eq!(divergence.cause, "e2 receives message append-reply from e1");
         assert_eq!(divergence.then, ["e2 syncs its disk", "e2 takes no such step"]);
     }
 
@@ -278,12 +286,12 @@ mod tests {
         };
         let (mut one, mut other) =
             (run(vec![delivered(), sent(1)]), run(vec![delivered(), sent(2)]));
-        one.recording.texts.insert(2, "Vote(Request { round: 1, term: Term(7) })".into());
-        other.recording.texts.insert(2, "Vote(Request { round: 1, term: Term(8) })".into());
+        one.recording.texts.insert(2, "Vote(Request { round: 1, wants: ChangesAfter(7) })".into());
+        other.recording.texts.insert(2, "Vote(Request { round: 1, wants: Nothing })".into());
         let divergence = Divergence::of([&one, &other]).expect("they differ");
         let expected = [
-            "e2 sends message vote to e1: term: Term(7)",
-            "e2 sends message vote to e1: term: Term(8)",
+            "e2 sends message vote to e1: wants: changes after (7)",
+            "e2 sends message vote to e1: wants: nothing",
         ];
         assert_eq!(divergence.then, expected);
     }

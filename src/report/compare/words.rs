@@ -4,9 +4,9 @@ use crate::kernel::sorted::SortedMap;
 use crate::run::report::{Claim, DiskAction, Event, Fact, HistoryEvent, Phase, RunReport, Stop};
 
 /// The number of digits in the digest of an entry.
-const DIGITS: usize = 16;
+const DIGEST_DIGITS: usize = 16;
 /// The number of digits that are enough to tell two of them apart.
-const SHORT: usize = 4;
+const SHORT_DIGITS: usize = 4;
 
 /// An event as a sentence: its subject, and the rest. Digests are replaced by their meaning, if `contents` has it.
 pub(super) fn sentence(
@@ -19,16 +19,18 @@ pub(super) fn sentence(
     let end = |endpoint| run.overview.endpoint_name(endpoint);
     let clause = match &event.fact {
         Fact::Started { incarnation: 1 } => "starts".into(),
-        Fact::Started { .. } => "starts again".into(),
+        Fact::Started { .. } => "restarts".into(),
         Fact::Stopped(Stop::Crash) => "crashes".into(),
         Fact::Stopped(Stop::PowerFailure) => "loses power".into(),
         Fact::Stopped(Stop::Exit(why)) => format!("stops itself: {why}"),
         Fact::Paused => "is paused".into(),
-        Fact::Resumed => "continues".into(),
+        Fact::Resumed => "resumes".into(),
         Fact::Wiped => "gets an empty disk".into(),
         Fact::DiskSuspect => "has a disk that may lose data from now on".into(),
         Fact::Sent { to, kind, .. } => format!("sends message {kind} to {}", end(*to)),
-        Fact::Delivered { from, kind, .. } => format!("gets message {kind} from {}", end(*from)),
+        Fact::Delivered { from, kind, .. } => {
+            format!("receives message {kind} from {}", end(*from))
+        }
         Fact::Lost { to, kind, .. } => {
             return (format!("message {kind} from {subject} to {}", end(*to)), "is lost".into());
         }
@@ -41,7 +43,7 @@ pub(super) fn sentence(
         }
         Fact::TimerFired { .. } => {
             let text = run.recording.texts.get(&event.number);
-            let name = text.map(|text| innermost_name(text).to_lowercase() + " ");
+            let name = text.map(|text| split_camel_case(innermost_name(text)) + " ");
             return (format!("{subject}'s {}timer", name.unwrap_or_default()), "fires".into());
         }
         Fact::Requested(_) => "begins to handle the request".into(),
@@ -55,12 +57,12 @@ pub(super) fn sentence(
         }
         Fact::DiskLost { lost, torn, .. } => format!("loses {} unsynced sectors", lost + torn),
         Fact::Claimed(Claim::Apply { index, digest, .. }) => {
-            with_contents(&format!("applies {index} ({digest:016x})"), contents)
+            replace_digests(&format!("applies {index} ({digest:016x})"), contents)
         }
         Fact::Claimed(Claim::Holds { digest, .. }) => {
-            with_contents(&format!("stores a value with the digest {digest:016x}"), contents)
+            replace_digests(&format!("stores a value with the digest {digest:016x}"), contents)
         }
-        Fact::Claimed(claim) => with_contents(&run.with_names(&claim.to_string()), contents),
+        Fact::Claimed(claim) => replace_digests(&run.with_names(&claim.to_string()), contents),
         Fact::Marked(mark) => format!("reaches the mark {mark}"),
         Fact::FaultBegan { kind, .. } => return ("the fault".into(), format!("{kind} begins")),
         Fact::FaultEnded { kind, .. } => return ("the fault".into(), format!("{kind} ends")),
@@ -75,14 +77,20 @@ pub(super) fn sentence(
 /// The kind of a reply, such as `: not leader`. Its text is recorded with the next event, which sends it as a message.
 fn reply(run: &RunReport, replied: &Event) -> String {
     let text = run.recording.texts.get(&(replied.number + 1)).map_or("", String::as_str);
+    let kind = split_camel_case(text.split(|c: char| !c.is_alphanumeric()).next().unwrap_or(""));
+    if kind.is_empty() { kind } else { format!(": {kind}") }
+}
+
+/// Converts the Rust names in a text to words: `ChangesAfter(0)` becomes `changes after (0)`.
+pub(super) fn split_camel_case(text: &str) -> String {
     let mut words = String::new();
-    for letter in text.chars().take_while(|letter| letter.is_alphanumeric()) {
-        if letter.is_uppercase() && !words.is_empty() {
+    for letter in text.chars() {
+        if (letter.is_uppercase() || letter == '(') && words.ends_with(char::is_alphanumeric) {
             words.push(' ');
         }
         words.extend(letter.to_lowercase());
     }
-    if words.is_empty() { words } else { format!(": {words}") }
+    words
 }
 
 fn operation(HistoryEvent { phase, operation, reason, .. }: &HistoryEvent) -> String {
@@ -120,17 +128,17 @@ fn innermost_name(text: &str) -> &str {
 }
 
 /// Replaces each digest by its meaning, and shortens other long numbers, which readers do not need.
-fn with_contents(text: &str, contents: &SortedMap<String, String>) -> String {
+fn replace_digests(text: &str, contents: &SortedMap<String, String>) -> String {
     let is_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
     let words = text.split(' ').map(|word| {
         let bare = word.trim_matches(['(', ')', ',', ';']);
         match contents.get(bare) {
-            _ if bare.len() < DIGITS || !bare.bytes().all(is_digit) => word.to_owned(),
+            _ if bare.len() < DIGEST_DIGITS || !bare.bytes().all(is_digit) => word.to_owned(),
             Some(meaning) => word.replace(bare, meaning),
             None if bare.bytes().all(|byte| byte.is_ascii_digit()) => {
-                word.replace(bare, &format!("{}…", &bare[..SHORT]))
+                word.replace(bare, &format!("{}…", &bare[..SHORT_DIGITS]))
             }
-            None => word.replace(bare, &bare[..SHORT]),
+            None => word.replace(bare, &bare[..SHORT_DIGITS]),
         }
     });
     words.collect::<Vec<_>>().join(" ")
@@ -149,13 +157,19 @@ mod tests {
     }
 
     #[test]
+    fn rust_names_become_words() {
+        assert_eq!(split_camel_case("PingTimeout"), "ping timeout");
+        assert_eq!(split_camel_case("ChangesAfter(0)"), "changes after (0)");
+    }
+
+    #[test]
     fn digests_become_what_they_stand_for_and_long_numbers_are_shortened() {
         let contents = SortedMap::from([("00c0ffee00c0ffee".to_owned(), "c0's write".to_owned())]);
         let text = "applies index 5 (00c0ffee00c0ffee)";
-        assert_eq!(with_contents(text, &contents), "applies index 5 (c0's write)");
+        assert_eq!(replace_digests(text, &contents), "applies index 5 (c0's write)");
         let text = "appends index 5 (0123456789abcdef)";
-        assert_eq!(with_contents(text, &contents), "appends index 5 (0123)");
+        assert_eq!(replace_digests(text, &contents), "appends index 5 (0123)");
         let text = "votes No on transaction 14527007202975489104";
-        assert_eq!(with_contents(text, &contents), "votes No on transaction 1452…");
+        assert_eq!(replace_digests(text, &contents), "votes No on transaction 1452…");
     }
 }
