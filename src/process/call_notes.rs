@@ -6,10 +6,7 @@
 use std::cell::Cell;
 use std::fmt;
 
-use nix::libc::{self, user_regs_struct as Registers};
-use nix::sys::ptrace;
-
-use crate::calls::INTERRUPTED;
+use crate::arch::{INTERRUPTED, Syscall, SyscallStop, sys};
 use crate::connection::write_begin;
 use crate::guest::Guest;
 use crate::kernel::digest::Digest;
@@ -69,21 +66,20 @@ impl Guest {
         let Some(thread) = self.threads.get_mut(&number).filter(|_| self.notes_calls) else {
             return;
         };
-        let Ok(registers) = ptrace::getregs(thread.id) else { return };
-        let result = registers.rax as i64;
-        // Only at the beginning, the result is this error.
-        if result != -i64::from(libc::ENOSYS) {
-            if !INTERRUPTED.contains(&result) {
+        let call = match SyscallStop::read(thread.id) {
+            Ok(SyscallStop::Entry(call)) => call,
+            Ok(SyscallStop::Exit(result)) if !INTERRUPTED.contains(&result) => {
                 thread.noted = None;
+                return;
             }
-            return;
-        }
+            _ => return,
+        };
         // The kernel restarts an interrupted call. The interruption depends on the real time.
-        let call = (registers.rip, registers.orig_rax);
-        let is_restarted = thread.noted.replace(call) == Some(call);
-        if !is_restarted && registers.orig_rax as i64 != libc::SYS_restart_syscall {
+        let site = (call.return_address(), call.number);
+        let is_restarted = thread.noted.replace(site) == Some(site);
+        if !is_restarted && call.number != sys::SYS_restart_syscall {
             let folder = self.folder.path.to_string_lossy();
-            let text = described(&thread.process, &registers).replace(&*folder, ".");
+            let text = format_call(&thread.process, &call).replace(&*folder, ".");
             let text = format!("calls {text} in thread {number}");
             machine.note(|| Note::from(text).kind(NoteKind::Routine));
         }
@@ -91,16 +87,15 @@ impl Guest {
 }
 
 /// The name of a system call, and those of its arguments that are the same in identical runs: no addresses, no process ids.
-fn described(process: &Process, registers: &Registers) -> String {
-    let Registers { rdi: first, rsi: second, rdx: third, .. } = *registers;
-    let call = registers.orig_rax as i64;
+fn format_call(process: &Process, call: &Syscall) -> String {
+    let Syscall { number: call, args: [first, second, third, ..], .. } = *call;
     let name = NAMES.iter().find(|(number, _)| *number == call);
     let name = name.map_or_else(|| format!("number {call}"), |(_, name)| name[4..].to_owned());
     let arguments = match call {
-        libc::SYS_write | libc::SYS_pwrite64 | libc::SYS_sendto => {
+        sys::SYS_write | sys::SYS_pwrite64 | sys::SYS_sendto => {
             format!("{first}, {}", Content(process.content(second, third as usize)))
         }
-        libc::SYS_writev => format!("{first}, {}", Content(process.gathered(second, third))),
+        sys::SYS_writev => format!("{first}, {}", Content(process.gathered(second, third))),
         _ if WITH_PATH.contains(&call) => format!("{:?}", process.text(first)),
         _ if WITH_FOLDER_AND_PATH.contains(&call) => format!("{:?}", process.text(second)),
         _ if WITH_DESCRIPTOR.contains(&call) => first.to_string(),
@@ -111,60 +106,60 @@ fn described(process: &Process, registers: &Registers) -> String {
 
 /// The system calls whose first argument is the path of a file.
 const WITH_PATH: [i64; 14] = [
-    libc::SYS_open,
-    libc::SYS_creat,
-    libc::SYS_stat,
-    libc::SYS_lstat,
-    libc::SYS_access,
-    libc::SYS_readlink,
-    libc::SYS_execve,
-    libc::SYS_chdir,
-    libc::SYS_mkdir,
-    libc::SYS_rmdir,
-    libc::SYS_unlink,
-    libc::SYS_rename,
-    libc::SYS_truncate,
-    libc::SYS_statfs,
+    sys::SYS_open,
+    sys::SYS_creat,
+    sys::SYS_stat,
+    sys::SYS_lstat,
+    sys::SYS_access,
+    sys::SYS_readlink,
+    sys::SYS_execve,
+    sys::SYS_chdir,
+    sys::SYS_mkdir,
+    sys::SYS_rmdir,
+    sys::SYS_unlink,
+    sys::SYS_rename,
+    sys::SYS_truncate,
+    sys::SYS_statfs,
 ];
 
 /// The system calls whose second argument is a path, relative to a folder.
 const WITH_FOLDER_AND_PATH: [i64; 10] = [
-    libc::SYS_openat,
-    libc::SYS_newfstatat,
-    libc::SYS_statx,
-    libc::SYS_faccessat,
-    libc::SYS_faccessat2,
-    libc::SYS_readlinkat,
-    libc::SYS_mkdirat,
-    libc::SYS_unlinkat,
-    libc::SYS_renameat,
-    libc::SYS_renameat2,
+    sys::SYS_openat,
+    sys::SYS_newfstatat,
+    sys::SYS_statx,
+    sys::SYS_faccessat,
+    sys::SYS_faccessat2,
+    sys::SYS_readlinkat,
+    sys::SYS_mkdirat,
+    sys::SYS_unlinkat,
+    sys::SYS_renameat,
+    sys::SYS_renameat2,
 ];
 
 /// Other system calls whose first argument is the descriptor of a file or a socket.
 const WITH_DESCRIPTOR: [i64; 18] = [
-    libc::SYS_read,
-    libc::SYS_pread64,
-    libc::SYS_readv,
-    libc::SYS_recvfrom,
-    libc::SYS_recvmsg,
-    libc::SYS_sendmsg,
-    libc::SYS_close,
-    libc::SYS_fstat,
-    libc::SYS_lseek,
-    libc::SYS_getdents64,
-    libc::SYS_ftruncate,
-    libc::SYS_fsync,
-    libc::SYS_fdatasync,
-    libc::SYS_bind,
-    libc::SYS_listen,
-    libc::SYS_accept,
-    libc::SYS_accept4,
-    libc::SYS_connect,
+    sys::SYS_read,
+    sys::SYS_pread64,
+    sys::SYS_readv,
+    sys::SYS_recvfrom,
+    sys::SYS_recvmsg,
+    sys::SYS_sendmsg,
+    sys::SYS_close,
+    sys::SYS_fstat,
+    sys::SYS_lseek,
+    sys::SYS_getdents64,
+    sys::SYS_ftruncate,
+    sys::SYS_fsync,
+    sys::SYS_fdatasync,
+    sys::SYS_bind,
+    sys::SYS_listen,
+    sys::SYS_accept,
+    sys::SYS_accept4,
+    sys::SYS_connect,
 ];
 
 macro_rules! names {
-    ($($name:ident)*) => { &[$((libc::$name, stringify!($name))),*] };
+    ($($name:ident)*) => { &[$((sys::$name, stringify!($name))),*] };
 }
 
 /// The names of the common system calls.

@@ -1,16 +1,16 @@
 //! The system calls at which a program stops, and their emulation.
 
-use std::ops::RangeInclusive;
 use std::os::fd::AsFd;
 use std::rc::Rc;
 use std::time::Duration;
 
-use nix::libc::{self, user_regs_struct as Registers};
+use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::ptrace;
 use nix::sys::stat::{fstat, makedev};
 use nix::sys::wait::{WaitPidFlag, waitpid};
 
+use crate::arch::{self, Syscall, sys};
 use crate::clock::{self, TIMES};
 use crate::file_calls::is_file_call;
 use crate::guest::{Guest, Thread, Wait};
@@ -34,30 +34,27 @@ const POLL_SLEEP: u64 = Duration::from_millis(10).as_nanos() as u64;
 
 /// The system calls that read from a descriptor, and may block.
 pub(crate) const READS: [i64; 4] =
-    [libc::SYS_read, libc::SYS_readv, libc::SYS_recvfrom, libc::SYS_recvmsg];
+    [sys::SYS_read, sys::SYS_readv, sys::SYS_recvfrom, sys::SYS_recvmsg];
 
 /// The system calls that write to a descriptor.
-const WRITES: [i64; 4] = [libc::SYS_write, libc::SYS_writev, libc::SYS_sendto, libc::SYS_sendmsg];
+const WRITES: [i64; 4] = [sys::SYS_write, sys::SYS_writev, sys::SYS_sendto, sys::SYS_sendmsg];
 
 /// The interval at which a thread retries a system call that blocks in the kernel.
 const RETRY_AFTER: u64 = Duration::from_millis(100).as_nanos() as u64;
 
 /// The system calls that elara emulates after the thread has waited for their descriptor. The kernel executes all others.
 pub(crate) const EMULATED_AFTER_WAIT: [i64; 4] =
-    [libc::SYS_recvfrom, libc::SYS_recvmsg, libc::SYS_accept, libc::SYS_accept4];
+    [sys::SYS_recvfrom, sys::SYS_recvmsg, sys::SYS_accept, sys::SYS_accept4];
 
 /// The system calls that fail with `ENOSYS`, with advice. Most programs then use an alternative.
 pub(crate) const UNSUPPORTED: [(i64, &str); 6] = [
-    (libc::SYS_io_setup, "`io_setup`: use `pwrite` and `fsync`"),
-    (libc::SYS_io_uring_setup, "`io_uring_setup`: use `epoll`, `pwrite` and `fsync`"),
-    (libc::SYS_openat2, "`openat2`: use `openat`"),
-    (libc::SYS_setitimer, "`setitimer`: use a thread that sleeps"),
-    (libc::SYS_timer_create, "`timer_create`: use a thread that sleeps"),
-    (libc::SYS_timerfd_create, "`timerfd_create`: use the timeout of `epoll_wait`"),
+    (sys::SYS_io_setup, "`io_setup`: use `pwrite` and `fsync`"),
+    (sys::SYS_io_uring_setup, "`io_uring_setup`: use `epoll`, `pwrite` and `fsync`"),
+    (sys::SYS_openat2, "`openat2`: use `openat`"),
+    (sys::SYS_setitimer, "`setitimer`: use a thread that sleeps"),
+    (sys::SYS_timer_create, "`timer_create`: use a thread that sleeps"),
+    (sys::SYS_timerfd_create, "`timerfd_create`: use the timeout of `epoll_wait`"),
 ];
-
-/// The kernel's results of an interrupted system call that will be restarted.
-pub(crate) const INTERRUPTED: RangeInclusive<i64> = -516..=-512;
 
 /// The bits of a futex operation without its flags.
 const FUTEX_COMMAND: u64 = 0x7f;
@@ -73,86 +70,87 @@ impl Guest {
         machine: &mut Machine<'_>,
     ) -> nix::Result<Next> {
         let thread = &self.threads[&number];
-        let registers = ptrace::getregs(thread.id)?;
-        let (first, second, third) = (registers.rdi, registers.rsi, registers.rdx);
-        if TIMES.contains(&(registers.orig_rax as i64)) {
-            return self.time_system_call(number, &registers);
+        let call = &Syscall::read(thread.id)?;
+        let [first, second, third, fourth, ..] = call.args;
+        if TIMES.contains(&(call.number)) {
+            return self.time_system_call(number, call);
         }
         self.clock.on_call();
-        if let Some((_, advice)) = UNSUPPORTED.iter().find(|it| it.0 == registers.orig_rax as i64) {
-            return self.refuse(number, &registers, libc::ENOSYS, advice);
+        if let Some((_, advice)) = UNSUPPORTED.iter().find(|it| it.0 == call.number) {
+            return self.refuse(number, call, libc::ENOSYS, advice);
         }
-        let result = match registers.orig_rax as i64 {
-            libc::SYS_getrandom => {
+        let result = match call.number {
+            sys::SYS_getrandom => {
                 let bytes = random(machine, second.min(1 << 20) as usize);
                 thread.process.write(first, &bytes);
                 bytes.len() as i64
             }
-            libc::SYS_read if is_random(&thread.process, first) => {
+            sys::SYS_read if is_random(&thread.process, first) => {
                 let bytes = random(machine, third.min(1 << 20) as usize);
                 thread.process.write(second, &bytes);
                 bytes.len() as i64
             }
-            libc::SYS_getpid if thread.process.id == self.id => self.shown_id,
-            libc::SYS_kill | libc::SYS_tgkill => {
+            sys::SYS_getpid if thread.process.id == self.id => self.shown_id,
+            sys::SYS_kill | sys::SYS_tgkill => {
                 let mut processes = self.threads.values().map(|thread| thread.process.id.as_raw());
                 let target =
                     if first as i64 == self.shown_id { self.id.as_raw() } else { first as i32 };
                 if target == 0 || processes.any(|process| process == target) {
-                    let rdi = i64::from(target) as u64;
-                    ptrace::setregs(thread.id, Registers { rdi, ..registers })?;
+                    let mut args = call.args;
+                    args[0] = i64::from(target) as u64;
+                    call.set_args(thread.id, args)?;
                     return Ok(Next::Continue);
                 }
                 // A program must not signal other processes of this machine.
                 -i64::from(libc::ESRCH)
             }
             // Reports a single processor.
-            libc::SYS_sched_getaffinity => {
+            sys::SYS_sched_getaffinity => {
                 thread.process.write(third, &1_u64.to_le_bytes());
                 8
             }
-            libc::SYS_sysinfo => -i64::from(libc::ENOSYS),
-            call if SYNCS.contains(&call) => {
-                return self.sync_call(number, &registers, has_waited, machine);
+            sys::SYS_sysinfo => -i64::from(libc::ENOSYS),
+            kind if SYNCS.contains(&kind) => {
+                return self.sync_call(number, call, has_waited, machine);
             }
-            call if is_file_call(call) => return self.file_call(number, &registers, machine),
-            libc::SYS_exit_group if thread.process.id == self.id => {
+            kind if is_file_call(kind) => return self.file_call(number, call, machine),
+            sys::SYS_exit_group if thread.process.id == self.id => {
                 self.end = Some(format!("it exited with code {}", first as i32));
                 return Ok(Next::Wait);
             }
-            libc::SYS_futex => return self.futex(number, registers),
-            libc::SYS_sendto | libc::SYS_sendmsg => {
-                let answered = self.datagram_call(number, &registers)?;
+            sys::SYS_futex => return self.futex(number, call),
+            sys::SYS_sendto | sys::SYS_sendmsg => {
+                let answered = self.datagram_call(number, call)?;
                 return Ok(answered.unwrap_or(Next::Continue));
             }
-            call if SOCKETS.contains(&call) => return self.socket_call(number, registers, machine),
-            call @ (libc::SYS_wait4 | libc::SYS_waitid) => {
-                let options = if call == libc::SYS_wait4 { third } else { registers.r10 };
+            kind if SOCKETS.contains(&kind) => return self.socket_call(number, call, machine),
+            sys::SYS_wait4 | sys::SYS_waitid => {
+                let options = if call.number == sys::SYS_wait4 { third } else { fourth };
                 let parent = thread.process.id;
-                if !self.child_has_ended(parent, &registers) && options & libc::WNOHANG as u64 == 0
-                {
-                    return Ok(self.wait(number, registers, Wait::Child, u64::MAX));
+                if !self.child_has_ended(parent, call) && options & libc::WNOHANG as u64 == 0 {
+                    return Ok(self.wait(number, call, Wait::Child, u64::MAX));
                 }
                 return Ok(Next::Continue);
             }
-            libc::SYS_getpid | libc::SYS_exit_group => return Ok(Next::Continue),
-            call => {
-                let next = self.descriptor_call(number, registers);
-                let receives = [libc::SYS_recvfrom, libc::SYS_recvmsg].contains(&call);
+            sys::SYS_getpid | sys::SYS_exit_group => return Ok(Next::Continue),
+            kind => {
+                let next = self.descriptor_call(number, call);
+                let receives = [sys::SYS_recvfrom, sys::SYS_recvmsg].contains(&kind);
                 if receives && matches!(next, Next::Continue) && self.sockets.datagrams.is_used() {
-                    let answered = self.datagram_call(number, &registers)?;
+                    let answered = self.datagram_call(number, call)?;
                     return Ok(answered.unwrap_or(next));
                 }
                 return Ok(next);
             }
         };
-        self.finish(number, &registers, result)
+        self.finish(number, call, result)
     }
 
     /// Returns `result` from a system call, without executing it.
-    pub fn finish(&self, number: u64, registers: &Registers, result: i64) -> nix::Result<Next> {
-        let answered = Registers { orig_rax: u64::MAX, rax: result as u64, ..*registers };
-        ptrace::setregs(self.threads[&number].id, answered)?;
+    pub fn finish(&mut self, number: u64, call: &Syscall, result: i64) -> nix::Result<Next> {
+        let thread = self.threads.get_mut(&number).expect("it runs");
+        thread.noted = None;
+        call.set_result(thread.id, result)?;
         Ok(Next::Continue)
     }
 
@@ -160,7 +158,7 @@ impl Guest {
     pub fn refuse(
         &mut self,
         number: u64,
-        call: &Registers,
+        call: &Syscall,
         error: i32,
         advice: &'static str,
     ) -> nix::Result<Next> {
@@ -174,46 +172,39 @@ impl Guest {
         thread.noted = None;
         ptrace::syscall(thread.id, None)?;
         waitpid(thread.id, Some(WaitPidFlag::__WALL))?;
-        Ok(ptrace::getregs(thread.id)?.rax as i64)
+        Ok(arch::result(&ptrace::getregs(thread.id)?))
     }
 
     /// Like [`execute`](Self::execute), with other arguments. The program does not see them.
-    pub fn execute_as(
-        &mut self,
-        number: u64,
-        registers: &Registers,
-        changed: Registers,
-    ) -> nix::Result<i64> {
-        ptrace::setregs(self.threads[&number].id, changed)?;
+    pub fn execute_as(&mut self, number: u64, call: &Syscall, args: [u64; 6]) -> nix::Result<i64> {
+        call.set_args(self.threads[&number].id, args)?;
         let result = self.execute(number)?;
-        self.finish(number, registers, result)?;
+        self.finish(number, call, result)?;
         Ok(result)
     }
 
-    pub fn wait(&mut self, number: u64, call: Registers, wait: Wait, until: u64) -> Next {
+    pub fn wait(&mut self, number: u64, call: &Syscall, wait: Wait, until: u64) -> Next {
         let thread = self.threads.get_mut(&number).expect("it runs");
-        (thread.call, thread.wait, thread.until) = (Some(call), wait, until);
+        (thread.call, thread.wait, thread.until) = (Some(*call), wait, until);
         Next::Wait
     }
 
     /// A thread was interrupted. If it slept in a system call, blocks it until it may retry the call.
     pub fn block_if_sleeping(&mut self, number: u64) -> bool {
-        let Ok(registers) = ptrace::getregs(self.threads[&number].id) else { return false };
-        if !INTERRUPTED.contains(&(registers.rax as i64)) {
-            return false;
-        }
-        let until = match registers.orig_rax as i64 {
-            call if WRITES.contains(&call) => u64::MAX,
+        let thread = &self.threads[&number];
+        let Some(call) = &Syscall::interrupted(thread.id, &thread.process) else { return false };
+        let until = match call.number {
+            kind if WRITES.contains(&kind) => u64::MAX,
             // Only a signal ends these calls.
-            libc::SYS_pause | libc::SYS_rt_sigsuspend | libc::SYS_rt_sigtimedwait => u64::MAX,
+            sys::SYS_pause | sys::SYS_rt_sigsuspend | sys::SYS_rt_sigtimedwait => u64::MAX,
             _ => self.clock.now() + RETRY_AFTER,
         };
-        self.wait(number, registers, Wait::Kernel, until);
+        self.wait(number, call, Wait::Kernel, until);
         true
     }
 
-    fn futex(&mut self, number: u64, registers: Registers) -> nix::Result<Next> {
-        let Registers { rdi: at, rsi: operation, rdx: value, r10: timeout, .. } = registers;
+    fn futex(&mut self, number: u64, call: &Syscall) -> nix::Result<Next> {
+        let [at, operation, value, timeout, ..] = call.args;
         let thread = &self.threads[&number];
         let command = (operation & FUTEX_COMMAND) as i32;
         let result = match command {
@@ -228,7 +219,7 @@ impl Guest {
                         }
                         _ => span.saturating_sub(self.clock.boot),
                     };
-                    return Ok(self.wait(number, registers, Wait::Futex(at, value as u32), until));
+                    return Ok(self.wait(number, call, Wait::Futex(at, value as u32), until));
                 }
                 -i64::from(libc::EAGAIN)
             }
@@ -249,12 +240,12 @@ impl Guest {
             }
             _ => return Ok(Next::Continue),
         };
-        self.finish(number, &registers, result)
+        self.finish(number, call, result)
     }
 
-    fn descriptor_call(&mut self, number: u64, registers: Registers) -> Next {
+    fn descriptor_call(&mut self, number: u64, call: &Syscall) -> Next {
         let thread = self.threads.get_mut(&number).expect("it runs");
-        if is_ready(&thread.process, &registers) {
+        if is_ready(&thread.process, call) {
             thread.polls = 0;
             return Next::Continue;
         }
@@ -263,15 +254,15 @@ impl Guest {
         let millis =
             |count: u64| u64::try_from(count as u32 as i32).ok().map(|count| count * 1_000_000);
         let span = |at: u64| (at != 0).then(|| process.nanos(at));
-        let timeout = match registers.orig_rax as i64 {
-            libc::SYS_poll => millis(registers.rdx),
-            libc::SYS_epoll_wait | libc::SYS_epoll_pwait => millis(registers.r10),
-            libc::SYS_epoll_pwait2 => span(registers.r10),
-            libc::SYS_ppoll => span(registers.rdx),
-            libc::SYS_pselect6 => span(registers.r8),
-            libc::SYS_select => (registers.r8 != 0).then(|| process.timeval(registers.r8)),
-            _ if process.is_non_blocking(registers.rdi) => Some(0),
-            _ => self.sockets.find(&process, registers.rdi).and_then(|(_, socket)| socket.timeout),
+        let timeout = match call.number {
+            sys::SYS_poll => millis(call.args[2]),
+            sys::SYS_epoll_wait | sys::SYS_epoll_pwait => millis(call.args[3]),
+            sys::SYS_epoll_pwait2 => span(call.args[3]),
+            sys::SYS_ppoll => span(call.args[2]),
+            sys::SYS_pselect6 => span(call.args[4]),
+            sys::SYS_select => (call.args[4] != 0).then(|| process.timeval(call.args[4])),
+            _ if process.is_non_blocking(call.args[0]) => Some(0),
+            _ => self.sockets.find(&process, call.args[0]).and_then(|(_, socket)| socket.timeout),
         };
         thread.polls = if timeout == Some(0) { thread.polls + 1 } else { 0 };
         // A program may poll without blocking. If it polls in a loop, time must advance.
@@ -280,7 +271,7 @@ impl Guest {
         }
         let timeout = timeout.map(|timeout| if timeout == 0 { POLL_SLEEP } else { timeout });
         let until = timeout.map_or(u64::MAX, |timeout| self.clock.now().saturating_add(timeout));
-        self.wait(number, registers, Wait::Descriptor, until)
+        self.wait(number, call, Wait::Descriptor, until)
     }
 
     /// Prepares a newly loaded program: replaces the vDSO, from which it reads the clock, and sets the random bytes that the
@@ -290,7 +281,8 @@ impl Guest {
         let process = &thread.process;
         let Ok(registers) = ptrace::getregs(thread.id) else { return };
         // The stack contains the argument count, the arguments, a zero, the environment, a zero, and the auxiliary vector.
-        let mut at = registers.rsp + 8 * (process.long(registers.rsp) + 2);
+        let stack = arch::stack_pointer(&registers);
+        let mut at = stack + 8 * (process.long(stack) + 2);
         while process.long(at) != 0 {
             at += 8;
         }
@@ -312,20 +304,16 @@ impl Guest {
         }
     }
 
-    /// Emulates `rdtsc` and `rdtscp` with the program's clock. Returns `false` if the thread was stopped by another instruction.
-    pub fn emulate_rdtsc(&mut self, number: u64) -> bool {
+    /// Emulates a read of the processor's time counter, such as `rdtsc`, with the program's clock. Returns `false` if the thread
+    /// was stopped by another instruction.
+    pub fn emulate_counter(&mut self, number: u64) -> bool {
         let thread = &self.threads[&number];
-        let Ok(registers) = ptrace::getregs(thread.id) else { return false };
-        let length = match thread.process.bytes::<3>(registers.rip) {
-            [0x0f, 0x31, _] => 2,
-            [0x0f, 0x01, 0xf9] => 3,
-            _ => return false,
-        };
-        self.clock.advance();
-        let now = self.clock.now();
-        let (rax, rdx) = (now & u64::from(u32::MAX), now >> 32);
-        let rip = registers.rip + length;
-        ptrace::setregs(self.threads[&number].id, Registers { rax, rdx, rip, ..registers }).is_ok()
+        let Ok(before) = ptrace::getregs(thread.id) else { return false };
+        let after = arch::emulate_counter(before, &thread.process, || {
+            self.clock.advance();
+            self.clock.now()
+        });
+        after.is_some_and(|after| ptrace::setregs(thread.id, after).is_ok())
     }
 }
 
@@ -333,27 +321,26 @@ impl Guest {
 const DESCRIPTORS_MAX: u64 = 1 << 20;
 
 /// Whether a system call that reads or polls would return at once.
-pub(crate) fn is_ready(process: &Process, registers: &Registers) -> bool {
-    let Registers { rdi, rsi, rdx, .. } = *registers;
-    let call = registers.orig_rax as i64;
-    if [libc::SYS_poll, libc::SYS_ppoll].contains(&call) && rsi > DESCRIPTORS_MAX {
+pub(crate) fn is_ready(process: &Process, call: &Syscall) -> bool {
+    let [first, second, third, ..] = call.args;
+    if [sys::SYS_poll, sys::SYS_ppoll].contains(&call.number) && second > DESCRIPTORS_MAX {
         return true; // the kernel refuses the call
     }
-    let polled: Vec<(i32, PollFlags)> = match call {
-        libc::SYS_poll | libc::SYS_ppoll => (0..rsi)
-            .map(|index| process.long(rdi + 8 * index))
+    let polled: Vec<(i32, PollFlags)> = match call.number {
+        sys::SYS_poll | sys::SYS_ppoll => (0..second)
+            .map(|index| process.long(first + 8 * index))
             .map(|entry| (entry as i32, PollFlags::from_bits_truncate((entry >> 32) as i16)))
             .collect(),
-        libc::SYS_select | libc::SYS_pselect6 => {
+        sys::SYS_select | sys::SYS_pselect6 => {
             let set = |at: u64, flag| {
                 let has = move |number: &u64| {
                     at != 0 && process.long(at + number / 64 * 8) >> (number % 64) & 1 == 1
                 };
-                (0..rdi.min(DESCRIPTORS_MAX)).filter(has).map(move |number| (number as i32, flag))
+                (0..first.min(DESCRIPTORS_MAX)).filter(has).map(move |number| (number as i32, flag))
             };
-            set(rsi, PollFlags::POLLIN).chain(set(rdx, PollFlags::POLLOUT)).collect()
+            set(second, PollFlags::POLLIN).chain(set(third, PollFlags::POLLOUT)).collect()
         }
-        _ => vec![(rdi as i32, PollFlags::POLLIN)],
+        _ => vec![(first as i32, PollFlags::POLLIN)],
     };
     let copies: Vec<_> = polled
         .into_iter()
@@ -361,7 +348,7 @@ pub(crate) fn is_ready(process: &Process, registers: &Registers) -> bool {
         .collect();
     if copies.is_empty() {
         // Reading an invalid descriptor fails at once.
-        return READS.contains(&call);
+        return READS.contains(&call.number);
     }
     let mut entries: Vec<PollFd<'_>> =
         copies.iter().map(|(copy, flags)| PollFd::new(copy.as_fd(), *flags)).collect();
@@ -369,10 +356,8 @@ pub(crate) fn is_ready(process: &Process, registers: &Registers) -> bool {
 }
 
 /// Whether a system call that writes would not block.
-pub(crate) fn is_writable(process: &Process, registers: &Registers) -> bool {
-    let copy = process
-        .descriptor(registers.rdi as i32)
-        .filter(|_| WRITES.contains(&(registers.orig_rax as i64)));
+pub(crate) fn is_writable(process: &Process, call: &Syscall) -> bool {
+    let copy = process.descriptor(call.args[0] as i32).filter(|_| WRITES.contains(&(call.number)));
     copy.is_some_and(|copy| {
         let mut entry = [PollFd::new(copy.as_fd(), PollFlags::POLLOUT)];
         poll(&mut entry, PollTimeout::ZERO).is_ok_and(|ready| ready > 0)
@@ -380,15 +365,15 @@ pub(crate) fn is_writable(process: &Process, registers: &Registers) -> bool {
 }
 
 /// Reports to a thread whose poll has timed out that no descriptor is ready.
-pub(crate) fn report_nothing_ready(process: &Process, registers: &Registers) {
-    let Registers { rdi, rsi, rdx, r10, .. } = *registers;
-    match registers.orig_rax as i64 {
-        libc::SYS_poll | libc::SYS_ppoll => {
-            (0..rsi).for_each(|index| process.write(rdi + 8 * index + 6, &[0; 2]));
+pub(crate) fn report_nothing_ready(process: &Process, call: &Syscall) {
+    let [first, second, third, fourth, ..] = call.args;
+    match call.number {
+        sys::SYS_poll | sys::SYS_ppoll => {
+            (0..second).for_each(|index| process.write(first + 8 * index + 6, &[0; 2]));
         }
-        libc::SYS_select | libc::SYS_pselect6 => {
-            let empty = vec![0; rdi.min(DESCRIPTORS_MAX).div_ceil(64) as usize * 8];
-            for set in [rsi, rdx, r10] {
+        sys::SYS_select | sys::SYS_pselect6 => {
+            let empty = vec![0; first.min(DESCRIPTORS_MAX).div_ceil(64) as usize * 8];
+            for set in [second, third, fourth] {
                 process.write(set, &empty);
             }
         }

@@ -4,17 +4,19 @@
 //! replaces it by a copy with another function, which reads the time from a page that elara writes. So reading the clock is as
 //! cheap as usual, and most programs do it all the time.
 //!
+//! The page has three 64-bit numbers: the clock reads since the last other system call, the monotonic clock and the wall clock.
 //! While a process runs, the current time is in its page. elara reads it from there only when it needs the time.
 
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use nix::libc::{self, user_regs_struct as Registers};
-use nix::sys::ptrace;
+use nix::libc;
+use nix::sys::ptrace::{self, AddressType};
 use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
 
+use crate::arch::{self, Syscall, sys};
 use crate::calls::{Next, POLLS_MAX};
 use crate::guest::{Guest, Wait};
 use crate::kernel::random::Stream;
@@ -22,7 +24,7 @@ use crate::node::context::Machine;
 use crate::process::Process;
 use crate::start::execute;
 
-/// The time that passes per clock read, in nanoseconds.
+/// The time that passes per clock read, in nanoseconds. The machine code contains this number and [`READS_MAX`] too.
 const READ_TIME: u64 = 50;
 
 /// The number of clock reads without another system call after which a program is assumed to spin. Its clock reads then become
@@ -37,45 +39,14 @@ const LIBRARY: usize = 8_192;
 
 const ABSOLUTE: u64 = libc::TIMER_ABSTIME as u64;
 
-const NAME: &[u8] = b"__vdso_clock_gettime\0";
-
-/// The machine code of the function, for a clock page at `AT`. The page has three 64-bit numbers: the clock reads since the last
-/// other system call, the monotonic clock and the wall clock.
-///
-/// ```text
-///     movabs r8, AT
-///     inc qword [r8]                         ; count the clock read
-///     cmp qword [r8], 1000 ; ja slow
-///     mov r9d, 8                             ; monotonic clocks: 1, 4, 6 and 7
-///     cmp edi, 1 ; je read ; cmp edi, 4 ; je read ; cmp edi, 6 ; je read ; cmp edi, 7 ; je read
-///     mov r9d, 16                            ; wall clocks: 0 and 5
-///     cmp edi, 0 ; je read ; cmp edi, 5 ; jne slow
-/// read:
-///     add qword [r8 + 8], 50 ; add qword [r8 + 16], 50
-///     mov rax, [r8 + r9] ; xor edx, edx ; mov ecx, 1000000000 ; div rcx
-///     mov [rsi], rax ; mov [rsi + 8], rdx    ; seconds and nanoseconds
-///     xor eax, eax ; ret
-/// slow:
-///     mov eax, 228 ; syscall ; ret           ; clock_gettime
-/// ```
-const FUNCTION: [u8; 106] = [
-    0x49, 0xb8, 0, 0, 0, 0, 0, 0, 0, 0, 0x49, 0xff, 0x00, 0x49, 0x81, 0x38, 0xe8, 0x03, 0x00, 0x00,
-    0x77, 0x4c, 0x41, 0xb9, 0x08, 0x00, 0x00, 0x00, 0x83, 0xff, 0x01, 0x74, 0x1f, 0x83, 0xff, 0x04,
-    0x74, 0x1a, 0x83, 0xff, 0x06, 0x74, 0x15, 0x83, 0xff, 0x07, 0x74, 0x10, 0x41, 0xb9, 0x10, 0x00,
-    0x00, 0x00, 0x83, 0xff, 0x00, 0x74, 0x05, 0x83, 0xff, 0x05, 0x75, 0x22, 0x49, 0x83, 0x40, 0x08,
-    0x32, 0x49, 0x83, 0x40, 0x10, 0x32, 0x4b, 0x8b, 0x04, 0x08, 0x31, 0xd2, 0xb9, 0x00, 0xca, 0x9a,
-    0x3b, 0x48, 0xf7, 0xf1, 0x48, 0x89, 0x06, 0x48, 0x89, 0x56, 0x08, 0x31, 0xc0, 0xc3, 0xb8, 0xe4,
-    0x00, 0x00, 0x00, 0x0f, 0x05, 0xc3,
-];
-
 /// The system calls that read the clock, sleep or yield.
 pub(crate) const TIMES: [i64; 6] = [
-    libc::SYS_clock_gettime,
-    libc::SYS_gettimeofday,
-    libc::SYS_time,
-    libc::SYS_sched_yield,
-    libc::SYS_nanosleep,
-    libc::SYS_clock_nanosleep,
+    sys::SYS_clock_gettime,
+    sys::SYS_gettimeofday,
+    sys::SYS_time,
+    sys::SYS_sched_yield,
+    sys::SYS_nanosleep,
+    sys::SYS_clock_nanosleep,
 ];
 
 /// The wall clock at the start of each run, in nanoseconds since 1970: a day in November 2023.
@@ -191,40 +162,40 @@ impl Clock {
 
 impl Guest {
     /// Emulates a system call that reads the clock, or blocks the thread until a deadline.
-    pub fn time_system_call(&mut self, number: u64, registers: &Registers) -> nix::Result<Next> {
+    pub fn time_system_call(&mut self, number: u64, call: &Syscall) -> nix::Result<Next> {
         let process = Rc::clone(&self.threads[&number].process);
-        let Registers { rdi: first, rsi: second, rdx: third, .. } = *registers;
-        let result = match registers.orig_rax as i64 {
-            libc::SYS_clock_gettime => {
+        let [first, second, third, ..] = call.args;
+        let result = match call.number {
+            sys::SYS_clock_gettime => {
                 process.write(second, &timespec(self.read_clock(first), 1));
                 0
             }
-            libc::SYS_gettimeofday => {
+            sys::SYS_gettimeofday => {
                 process
                     .write(first, &timespec(self.read_clock(libc::CLOCK_REALTIME as u64), 1_000));
                 0
             }
-            libc::SYS_time => self.clock.wall() / 1_000_000_000,
-            libc::SYS_sched_yield => {
+            sys::SYS_time => self.clock.wall() / 1_000_000_000,
+            sys::SYS_sched_yield => {
                 self.clock.advance();
                 // A thread that yields in a loop may wait for the disk or the network, so it must sleep now and then.
                 let polls = &mut self.threads.get_mut(&number).expect("it runs").polls;
                 *polls += 1;
                 let sleep = if polls.is_multiple_of(POLLS_MAX) { SPIN_TIME } else { 0 };
                 let until = self.clock.now() + sleep;
-                return Ok(self.wait(number, *registers, Wait::Time, until));
+                return Ok(self.wait(number, call, Wait::Time, until));
             }
-            call => {
+            kind => {
                 self.clock.on_call();
-                let is_absolute = call == libc::SYS_clock_nanosleep && second & ABSOLUTE != 0;
+                let is_absolute = kind == sys::SYS_clock_nanosleep && second & ABSOLUTE != 0;
                 let current = if is_absolute { self.read_clock(first) } else { 0 };
                 self.clock.advance();
-                let span = process.nanos(if call == libc::SYS_nanosleep { first } else { third });
+                let span = process.nanos(if kind == sys::SYS_nanosleep { first } else { third });
                 let until = self.clock.now().saturating_add(span.saturating_sub(current));
-                return Ok(self.wait(number, *registers, Wait::Time, until));
+                return Ok(self.wait(number, call, Wait::Time, until));
             }
         };
-        self.finish(number, registers, result)
+        self.finish(number, call, result)
     }
 
     fn read_clock(&mut self, clock: u64) -> u64 {
@@ -240,7 +211,7 @@ impl Guest {
 /// If this fails, the program needs a system call for each clock read.
 pub(crate) fn install(id: Pid, process: &Process, vdso: u64) -> io::Result<u64> {
     let mut image = process.bytes::<LIBRARY>(vdso);
-    let function = function(&image).ok_or(io::ErrorKind::Unsupported)?;
+    let function = clock_gettime_offset(&image).ok_or(io::ErrorKind::Unsupported)?;
     // The program is still in `execve`: lets it complete.
     ptrace::syscall(id, None)?;
     waitpid(id, Some(WaitPidFlag::__WALL))?;
@@ -248,28 +219,37 @@ pub(crate) fn install(id: Pid, process: &Process, vdso: u64) -> io::Result<u64> 
     let kind = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
     let length = LIBRARY as u64 + 4_096;
     let map = [0, length, protection as u64, kind as u64, u64::MAX, 0];
-    let at = execute(id, libc::SYS_mmap, map)?;
+    let at = execute(id, sys::SYS_mmap, map)?;
     let at = u64::try_from(at).map_err(|_| io::ErrorKind::PermissionDenied)?;
     // Hides the other functions, so the program uses system calls instead.
-    for index in 0..LIBRARY - NAME.len() {
-        if image[index..].starts_with(b"__vdso_") && !image[index..].starts_with(NAME) {
+    let name = clock_gettime_name();
+    for index in 0..LIBRARY - name.len() {
+        if image[index..].starts_with(arch::VDSO_PREFIX) && !image[index..].starts_with(&name) {
             image[index] = b'x';
         }
     }
-    let code = &mut image[function..function + FUNCTION.len()];
-    code.copy_from_slice(&FUNCTION);
-    code[2..10].copy_from_slice(&(at + LIBRARY as u64).to_le_bytes());
     process.write(at, &image);
+    // Only a write with `ptrace` flushes the instruction cache, which arm64 needs.
+    let code = arch::clock_gettime_code(at + LIBRARY as u64);
+    for (address, bytes) in (at + function as u64..).step_by(8).zip(code.chunks(8)) {
+        let mut word = [0; 8];
+        word[..bytes.len()].copy_from_slice(bytes);
+        ptrace::write(id, address as AddressType, i64::from_le_bytes(word))?;
+    }
     process.clock.set(at + LIBRARY as u64);
     Ok(at)
+}
+
+fn clock_gettime_name() -> Vec<u8> {
+    [arch::VDSO_PREFIX, b"clock_gettime\0"].concat()
 }
 
 /// The types of the dynamic entries for the string table and the symbol table.
 const STRING_TABLE: usize = 5;
 const SYMBOL_TABLE: usize = 6;
 
-/// Finds the offset of the function in the symbol table of the vDSO.
-fn function(image: &[u8]) -> Option<usize> {
+/// Finds the offset of `clock_gettime` in the symbol table of the vDSO.
+fn clock_gettime_offset(image: &[u8]) -> Option<usize> {
     let long =
         |at: usize| Some(u64::from_le_bytes(image.get(at..at + 8)?.try_into().ok()?) as usize);
     let half =
@@ -283,12 +263,14 @@ fn function(image: &[u8]) -> Option<usize> {
     let entries: Vec<_> = entries.by_ref().take_while(|entry| entry.0 != 0).collect();
     let entry = |kind: usize| entries.iter().find(|entry| entry.0 == kind).map(|entry| entry.1);
     let (texts, symbols) = (entry(STRING_TABLE)?, entry(SYMBOL_TABLE)?);
+    let wanted = clock_gettime_name();
     let mut symbols = (symbols..image.len()).step_by(24);
     let found = symbols.find(|&at| {
         let name = long(at).map_or(usize::MAX, |name| texts + (name & 0xffff_ffff));
-        image.get(name..).is_some_and(|rest| rest.starts_with(NAME))
+        image.get(name..).is_some_and(|rest| rest.starts_with(&wanted))
     })?;
-    long(found + 8).filter(|&at| at + FUNCTION.len() <= image.len())
+    long(found + 8)
+        .filter(|&at| at + arch::clock_gettime_code(0).len().next_multiple_of(8) <= image.len())
 }
 
 /// Encodes a `timespec`, or a `timeval` with a unit of 1,000 ns.

@@ -6,8 +6,9 @@ use std::path::Path;
 use std::rc::Rc;
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
-use nix::libc::{self, user_regs_struct as Registers};
+use nix::libc;
 
+use crate::arch::{Syscall, sys};
 use crate::calls::Next;
 use crate::folder::{Change, FileNumber};
 use crate::guest::Guest;
@@ -17,68 +18,68 @@ use crate::process::Process;
 use crate::start::CHANGES;
 
 /// The program stops at these calls unless they write to a standard stream. If such a stream is a file, the folder watches it.
-pub(crate) const STREAM_WRITES: [i64; 2] = [libc::SYS_write, libc::SYS_writev];
+pub(crate) const STREAM_WRITES: [i64; 2] = [sys::SYS_write, sys::SYS_writev];
 
 /// The calls at which the program always stops.
 pub(crate) const FILES: [i64; 29] = [
-    libc::SYS_open,
-    libc::SYS_creat,
-    libc::SYS_pwrite64,
-    libc::SYS_pwritev,
-    libc::SYS_pwritev2,
-    libc::SYS_truncate,
-    libc::SYS_ftruncate,
-    libc::SYS_fallocate,
-    libc::SYS_sendfile,
-    libc::SYS_copy_file_range,
-    libc::SYS_splice,
-    libc::SYS_dup,
-    libc::SYS_dup2,
-    libc::SYS_dup3,
-    libc::SYS_mknod,
-    libc::SYS_mknodat,
-    libc::SYS_mkdir,
-    libc::SYS_mkdirat,
-    libc::SYS_rename,
-    libc::SYS_renameat,
-    libc::SYS_renameat2,
-    libc::SYS_rmdir,
-    libc::SYS_unlink,
-    libc::SYS_unlinkat,
-    libc::SYS_link,
-    libc::SYS_linkat,
-    libc::SYS_symlink,
-    libc::SYS_symlinkat,
-    libc::SYS_getdents64,
+    sys::SYS_open,
+    sys::SYS_creat,
+    sys::SYS_pwrite64,
+    sys::SYS_pwritev,
+    sys::SYS_pwritev2,
+    sys::SYS_truncate,
+    sys::SYS_ftruncate,
+    sys::SYS_fallocate,
+    sys::SYS_sendfile,
+    sys::SYS_copy_file_range,
+    sys::SYS_splice,
+    sys::SYS_dup,
+    sys::SYS_dup2,
+    sys::SYS_dup3,
+    sys::SYS_mknod,
+    sys::SYS_mknodat,
+    sys::SYS_mkdir,
+    sys::SYS_mkdirat,
+    sys::SYS_rename,
+    sys::SYS_renameat,
+    sys::SYS_renameat2,
+    sys::SYS_rmdir,
+    sys::SYS_unlink,
+    sys::SYS_unlinkat,
+    sys::SYS_link,
+    sys::SYS_linkat,
+    sys::SYS_symlink,
+    sys::SYS_symlinkat,
+    sys::SYS_getdents64,
 ];
 
 pub(crate) fn is_file_call(call: i64) -> bool {
     FILES.contains(&call)
         || STREAM_WRITES.contains(&call)
-        || [libc::SYS_openat, libc::SYS_mmap].contains(&call)
+        || [sys::SYS_openat, sys::SYS_mmap].contains(&call)
 }
 
 impl Guest {
     pub fn file_call(
         &mut self,
         number: u64,
-        call: &Registers,
+        call: &Syscall,
         machine: &mut Machine<'_>,
     ) -> nix::Result<Next> {
         let process = Rc::clone(&self.threads[&number].process);
-        let Registers { rdi: first, rsi: second, rdx: third, r10: fourth, r8: fifth, .. } = *call;
+        let [first, second, third, fourth, fifth, _] = call.args;
         let path = |name| process.path(libc::AT_FDCWD as u64, name);
         let path_at = || process.path(first, second);
-        match call.orig_rax as i64 {
-            libc::SYS_open => return self.open(number, call, &path(first), second as i32),
-            libc::SYS_openat => return self.open(number, call, &path_at(), third as i32),
-            libc::SYS_creat => return self.open(number, call, &path(first), libc::O_TRUNC),
-            libc::SYS_mkdir => self.create_directory(number, &path(first))?,
-            libc::SYS_mkdirat => self.create_directory(number, &path_at())?,
-            libc::SYS_unlink | libc::SYS_rmdir => self.unlink(number, &path(first))?,
-            libc::SYS_unlinkat => self.unlink(number, &path_at())?,
-            libc::SYS_rename => self.rename(number, &path(first), &path(second))?,
-            libc::SYS_renameat2 if fifth as u32 & !libc::RENAME_NOREPLACE != 0 => {
+        match call.number {
+            sys::SYS_open => return self.open(number, call, &path(first), second as i32),
+            sys::SYS_openat => return self.open(number, call, &path_at(), third as i32),
+            sys::SYS_creat => return self.open(number, call, &path(first), libc::O_TRUNC),
+            sys::SYS_mkdir => self.create_directory(number, &path(first))?,
+            sys::SYS_mkdirat => self.create_directory(number, &path_at())?,
+            sys::SYS_unlink | sys::SYS_rmdir => self.unlink(number, &path(first))?,
+            sys::SYS_unlinkat => self.unlink(number, &path_at())?,
+            sys::SYS_rename => self.rename(number, &path(first), &path(second))?,
+            sys::SYS_renameat2 if fifth as u32 & !libc::RENAME_NOREPLACE != 0 => {
                 return self.refuse(
                     number,
                     call,
@@ -86,41 +87,41 @@ impl Guest {
                     "`renameat2` with these flags: use `rename`",
                 );
             }
-            libc::SYS_renameat | libc::SYS_renameat2 => {
+            sys::SYS_renameat | sys::SYS_renameat2 => {
                 self.rename(number, &path_at(), &process.path(third, fourth))?;
             }
-            libc::SYS_link | libc::SYS_linkat | libc::SYS_symlink | libc::SYS_symlinkat => {
+            sys::SYS_link | sys::SYS_linkat | sys::SYS_symlink | sys::SYS_symlinkat => {
                 return self.refuse(number, call, libc::EPERM, "`link` or `symlink`: use `rename`");
             }
-            libc::SYS_truncate => self.truncate(number, &path(first), second)?,
-            libc::SYS_ftruncate => self.truncate(number, &process.link_to(first), second)?,
-            libc::SYS_fallocate | libc::SYS_sendfile => {
+            sys::SYS_truncate => self.truncate(number, &path(first), second)?,
+            sys::SYS_ftruncate => self.truncate(number, &process.link_to(first), second)?,
+            sys::SYS_fallocate | sys::SYS_sendfile => {
                 self.execute_and_compare(number, &process.link_to(first))?;
             }
-            libc::SYS_copy_file_range => {
+            sys::SYS_copy_file_range => {
                 self.execute_and_compare(number, &process.link_to(third))?;
             }
-            libc::SYS_splice if self.open_file(&process, third).is_some() => {
+            sys::SYS_splice if self.open_file(&process, third).is_some() => {
                 return self.refuse(number, call, libc::EINVAL, "`splice` to a file: use `write`");
             }
-            libc::SYS_mknod | libc::SYS_mknodat => {
-                let mode = if call.orig_rax as i64 == libc::SYS_mknod { second } else { third };
+            sys::SYS_mknod | sys::SYS_mknodat => {
+                let mode = if call.number == sys::SYS_mknod { second } else { third };
                 if mode as u32 & libc::S_IFMT != libc::S_IFIFO {
                     return self.refuse(number, call, libc::EPERM, "`mknod`: use `open`");
                 }
             }
-            libc::SYS_splice => {}
-            libc::SYS_dup | libc::SYS_dup2 | libc::SYS_dup3 => {
+            sys::SYS_splice => {}
+            sys::SYS_dup | sys::SYS_dup2 | sys::SYS_dup3 => {
                 let descriptor = self.execute(number)?;
                 self.watch_standard_stream(&process, descriptor);
             }
-            libc::SYS_mmap => {
+            sys::SYS_mmap => {
                 // `mprotect` can make the memory writable later.
                 if process.flags(fifth).contains(OFlag::O_RDWR) {
                     self.watch(&process.link_to(fifth));
                 }
             }
-            libc::SYS_getdents64 => self.list(number, call, machine)?,
+            sys::SYS_getdents64 => self.list(number, call, machine)?,
             _ => return self.write_file(number, call, machine),
         }
         Ok(Next::Continue)
@@ -137,13 +138,7 @@ impl Guest {
         Some((self.folder.name_of(path)?, real))
     }
 
-    fn open(
-        &mut self,
-        number: u64,
-        call: &Registers,
-        path: &Path,
-        flags: i32,
-    ) -> nix::Result<Next> {
+    fn open(&mut self, number: u64, call: &Syscall, path: &Path, flags: i32) -> nix::Result<Next> {
         if flags as u32 & CHANGES == 0 {
             return Ok(Next::Continue);
         }
@@ -241,20 +236,15 @@ impl Guest {
     }
 
     /// Lists a directory in an order that the seed decides. The real order depends on the machine's file system.
-    fn list(
-        &mut self,
-        number: u64,
-        call: &Registers,
-        machine: &mut Machine<'_>,
-    ) -> nix::Result<()> {
+    fn list(&mut self, number: u64, call: &Syscall, machine: &mut Machine<'_>) -> nix::Result<()> {
         /// The offsets of two fields in `linux_dirent64`.
         const LENGTH_AT: usize = 16;
         const NAME_AT: usize = 19;
         let process = Rc::clone(&self.threads[&number].process);
-        if !process.name_of(call.rdi).starts_with(&self.folder.path) {
+        if !process.name_of(call.args[0]).starts_with(&self.folder.path) {
             return Ok(());
         }
-        let bytes = process.content(call.rsi, self.execute(number)?.max(0) as usize);
+        let bytes = process.content(call.args[1], self.execute(number)?.max(0) as usize);
         let (mut entries, mut rest) = (Vec::new(), &bytes[..]);
         while let Some(&[low, high]) = rest.get(LENGTH_AT..LENGTH_AT + 2) {
             let (entry, later) = rest.split_at(usize::from(u16::from_le_bytes([low, high])));
@@ -264,7 +254,7 @@ impl Guest {
         let salt = machine.random().word();
         entries
             .sort_by_key(|it| Digest::of(&(salt, it[NAME_AT..].split(|&byte| byte == 0).next())));
-        process.write(call.rsi, &entries.concat());
+        process.write(call.args[1], &entries.concat());
         Ok(())
     }
 
@@ -277,11 +267,11 @@ impl Guest {
     fn write_file(
         &mut self,
         number: u64,
-        call: &Registers,
+        call: &Syscall,
         machine: &mut Machine<'_>,
     ) -> nix::Result<Next> {
         let process = Rc::clone(&self.threads[&number].process);
-        let Registers { rdi: descriptor, rsi: data, rdx: count, r10: position, .. } = *call;
+        let [descriptor, data, count, position, ..] = call.args;
         let Some((file, mut copy)) = self.open_file(&process, descriptor) else {
             return Ok(Next::Continue);
         };
@@ -290,14 +280,14 @@ impl Guest {
         }
         let length_before = copy.metadata().map_err(|_| nix::Error::EBADF)?.len();
         let mut written @ 1.. = self.execute(number)? else { return Ok(Next::Continue) };
-        let kind = call.orig_rax as i64;
+        let kind = call.number;
         let mut bytes = match kind {
-            libc::SYS_write | libc::SYS_pwrite64 => process.content(data, written as usize),
+            sys::SYS_write | sys::SYS_pwrite64 => process.content(data, written as usize),
             _ => process.gathered(data, count),
         };
         bytes.truncate(written as usize);
         let open_flags = fcntl(&copy, FcntlArg::F_GETFL)?;
-        let call_flags = if kind == libc::SYS_pwritev2 { call.r9 as i32 } else { 0 };
+        let call_flags = if kind == sys::SYS_pwritev2 { call.args[5] as i32 } else { 0 };
         let has_position = !STREAM_WRITES.contains(&kind) && position != u64::MAX;
         let offset = if open_flags & libc::O_APPEND != 0 || call_flags & libc::RWF_APPEND != 0 {
             length_before

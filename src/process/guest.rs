@@ -12,12 +12,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
-use nix::libc::{self, user_regs_struct as Registers};
+use nix::libc;
 use nix::sys::memfd::{MFdFlags, memfd_create};
-use nix::sys::ptrace;
 use nix::sys::stat::fstat;
 use nix::unistd::Pid;
 
+use crate::arch::Syscall;
 use crate::call_notes;
 use crate::calls::{EMULATED_AFTER_WAIT, READS, is_ready, is_writable, report_nothing_ready};
 use crate::clock::Clock;
@@ -63,14 +63,14 @@ pub(crate) struct Thread {
     pub wait: Wait,
     /// Its deadline, compared with [`Clock::now`]; `u64::MAX` if it has none.
     pub until: u64,
-    /// The registers at the system call in which it is blocked.
-    pub call: Option<Registers>,
+    /// The system call in which it is blocked.
+    pub call: Option<Syscall>,
     /// Whether it has waited, and its system call must be emulated now.
     pub is_at_call: bool,
     /// The number of consecutive non-blocking polls without a result.
     pub polls: u32,
-    /// The instruction pointer and the number of its current system call, if the trace has a note about it.
-    pub noted: Option<(u64, u64)>,
+    /// The return address and the number of its current system call, if the trace has a note about it.
+    pub noted: Option<(u64, i64)>,
 }
 
 #[derive(Debug)]
@@ -281,7 +281,7 @@ impl Guest {
             let process = Rc::clone(&thread.process);
             let result = match wait {
                 Wait::Descriptor if is_ready(&process, &call) => None,
-                Wait::Descriptor if is_expired && READS.contains(&(call.orig_rax as i64)) => {
+                Wait::Descriptor if is_expired && READS.contains(&(call.number)) => {
                     Some(-i64::from(libc::EAGAIN))
                 }
                 Wait::Descriptor if is_expired => {
@@ -309,13 +309,12 @@ impl Guest {
         let thread = self.threads.get_mut(&number).expect("a thread that waits");
         let call = thread.call.take();
         let is_emulated = thread.wait == Wait::AllBlocked
-            || call.is_some_and(|call| EMULATED_AFTER_WAIT.contains(&(call.orig_rax as i64)));
+            || call.is_some_and(|call| EMULATED_AFTER_WAIT.contains(&(call.number)));
         thread.is_at_call = result.is_none() && is_emulated;
         (thread.wait, thread.until) = (Wait::Nothing, u64::MAX);
         if let (Some(call), Some(result)) = (call, result) {
-            let answered = Registers { orig_rax: u64::MAX, rax: result as u64, ..call };
             // If the thread has died, `run_thread` notices it.
-            let _ = ptrace::setregs(thread.id, answered);
+            let _ = self.finish(number, &call, result);
         }
         self.queue.push(number);
     }

@@ -7,6 +7,7 @@ use std::io;
 use nix::libc;
 use nix::unistd::Pid;
 
+use crate::arch::sys;
 use crate::process::Process;
 use crate::start::execute;
 
@@ -35,19 +36,19 @@ pub(crate) fn restrict(id: Pid, process: &Process, at: u64) -> io::Result<()> {
         error @ ..0 => Err(io::Error::from_raw_os_error(-error as i32)),
         result => Ok(result as u64),
     };
-    let version = call(libc::SYS_landlock_create_ruleset, [0, 0, ONLY_VERSION]);
+    let version = call(sys::SYS_landlock_create_ruleset, [0, 0, ONLY_VERSION]);
     if version.is_ok_and(|version| version >= VERSION_MIN as u64) {
         process.write(at, &CHANGE.to_le_bytes());
-        let rules = call(libc::SYS_landlock_create_ruleset, [at, 8, 0])?;
+        let rules = call(sys::SYS_landlock_create_ruleset, [at, 8, 0])?;
         // Of the devices, `Folder::allows` lets the program open only the harmless ones.
         for (path, allowed) in [(&b".\0"[..], CHANGE), (b"/dev\0", WRITE)] {
             process.write(at, path);
             let flags = (libc::O_PATH | libc::O_CLOEXEC) as u64;
-            let folder = call(libc::SYS_openat, [libc::AT_FDCWD as u64, at, flags])?;
+            let folder = call(sys::SYS_openat, [libc::AT_FDCWD as u64, at, flags])?;
             process.write(at, &[allowed, folder].map(u64::to_le_bytes).concat());
-            call(libc::SYS_landlock_add_rule, [rules, PATH_BENEATH, at])?;
+            call(sys::SYS_landlock_add_rule, [rules, PATH_BENEATH, at])?;
         }
-        call(libc::SYS_landlock_restrict_self, [rules, 0, 0])?;
+        call(sys::SYS_landlock_restrict_self, [rules, 0, 0])?;
     }
     Ok(())
 }

@@ -9,19 +9,20 @@
 //! - [`services`]: the key-value stores and the timestamp oracle that programs can use.
 //! - `guest`, `threads`, `calls`, `start` and `process` run the program under `ptrace`. It stops only at some system calls, such
 //!   as those that may block, change a file, return random bytes or use an address. Everything else runs at full speed,
-//!   including clock reads (`clock`).
+//!   including clock reads (`clock`). `arch` has the parts that differ between x86-64 and arm64.
 //! - `folder`, `file_calls` and `sync_calls` repeat each change of the program's files on elara's disk.
 //!   `landlock` protects all other files.
 //! - [`call_notes`]: names the system call at which two runs differ.
 //! - `claims`: what programs report to elara's checkers.
 //! - `sockets`, `link`, [`connection`] and [`datagrams`]: the program's sockets, and TCP and UDP over the simulated network.
 
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 
 use elara_checkers as checkers;
 use elara_core::{claim, command_line, history, kernel, node, system, trace};
 
 mod address;
+mod arch;
 pub mod call_notes;
 mod calls;
 mod claims;

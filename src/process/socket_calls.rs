@@ -2,25 +2,26 @@
 
 use std::rc::Rc;
 
-use nix::libc::{self, user_regs_struct as Registers};
+use nix::libc;
 
 use crate::address::{Address, Family};
+use crate::arch::{Syscall, sys};
 use crate::calls::{Next, is_ready};
 use crate::guest::{Guest, Wait};
 use crate::node::context::Machine;
 use crate::process::Process;
 
 pub(crate) const SOCKETS: [i64; 10] = [
-    libc::SYS_socket,
-    libc::SYS_bind,
-    libc::SYS_listen,
-    libc::SYS_accept,
-    libc::SYS_accept4,
-    libc::SYS_connect,
-    libc::SYS_getsockname,
-    libc::SYS_getpeername,
-    libc::SYS_getsockopt,
-    libc::SYS_setsockopt,
+    sys::SYS_socket,
+    sys::SYS_bind,
+    sys::SYS_listen,
+    sys::SYS_accept,
+    sys::SYS_accept4,
+    sys::SYS_connect,
+    sys::SYS_getsockname,
+    sys::SYS_getpeername,
+    sys::SYS_getsockopt,
+    sys::SYS_setsockopt,
 ];
 
 const STREAM: u64 = libc::SOCK_STREAM as u64;
@@ -36,55 +37,54 @@ impl Guest {
     pub fn socket_call(
         &mut self,
         number: u64,
-        registers: Registers,
+        call: &Syscall,
         machine: &mut Machine<'_>,
     ) -> nix::Result<Next> {
         let process = Rc::clone(&self.threads[&number].process);
-        let Registers { rdi: descriptor, rsi: second, rdx: third, r10, r8, .. } = registers;
-        let call = registers.orig_rax as i64;
-        if call == libc::SYS_socket {
-            return self.socket(number, registers);
+        let [descriptor, second, third, value_at, length_at, _] = call.args;
+        if call.number == sys::SYS_socket {
+            return self.socket(number, call);
         }
         let Some((socket, known)) = self.sockets.find(&process, descriptor) else {
-            return self.local_socket_call(number, &registers, &process);
+            return self.local_socket_call(number, call, &process);
         };
-        let result = match call {
-            libc::SYS_bind | libc::SYS_listen => {
-                let address = match call {
-                    libc::SYS_bind => Address::read(&process, second),
+        let result = match call.number {
+            sys::SYS_bind | sys::SYS_listen => {
+                let address = match call.number {
+                    sys::SYS_bind => Address::read(&process, second),
                     // A program may listen without binding an address first.
                     _ => (known.local.port == 0).then_some(Address::ANY),
                 };
                 let copy = process.descriptor(descriptor as i32).ok_or(nix::Error::EBADF)?;
                 let bound = address.map_or(Ok(()), |it| self.sockets.bind(socket, &copy, it));
                 match bound {
-                    Ok(()) if call == libc::SYS_listen => {
+                    Ok(()) if call.number == sys::SYS_listen => {
                         rustix::net::listen(&copy, i32::from(i16::MAX))
                             .map_or_else(|error| -i64::from(error.raw_os_error()), |()| 0)
                     }
                     bound => bound.map_or_else(|error| -i64::from(error), |()| 0),
                 }
             }
-            libc::SYS_accept | libc::SYS_accept4 => {
-                return self.accept(number, registers, socket);
+            sys::SYS_accept | sys::SYS_accept4 => {
+                return self.accept(number, call, socket);
             }
-            libc::SYS_connect => return self.connect(number, registers, socket, machine),
-            libc::SYS_getsockname => {
+            sys::SYS_connect => return self.connect(number, call, socket, machine),
+            sys::SYS_getsockname => {
                 write_address(&process, &known.local.bytes(known.family), second, third)
             }
-            libc::SYS_getpeername => match known.peer {
+            sys::SYS_getpeername => match known.peer {
                 Some(peer) => write_address(&process, &peer.bytes(known.family), second, third),
                 None => -i64::from(libc::ENOTCONN),
             },
-            libc::SYS_setsockopt => {
+            sys::SYS_setsockopt => {
                 let is_v6only = second == IPV6 && third == libc::IPV6_V6ONLY as u64;
                 if is_v6only && known.local.port != 0 {
                     -i64::from(libc::EINVAL) // only before `bind`
                 } else {
                     if is_v6only {
-                        known.only_ipv6 = process.word(r10) != 0;
+                        known.only_ipv6 = process.word(value_at) != 0;
                     } else if second == libc::SOL_SOCKET as u64 && READ_TIMEOUT.contains(&third) {
-                        let span = process.timeval(r10);
+                        let span = process.timeval(value_at);
                         known.timeout = (span > 0).then_some(span);
                     }
                     0
@@ -99,25 +99,28 @@ impl Guest {
                     libc::IPV6_V6ONLY if second == IPV6 => i32::from(known.only_ipv6),
                     _ => 0,
                 };
-                process.write(r10, &value.to_le_bytes()[..4.min(process.word(r8) as usize)]);
+                process.write(
+                    value_at,
+                    &value.to_le_bytes()[..4.min(process.word(length_at) as usize)],
+                );
                 0
             }
         };
-        self.finish(number, &registers, result)
+        self.finish(number, call, result)
     }
 
     /// Emulates an IP socket with a Unix socket.
-    fn socket(&mut self, number: u64, registers: Registers) -> nix::Result<Next> {
-        let Registers { rdi: family, rsi: kind, .. } = registers;
+    fn socket(&mut self, number: u64, call: &Syscall) -> nix::Result<Next> {
+        let [family, kind, ..] = call.args;
         if family == libc::AF_UNIX as u64 {
             return Ok(Next::Continue);
         }
         let (is_stream, has_datagrams) = (kind & 0xf == STREAM, kind & 0xf == DATAGRAMS);
         let Some(family) = Family::of(family).filter(|_| is_stream || has_datagrams) else {
-            return self.finish(number, &registers, -i64::from(libc::EAFNOSUPPORT));
+            return self.finish(number, call, -i64::from(libc::EAFNOSUPPORT));
         };
-        let local = Registers { rdi: libc::AF_UNIX as u64, rdx: 0, ..registers };
-        let descriptor = self.execute_as(number, &registers, local)?;
+        let local = [libc::AF_UNIX as u64, kind, 0, 0, 0, 0];
+        let descriptor = self.execute_as(number, call, local)?;
         if descriptor >= 0 {
             let process = &self.threads[&number].process;
             if let Some(socket) = self.sockets.add(process, descriptor as i32, family) {
@@ -127,17 +130,16 @@ impl Guest {
         Ok(Next::Continue)
     }
 
-    fn accept(&mut self, number: u64, registers: Registers, listening: u64) -> nix::Result<Next> {
-        let Registers { rdi: descriptor, rsi: address, rdx: length, .. } = registers;
+    fn accept(&mut self, number: u64, call: &Syscall, listening: u64) -> nix::Result<Next> {
+        let [descriptor, address, length, flags, ..] = call.args;
         let process = Rc::clone(&self.threads[&number].process);
-        if !is_ready(&process, &registers) {
+        if !is_ready(&process, call) {
             if process.is_non_blocking(descriptor) {
-                return self.finish(number, &registers, -i64::from(libc::EAGAIN));
+                return self.finish(number, call, -i64::from(libc::EAGAIN));
             }
-            return Ok(self.wait(number, registers, Wait::Descriptor, u64::MAX));
+            return Ok(self.wait(number, call, Wait::Descriptor, u64::MAX));
         }
-        let accepted =
-            self.execute_as(number, &registers, Registers { rsi: 0, rdx: 0, ..registers })?;
+        let accepted = self.execute_as(number, call, [descriptor, 0, 0, flags, 0, 0])?;
         if accepted >= 0
             && let Some(peer) = self.sockets.accepted(&process, accepted as i32, listening)
             && address != 0
@@ -150,50 +152,44 @@ impl Guest {
     fn connect(
         &mut self,
         number: u64,
-        registers: Registers,
+        call: &Syscall,
         socket: u64,
         machine: &mut Machine<'_>,
     ) -> nix::Result<Next> {
         let process = Rc::clone(&self.threads[&number].process);
-        let descriptor = registers.rdi;
-        let Some(to) = Address::read(&process, registers.rsi) else {
-            return self.finish(number, &registers, -i64::from(libc::EAFNOSUPPORT));
+        let descriptor = call.args[0];
+        let Some(to) = Address::read(&process, call.args[1]) else {
+            return self.finish(number, call, -i64::from(libc::EAFNOSUPPORT));
         };
         let copy = process.descriptor(descriptor as i32).ok_or(nix::Error::EBADF)?;
         if self.sockets.connect_datagrams(socket, &copy, to) {
-            return self.finish(number, &registers, 0);
+            return self.finish(number, call, 0);
         }
         let result = match self.sockets.connect(socket, &copy, to, machine.random()) {
             Ok(true) => 0,
             Ok(false) if process.is_non_blocking(descriptor) => -i64::from(libc::EINPROGRESS),
             Ok(false) => {
-                return Ok(self.wait(number, registers, Wait::Connection(socket), u64::MAX));
+                return Ok(self.wait(number, call, Wait::Connection(socket), u64::MAX));
             }
             Err(error) => -i64::from(error),
         };
-        self.finish(number, &registers, result)
+        self.finish(number, call, result)
     }
 
     /// Sends or receives a datagram. `None` if the system call is about another kind of socket, or has no address.
-    pub fn datagram_call(
-        &mut self,
-        number: u64,
-        registers: &Registers,
-    ) -> nix::Result<Option<Next>> {
+    pub fn datagram_call(&mut self, number: u64, call: &Syscall) -> nix::Result<Option<Next>> {
         let process = Rc::clone(&self.threads[&number].process);
-        let Registers { rdi: descriptor, rsi: second, rdx: third, r10: flags, r8, r9, .. } =
-            *registers;
+        let [descriptor, second, third, flags, address, length_at] = call.args;
         let found = self.sockets.find(&process, descriptor);
         let Some((socket, known)) = found.filter(|(_, socket)| socket.has_datagrams) else {
             return Ok(None);
         };
         let family = known.family;
-        let is_message =
-            [libc::SYS_sendmsg, libc::SYS_recvmsg].contains(&(registers.orig_rax as i64));
+        let is_message = [sys::SYS_sendmsg, sys::SYS_recvmsg].contains(&(call.number));
         // A `msghdr` contains the address, its length, the buffers and their number.
         let (address, length_at) =
-            if is_message { (process.long(second), second + 8) } else { (r8, r9) };
-        if [libc::SYS_sendto, libc::SYS_sendmsg].contains(&(registers.orig_rax as i64)) {
+            if is_message { (process.long(second), second + 8) } else { (address, length_at) };
+        if [sys::SYS_sendto, sys::SYS_sendmsg].contains(&(call.number)) {
             let Some(to) = Address::read(&process, address).filter(|_| address != 0) else {
                 return Ok(None);
             };
@@ -205,7 +201,7 @@ impl Guest {
             let copy = process.descriptor(descriptor as i32).ok_or(nix::Error::EBADF)?;
             let sent = bytes.len() as i64;
             self.sockets.send_datagram(socket, &copy, to, bytes);
-            return self.finish(number, registers, sent).map(Some);
+            return self.finish(number, call, sent).map(Some);
         }
         // Saves `addrlen`: the kernel overwrites it with the length of the Unix address.
         let room = process.word(length_at);
@@ -226,17 +222,16 @@ impl Guest {
     fn local_socket_call(
         &mut self,
         number: u64,
-        registers: &Registers,
+        call: &Syscall,
         process: &Process,
     ) -> nix::Result<Next> {
-        let takes_address =
-            [libc::SYS_bind, libc::SYS_connect].contains(&(registers.orig_rax as i64));
-        let at = registers.rsi + 2;
+        let takes_address = [sys::SYS_bind, sys::SYS_connect].contains(&(call.number));
+        let at = call.args[1] + 2;
         // An abstract name begins with a zero. It belongs to the whole machine, and not to a folder.
         let is_abstract = || process.bytes::<1>(at) == [0];
         let path = || process.path(libc::AT_FDCWD as u64, at);
-        if takes_address && registers.rdx > 2 && (is_abstract() || !self.folder.allows(&path())) {
-            return self.finish(number, registers, -i64::from(libc::ECONNREFUSED));
+        if takes_address && call.args[2] > 2 && (is_abstract() || !self.folder.allows(&path())) {
+            return self.finish(number, call, -i64::from(libc::ECONNREFUSED));
         }
         Ok(Next::Continue)
     }

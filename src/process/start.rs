@@ -18,6 +18,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
+use crate::arch::{self, sys};
 use crate::calls::{READS, UNSUPPORTED};
 use crate::clock::TIMES;
 use crate::file_calls::{FILES, STREAM_WRITES};
@@ -29,24 +30,24 @@ use crate::sync_calls::SYNCS;
 /// The system calls at which the program stops, in addition to `READS`, `FILES`, `SYNCS`, `TIMES` and `SOCKETS`: those that
 /// block, return random bytes or facts about the machine, or reach other processes.
 const STOPS: &[i64] = &[
-    libc::SYS_poll,
-    libc::SYS_ppoll,
-    libc::SYS_select,
-    libc::SYS_pselect6,
-    libc::SYS_epoll_wait,
-    libc::SYS_epoll_pwait,
-    libc::SYS_epoll_pwait2,
-    libc::SYS_futex,
-    libc::SYS_wait4,
-    libc::SYS_waitid,
-    libc::SYS_getrandom,
-    libc::SYS_getpid,
-    libc::SYS_sched_getaffinity,
-    libc::SYS_exit_group,
-    libc::SYS_sysinfo,
-    libc::SYS_kill,
-    libc::SYS_tgkill,
-    libc::SYS_sendmsg,
+    sys::SYS_poll,
+    sys::SYS_ppoll,
+    sys::SYS_select,
+    sys::SYS_pselect6,
+    sys::SYS_epoll_wait,
+    sys::SYS_epoll_pwait,
+    sys::SYS_epoll_pwait2,
+    sys::SYS_futex,
+    sys::SYS_wait4,
+    sys::SYS_waitid,
+    sys::SYS_getrandom,
+    sys::SYS_getpid,
+    sys::SYS_sched_getaffinity,
+    sys::SYS_exit_group,
+    sys::SYS_sysinfo,
+    sys::SYS_kill,
+    sys::SYS_tgkill,
+    sys::SYS_sendmsg,
 ];
 
 /// Marks a system call that needs no stop, because it neither waits for input nor changes a file. `elara-tokio` passes it as the
@@ -54,12 +55,12 @@ const STOPS: &[i64] = &[
 pub const UNTRACED: i64 = 0x656c_6172;
 
 const UNTRACED_CALLS: [i64; 6] = [
-    libc::SYS_write,
-    libc::SYS_writev,
-    libc::SYS_read,
-    libc::SYS_recvfrom,
-    libc::SYS_epoll_wait,
-    libc::SYS_getsockopt,
+    sys::SYS_write,
+    sys::SYS_writev,
+    sys::SYS_read,
+    sys::SYS_recvfrom,
+    sys::SYS_epoll_pwait,
+    sys::SYS_getsockopt,
 ];
 
 /// The flags of `open` for writing. The program then stops, and may only open files in its own folder.
@@ -124,24 +125,24 @@ fn prepare(id: Pid) -> io::Result<()> {
     kill(id, Signal::SIGCONT)?;
 
     // Some containers forbid this. Then addresses differ between runs, which matters to few programs.
-    execute(id, libc::SYS_personality, [libc::ADDR_NO_RANDOMIZE as u64, 0, 0, 0, 0, 0])?;
-    // `rdtsc` then raises a signal, and elara emulates it.
+    execute(id, sys::SYS_personality, [libc::ADDR_NO_RANDOMIZE as u64, 0, 0, 0, 0, 0])?;
+    // A read of the processor's time counter then raises a signal, and elara emulates it. arm64 needs Linux 6.12 for this.
     execute(
         id,
-        libc::SYS_prctl,
+        sys::SYS_prctl,
         [libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64, 0, 0, 0, 0],
     )?;
-    execute(id, libc::SYS_prctl, [libc::PR_SET_NO_NEW_PRIVS as u64, 1, 0, 0, 0, 0])?;
+    execute(id, sys::SYS_prctl, [libc::PR_SET_NO_NEW_PRIVS as u64, 1, 0, 0, 0, 0])?;
 
     let process = Process::of(id, id, 0).ok_or(io::ErrorKind::NotFound)?;
     // An unused part of the shell's stack.
-    let at = ptrace::getregs(id)?.rsp - 16_384;
+    let at = arch::stack_pointer(&ptrace::getregs(id)?) - 32_768;
     landlock::restrict(id, &process, at)?;
     let filter = filter();
     let header = [(filter.len() as u64 / 8).to_le_bytes(), (at + 16).to_le_bytes()].concat();
     process.write(at, &[header, filter].concat());
     let filtered =
-        execute(id, libc::SYS_seccomp, [u64::from(libc::SECCOMP_SET_MODE_FILTER), 0, at, 0, 0, 0])?;
+        execute(id, sys::SYS_seccomp, [u64::from(libc::SECCOMP_SET_MODE_FILTER), 0, at, 0, 0, 0])?;
     if filtered != 0 {
         return Err(io::Error::from_raw_os_error(-filtered as i32));
     }
@@ -150,25 +151,11 @@ fn prepare(id: Pid) -> io::Result<()> {
 
 /// Makes a stopped process execute a system call, and returns the result.
 pub(crate) fn execute(id: Pid, call: i64, arguments: [u64; 6]) -> io::Result<i64> {
-    /// `syscall; int3`
-    const CODE: i64 = 0xcc_05_0f;
     let before = ptrace::getregs(id)?;
-    let at = before.rip as AddressType;
+    let at = arch::program_counter(&before) as AddressType;
     let instructions = ptrace::read(id, at)?;
-    ptrace::write(id, at, instructions & !0xff_ff_ff | CODE)?;
-    let [rdi, rsi, rdx, r10, r8, r9] = arguments;
-    let registers = libc::user_regs_struct {
-        rax: call as u64,
-        orig_rax: u64::MAX,
-        rdi,
-        rsi,
-        rdx,
-        r10,
-        r8,
-        r9,
-        ..before
-    };
-    ptrace::setregs(id, registers)?;
+    ptrace::write(id, at, arch::SYSCALL_AND_TRAP)?;
+    ptrace::setregs(id, arch::with_call(before, call, arguments))?;
     loop {
         ptrace::cont(id, None)?;
         match waitpid(id, Some(WaitPidFlag::__WALL))? {
@@ -178,7 +165,7 @@ pub(crate) fn execute(id: Pid, call: i64, arguments: [u64; 6]) -> io::Result<i64
             other => return Err(io::Error::other(format!("the program did not start: {other:?}"))),
         }
     }
-    let result = ptrace::getregs(id)?.rax as i64;
+    let result = arch::result(&ptrace::getregs(id)?);
     ptrace::write(id, at, instructions)?;
     ptrace::setregs(id, before)?;
     Ok(result)
@@ -193,7 +180,6 @@ fn filter() -> Vec<u8> {
     const RETURN: u16 = 0x06;
     const NUMBER_AT: u32 = 0;
     const ARCHITECTURE_AT: u32 = 4;
-    const X86_64: u32 = 0xc000_003e;
     const FIRST_ARGUMENT_AT: u32 = 16;
     const THIRD_ARGUMENT_AT: u32 = 32;
     const FOURTH_ARGUMENT_AT: u32 = 40;
@@ -205,7 +191,7 @@ fn filter() -> Vec<u8> {
     // 32-bit programs use other numbers for the same calls.
     let mut code: Vec<(u16, u8, u8, u32)> = vec![
         (LOAD, 0, 0, ARCHITECTURE_AT),
-        (EQUAL, 1, 0, X86_64),
+        (EQUAL, 1, 0, arch::AUDIT_ARCH),
         (RETURN, 0, 0, error(libc::ENOSYS)),
         (LOAD, 0, 0, NUMBER_AT),
     ];
@@ -221,18 +207,22 @@ fn filter() -> Vec<u8> {
     for call in UNTRACED_CALLS {
         rule(call, &[(SIXTH_ARGUMENT_AT, EQUAL, UNTRACED as u32)], ALLOW);
     }
+    let mut stop = |call: i64, tests: &[(u32, u16, u32)]| {
+        if let Some(mark) = arch::SKIP_MARK {
+            rule(call, &[(SIXTH_ARGUMENT_AT, EQUAL, mark)], error(libc::ENOSYS));
+        }
+        rule(call, tests, STOP);
+    };
     for call in STREAM_WRITES {
-        rule(call, &[(FIRST_ARGUMENT_AT, ABOVE, libc::STDERR_FILENO as u32)], STOP);
+        stop(call, &[(FIRST_ARGUMENT_AT, ABOVE, libc::STDERR_FILENO as u32)]);
     }
-    rule(libc::SYS_openat, &[(THIRD_ARGUMENT_AT, ANY_BIT, CHANGES)], STOP);
+    stop(sys::SYS_openat, &[(THIRD_ARGUMENT_AT, ANY_BIT, CHANGES)]);
     // With an address.
-    rule(libc::SYS_sendto, &[(FIFTH_ARGUMENT_AT, ANY_BIT, u32::MAX)], STOP);
-    rule(libc::SYS_mmap, &[(FOURTH_ARGUMENT_AT, ANY_BIT, libc::MAP_SHARED as u32)], STOP);
-    for call in [STOPS, &READS, &FILES, &SYNCS, &TIMES, &SOCKETS].concat() {
-        rule(call, &[], STOP);
-    }
-    for (call, _) in UNSUPPORTED {
-        rule(call, &[], STOP);
+    stop(sys::SYS_sendto, &[(FIFTH_ARGUMENT_AT, ANY_BIT, u32::MAX)]);
+    stop(sys::SYS_mmap, &[(FOURTH_ARGUMENT_AT, ANY_BIT, libc::MAP_SHARED as u32)]);
+    let unsupported = UNSUPPORTED.map(|(call, _)| call);
+    for call in [STOPS, &READS, &FILES, &SYNCS, &TIMES, &SOCKETS, &unsupported].concat() {
+        stop(call, &[]);
     }
     code.push((RETURN, 0, 0, ALLOW));
     let bytes = |(code, yes, no, number): (u16, u8, u8, u32)| {

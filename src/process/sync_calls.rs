@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use nix::libc::{self, user_regs_struct as Registers};
+use nix::libc;
 
+use crate::arch::{Syscall, sys};
 use crate::calls::Next;
 use crate::folder::FileNumber;
 use crate::guest::{Guest, Wait};
@@ -16,7 +17,7 @@ use crate::process::Process;
 
 /// `sync_file_range` is not among them: it flushes neither metadata nor the cache of the device.
 pub(crate) const SYNCS: [i64; 5] =
-    [libc::SYS_fsync, libc::SYS_fdatasync, libc::SYS_sync, libc::SYS_syncfs, libc::SYS_msync];
+    [sys::SYS_fsync, sys::SYS_fdatasync, sys::SYS_sync, sys::SYS_syncfs, sys::SYS_msync];
 
 /// The minimum duration of a call that fails. Without it, a program that retries at once would never see the end of the fault.
 const ERROR_TIME: u64 = Duration::from_millis(1).as_nanos() as u64;
@@ -29,18 +30,18 @@ impl Guest {
     pub fn sync_call(
         &mut self,
         number: u64,
-        call: &Registers,
+        call: &Syscall,
         has_waited: bool,
         machine: &mut Machine<'_>,
     ) -> nix::Result<Next> {
         let process = Rc::clone(&self.threads[&number].process);
-        let kind = call.orig_rax as i64;
+        let kind = call.number;
         let file = match kind {
-            libc::SYS_msync if call.rdx as i32 & libc::MS_SYNC != 0 => {
-                mapped_at(&process, call.rdi).and_then(|path| self.file_at(&path))
+            sys::SYS_msync if call.args[2] as i32 & libc::MS_SYNC != 0 => {
+                mapped_at(&process, call.args[0]).and_then(|path| self.file_at(&path))
             }
-            libc::SYS_fsync | libc::SYS_fdatasync => {
-                self.open_file(&process, call.rdi).map(|(file, _)| file)
+            sys::SYS_fsync | sys::SYS_fdatasync => {
+                self.open_file(&process, call.args[0]).map(|(file, _)| file)
             }
             _ => None,
         };
@@ -48,12 +49,12 @@ impl Guest {
             return Ok(self.sync_file(number, call, (file, 0), machine));
         }
         if !has_waited {
-            return Ok(self.wait(number, *call, Wait::AllBlocked, u64::MAX));
+            return Ok(self.wait(number, call, Wait::AllBlocked, u64::MAX));
         }
         let synced = match kind {
-            libc::SYS_sync | libc::SYS_syncfs => self.folder.sync_all(machine),
-            libc::SYS_msync => Ok(()),
-            _ => match self.entry_at(&process.name_of(call.rdi)) {
+            sys::SYS_sync | sys::SYS_syncfs => self.folder.sync_all(machine),
+            sys::SYS_msync => Ok(()),
+            _ => match self.entry_at(&process.name_of(call.args[0])) {
                 Some((name, _)) => self.folder.sync_directory(machine, &name),
                 None => Ok(()),
             },
@@ -69,12 +70,12 @@ impl Guest {
     pub fn sync_file(
         &mut self,
         number: u64,
-        call: &Registers,
+        call: &Syscall,
         (file, result): (FileNumber, i64),
         machine: &mut Machine<'_>,
     ) -> Next {
         match self.folder.start_sync(machine, file) {
-            Ok(ticket) => self.wait(number, *call, Wait::Sync(ticket, result), u64::MAX),
+            Ok(ticket) => self.wait(number, call, Wait::Sync(ticket, result), u64::MAX),
             Err(error) => self.fail(number, call, error),
         }
     }
@@ -98,11 +99,11 @@ impl Guest {
     }
 
     /// Reports a fault of the disk to a thread.
-    pub fn fail(&mut self, number: u64, call: &Registers, error: DiskError) -> Next {
+    pub fn fail(&mut self, number: u64, call: &Syscall, error: DiskError) -> Next {
         let now = self.clock.now();
         self.disk_error_at = Some(now);
         let code = if error == DiskError::Full { libc::ENOSPC } else { libc::EIO };
-        self.wait(number, *call, Wait::Error(code), now + ERROR_TIME)
+        self.wait(number, call, Wait::Error(code), now + ERROR_TIME)
     }
 }
 

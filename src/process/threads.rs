@@ -2,12 +2,13 @@
 
 use std::rc::Rc;
 
-use nix::libc::{self, user_regs_struct as Registers};
+use nix::libc;
 use nix::sys::ptrace;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
+use crate::arch::{Syscall, sys};
 use crate::calls::Next;
 use crate::guest::{Guest, Wait};
 use crate::node::context::Machine;
@@ -67,7 +68,7 @@ impl Guest {
                         return;
                     }
                 }
-                Ok(WaitStatus::Stopped(_, Signal::SIGSEGV)) if self.emulate_rdtsc(number) => {}
+                Ok(WaitStatus::Stopped(_, Signal::SIGSEGV)) if self.emulate_counter(number) => {}
                 Ok(WaitStatus::Stopped(_, Signal::SIGSTOP)) => {
                     if self.block_if_sleeping(number) {
                         return;
@@ -172,11 +173,14 @@ impl Guest {
     }
 
     /// Whether a child has ended that this system call waits for. The child is removed, unless the call has `WNOWAIT`.
-    pub fn child_has_ended(&mut self, parent: Pid, call: &Registers) -> bool {
-        let (wanted, options) = if call.orig_rax as i64 == libc::SYS_wait4 {
-            (call.rdi as i32, call.rdx)
+    pub fn child_has_ended(&mut self, parent: Pid, call: &Syscall) -> bool {
+        let (wanted, options) = if call.number == sys::SYS_wait4 {
+            (call.args[0] as i32, call.args[2])
         } else {
-            (if call.rdi == u64::from(libc::P_PID) { call.rsi as i32 } else { -1 }, call.r10)
+            (
+                if call.args[0] == u64::from(libc::P_PID) { call.args[1] as i32 } else { -1 },
+                call.args[3],
+            )
         };
         let is_waited_for = |&(its_parent, child): &(Pid, Pid)| {
             its_parent == parent && (wanted <= 0 || wanted == child.as_raw())

@@ -1,11 +1,11 @@
-//! Programs in any language as systems. They need Linux on x86-64; elsewhere there are none.
+//! Programs in any language as systems. They need Linux on x86-64 or arm64; elsewhere there are none.
 
 use serde_json::{Value, json};
 
 use crate::run::systems::System;
 use crate::trace::Event;
 
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod linux {
     use crate::process::call_notes::why_it_differs;
     pub use crate::process::call_notes::with_call_notes;
@@ -81,31 +81,31 @@ mod linux {
     }
 }
 
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 use linux::clients;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 pub use linux::programs;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 pub(super) use linux::{why_different, with_call_notes};
 
 /// The workloads for programs, each of them a system.
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+#[cfg(not(can_trace))]
 #[must_use]
 pub fn programs() -> Vec<&'static dyn System> {
     Vec::new()
 }
 
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+#[cfg(not(can_trace))]
 fn clients(_: &str) -> Option<Value> {
     None
 }
 
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+#[cfg(not(can_trace))]
 pub(super) fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
     run()
 }
 
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+#[cfg(not(can_trace))]
 pub(super) fn why_different(_: [(&[Event], &Event); 2]) -> Option<String> {
     None
 }
@@ -117,7 +117,7 @@ pub(super) fn why_different(_: [(&[Event], &Event); 2]) -> Option<String> {
 pub fn scenario(program: &str, workload: &str, nodes: u32) -> Result<Value, String> {
     let names: Vec<&str> = programs().iter().map(|system| system.description().name).collect();
     if names.is_empty() {
-        return Err("programs can only run on Linux on an x86-64 processor".into());
+        return Err("programs can only run on Linux on x86-64 or arm64".into());
     }
     let clients = clients(workload).ok_or_else(|| {
         format!("there is no workload `{workload}`; there are {}", names.join(", "))

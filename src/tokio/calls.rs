@@ -48,6 +48,7 @@ pub(crate) fn activate(nodes: u32) {
 unsafe fn untraced(call: c_long, [first, second, third, fourth, fifth]: [usize; 5]) -> isize {
     let result;
     // SAFETY: the caller guarantees valid arguments. The mark must not stay in its register, which many calls do not set.
+    #[cfg(target_arch = "x86_64")]
     unsafe {
         asm!(
             "syscall",
@@ -61,6 +62,22 @@ unsafe fn untraced(call: c_long, [first, second, third, fourth, fifth]: [usize; 
             inlateout("r9") UNTRACED => _,
             lateout("rcx") _,
             lateout("r11") _,
+            options(nostack),
+        );
+    }
+    // SAFETY: as above.
+    #[cfg(target_arch = "aarch64")]
+    unsafe {
+        asm!(
+            "svc #0",
+            "mov x5, xzr",
+            in("x8") call,
+            inlateout("x0") first => result,
+            in("x1") second,
+            in("x2") third,
+            in("x3") fourth,
+            in("x4") fifth,
+            inlateout("x5") UNTRACED => _,
             options(nostack),
         );
     }
@@ -194,8 +211,8 @@ unsafe extern "C" fn epoll_wait(
 ) -> c_int {
     if NODES.load(Ordering::Relaxed) != 0 {
         let arguments = [instance as usize, events as usize, length as usize, 0, 0];
-        // SAFETY: the caller guarantees the length of the buffer. The fourth argument is a timeout of 0.
-        let count = unsafe { untraced(libc::SYS_epoll_wait, arguments) };
+        // SAFETY: the caller guarantees the length of the buffer. The timeout is 0, and there is no signal mask.
+        let count = unsafe { untraced(libc::SYS_epoll_pwait, arguments) };
         if count > 0 {
             return count as c_int;
         }

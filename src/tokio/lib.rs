@@ -29,11 +29,10 @@
 //! virtual, its folder is the node's disk, and its connections go over the simulated network. A crash kills it, so nothing
 //! survives but the disk.
 
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+#[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
 compile_error!(
-    "elara-tokio needs Linux on x86-64. With such a processor, run the tests in a Linux container; with others, such as arm64, \
-     in your CI. Put it under `[target.'cfg(all(target_os = \"linux\", target_arch = \"x86_64\"))'.dev-dependencies]`. \
-     Then your crate still builds here"
+    "elara-tokio needs Linux on x86-64 or arm64. Run these tests in a Linux container. To build your crate here too, put \
+     elara-tokio under `[target.'cfg(target_os = \"linux\")'.dev-dependencies]`"
 );
 
 // A static program cannot replace functions of its C library.

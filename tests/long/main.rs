@@ -22,7 +22,7 @@ mod own_nodes;
 mod partition_mutants;
 mod patterns;
 mod paxos_mutants;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[cfg(can_trace)]
 mod programs;
 mod quorum_mutants;
 mod raft_mutants;
