@@ -15,6 +15,13 @@ use crate::node::{self, Reply, ReplyToken, Request};
 /// The name of elara itself: it sends the first messages to a program, and receives its claims.
 pub const ELARA: &str = "elara";
 
+const TEMPORARILY_UNAVAILABLE: u64 = 11;
+const KEY_DOES_NOT_EXIST: u64 = 20;
+
+/// The error codes after which an operation has definitely not taken effect. After any other code its outcome is unknown: after
+/// a timeout (0), a crash (13), and every code that a program defines itself.
+const DEFINITE_ERRORS: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
+
 /// A message between programs, or between a client and a program.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Message {
@@ -142,14 +149,13 @@ pub fn answer(message: &Message, nodes: u32) -> Option<(ReplyToken, Reply)> {
         let text = interned(body["text"].as_str().unwrap_or("an error"));
         match body["code"].as_u64() {
             // The value of a missing key is nil.
-            Some(20) if is_read => Reply::ok(Value::Nil),
-            // The outcome is unknown: a timeout or a crash.
-            None | Some(0 | 13) => Reply::Unknown(text),
-            Some(11) if body.get("leader").is_some() => {
+            Some(KEY_DOES_NOT_EXIST) if is_read => Reply::ok(Value::Nil),
+            Some(TEMPORARILY_UNAVAILABLE) if body.get("leader").is_some() => {
                 Reply::NotLeader(body["leader"].as_u64().map(|node| NodeId(node as u32)))
             }
-            Some(11) => Reply::Refused(text),
-            Some(_) => Reply::Fail(text),
+            Some(TEMPORARILY_UNAVAILABLE) => Reply::Refused(text),
+            Some(code) if DEFINITE_ERRORS.contains(&code) => Reply::Fail(text),
+            _ => Reply::Unknown(text),
         }
     } else {
         let results = ["value", "messages", "txn", "id", "echo", "offset"];
@@ -208,7 +214,9 @@ mod tests {
             reply_to(json!({ "type": "error", "in_reply_to": number, "code": code, "text": "why" }))
                 .map(|(_, reply)| reply)
         };
-        assert_eq!(error(6, 0), Some(Reply::Unknown("why")));
+        for indefinite in [0, 13, 1_000] {
+            assert_eq!(error(6, indefinite), Some(Reply::Unknown("why")));
+        }
         assert_eq!(error(6, 11), Some(Reply::Refused("why")));
         assert_eq!(error(6, 22), Some(Reply::Fail("why")));
         // The key is missing: a read returns nil, and a compare-and-set fails.
