@@ -122,13 +122,20 @@ impl Store {
                 return answer;
             }
             Some("write") => (&question["value"], json!({ "type": "write_ok" })),
-            Some("cas") => match value(latest) {
-                None if question["create_if_not_exists"] != true => return missing(),
-                Some(value) if *value != question["from"] => {
-                    return failed(22, &format!("expected {}, but had {value}", question["from"]));
+            Some("cas") => {
+                // A failed compare-and-set has read the latest state too, so later reads must not be older.
+                self.seen.insert(node, latest);
+                match value(latest) {
+                    None if question["create_if_not_exists"] != true => return missing(),
+                    Some(value) if *value != question["from"] => {
+                        return failed(
+                            22,
+                            &format!("expected {}, but had {value}", question["from"]),
+                        );
+                    }
+                    _ => (&question["to"], json!({ "type": "cas_ok" })),
                 }
-                _ => (&question["to"], json!({ "type": "cas_ok" })),
-            },
+            }
             _ => return failed(10, "this service does not support this request"),
         };
         self.writes.push((key.clone(), written.clone()));
@@ -165,6 +172,20 @@ mod tests {
             ask(&mut services, "lin-kv", 1, &json!({ "type": "read", "key": "a" }))["value"],
             1
         );
+    }
+
+    #[test]
+    fn a_read_after_a_failed_compare_and_set_is_not_older() {
+        let mut services = Services::default();
+        for value in 1..=20 {
+            ask(&mut services, "seq-kv", 0, &json!({ "type": "write", "key": 1, "value": value }));
+        }
+        for node in 1..10 {
+            let cas = json!({ "type": "cas", "key": 1, "from": 0, "to": 1 });
+            assert_eq!(ask(&mut services, "seq-kv", node, &cas)["text"], "expected 0, but had 20");
+            let read = json!({ "type": "read", "key": 1 });
+            assert_eq!(ask(&mut services, "seq-kv", node, &read)["value"], 20);
+        }
     }
 
     #[test]
