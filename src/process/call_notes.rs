@@ -7,25 +7,25 @@ use std::cell::Cell;
 use std::fmt;
 
 use crate::arch::{INTERRUPTED, Syscall, SyscallStop, sys};
-use crate::connection::write_begin;
-use crate::guest::Guest;
+use crate::connection::write_preview;
+use crate::guest::{Guest, ThreadId};
 use crate::kernel::digest::Digest;
 use crate::node::context::Machine;
 use crate::node::note::{Note, NoteKind};
 use crate::process::Process;
 
-thread_local!(static IS_ON: Cell<bool> = const { Cell::new(false) });
+thread_local!(static IS_ENABLED: Cell<bool> = const { Cell::new(false) });
 
 /// Executes `run`. Meanwhile, the traces of programs on this thread get a note about each system call.
 pub fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
-    IS_ON.set(true);
+    IS_ENABLED.set(true);
     let result = run();
-    IS_ON.set(false);
+    IS_ENABLED.set(false);
     result
 }
 
-pub(crate) fn are_on() -> bool {
-    IS_ON.get()
+pub(crate) fn are_enabled() -> bool {
+    IS_ENABLED.get()
 }
 
 /// The reason why the system call in a note may return something else in each run; `None` if elara controls the result.
@@ -55,32 +55,32 @@ struct Content(Vec<u8>);
 
 impl fmt::Display for Content {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_begin(&self.0, f)?;
+        write_preview(&self.0, f)?;
         write!(f, " with digest {:08x}", Digest::of(&self.0) as u32)
     }
 }
 
 impl Guest {
     /// Notes the system call that a thread begins, if the run has such notes. The thread has stopped at its beginning or end.
-    pub fn note_call(&mut self, number: u64, machine: &mut Machine<'_>) {
-        let Some(thread) = self.threads.get_mut(&number).filter(|_| self.notes_calls) else {
+    pub fn note_call(&mut self, thread_id: ThreadId, machine: &mut Machine<'_>) {
+        let Some(thread) = self.threads.get_mut(&thread_id).filter(|_| self.records_calls) else {
             return;
         };
-        let call = match SyscallStop::read(thread.id) {
+        let call = match SyscallStop::read(thread.tid) {
             Ok(SyscallStop::Entry(call)) => call,
             Ok(SyscallStop::Exit(result)) if !INTERRUPTED.contains(&result) => {
-                thread.noted = None;
+                thread.recorded_call = None;
                 return;
             }
             _ => return,
         };
         // The kernel restarts an interrupted call. The interruption depends on the real time.
         let site = (call.return_address(), call.number);
-        let is_restarted = thread.noted.replace(site) == Some(site);
+        let is_restarted = thread.recorded_call.replace(site) == Some(site);
         if !is_restarted && call.number != sys::SYS_restart_syscall {
             let folder = self.folder.path.to_string_lossy();
             let text = format_call(&thread.process, &call).replace(&*folder, ".");
-            let text = format!("calls {text} in thread {number}");
+            let text = format!("calls {text} in thread {thread_id}");
             machine.note(|| Note::from(text).kind(NoteKind::Routine));
         }
     }
@@ -95,7 +95,7 @@ fn format_call(process: &Process, call: &Syscall) -> String {
         sys::SYS_write | sys::SYS_pwrite64 | sys::SYS_sendto => {
             format!("{first}, {}", Content(process.content(second, third as usize)))
         }
-        sys::SYS_writev => format!("{first}, {}", Content(process.gathered(second, third))),
+        sys::SYS_writev => format!("{first}, {}", Content(process.read_vectored(second, third))),
         _ if WITH_PATH.contains(&call) => format!("{:?}", process.text(first)),
         _ if WITH_FOLDER_AND_PATH.contains(&call) => format!("{:?}", process.text(second)),
         _ if WITH_DESCRIPTOR.contains(&call) => first.to_string(),

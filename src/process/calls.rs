@@ -11,13 +11,13 @@ use nix::sys::stat::{fstat, makedev};
 use nix::sys::wait::{WaitPidFlag, waitpid};
 
 use crate::arch::{self, Syscall, sys};
-use crate::clock::{self, TIMES};
+use crate::clock::{self, TIME_CALLS};
 use crate::file_calls::is_file_call;
-use crate::guest::{Guest, Thread, Wait};
+use crate::guest::{Guest, Thread, ThreadId, Wait};
 use crate::node::context::Machine;
 use crate::process::Process;
-use crate::socket_calls::SOCKETS;
-use crate::sync_calls::SYNCS;
+use crate::socket_calls::SOCKET_CALLS;
+use crate::sync_calls::SYNC_CALLS;
 
 /// The state of a thread after a system call.
 pub(crate) enum Next {
@@ -33,11 +33,11 @@ pub(crate) const POLLS_MAX: u32 = 30;
 const POLL_SLEEP: u64 = Duration::from_millis(10).as_nanos() as u64;
 
 /// The system calls that read from a descriptor, and may block.
-pub(crate) const READS: [i64; 4] =
+pub(crate) const READ_CALLS: [i64; 4] =
     [sys::SYS_read, sys::SYS_readv, sys::SYS_recvfrom, sys::SYS_recvmsg];
 
 /// The system calls that write to a descriptor.
-const WRITES: [i64; 4] = [sys::SYS_write, sys::SYS_writev, sys::SYS_sendto, sys::SYS_sendmsg];
+const WRITE_CALLS: [i64; 4] = [sys::SYS_write, sys::SYS_writev, sys::SYS_sendto, sys::SYS_sendmsg];
 
 /// The interval at which a thread retries a system call that blocks in the kernel.
 const RETRY_AFTER: u64 = Duration::from_millis(100).as_nanos() as u64;
@@ -65,19 +65,19 @@ impl Guest {
     /// `has_waited`: the thread was blocked in this system call before.
     pub fn system_call(
         &mut self,
-        number: u64,
+        thread_id: ThreadId,
         has_waited: bool,
         machine: &mut Machine<'_>,
     ) -> nix::Result<Next> {
-        let thread = &self.threads[&number];
-        let call = &Syscall::read(thread.id)?;
+        let thread = &self.threads[&thread_id];
+        let call = &Syscall::read(thread.tid)?;
         let [first, second, third, fourth, ..] = call.args;
-        if TIMES.contains(&(call.number)) {
-            return self.time_system_call(number, call);
+        if TIME_CALLS.contains(&(call.number)) {
+            return self.time_system_call(thread_id, call);
         }
         self.clock.on_call();
         if let Some((_, advice)) = UNSUPPORTED.iter().find(|it| it.0 == call.number) {
-            return self.refuse(number, call, libc::ENOSYS, advice);
+            return self.refuse(thread_id, call, libc::ENOSYS, advice);
         }
         let result = match call.number {
             sys::SYS_getrandom => {
@@ -90,15 +90,15 @@ impl Guest {
                 thread.process.write(second, &bytes);
                 bytes.len() as i64
             }
-            sys::SYS_getpid if thread.process.id == self.id => self.shown_id,
+            sys::SYS_getpid if thread.process.id == self.id => self.virtual_pid,
             sys::SYS_kill | sys::SYS_tgkill => {
                 let mut processes = self.threads.values().map(|thread| thread.process.id.as_raw());
                 let target =
-                    if first as i64 == self.shown_id { self.id.as_raw() } else { first as i32 };
+                    if first as i64 == self.virtual_pid { self.id.as_raw() } else { first as i32 };
                 if target == 0 || processes.any(|process| process == target) {
                     let mut args = call.args;
                     args[0] = i64::from(target) as u64;
-                    call.set_args(thread.id, args)?;
+                    call.set_args(thread.tid, args)?;
                     return Ok(Next::Continue);
                 }
                 // A program must not signal other processes of this machine.
@@ -110,102 +110,114 @@ impl Guest {
                 8
             }
             sys::SYS_sysinfo => -i64::from(libc::ENOSYS),
-            kind if SYNCS.contains(&kind) => {
-                return self.sync_call(number, call, has_waited, machine);
+            kind if SYNC_CALLS.contains(&kind) => {
+                return self.sync_call(thread_id, call, has_waited, machine);
             }
-            kind if is_file_call(kind) => return self.file_call(number, call, machine),
+            kind if is_file_call(kind) => return self.file_call(thread_id, call, machine),
             sys::SYS_exit_group if thread.process.id == self.id => {
                 self.end = Some(format!("it exited with code {}", first as i32));
                 return Ok(Next::Wait);
             }
-            sys::SYS_futex => return self.futex(number, call),
+            sys::SYS_futex => return self.futex(thread_id, call),
             sys::SYS_sendto | sys::SYS_sendmsg => {
-                let answered = self.datagram_call(number, call)?;
+                let answered = self.datagram_call(thread_id, call)?;
                 return Ok(answered.unwrap_or(Next::Continue));
             }
-            kind if SOCKETS.contains(&kind) => return self.socket_call(number, call, machine),
+            kind if SOCKET_CALLS.contains(&kind) => {
+                return self.socket_call(thread_id, call, machine);
+            }
             sys::SYS_wait4 | sys::SYS_waitid => {
                 let options = if call.number == sys::SYS_wait4 { third } else { fourth };
                 let parent = thread.process.id;
                 if !self.child_has_ended(parent, call) && options & libc::WNOHANG as u64 == 0 {
-                    return Ok(self.wait(number, call, Wait::Child, u64::MAX));
+                    return Ok(self.wait(thread_id, call, Wait::Child, u64::MAX));
                 }
                 return Ok(Next::Continue);
             }
             sys::SYS_getpid | sys::SYS_exit_group => return Ok(Next::Continue),
             kind => {
-                let next = self.descriptor_call(number, call);
+                let next = self.descriptor_call(thread_id, call);
                 let receives = [sys::SYS_recvfrom, sys::SYS_recvmsg].contains(&kind);
                 if receives && matches!(next, Next::Continue) && self.sockets.datagrams.is_used() {
-                    let answered = self.datagram_call(number, call)?;
+                    let answered = self.datagram_call(thread_id, call)?;
                     return Ok(answered.unwrap_or(next));
                 }
                 return Ok(next);
             }
         };
-        self.finish(number, call, result)
+        self.finish(thread_id, call, result)
     }
 
     /// Returns `result` from a system call, without executing it.
-    pub fn finish(&mut self, number: u64, call: &Syscall, result: i64) -> nix::Result<Next> {
-        let thread = self.threads.get_mut(&number).expect("it runs");
-        thread.noted = None;
-        call.set_result(thread.id, result)?;
+    pub fn finish(
+        &mut self,
+        thread_id: ThreadId,
+        call: &Syscall,
+        result: i64,
+    ) -> nix::Result<Next> {
+        let thread = self.threads.get_mut(&thread_id).expect("it runs");
+        thread.recorded_call = None;
+        call.set_result(thread.tid, result)?;
         Ok(Next::Continue)
     }
 
     /// Fails an unsupported call with this error. `advice` names the call and an alternative.
     pub fn refuse(
         &mut self,
-        number: u64,
+        thread_id: ThreadId,
         call: &Syscall,
         error: i32,
         advice: &'static str,
     ) -> nix::Result<Next> {
-        self.refused = Some(advice);
-        self.finish(number, call, -i64::from(error))
+        self.refused_call = Some(advice);
+        self.finish(thread_id, call, -i64::from(error))
     }
 
     /// Lets the kernel execute the current system call of a thread, and returns its result. The call must not block.
-    pub fn execute(&mut self, number: u64) -> nix::Result<i64> {
-        let thread = self.threads.get_mut(&number).expect("it runs");
-        thread.noted = None;
-        ptrace::syscall(thread.id, None)?;
-        waitpid(thread.id, Some(WaitPidFlag::__WALL))?;
-        Ok(arch::result(&ptrace::getregs(thread.id)?))
+    pub fn execute(&mut self, thread_id: ThreadId) -> nix::Result<i64> {
+        let thread = self.threads.get_mut(&thread_id).expect("it runs");
+        thread.recorded_call = None;
+        ptrace::syscall(thread.tid, None)?;
+        waitpid(thread.tid, Some(WaitPidFlag::__WALL))?;
+        Ok(arch::result(&ptrace::getregs(thread.tid)?))
     }
 
     /// Like [`execute`](Self::execute), with other arguments. The program does not see them.
-    pub fn execute_as(&mut self, number: u64, call: &Syscall, args: [u64; 6]) -> nix::Result<i64> {
-        call.set_args(self.threads[&number].id, args)?;
-        let result = self.execute(number)?;
-        self.finish(number, call, result)?;
+    pub fn execute_as(
+        &mut self,
+        thread_id: ThreadId,
+        call: &Syscall,
+        args: [u64; 6],
+    ) -> nix::Result<i64> {
+        call.set_args(self.threads[&thread_id].tid, args)?;
+        let result = self.execute(thread_id)?;
+        self.finish(thread_id, call, result)?;
         Ok(result)
     }
 
-    pub fn wait(&mut self, number: u64, call: &Syscall, wait: Wait, until: u64) -> Next {
-        let thread = self.threads.get_mut(&number).expect("it runs");
+    pub fn wait(&mut self, thread_id: ThreadId, call: &Syscall, wait: Wait, until: u64) -> Next {
+        let thread = self.threads.get_mut(&thread_id).expect("it runs");
         (thread.call, thread.wait, thread.until) = (Some(*call), wait, until);
         Next::Wait
     }
 
     /// A thread was interrupted. If it slept in a system call, blocks it until it may retry the call.
-    pub fn block_if_sleeping(&mut self, number: u64) -> bool {
-        let thread = &self.threads[&number];
-        let Some(call) = &Syscall::interrupted(thread.id, &thread.process) else { return false };
+    pub fn block_if_sleeping(&mut self, thread_id: ThreadId) -> bool {
+        let thread = &self.threads[&thread_id];
+        let Some(call) = &Syscall::interrupted(thread.tid, &thread.process) else { return false };
         let until = match call.number {
-            kind if WRITES.contains(&kind) => u64::MAX,
+            kind if WRITE_CALLS.contains(&kind) => u64::MAX,
             // Only a signal ends these calls.
             sys::SYS_pause | sys::SYS_rt_sigsuspend | sys::SYS_rt_sigtimedwait => u64::MAX,
             _ => self.clock.now() + RETRY_AFTER,
         };
-        self.wait(number, call, Wait::Kernel, until);
+        self.wait(thread_id, call, Wait::Kernel, until);
         true
     }
 
-    fn futex(&mut self, number: u64, call: &Syscall) -> nix::Result<Next> {
+    fn futex(&mut self, thread_id: ThreadId, call: &Syscall) -> nix::Result<Next> {
         let [at, operation, value, timeout, ..] = call.args;
-        let thread = &self.threads[&number];
+        let thread = &self.threads[&thread_id];
         let command = (operation & FUTEX_COMMAND) as i32;
         let result = match command {
             libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => {
@@ -219,7 +231,7 @@ impl Guest {
                         }
                         _ => span.saturating_sub(self.clock.boot),
                     };
-                    return Ok(self.wait(number, call, Wait::Futex(at, value as u32), until));
+                    return Ok(self.wait(thread_id, call, Wait::Futex(at, value as u32), until));
                 }
                 -i64::from(libc::EAGAIN)
             }
@@ -232,19 +244,20 @@ impl Guest {
                 let wake_max = if all { usize::MAX } else { value as u32 as usize };
                 let waits_here = |thread: &Thread| matches!(thread.wait, Wait::Futex(address, _) if address == at);
                 let waiting = self.threads.iter().filter(|(_, thread)| waits_here(thread));
-                let woken: Vec<u64> = waiting.map(|(&number, _)| number).take(wake_max).collect();
-                for &number in &woken {
-                    self.release(number, Some(0));
+                let woken: Vec<u64> =
+                    waiting.map(|(&thread_id, _)| thread_id).take(wake_max).collect();
+                for &thread_id in &woken {
+                    self.release(thread_id, Some(0));
                 }
                 woken.len() as i64
             }
             _ => return Ok(Next::Continue),
         };
-        self.finish(number, call, result)
+        self.finish(thread_id, call, result)
     }
 
-    fn descriptor_call(&mut self, number: u64, call: &Syscall) -> Next {
-        let thread = self.threads.get_mut(&number).expect("it runs");
+    fn descriptor_call(&mut self, thread_id: ThreadId, call: &Syscall) -> Next {
+        let thread = self.threads.get_mut(&thread_id).expect("it runs");
         if is_ready(&thread.process, call) {
             thread.polls = 0;
             return Next::Continue;
@@ -271,15 +284,15 @@ impl Guest {
         }
         let timeout = timeout.map(|timeout| if timeout == 0 { POLL_SLEEP } else { timeout });
         let until = timeout.map_or(u64::MAX, |timeout| self.clock.now().saturating_add(timeout));
-        self.wait(number, call, Wait::Descriptor, until)
+        self.wait(thread_id, call, Wait::Descriptor, until)
     }
 
     /// Prepares a newly loaded program: replaces the vDSO, from which it reads the clock, and sets the random bytes that the
     /// kernel passes to each program.
-    pub fn on_exec(&self, number: u64, machine: &mut Machine<'_>) {
-        let thread = &self.threads[&number];
+    pub fn on_exec(&self, thread_id: ThreadId, machine: &mut Machine<'_>) {
+        let thread = &self.threads[&thread_id];
         let process = &thread.process;
-        let Ok(registers) = ptrace::getregs(thread.id) else { return };
+        let Ok(registers) = ptrace::getregs(thread.tid) else { return };
         // The stack contains the argument count, the arguments, a zero, the environment, a zero, and the auxiliary vector.
         let stack = arch::stack_pointer(&registers);
         let mut at = stack + 8 * (process.long(stack) + 2);
@@ -291,7 +304,7 @@ impl Guest {
             match process.long(at) {
                 libc::AT_SYSINFO_EHDR => {
                     process.clock.set(0);
-                    match clock::install(thread.id, process, process.long(at + 8)) {
+                    match clock::install(thread.tid, process, process.long(at + 8)) {
                         Ok(library) => process.write(at + 8, &library.to_le_bytes()),
                         // Without this entry, the program uses no vDSO.
                         Err(_) => process.write(at, &libc::AT_IGNORE.to_le_bytes()),
@@ -306,14 +319,14 @@ impl Guest {
 
     /// Emulates a read of the processor's time counter, such as `rdtsc`, with the program's clock. Returns `false` if the thread
     /// was stopped by another instruction.
-    pub fn emulate_counter(&mut self, number: u64) -> bool {
-        let thread = &self.threads[&number];
-        let Ok(before) = ptrace::getregs(thread.id) else { return false };
+    pub fn emulate_counter(&mut self, thread_id: ThreadId) -> bool {
+        let thread = &self.threads[&thread_id];
+        let Ok(before) = ptrace::getregs(thread.tid) else { return false };
         let after = arch::emulate_counter(before, &thread.process, || {
             self.clock.advance();
             self.clock.now()
         });
-        after.is_some_and(|after| ptrace::setregs(thread.id, after).is_ok())
+        after.is_some_and(|after| ptrace::setregs(thread.tid, after).is_ok())
     }
 }
 
@@ -348,7 +361,7 @@ pub(crate) fn is_ready(process: &Process, call: &Syscall) -> bool {
         .collect();
     if copies.is_empty() {
         // Reading an invalid descriptor fails at once.
-        return READS.contains(&call.number);
+        return READ_CALLS.contains(&call.number);
     }
     let mut entries: Vec<PollFd<'_>> =
         copies.iter().map(|(copy, flags)| PollFd::new(copy.as_fd(), *flags)).collect();
@@ -357,7 +370,8 @@ pub(crate) fn is_ready(process: &Process, call: &Syscall) -> bool {
 
 /// Whether a system call that writes would not block.
 pub(crate) fn is_writable(process: &Process, call: &Syscall) -> bool {
-    let copy = process.descriptor(call.args[0] as i32).filter(|_| WRITES.contains(&(call.number)));
+    let copy =
+        process.descriptor(call.args[0] as i32).filter(|_| WRITE_CALLS.contains(&(call.number)));
     copy.is_some_and(|copy| {
         let mut entry = [PollFd::new(copy.as_fd(), PollFlags::POLLOUT)];
         poll(&mut entry, PollTimeout::ZERO).is_ok_and(|ready| ready > 0)

@@ -18,7 +18,7 @@ use nix::unistd::Pid;
 
 use crate::arch::{self, Syscall, sys};
 use crate::calls::{Next, POLLS_MAX};
-use crate::guest::{Guest, Wait};
+use crate::guest::{Guest, ThreadId, Wait};
 use crate::kernel::random::Stream;
 use crate::node::context::Machine;
 use crate::process::Process;
@@ -35,12 +35,12 @@ const READS_MAX: u64 = 1_000;
 const SPIN_TIME: u64 = 1_000_000;
 
 /// The size of the vDSO in memory. The page with the clock follows it.
-const LIBRARY: usize = 8_192;
+const VDSO_BYTES: usize = 8_192;
 
 const ABSOLUTE: u64 = libc::TIMER_ABSTIME as u64;
 
 /// The system calls that read the clock, sleep or yield.
-pub(crate) const TIMES: [i64; 6] = [
+pub(crate) const TIME_CALLS: [i64; 6] = [
     sys::SYS_clock_gettime,
     sys::SYS_gettimeofday,
     sys::SYS_time,
@@ -95,13 +95,13 @@ impl Clock {
 
     /// The monotonic clock of the node, in nanoseconds: without `boot`.
     pub fn now(&mut self) -> u64 {
-        self.take_back();
+        self.read_back();
         self.now
     }
 
     /// The wall clock, in nanoseconds since 1970.
     pub fn wall(&mut self) -> i64 {
-        self.take_back();
+        self.read_back();
         self.wall
     }
 
@@ -120,7 +120,7 @@ impl Clock {
 
     /// Advances the time with each clock read. Otherwise a program that waits for a deadline in a loop would never end.
     pub fn advance(&mut self) {
-        self.take_back();
+        self.read_back();
         if std::mem::take(&mut self.has_called) {
             self.reads = 0;
         }
@@ -131,12 +131,12 @@ impl Clock {
     }
 
     /// Writes the time to the page of a process that is about to run.
-    pub fn lend(&mut self, process: &Rc<Process>) {
+    pub fn write_to(&mut self, process: &Rc<Process>) {
         let at = process.clock.get();
         if at == 0 || self.holder.as_ref().is_some_and(|holder| Rc::ptr_eq(holder, process)) {
             return;
         }
-        self.take_back();
+        self.read_back();
         let numbers = [self.reads, self.now + self.boot, self.wall as u64];
         process.write(at, &numbers.map(u64::to_le_bytes).concat());
         self.holder = Some(Rc::clone(process));
@@ -148,7 +148,7 @@ impl Clock {
     }
 
     /// Reads how much time has passed while a process ran.
-    fn take_back(&mut self) {
+    fn read_back(&mut self) {
         if let Some(process) = self.holder.take() {
             let numbers = process.bytes::<24>(process.clock.get());
             let long = |at: usize| u64::from_le_bytes(numbers[at..at + 8].try_into().expect("8"));
@@ -162,8 +162,8 @@ impl Clock {
 
 impl Guest {
     /// Emulates a system call that reads the clock, or blocks the thread until a deadline.
-    pub fn time_system_call(&mut self, number: u64, call: &Syscall) -> nix::Result<Next> {
-        let process = Rc::clone(&self.threads[&number].process);
+    pub fn time_system_call(&mut self, thread_id: ThreadId, call: &Syscall) -> nix::Result<Next> {
+        let process = Rc::clone(&self.threads[&thread_id].process);
         let [first, second, third, ..] = call.args;
         let result = match call.number {
             sys::SYS_clock_gettime => {
@@ -179,11 +179,11 @@ impl Guest {
             sys::SYS_sched_yield => {
                 self.clock.advance();
                 // A thread that yields in a loop may wait for the disk or the network, so it must sleep now and then.
-                let polls = &mut self.threads.get_mut(&number).expect("it runs").polls;
+                let polls = &mut self.threads.get_mut(&thread_id).expect("it runs").polls;
                 *polls += 1;
                 let sleep = if polls.is_multiple_of(POLLS_MAX) { SPIN_TIME } else { 0 };
                 let until = self.clock.now() + sleep;
-                return Ok(self.wait(number, call, Wait::Time, until));
+                return Ok(self.wait(thread_id, call, Wait::Time, until));
             }
             kind => {
                 self.clock.on_call();
@@ -192,10 +192,10 @@ impl Guest {
                 self.clock.advance();
                 let span = process.nanos(if kind == sys::SYS_nanosleep { first } else { third });
                 let until = self.clock.now().saturating_add(span.saturating_sub(current));
-                return Ok(self.wait(number, call, Wait::Time, until));
+                return Ok(self.wait(thread_id, call, Wait::Time, until));
             }
         };
-        self.finish(number, call, result)
+        self.finish(thread_id, call, result)
     }
 
     fn read_clock(&mut self, clock: u64) -> u64 {
@@ -210,33 +210,33 @@ impl Guest {
 /// # Errors
 /// If this fails, the program needs a system call for each clock read.
 pub(crate) fn install(id: Pid, process: &Process, vdso: u64) -> io::Result<u64> {
-    let mut image = process.bytes::<LIBRARY>(vdso);
+    let mut image = process.bytes::<VDSO_BYTES>(vdso);
     let function = clock_gettime_offset(&image).ok_or(io::ErrorKind::Unsupported)?;
     // The program is still in `execve`: lets it complete.
     ptrace::syscall(id, None)?;
     waitpid(id, Some(WaitPidFlag::__WALL))?;
     let protection = libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC;
     let kind = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
-    let length = LIBRARY as u64 + 4_096;
+    let length = VDSO_BYTES as u64 + 4_096;
     let map = [0, length, protection as u64, kind as u64, u64::MAX, 0];
     let at = execute(id, sys::SYS_mmap, map)?;
     let at = u64::try_from(at).map_err(|_| io::ErrorKind::PermissionDenied)?;
     // Hides the other functions, so the program uses system calls instead.
     let name = clock_gettime_name();
-    for index in 0..LIBRARY - name.len() {
+    for index in 0..VDSO_BYTES - name.len() {
         if image[index..].starts_with(arch::VDSO_PREFIX) && !image[index..].starts_with(&name) {
             image[index] = b'x';
         }
     }
     process.write(at, &image);
     // Only a write with `ptrace` flushes the instruction cache, which arm64 needs.
-    let code = arch::clock_gettime_code(at + LIBRARY as u64);
+    let code = arch::clock_gettime_code(at + VDSO_BYTES as u64);
     for (address, bytes) in (at + function as u64..).step_by(8).zip(code.chunks(8)) {
         let mut word = [0; 8];
         word[..bytes.len()].copy_from_slice(bytes);
         ptrace::write(id, address as AddressType, i64::from_le_bytes(word))?;
     }
-    process.clock.set(at + LIBRARY as u64);
+    process.clock.set(at + VDSO_BYTES as u64);
     Ok(at)
 }
 

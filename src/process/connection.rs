@@ -59,14 +59,14 @@ pub struct Segment {
     /// The number of these bytes that the program has read, which moves the window.
     pub read: u64,
     /// Whether the receiver must acknowledge this segment.
-    pub asks: bool,
+    pub needs_ack: bool,
 }
 
 impl Segment {
     /// The response to a segment of an unknown connection.
     #[must_use]
     pub const fn reset(id: ConnectionId) -> Self {
-        Self { id, content: SegmentContent::Reset, received: 0, read: 0, asks: false }
+        Self { id, content: SegmentContent::Reset, received: 0, read: 0, needs_ack: false }
     }
 }
 
@@ -79,13 +79,13 @@ impl fmt::Debug for Segment {
                 f.write_str("closes")
             }
             SegmentContent::Data { bytes, .. } if bytes.is_empty() => f.write_str("acknowledges"),
-            SegmentContent::Data { bytes, .. } => write_begin(bytes, f),
+            SegmentContent::Data { bytes, .. } => write_preview(bytes, f),
         }
     }
 }
 
 /// Writes the readable start of `bytes`, and their number.
-pub(crate) fn write_begin(bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+pub(crate) fn write_preview(bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let readable = |byte: &&u8| byte.is_ascii_graphic() || **byte == b' ';
     f.write_char('"')?;
     for byte in bytes.iter().take_while(readable).take(60) {
@@ -116,20 +116,20 @@ pub struct Connection {
     read: u64,
     /// Segments that arrived out of order, by sequence number.
     out_of_order: SortedMap<u64, (Vec<u8>, bool)>,
-    has_all: bool,
+    has_received_all: bool,
     /// Whether to send a segment even without new data: an acknowledgement, or a connection request.
     must_send: bool,
     /// Whether the next segment needs an acknowledgement.
-    asks: bool,
+    needs_ack: bool,
     timeout: Duration,
-    sends_again_at: Option<LocalTime>,
+    retransmit_at: Option<LocalTime>,
 }
 
 impl Connection {
     /// The end that opens a connection to `port`.
     #[must_use]
     pub fn open(id: ConnectionId, port: u16) -> Self {
-        Self { opening: Some(port), asks: true, ..Self::accepted(id) }
+        Self { opening: Some(port), needs_ack: true, ..Self::accepted(id) }
     }
 
     /// The end that accepts a connection. It sends an acknowledgement.
@@ -146,11 +146,11 @@ impl Connection {
             received: 0,
             read: 0,
             out_of_order: SortedMap::new(),
-            has_all: false,
+            has_received_all: false,
             must_send: true,
-            asks: false,
+            needs_ack: false,
             timeout: RETRANSMIT_AFTER.0,
-            sends_again_at: None,
+            retransmit_at: None,
         }
     }
 
@@ -162,8 +162,8 @@ impl Connection {
 
     /// Whether the other end has closed its direction, and all its data has arrived.
     #[must_use]
-    pub const fn has_all(&self) -> bool {
-        self.has_all
+    pub const fn has_received_all(&self) -> bool {
+        self.has_received_all
     }
 
     /// Whether the program has closed its direction.
@@ -174,8 +174,8 @@ impl Connection {
 
     /// Whether both directions are closed and acknowledged.
     #[must_use]
-    pub fn is_over(&self) -> bool {
-        self.has_all && self.end.is_some_and(|end| self.acknowledged > end)
+    pub fn is_finished(&self) -> bool {
+        self.has_received_all && self.end.is_some_and(|end| self.acknowledged > end)
     }
 
     /// The free space in the send buffer, in bytes.
@@ -197,7 +197,7 @@ impl Connection {
     }
 
     /// Reports that the program has read `count` bytes.
-    pub fn has_read(&mut self, count: usize) {
+    pub fn on_read(&mut self, count: usize) {
         let before = self.read;
         self.read += count as u64;
         // The other end may wait for space in the window.
@@ -222,17 +222,17 @@ impl Connection {
                 SegmentContent::Data { from, bytes, is_last }
             }
         };
-        let asks = std::mem::take(&mut self.asks) || self.sent > from;
+        let needs_ack = std::mem::take(&mut self.needs_ack) || self.sent > from;
         self.must_send = false;
-        if asks {
-            self.sends_again_at.get_or_insert(now + self.timeout);
+        if needs_ack {
+            self.retransmit_at.get_or_insert(now + self.timeout);
         }
-        Some(Segment { id: self.id, content, received: self.received, read: self.read, asks })
+        Some(Segment { id: self.id, content, received: self.received, read: self.read, needs_ack })
     }
 
     /// Handles a segment. Returns the bytes that are now in order.
     pub fn receive(&mut self, segment: Segment, now: LocalTime) -> Vec<u8> {
-        self.must_send |= segment.asks;
+        self.must_send |= segment.needs_ack;
         self.peer_read = self.peer_read.max(segment.read);
         if segment.received > self.acknowledged || self.opening.take().is_some() {
             let last_byte = segment.received.min(self.end.unwrap_or(u64::MAX));
@@ -240,10 +240,10 @@ impl Connection {
             self.acknowledged = segment.received.max(self.acknowledged);
             self.sent = self.sent.max(self.acknowledged);
             self.timeout = RETRANSMIT_AFTER.0;
-            self.sends_again_at = None;
+            self.retransmit_at = None;
         }
         if self.has_unacknowledged() {
-            self.sends_again_at.get_or_insert(now + self.timeout);
+            self.retransmit_at.get_or_insert(now + self.timeout);
         }
         if let SegmentContent::Data { from, bytes, is_last } = segment.content
             && from + bytes.len() as u64 + u64::from(is_last) > self.received
@@ -262,8 +262,8 @@ impl Connection {
             let received_before = (self.received - from) as usize;
             arrived.extend(bytes.iter().skip(received_before));
             self.received = self.received.max(from + bytes.len() as u64);
-            if is_last && !self.has_all {
-                self.has_all = true;
+            if is_last && !self.has_received_all {
+                self.has_received_all = true;
                 self.received += 1;
             }
         }
@@ -274,18 +274,18 @@ impl Connection {
         !self.unacknowledged.is_empty() || self.end.is_some_and(|end| self.acknowledged <= end)
     }
 
-    /// When to call [`send_again`](Self::send_again).
+    /// When to call [`retransmit`](Self::retransmit).
     #[must_use]
-    pub const fn sends_again_at(&self) -> Option<LocalTime> {
-        self.sends_again_at
+    pub const fn retransmit_at(&self) -> Option<LocalTime> {
+        self.retransmit_at
     }
 
     /// Retransmits everything after the last acknowledged byte, if the timeout has passed.
-    pub fn send_again(&mut self, now: LocalTime) {
-        if self.sends_again_at.is_some_and(|at| at <= now) {
-            (self.sends_again_at, self.sent) = (None, self.acknowledged);
+    pub fn retransmit(&mut self, now: LocalTime) {
+        if self.retransmit_at.is_some_and(|at| at <= now) {
+            (self.retransmit_at, self.sent) = (None, self.acknowledged);
             // There may be no data to send, if the window was full and its update was lost. So this requests an acknowledgement.
-            (self.must_send, self.asks) = (true, true);
+            (self.must_send, self.needs_ack) = (true, true);
             self.timeout = (2 * self.timeout).min(RETRANSMIT_AFTER.1);
         }
     }
@@ -316,7 +316,7 @@ mod tests {
         fn step(&mut self, random: &mut Stream, loss: u64) {
             self.now = self.now + Duration::from_millis(1);
             for (index, end) in self.ends.iter_mut().enumerate() {
-                end.send_again(self.now);
+                end.retransmit(self.now);
                 while let Some(segment) = end.next(self.now) {
                     if random.below(100) >= loss {
                         self.in_flight.push((1 - index, segment.clone()));
@@ -330,7 +330,7 @@ mod tests {
                 let index = random.below(self.in_flight.len() as u64) as usize;
                 let (to, segment) = self.in_flight.swap_remove(index);
                 let bytes = self.ends[to].receive(segment, self.now);
-                self.ends[to].has_read(bytes.len());
+                self.ends[to].on_read(bytes.len());
                 self.arrived[to].extend(bytes);
             }
         }
@@ -356,7 +356,7 @@ mod tests {
             }
             assert_eq!(pair.arrived[1], written[0], "seed {seed}");
             assert_eq!(pair.arrived[0], written[1], "seed {seed}");
-            assert!(pair.ends.iter().all(Connection::is_over), "seed {seed}: {:?}", pair.ends);
+            assert!(pair.ends.iter().all(Connection::is_finished), "seed {seed}: {:?}", pair.ends);
         }
     }
 
@@ -369,7 +369,7 @@ mod tests {
         for _ in 0..3_000 {
             pair.now = pair.now + Duration::from_millis(1);
             for index in 0..2 {
-                pair.ends[index].send_again(pair.now);
+                pair.ends[index].retransmit(pair.now);
                 while let Some(segment) = pair.ends[index].next(pair.now) {
                     let bytes = pair.ends[1 - index].receive(segment, pair.now);
                     arrived += bytes.len();

@@ -13,7 +13,7 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use rustix::net::SocketAddrUnix;
 
 use crate::address::Address;
-use crate::connection::write_begin;
+use crate::connection::write_preview;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 
@@ -43,7 +43,7 @@ impl Datagram {
 impl fmt::Debug for Datagram {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "to port {}: ", self.to)?;
-        write_begin(&self.bytes, f)
+        write_preview(&self.bytes, f)
     }
 }
 
@@ -130,10 +130,10 @@ impl Datagrams {
         is_delivered
     }
 
-    /// The sender of the datagram that the program is reading. With `stays`, the datagram is not removed.
-    pub fn sender(&mut self, port: u16, stays: bool) -> Option<Address> {
+    /// The sender of the datagram that the program is reading. With `is_peek`, the datagram is not removed.
+    pub fn sender(&mut self, port: u16, is_peek: bool) -> Option<Address> {
         let senders = &mut self.open.get_mut(&port)?.senders;
-        if stays { senders.front().copied() } else { senders.pop_front() }
+        if is_peek { senders.front().copied() } else { senders.pop_front() }
     }
 
     /// Collects the datagrams for other nodes. Also returns whether the program has received one.

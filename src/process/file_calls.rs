@@ -11,17 +11,17 @@ use nix::libc;
 use crate::arch::{Syscall, sys};
 use crate::calls::Next;
 use crate::folder::{Change, FileNumber};
-use crate::guest::Guest;
+use crate::guest::{Guest, ThreadId};
 use crate::kernel::digest::Digest;
 use crate::node::context::Machine;
 use crate::process::Process;
-use crate::start::CHANGES;
+use crate::start::WRITE_FLAGS;
 
 /// The program stops at these calls unless they write to a standard stream. If such a stream is a file, the folder watches it.
 pub(crate) const STREAM_WRITES: [i64; 2] = [sys::SYS_write, sys::SYS_writev];
 
 /// The calls at which the program always stops.
-pub(crate) const FILES: [i64; 29] = [
+pub(crate) const FILE_CALLS: [i64; 29] = [
     sys::SYS_open,
     sys::SYS_creat,
     sys::SYS_pwrite64,
@@ -54,7 +54,7 @@ pub(crate) const FILES: [i64; 29] = [
 ];
 
 pub(crate) fn is_file_call(call: i64) -> bool {
-    FILES.contains(&call)
+    FILE_CALLS.contains(&call)
         || STREAM_WRITES.contains(&call)
         || [sys::SYS_openat, sys::SYS_mmap].contains(&call)
 }
@@ -62,57 +62,67 @@ pub(crate) fn is_file_call(call: i64) -> bool {
 impl Guest {
     pub fn file_call(
         &mut self,
-        number: u64,
+        thread_id: ThreadId,
         call: &Syscall,
         machine: &mut Machine<'_>,
     ) -> nix::Result<Next> {
-        let process = Rc::clone(&self.threads[&number].process);
+        let process = Rc::clone(&self.threads[&thread_id].process);
         let [first, second, third, fourth, fifth, _] = call.args;
         let path = |name| process.path(libc::AT_FDCWD as u64, name);
         let path_at = || process.path(first, second);
         match call.number {
-            sys::SYS_open => return self.open(number, call, &path(first), second as i32),
-            sys::SYS_openat => return self.open(number, call, &path_at(), third as i32),
-            sys::SYS_creat => return self.open(number, call, &path(first), libc::O_TRUNC),
-            sys::SYS_mkdir => self.create_directory(number, &path(first))?,
-            sys::SYS_mkdirat => self.create_directory(number, &path_at())?,
-            sys::SYS_unlink | sys::SYS_rmdir => self.unlink(number, &path(first))?,
-            sys::SYS_unlinkat => self.unlink(number, &path_at())?,
-            sys::SYS_rename => self.rename(number, &path(first), &path(second))?,
+            sys::SYS_open => return self.open(thread_id, call, &path(first), second as i32),
+            sys::SYS_openat => return self.open(thread_id, call, &path_at(), third as i32),
+            sys::SYS_creat => return self.open(thread_id, call, &path(first), libc::O_TRUNC),
+            sys::SYS_mkdir => self.create_directory(thread_id, &path(first))?,
+            sys::SYS_mkdirat => self.create_directory(thread_id, &path_at())?,
+            sys::SYS_unlink | sys::SYS_rmdir => self.unlink(thread_id, &path(first))?,
+            sys::SYS_unlinkat => self.unlink(thread_id, &path_at())?,
+            sys::SYS_rename => self.rename(thread_id, &path(first), &path(second))?,
             sys::SYS_renameat2 if fifth as u32 & !libc::RENAME_NOREPLACE != 0 => {
                 return self.refuse(
-                    number,
+                    thread_id,
                     call,
                     libc::EINVAL,
                     "`renameat2` with these flags: use `rename`",
                 );
             }
             sys::SYS_renameat | sys::SYS_renameat2 => {
-                self.rename(number, &path_at(), &process.path(third, fourth))?;
+                self.rename(thread_id, &path_at(), &process.path(third, fourth))?;
             }
             sys::SYS_link | sys::SYS_linkat | sys::SYS_symlink | sys::SYS_symlinkat => {
-                return self.refuse(number, call, libc::EPERM, "`link` or `symlink`: use `rename`");
+                return self.refuse(
+                    thread_id,
+                    call,
+                    libc::EPERM,
+                    "`link` or `symlink`: use `rename`",
+                );
             }
-            sys::SYS_truncate => self.truncate(number, &path(first), second)?,
-            sys::SYS_ftruncate => self.truncate(number, &process.link_to(first), second)?,
+            sys::SYS_truncate => self.truncate(thread_id, &path(first), second)?,
+            sys::SYS_ftruncate => self.truncate(thread_id, &process.link_to(first), second)?,
             sys::SYS_fallocate | sys::SYS_sendfile => {
-                self.execute_and_compare(number, &process.link_to(first))?;
+                self.execute_and_compare(thread_id, &process.link_to(first))?;
             }
             sys::SYS_copy_file_range => {
-                self.execute_and_compare(number, &process.link_to(third))?;
+                self.execute_and_compare(thread_id, &process.link_to(third))?;
             }
             sys::SYS_splice if self.open_file(&process, third).is_some() => {
-                return self.refuse(number, call, libc::EINVAL, "`splice` to a file: use `write`");
+                return self.refuse(
+                    thread_id,
+                    call,
+                    libc::EINVAL,
+                    "`splice` to a file: use `write`",
+                );
             }
             sys::SYS_mknod | sys::SYS_mknodat => {
                 let mode = if call.number == sys::SYS_mknod { second } else { third };
                 if mode as u32 & libc::S_IFMT != libc::S_IFIFO {
-                    return self.refuse(number, call, libc::EPERM, "`mknod`: use `open`");
+                    return self.refuse(thread_id, call, libc::EPERM, "`mknod`: use `open`");
                 }
             }
             sys::SYS_splice => {}
             sys::SYS_dup | sys::SYS_dup2 | sys::SYS_dup3 => {
-                let descriptor = self.execute(number)?;
+                let descriptor = self.execute(thread_id)?;
                 self.watch_standard_stream(&process, descriptor);
             }
             sys::SYS_mmap => {
@@ -121,8 +131,8 @@ impl Guest {
                     self.watch(&process.link_to(fifth));
                 }
             }
-            sys::SYS_getdents64 => self.list(number, call, machine)?,
-            _ => return self.write_file(number, call, machine),
+            sys::SYS_getdents64 => self.list(thread_id, call, machine)?,
+            _ => return self.write_file(thread_id, call, machine),
         }
         Ok(Next::Continue)
     }
@@ -138,23 +148,29 @@ impl Guest {
         Some((self.folder.name_of(path)?, real))
     }
 
-    fn open(&mut self, number: u64, call: &Syscall, path: &Path, flags: i32) -> nix::Result<Next> {
-        if flags as u32 & CHANGES == 0 {
+    fn open(
+        &mut self,
+        thread_id: ThreadId,
+        call: &Syscall,
+        path: &Path,
+        flags: i32,
+    ) -> nix::Result<Next> {
+        if flags as u32 & WRITE_FLAGS == 0 {
             return Ok(Next::Continue);
         }
         if !self.folder.allows(path) {
-            return self.finish(number, call, -i64::from(libc::EACCES));
+            return self.finish(thread_id, call, -i64::from(libc::EACCES));
         }
         if path.to_string_lossy().contains(char::REPLACEMENT_CHARACTER) {
-            return self.refuse(number, call, libc::EILSEQ, "`open`: use file names in UTF-8");
+            return self.refuse(thread_id, call, libc::EILSEQ, "`open`: use file names in UTF-8");
         }
         let existing = self.file_at(path);
         if existing.is_none() && path.exists() {
             // A device or a pipe, which may block.
             return Ok(Next::Continue);
         }
-        let descriptor @ 0.. = self.execute(number)? else { return Ok(Next::Continue) };
-        let process = Rc::clone(&self.threads[&number].process);
+        let descriptor @ 0.. = self.execute(thread_id)? else { return Ok(Next::Continue) };
+        let process = Rc::clone(&self.threads[&thread_id].process);
         if let Some(file) = existing {
             if flags & libc::O_TRUNC != 0 {
                 self.folder.record(Change::SetLength(file, 0));
@@ -167,18 +183,18 @@ impl Guest {
         Ok(Next::Continue)
     }
 
-    fn create_directory(&mut self, number: u64, path: &Path) -> nix::Result<()> {
+    fn create_directory(&mut self, thread_id: ThreadId, path: &Path) -> nix::Result<()> {
         if let Some(name) = self.folder.name_of(path)
-            && self.execute(number)? == 0
+            && self.execute(thread_id)? == 0
         {
             self.folder.record(Change::CreateDirectory(name));
         }
         Ok(())
     }
 
-    fn unlink(&mut self, number: u64, path: &Path) -> nix::Result<()> {
+    fn unlink(&mut self, thread_id: ThreadId, path: &Path) -> nix::Result<()> {
         if let Some((name, real)) = self.entry_at(path)
-            && self.execute(number)? == 0
+            && self.execute(thread_id)? == 0
         {
             self.folder.forget(&real);
             self.folder.record(Change::Remove(name));
@@ -186,12 +202,12 @@ impl Guest {
         Ok(())
     }
 
-    fn rename(&mut self, number: u64, from: &Path, to: &Path) -> nix::Result<()> {
-        let Some((from, _)) = self.entry_at(from) else { return self.unlink(number, to) };
+    fn rename(&mut self, thread_id: ThreadId, from: &Path, to: &Path) -> nix::Result<()> {
+        let Some((from, _)) = self.entry_at(from) else { return self.unlink(thread_id, to) };
         let replaced = to.symlink_metadata();
         if let Some(to) = self.folder.name_of(to)
             && to != from
-            && self.execute(number)? == 0
+            && self.execute(thread_id)? == 0
         {
             if let Ok(replaced) = replaced {
                 self.folder.forget(&replaced);
@@ -201,9 +217,9 @@ impl Guest {
         Ok(())
     }
 
-    fn truncate(&mut self, number: u64, path: &Path, length: u64) -> nix::Result<()> {
+    fn truncate(&mut self, thread_id: ThreadId, path: &Path, length: u64) -> nix::Result<()> {
         if let Some(file) = self.file_at(path)
-            && self.execute(number)? == 0
+            && self.execute(thread_id)? == 0
         {
             self.folder.record(Change::SetLength(file, length));
         }
@@ -227,24 +243,29 @@ impl Guest {
     }
 
     /// Executes a call whose arguments do not show the new content of the file.
-    fn execute_and_compare(&mut self, number: u64, path: &Path) -> nix::Result<()> {
+    fn execute_and_compare(&mut self, thread_id: ThreadId, path: &Path) -> nix::Result<()> {
         if let Some(file) = self.watch(path) {
-            self.execute(number)?;
+            self.execute(thread_id)?;
             self.folder.unwatch(file);
         }
         Ok(())
     }
 
     /// Lists a directory in an order that the seed decides. The real order depends on the machine's file system.
-    fn list(&mut self, number: u64, call: &Syscall, machine: &mut Machine<'_>) -> nix::Result<()> {
+    fn list(
+        &mut self,
+        thread_id: ThreadId,
+        call: &Syscall,
+        machine: &mut Machine<'_>,
+    ) -> nix::Result<()> {
         /// The offsets of two fields in `linux_dirent64`.
         const LENGTH_AT: usize = 16;
         const NAME_AT: usize = 19;
-        let process = Rc::clone(&self.threads[&number].process);
+        let process = Rc::clone(&self.threads[&thread_id].process);
         if !process.name_of(call.args[0]).starts_with(&self.folder.path) {
             return Ok(());
         }
-        let bytes = process.content(call.args[1], self.execute(number)?.max(0) as usize);
+        let bytes = process.content(call.args[1], self.execute(thread_id)?.max(0) as usize);
         let (mut entries, mut rest) = (Vec::new(), &bytes[..]);
         while let Some(&[low, high]) = rest.get(LENGTH_AT..LENGTH_AT + 2) {
             let (entry, later) = rest.split_at(usize::from(u16::from_le_bytes([low, high])));
@@ -266,24 +287,24 @@ impl Guest {
 
     fn write_file(
         &mut self,
-        number: u64,
+        thread_id: ThreadId,
         call: &Syscall,
         machine: &mut Machine<'_>,
     ) -> nix::Result<Next> {
-        let process = Rc::clone(&self.threads[&number].process);
+        let process = Rc::clone(&self.threads[&thread_id].process);
         let [descriptor, data, count, position, ..] = call.args;
         let Some((file, mut copy)) = self.open_file(&process, descriptor) else {
             return Ok(Next::Continue);
         };
         if let Err(error) = self.folder.save(machine) {
-            return Ok(self.fail(number, call, error));
+            return Ok(self.fail(thread_id, call, error));
         }
         let length_before = copy.metadata().map_err(|_| nix::Error::EBADF)?.len();
-        let mut written @ 1.. = self.execute(number)? else { return Ok(Next::Continue) };
+        let mut written @ 1.. = self.execute(thread_id)? else { return Ok(Next::Continue) };
         let kind = call.number;
         let mut bytes = match kind {
             sys::SYS_write | sys::SYS_pwrite64 => process.content(data, written as usize),
-            _ => process.gathered(data, count),
+            _ => process.read_vectored(data, count),
         };
         bytes.truncate(written as usize);
         let open_flags = fcntl(&copy, FcntlArg::F_GETFL)?;
@@ -304,14 +325,14 @@ impl Guest {
                 .and_then(|()| copy.seek(position))
                 .map_err(|_| nix::Error::EBADF)?;
             if end <= offset {
-                return Ok(self.fail(number, call, error));
+                return Ok(self.fail(thread_id, call, error));
             }
             written = (end - offset) as i64;
             self.disk_error_at = Some(self.clock.now());
-            self.finish(number, call, written)?;
+            self.finish(thread_id, call, written)?;
         }
         if open_flags & libc::O_DSYNC != 0 || call_flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0 {
-            return Ok(self.sync_file(number, call, (file, written), machine));
+            return Ok(self.sync_file(thread_id, call, (file, written), machine));
         }
         Ok(Next::Continue)
     }

@@ -71,9 +71,9 @@ pub(crate) struct Folder {
 impl Folder {
     /// Creates the folder of a starting program from the content of the disk.
     pub fn new(machine: &mut Machine<'_>) -> io::Result<Self> {
-        static TIDY: Once = Once::new();
+        static CLEANUP: Once = Once::new();
         static NUMBER: AtomicU64 = AtomicU64::new(0);
-        TIDY.call_once(remove_abandoned);
+        CLEANUP.call_once(remove_abandoned);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let name = format!("{PREFIX}{:010}-{number:06}", std::process::id());
         let path = std::env::temp_dir().join(name);

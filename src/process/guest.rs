@@ -19,7 +19,7 @@ use nix::unistd::Pid;
 
 use crate::arch::Syscall;
 use crate::call_notes;
-use crate::calls::{EMULATED_AFTER_WAIT, READS, is_ready, is_writable, report_nothing_ready};
+use crate::calls::{EMULATED_AFTER_WAIT, READ_CALLS, is_ready, is_writable, report_nothing_ready};
 use crate::clock::Clock;
 use crate::command_line::quoted;
 use crate::folder::Folder;
@@ -34,7 +34,6 @@ use crate::start::start;
 /// The event that a thread waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
-    /// None: it can run.
     Nothing,
     Descriptor,
     /// A futex at this address, while it has this value.
@@ -44,7 +43,7 @@ pub(crate) enum Wait {
     AllBlocked,
     /// The end of the sync of a file. If it succeeds, the system call has this result.
     Sync(DiskTicket, i64),
-    /// Its deadline, at which its system call fails with this error.
+    /// The deadline. The system call then fails with this error.
     Error(i32),
     Child,
     /// An event in the kernel: the thread sleeps in a system call that elara does not emulate.
@@ -55,10 +54,13 @@ pub(crate) enum Wait {
     Vfork(Pid),
 }
 
+/// Identifies a thread of a program. Unlike the kernel's id, it is the same in each run.
+pub(crate) type ThreadId = u64;
+
 /// A thread of the program, or of a process that the program started.
 #[derive(Debug)]
 pub(crate) struct Thread {
-    pub id: Pid,
+    pub tid: Pid,
     pub process: Rc<Process>,
     pub wait: Wait,
     /// Its deadline, compared with [`Clock::now`]; `u64::MAX` if it has none.
@@ -66,11 +68,11 @@ pub(crate) struct Thread {
     /// The system call in which it is blocked.
     pub call: Option<Syscall>,
     /// Whether it has waited, and its system call must be emulated now.
-    pub is_at_call: bool,
+    pub must_emulate: bool,
     /// The number of consecutive non-blocking polls without a result.
     pub polls: u32,
     /// The return address and the number of its current system call, if the trace has a note about it.
-    pub noted: Option<(u64, i64)>,
+    pub recorded_call: Option<(u64, i64)>,
 }
 
 #[derive(Debug)]
@@ -78,11 +80,11 @@ pub(crate) struct Guest {
     /// The id of its first process, and of its process group.
     pub id: Pid,
     /// The id that the first process sees.
-    pub shown_id: i64,
-    pub threads: SortedMap<u64, Thread>,
-    pub last_thread: u64,
+    pub virtual_pid: i64,
+    pub threads: SortedMap<ThreadId, Thread>,
+    pub last_thread_id: ThreadId,
     /// The runnable threads. The seed decides which one runs next.
-    pub queue: Vec<u64>,
+    pub queue: Vec<ThreadId>,
     /// Threads that stopped before their parent reported their creation.
     pub early_threads: Vec<Pid>,
     pub clock: Clock,
@@ -91,7 +93,7 @@ pub(crate) struct Guest {
     /// The time of the last disk error, until the program has recovered from it.
     pub disk_error_at: Option<u64>,
     /// The last unsupported call in this step, with advice. It may be the reason why the program ends.
-    pub refused: Option<&'static str>,
+    pub refused_call: Option<&'static str>,
     /// The zombies (ended child processes whose parent has not waited for them), as pairs of parent and child.
     pub ended_children: Vec<(Pid, Pid)>,
     input: File,
@@ -102,7 +104,7 @@ pub(crate) struct Guest {
     /// The reason why the program has ended, if it has.
     pub end: Option<String>,
     /// Whether the trace gets a note about each system call.
-    pub notes_calls: bool,
+    pub records_calls: bool,
 }
 
 /// An empty in-memory file, to which the program can only append.
@@ -168,23 +170,23 @@ impl Guest {
         let process = Rc::new(Process::of(id, id, 0).ok_or(io::ErrorKind::NotFound)?);
         let mut guest = Self {
             id,
-            shown_id: (300 + random.word() % 32_000) as i64,
+            virtual_pid: (300 + random.word() % 32_000) as i64,
             threads: SortedMap::new(),
-            last_thread: 0,
+            last_thread_id: 0,
             queue: Vec::new(),
             early_threads: Vec::new(),
             clock: Clock::new(random),
             folder,
             sockets,
             disk_error_at: None,
-            refused: None,
+            refused_call: None,
             ended_children: Vec::new(),
             input: File::from(OwnedFd::from(writer)),
             pending_input: Vec::new(),
             output,
             errors,
             end: None,
-            notes_calls: call_notes::are_on(),
+            records_calls: call_notes::are_enabled(),
         };
         guest.add(id, process);
         Ok(guest)
@@ -192,18 +194,18 @@ impl Guest {
 
     pub fn add(&mut self, id: Pid, process: Rc<Process>) {
         let thread = Thread {
-            id,
+            tid: id,
             process,
             wait: Wait::Nothing,
             until: u64::MAX,
             call: None,
-            is_at_call: false,
+            must_emulate: false,
             polls: 0,
-            noted: None,
+            recorded_call: None,
         };
-        self.last_thread += 1;
-        self.threads.insert(self.last_thread, thread);
-        self.queue.push(self.last_thread);
+        self.last_thread_id += 1;
+        self.threads.insert(self.last_thread_id, thread);
+        self.queue.push(self.last_thread_id);
     }
 
     pub fn write(&mut self, line: &str) {
@@ -249,11 +251,11 @@ impl Guest {
             }
             if self.queue.is_empty() {
                 let mut syncing = self.threads.iter().filter(|(_, it)| it.wait == Wait::AllBlocked);
-                let Some((&number, _)) = syncing.next() else { break };
+                let Some((&thread_id, _)) = syncing.next() else { break };
                 if self.has_output() {
                     return Pause::Sync;
                 }
-                self.release(number, None);
+                self.release(thread_id, None);
             }
             let next = match self.queue.len() as u64 {
                 1 => 0,
@@ -273,15 +275,15 @@ impl Guest {
     /// Unblocks the threads whose event has occurred.
     fn wake(&mut self) {
         let now = self.clock.now();
-        let numbers: Vec<u64> = self.threads.keys().copied().collect();
-        for number in numbers {
-            let thread = &self.threads[&number];
+        let thread_ids: Vec<ThreadId> = self.threads.keys().copied().collect();
+        for thread_id in thread_ids {
+            let thread = &self.threads[&thread_id];
             let Some(call) = thread.call else { continue };
             let (wait, is_expired) = (thread.wait, thread.until <= now);
             let process = Rc::clone(&thread.process);
             let result = match wait {
                 Wait::Descriptor if is_ready(&process, &call) => None,
-                Wait::Descriptor if is_expired && READS.contains(&(call.number)) => {
+                Wait::Descriptor if is_expired && READ_CALLS.contains(&(call.number)) => {
                     Some(-i64::from(libc::EAGAIN))
                 }
                 Wait::Descriptor if is_expired => {
@@ -300,22 +302,22 @@ impl Guest {
                 Wait::Futex(..) if is_expired => Some(-i64::from(libc::ETIMEDOUT)),
                 _ => continue,
             };
-            self.release(number, result);
+            self.release(thread_id, result);
         }
     }
 
     /// Unblocks a thread. Its system call returns `result`; if that is `None`, the call is executed now.
-    pub fn release(&mut self, number: u64, result: Option<i64>) {
-        let thread = self.threads.get_mut(&number).expect("a thread that waits");
+    pub fn release(&mut self, thread_id: ThreadId, result: Option<i64>) {
+        let thread = self.threads.get_mut(&thread_id).expect("a thread that waits");
         let call = thread.call.take();
         let is_emulated = thread.wait == Wait::AllBlocked
             || call.is_some_and(|call| EMULATED_AFTER_WAIT.contains(&(call.number)));
-        thread.is_at_call = result.is_none() && is_emulated;
+        thread.must_emulate = result.is_none() && is_emulated;
         (thread.wait, thread.until) = (Wait::Nothing, u64::MAX);
         if let (Some(call), Some(result)) = (call, result) {
             // If the thread has died, `run_thread` notices it.
-            let _ = self.finish(number, &call, result);
+            let _ = self.finish(thread_id, &call, result);
         }
-        self.queue.push(number);
+        self.queue.push(thread_id);
     }
 }

@@ -44,24 +44,24 @@ impl Link {
             }
         }
         self.unread.drain(..written);
-        self.connection.has_read(written);
-        if self.connection.has_all() && self.unread.is_empty() {
+        self.connection.on_read(written);
+        if self.connection.has_received_all() && self.unread.is_empty() {
             let _ = self.stream.shutdown(Shutdown::Write);
         }
         written > 0
     }
 
     /// Whether the program can send data: the connection is open, and its buffer has space.
-    pub fn takes_more(&self) -> bool {
+    pub fn can_send(&self) -> bool {
         let connection = &self.connection;
         !connection.is_opening() && !connection.is_closed() && connection.room() > 0
     }
 
     /// Reads the program's data, as far as the buffer has space. Returns the number of bytes.
-    pub fn read_program(&mut self) -> usize {
+    pub fn read_from_program(&mut self) -> usize {
         let mut read = 0;
         let mut bytes = [0; 16 * 1024];
-        while self.takes_more() {
+        while self.can_send() {
             let room = self.connection.room().min(bytes.len());
             match self.stream.read(&mut bytes[..room]) {
                 Ok(count @ 1..) => {

@@ -118,7 +118,7 @@ impl Process {
     }
 
     /// Reads the buffers of an array of `iovec`.
-    pub fn gathered(&self, at: u64, count: u64) -> Vec<u8> {
+    pub fn read_vectored(&self, at: u64, count: u64) -> Vec<u8> {
         let parts = (0..count.min(PARTS_MAX)).map(|index| at + 16 * index);
         parts.flat_map(|at| self.content(self.long(at), self.long(at + 8) as usize)).collect()
     }

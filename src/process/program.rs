@@ -101,7 +101,7 @@ pub enum Timer {
     /// The earliest deadline of a thread.
     Wake,
     /// The retransmission timeout of a connection.
-    SendAgain,
+    Retransmit,
     /// The arrival of a message at a service, or of its response.
     Arrival(u64),
 }
@@ -143,30 +143,30 @@ impl Program {
         while let Some(guest) = &mut self.guest {
             let pause = guest.run(ctx.machine());
             let ([output, errors], end) = (guest.take_output(), guest.end.take());
-            let refused = guest.refused.take();
+            let refused_call = guest.refused_call.take();
             let may_continue = self.send_network_output(ctx);
             for line in errors.lines() {
                 ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine));
             }
-            if let Some(call) = refused {
+            if let Some(call) = refused_call {
                 ctx.note(|| Note::from(format!("cannot call {call}")).kind(NoteKind::Routine));
             }
-            if let Err(why) = self.handle_output(&output, ctx) {
-                return self.fail(&why, ctx);
+            if let Err(reason) = self.handle_output(&output, ctx) {
+                return self.fail(&reason, ctx);
             }
             if let Some(end) = end {
                 // In most languages, the last line contains the error.
                 let last: String =
                     errors.lines().last().unwrap_or_default().chars().take(120).collect();
-                let mut why = if last.is_empty() { end } else { format!("{end} ({last})") };
-                if let Some(call) = refused {
-                    why = format!("{why}; elara had refused {call}");
+                let mut reason = if last.is_empty() { end } else { format!("{end} ({last})") };
+                if let Some(call) = refused_call {
+                    reason = format!("{reason}; elara had refused {call}");
                 }
                 // To exit is a correct reaction to a failed write or sync.
                 if self.guest.take().is_some_and(|guest| guest.disk_error_at.is_some()) {
-                    return ctx.stop(interned(&format!("after a disk error, {why}")));
+                    return ctx.stop(interned(&format!("after a disk error, {reason}")));
                 }
-                return self.fail(&why, ctx);
+                return self.fail(&reason, ctx);
             }
             match pause {
                 Pause::Sync => {}
@@ -185,9 +185,9 @@ impl Program {
         for (to, message) in messages {
             ctx.send(to, message);
         }
-        match guest.sockets.sends_again_at() {
-            Some(at) => ctx.set_timer(Timer::SendAgain, at.since(now)),
-            None => ctx.cancel_timer(Timer::SendAgain),
+        match guest.sockets.retransmit_at() {
+            Some(at) => ctx.set_timer(Timer::Retransmit, at.since(now)),
+            None => ctx.cancel_timer(Timer::Retransmit),
         }
         may_continue
     }
@@ -195,7 +195,7 @@ impl Program {
     fn handle_output(&mut self, output: &str, ctx: &mut Context<'_, Self>) -> Result<(), String> {
         self.partial_line += output;
         while let Some((line, rest)) = self.partial_line.split_once('\n') {
-            match Message::read(line) {
+            match Message::parse(line) {
                 Ok(message) => {
                     self.partial_line = rest.to_owned();
                     self.has_written = true;
@@ -230,7 +230,9 @@ impl Program {
     fn handle_message(&mut self, message: Message, ctx: &mut Context<'_, Self>) {
         if let Some(node) = protocol::node_of(&message.destination) {
             ctx.send(node, ProgramMessage::Line(message));
-        } else if let Some((token, reply)) = protocol::answer(&message, ctx.cluster_size() as u32) {
+        } else if let Some((token, reply)) =
+            protocol::decode_reply(&message, ctx.cluster_size() as u32)
+        {
             ctx.reply(token, reply);
         } else {
             self.send_delayed(message, ctx);
@@ -254,8 +256,8 @@ impl Program {
         if destination == protocol::node_name(node) {
             return self.step(Some(&Message { source, destination, body }), ctx);
         }
-        let answer = self.services.borrow_mut().answer(&destination, node, &body, ctx.random());
-        match answer {
+        let response = self.services.borrow_mut().handle(&destination, node, &body, ctx.random());
+        match response {
             Some(body) => {
                 self.send_delayed(Message { source: destination, destination: source, body }, ctx);
             }
@@ -265,9 +267,9 @@ impl Program {
         }
     }
 
-    fn fail(&mut self, why: &str, ctx: &mut Context<'_, Self>) {
+    fn fail(&mut self, reason: &str, ctx: &mut Context<'_, Self>) {
         self.guest = None;
-        ctx.stop(interned(&format!("{ENDED}{why}")));
+        ctx.stop(interned(&format!("{ENDED}{reason}")));
     }
 }
 
@@ -321,7 +323,7 @@ impl Node for Program {
     fn on_timer(&mut self, timer: Timer, ctx: &mut Context<'_, Self>) {
         match timer {
             Timer::Wake => self.step(None, ctx),
-            Timer::SendAgain => {
+            Timer::Retransmit => {
                 self.send_network_output(ctx);
             }
             Timer::Arrival(number) => self.on_arrival(number, ctx),
@@ -336,10 +338,10 @@ impl Node for Program {
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        let mut question = protocol::question(&request, ctx.id(), ctx.cluster_size() as u32);
+        let mut message = protocol::encode_request(&request, ctx.id(), ctx.cluster_size() as u32);
         if self.is_service {
-            question.body["operation"] = json!(request.operation);
+            message.body["operation"] = json!(request.operation);
         }
-        self.step(Some(&question), ctx);
+        self.step(Some(&message), ctx);
     }
 }

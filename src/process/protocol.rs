@@ -38,7 +38,7 @@ impl Message {
     ///
     /// # Errors
     /// The reason why the line is not a message.
-    pub fn read(line: &str) -> Result<Self, String> {
+    pub fn parse(line: &str) -> Result<Self, String> {
         let json: Json = serde_json::from_str(line).map_err(|error| error.to_string())?;
         let text = |name: &str| {
             let text = json[name].as_str().map(str::to_owned);
@@ -110,7 +110,7 @@ pub fn topology(nodes: &[NodeId]) -> Json {
 /// Converts a client's request to a message. The message id contains the attempt and whether it is a read, so any node can decode
 /// the response. In `request`, clients are numbered after the `nodes`; in messages, from `c0`.
 #[must_use]
-pub fn question(request: &Request, node: NodeId, nodes: u32) -> Message {
+pub fn encode_request(request: &Request, node: NodeId, nodes: u32) -> Message {
     let Operation { function, key, value } = &request.operation;
     let (key, value) = (json!(key), json!(value));
     let mut body = match &**function {
@@ -140,7 +140,7 @@ pub fn question(request: &Request, node: NodeId, nodes: u32) -> Message {
 
 /// Converts a program's message to a reply to a client; `None` if it is not one.
 #[must_use]
-pub fn answer(message: &Message, nodes: u32) -> Option<(ReplyToken, Reply)> {
+pub fn decode_reply(message: &Message, nodes: u32) -> Option<(ReplyToken, Reply)> {
     let client: u32 = message.destination.strip_prefix('c')?.parse().ok()?;
     let number = message.body["in_reply_to"].as_u64()?;
     let (attempt, is_read) = (number / 2, number % 2 == 1);
@@ -187,11 +187,11 @@ mod tests {
     fn message_for(operation: Operation) -> Message {
         let id = RequestId { session: 1, sequence: 1 };
         let token = ReplyToken { client: 7, attempt: 3 };
-        question(&Request { id, operation, token }, NodeId(1), 5)
+        encode_request(&Request { id, operation, token }, NodeId(1), 5)
     }
 
     fn reply_to(body: Json) -> Option<(ReplyToken, Reply)> {
-        answer(&Message { source: "n2".into(), destination: "c2".into(), body }, 5)
+        decode_reply(&Message { source: "n2".into(), destination: "c2".into(), body }, 5)
     }
 
     #[test]
@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn an_invalid_message_is_refused_with_a_reason() {
-        assert_eq!(Message::read(r#"{"src":"n1","body":{}}"#), Err("it has no `dest`".to_owned()));
-        assert!(Message::read("Hello").is_err());
+        assert_eq!(Message::parse(r#"{"src":"n1","body":{}}"#), Err("it has no `dest`".to_owned()));
+        assert!(Message::parse("Hello").is_err());
     }
 }

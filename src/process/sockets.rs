@@ -57,7 +57,7 @@ pub(crate) struct Socket {
     /// The read timeout, in nanoseconds.
     pub timeout: Option<u64>,
     /// Whether it is a UDP socket.
-    pub has_datagrams: bool,
+    pub is_udp: bool,
 }
 
 #[derive(Debug)]
@@ -123,7 +123,7 @@ impl Sockets {
             peer: None,
             error: 0,
             timeout: None,
-            has_datagrams: false,
+            is_udp: false,
         };
         self.open.insert(number, socket);
         self.open.get_mut(&number)
@@ -145,7 +145,7 @@ impl Sockets {
             }
         }
         self.open.retain(|number, _| open.contains(number));
-        let used = self.open.values().filter(|socket| socket.has_datagrams);
+        let used = self.open.values().filter(|socket| socket.is_udp);
         self.datagrams.close_all_but(&used.map(|socket| socket.local.port).collect());
         self.cleanup_at = 2 * self.open.len() + 16;
     }
@@ -164,8 +164,8 @@ impl Sockets {
         let wanted = (address.port != 0).then_some(address.port);
         loop {
             let port = wanted.unwrap_or_else(|| self.ephemeral_port());
-            let Socket { has_datagrams, only_ipv6, .. } = self.open[&number];
-            let bound = if has_datagrams {
+            let Socket { is_udp, only_ipv6, .. } = self.open[&number];
+            let bound = if is_udp {
                 self.datagrams.open(&self.name, copy, port)
             } else {
                 let name = self.name_of((port, only_ipv6));
@@ -177,7 +177,7 @@ impl Sockets {
                     if let Some(socket) = self.open.get_mut(&number) {
                         socket.local = Address { port, ..address };
                     }
-                    if !has_datagrams {
+                    if !is_udp {
                         self.backlog.remove(&(port, only_ipv6));
                     }
                     return Ok(());
@@ -244,7 +244,7 @@ impl Sockets {
 
     /// The port of a UDP socket. Binds it first, if necessary.
     fn datagram_port(&mut self, number: u64, copy: &OwnedFd) -> Option<u16> {
-        let socket = self.open.get(&number).filter(|socket| socket.has_datagrams)?;
+        let socket = self.open.get(&number).filter(|socket| socket.is_udp)?;
         if socket.local.port == 0 {
             self.bind(number, copy, Address::ANY).ok()?;
         }
@@ -257,10 +257,10 @@ impl Sockets {
         }
     }
 
-    /// The sender of the datagram that the program is reading. With `stays`, the datagram is not removed.
-    pub fn sender(&mut self, number: u64, stays: bool) -> Option<Address> {
+    /// The sender of the datagram that the program is reading. With `is_peek`, the datagram is not removed.
+    pub fn sender(&mut self, number: u64, is_peek: bool) -> Option<Address> {
         let port = self.open.get(&number)?.local.port;
-        self.datagrams.sender(port, stays)
+        self.datagrams.sender(port, is_peek)
     }
 
     /// Connects a socket of the program to elara, and fills it.
@@ -326,15 +326,18 @@ impl Sockets {
             return true;
         }
         let was_opening = link.connection.is_opening();
-        let had_all = link.connection.has_all();
+        let had_received_all = link.connection.has_received_all();
         link.unread.extend(link.connection.receive(segment, now));
         if was_opening {
             let mut filling = (&link.stream).take(FILLER.len() as u64);
             let _ = io::copy(&mut filling, &mut io::sink());
         }
         let is_visible = link.deliver();
-        let read = link.read_program();
-        is_visible || was_opening || link.connection.has_all() != had_all || read >= LARGE_READ
+        let read = link.read_from_program();
+        is_visible
+            || was_opening
+            || link.connection.has_received_all() != had_received_all
+            || read >= LARGE_READ
     }
 
     /// Handles a connection request of another node.
@@ -346,8 +349,8 @@ impl Sockets {
             self.resets.push((from, Segment::reset(id)));
             return false;
         };
-        let its_port = EPHEMERAL.start + (id.number % EPHEMERAL.len() as u64) as u16;
-        let peer = (Address::of(from, its_port), Some(id));
+        let peer_port = EPHEMERAL.start + (id.number % EPHEMERAL.len() as u64) as u16;
+        let peer = (Address::of(from, peer_port), Some(id));
         self.backlog.entry(listener).or_default().push_back(peer);
         self.links.insert(id, Link::new(Connection::accepted(id), from, None, stream));
         true
@@ -371,7 +374,7 @@ impl Sockets {
 
     /// Whether the program has written data that can be sent now.
     pub fn has_output(&self) -> bool {
-        let open = self.links.values().filter(|link| link.takes_more());
+        let open = self.links.values().filter(|link| link.can_send());
         let mut polled: Vec<PollFd<'_>> =
             open.map(|link| PollFd::new(link.stream.as_fd(), PollFlags::POLLIN)).collect();
         !polled.is_empty() && poll(&mut polled, PollTimeout::ZERO).is_ok_and(|ready| ready > 0)
@@ -384,8 +387,8 @@ impl Sockets {
         let mut read = 0;
         for link in self.links.values_mut() {
             link.deliver();
-            read = read.max(link.read_program());
-            link.connection.send_again(now);
+            read = read.max(link.read_from_program());
+            link.connection.retransmit(now);
             while let Some(segment) = link.connection.next(now) {
                 segments.push((link.peer, segment));
             }
@@ -394,7 +397,7 @@ impl Sockets {
             if link.is_broken {
                 segments.push((link.peer, Segment::reset(id)));
             }
-            !link.is_broken && !link.connection.is_over()
+            !link.is_broken && !link.connection.is_finished()
         });
         let segments = segments.into_iter().map(|(to, it)| (to, ProgramMessage::Segment(it)));
         let datagrams = datagrams.into_iter().map(|(to, it)| (to, ProgramMessage::Datagram(it)));
@@ -402,8 +405,8 @@ impl Sockets {
     }
 
     /// The earliest retransmission timeout.
-    pub fn sends_again_at(&self) -> Option<LocalTime> {
-        self.links.values().filter_map(|link| link.connection.sends_again_at()).min()
+    pub fn retransmit_at(&self) -> Option<LocalTime> {
+        self.links.values().filter_map(|link| link.connection.retransmit_at()).min()
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A shell stops itself before it executes the program. At this point, elara makes it execute a few system calls: they disable
 //! address randomisation, protect all files outside its own folder, and install the seccomp filter that stops the program at the
-//! system calls of [`STOPS`].
+//! system calls of [`OTHER_CALLS`].
 
 use std::cell::Cell;
 use std::io;
@@ -19,17 +19,17 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
 use crate::arch::{self, sys};
-use crate::calls::{READS, UNSUPPORTED};
-use crate::clock::TIMES;
-use crate::file_calls::{FILES, STREAM_WRITES};
+use crate::calls::{READ_CALLS, UNSUPPORTED};
+use crate::clock::TIME_CALLS;
+use crate::file_calls::{FILE_CALLS, STREAM_WRITES};
 use crate::landlock;
 use crate::process::Process;
-use crate::socket_calls::SOCKETS;
-use crate::sync_calls::SYNCS;
+use crate::socket_calls::SOCKET_CALLS;
+use crate::sync_calls::SYNC_CALLS;
 
-/// The system calls at which the program stops, in addition to `READS`, `FILES`, `SYNCS`, `TIMES` and `SOCKETS`: those that
+/// The system calls at which the program stops, in addition to `READ_CALLS`, `FILE_CALLS`, `SYNC_CALLS`, `TIME_CALLS` and `SOCKET_CALLS`: those that
 /// block, return random bytes or facts about the machine, or reach other processes.
-const STOPS: &[i64] = &[
+const OTHER_CALLS: &[i64] = &[
     sys::SYS_poll,
     sys::SYS_ppoll,
     sys::SYS_select,
@@ -64,7 +64,7 @@ const UNTRACED_CALLS: [i64; 6] = [
 ];
 
 /// The flags of `open` for writing. The program then stops, and may only open files in its own folder.
-pub(crate) const CHANGES: u32 =
+pub(crate) const WRITE_FLAGS: u32 =
     (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT | libc::O_TRUNC) as u32;
 
 /// Starts a command in a shell, stopped before its first instruction.
@@ -91,8 +91,8 @@ pub(crate) fn start(command: &str, shell: &mut Command) -> io::Result<Pid> {
 fn pin_to_one_processor() {
     static FIRST: OnceLock<usize> = OnceLock::new();
     static THREADS: AtomicUsize = AtomicUsize::new(0);
-    thread_local!(static STAYS: Cell<bool> = const { Cell::new(false) });
-    if STAYS.replace(true) {
+    thread_local!(static IS_PINNED: Cell<bool> = const { Cell::new(false) });
+    if IS_PINNED.replace(true) {
         return;
     }
     // If this fails, runs are slower but have the same results.
@@ -216,12 +216,22 @@ fn filter() -> Vec<u8> {
     for call in STREAM_WRITES {
         stop(call, &[(FIRST_ARGUMENT_AT, ABOVE, libc::STDERR_FILENO as u32)]);
     }
-    stop(sys::SYS_openat, &[(THIRD_ARGUMENT_AT, ANY_BIT, CHANGES)]);
+    stop(sys::SYS_openat, &[(THIRD_ARGUMENT_AT, ANY_BIT, WRITE_FLAGS)]);
     // With an address.
     stop(sys::SYS_sendto, &[(FIFTH_ARGUMENT_AT, ANY_BIT, u32::MAX)]);
     stop(sys::SYS_mmap, &[(FOURTH_ARGUMENT_AT, ANY_BIT, libc::MAP_SHARED as u32)]);
     let unsupported = UNSUPPORTED.map(|(call, _)| call);
-    for call in [STOPS, &READS, &FILES, &SYNCS, &TIMES, &SOCKETS, &unsupported].concat() {
+    for call in [
+        OTHER_CALLS,
+        &READ_CALLS,
+        &FILE_CALLS,
+        &SYNC_CALLS,
+        &TIME_CALLS,
+        &SOCKET_CALLS,
+        &unsupported,
+    ]
+    .concat()
+    {
         stop(call, &[]);
     }
     code.push((RETURN, 0, 0, ALLOW));

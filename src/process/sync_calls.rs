@@ -10,13 +10,13 @@ use nix::libc;
 use crate::arch::{Syscall, sys};
 use crate::calls::Next;
 use crate::folder::FileNumber;
-use crate::guest::{Guest, Wait};
+use crate::guest::{Guest, ThreadId, Wait};
 use crate::node::context::Machine;
 use crate::node::disk::{DiskError, DiskResult, DiskTicket};
 use crate::process::Process;
 
 /// `sync_file_range` is not among them: it flushes neither metadata nor the cache of the device.
-pub(crate) const SYNCS: [i64; 5] =
+pub(crate) const SYNC_CALLS: [i64; 5] =
     [sys::SYS_fsync, sys::SYS_fdatasync, sys::SYS_sync, sys::SYS_syncfs, sys::SYS_msync];
 
 /// The minimum duration of a call that fails. Without it, a program that retries at once would never see the end of the fault.
@@ -29,12 +29,12 @@ impl Guest {
     /// Emulates a sync. That of a file blocks one thread; that of a directory or of the whole disk blocks the node.
     pub fn sync_call(
         &mut self,
-        number: u64,
+        thread_id: ThreadId,
         call: &Syscall,
         has_waited: bool,
         machine: &mut Machine<'_>,
     ) -> nix::Result<Next> {
-        let process = Rc::clone(&self.threads[&number].process);
+        let process = Rc::clone(&self.threads[&thread_id].process);
         let kind = call.number;
         let file = match kind {
             sys::SYS_msync if call.args[2] as i32 & libc::MS_SYNC != 0 => {
@@ -46,10 +46,10 @@ impl Guest {
             _ => None,
         };
         if let Some(file) = file {
-            return Ok(self.sync_file(number, call, (file, 0), machine));
+            return Ok(self.sync_file(thread_id, call, (file, 0), machine));
         }
         if !has_waited {
-            return Ok(self.wait(number, call, Wait::AllBlocked, u64::MAX));
+            return Ok(self.wait(thread_id, call, Wait::AllBlocked, u64::MAX));
         }
         let synced = match kind {
             sys::SYS_sync | sys::SYS_syncfs => self.folder.sync_all(machine),
@@ -61,49 +61,49 @@ impl Guest {
         };
         self.clock.update(machine);
         match synced {
-            Ok(()) => self.finish(number, call, 0),
-            Err(error) => Ok(self.fail(number, call, error)),
+            Ok(()) => self.finish(thread_id, call, 0),
+            Err(error) => Ok(self.fail(thread_id, call, error)),
         }
     }
 
     /// Blocks a thread until a file is synced. Its call then returns `result`.
     pub fn sync_file(
         &mut self,
-        number: u64,
+        thread_id: ThreadId,
         call: &Syscall,
         (file, result): (FileNumber, i64),
         machine: &mut Machine<'_>,
     ) -> Next {
         match self.folder.start_sync(machine, file) {
-            Ok(ticket) => self.wait(number, call, Wait::Sync(ticket, result), u64::MAX),
-            Err(error) => self.fail(number, call, error),
+            Ok(ticket) => self.wait(thread_id, call, Wait::Sync(ticket, result), u64::MAX),
+            Err(error) => self.fail(thread_id, call, error),
         }
     }
 
     /// Ends the call of the thread that waits for this sync.
     pub fn on_synced(&mut self, ticket: DiskTicket, synced: DiskResult) {
-        let waiting = self.threads.iter().find_map(|(&number, thread)| match thread.wait {
+        let waiting = self.threads.iter().find_map(|(&thread_id, thread)| match thread.wait {
             Wait::Sync(awaited, result) if awaited == ticket => {
-                Some((number, thread.call?, result))
+                Some((thread_id, thread.call?, result))
             }
             _ => None,
         });
-        let Some((number, call, result)) = waiting else { return };
+        let Some((thread_id, call, result)) = waiting else { return };
         if let Err(error) = synced {
-            self.fail(number, &call, error);
+            self.fail(thread_id, &call, error);
         } else {
             let now = self.clock.now();
             self.disk_error_at.take_if(|at| *at + RECOVERED_AFTER <= now);
-            self.release(number, Some(result));
+            self.release(thread_id, Some(result));
         }
     }
 
     /// Reports a fault of the disk to a thread.
-    pub fn fail(&mut self, number: u64, call: &Syscall, error: DiskError) -> Next {
+    pub fn fail(&mut self, thread_id: ThreadId, call: &Syscall, error: DiskError) -> Next {
         let now = self.clock.now();
         self.disk_error_at = Some(now);
         let code = if error == DiskError::Full { libc::ENOSPC } else { libc::EIO };
-        self.wait(number, call, Wait::Error(code), now + ERROR_TIME)
+        self.wait(thread_id, call, Wait::Error(code), now + ERROR_TIME)
     }
 }
 

@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 
 use crate::arch::{Syscall, sys};
 use crate::calls::Next;
-use crate::guest::{Guest, Wait};
+use crate::guest::{Guest, ThreadId, Wait};
 use crate::node::context::Machine;
 use crate::process::Process;
 use crate::watchdog::WatchdogGuard;
@@ -24,79 +24,79 @@ const TRACED_HERE: WaitPidFlag = WaitPidFlag::__WALL.union(WaitPidFlag::__WNOTHR
 
 impl Guest {
     /// Runs a thread until it blocks or ends, or until its turn is over.
-    pub fn run_thread(&mut self, number: u64, machine: &mut Machine<'_>) {
+    pub fn run_thread(&mut self, thread_id: ThreadId, machine: &mut Machine<'_>) {
         let (mut signal, mut calls) = (None, 0);
-        let Some(process) = self.threads.get(&number).map(|thread| Rc::clone(&thread.process))
+        let Some(process) = self.threads.get(&thread_id).map(|thread| Rc::clone(&thread.process))
         else {
             return;
         };
-        self.clock.lend(&process);
-        while let Some(thread) = self.threads.get_mut(&number) {
-            let (id, has_waited) = (thread.id, std::mem::take(&mut thread.is_at_call));
+        self.clock.write_to(&process);
+        while let Some(thread) = self.threads.get_mut(&thread_id) {
+            let (id, has_waited) = (thread.tid, std::mem::take(&mut thread.must_emulate));
             let stopped = if has_waited {
                 Ok(WaitStatus::PtraceEvent(id, Signal::SIGTRAP, libc::PTRACE_EVENT_SECCOMP))
             } else {
-                let resumed = if self.notes_calls {
+                let resumed = if self.records_calls {
                     ptrace::syscall(id, signal.take())
                 } else {
                     ptrace::cont(id, signal.take())
                 };
-                resumed.and_then(|()| self.next_stop(number))
+                resumed.and_then(|()| self.next_stop(thread_id))
             };
             match stopped {
                 Ok(WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_SECCOMP)) => {
-                    match self.system_call(number, has_waited, machine) {
+                    match self.system_call(thread_id, has_waited, machine) {
                         Ok(Next::Continue) => {
-                            self.clock.lend(&process);
+                            self.clock.write_to(&process);
                             calls += 1;
                             if calls >= CALLS_PER_TURN && !self.queue.is_empty() {
-                                return self.queue.push(number);
+                                return self.queue.push(thread_id);
                             }
                         }
                         Ok(Next::Wait) => return,
-                        Err(_) => self.remove(number, "it was killed"),
+                        Err(_) => self.remove(thread_id, "it was killed"),
                     }
                 }
                 Ok(WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_EXEC)) => {
                     self.clock.on_exec();
-                    self.on_exec(number, machine);
-                    self.clock.lend(&process);
+                    self.on_exec(thread_id, machine);
+                    self.clock.write_to(&process);
                     self.end_vfork(id);
                 }
                 Ok(WaitStatus::PtraceEvent(_, _, event)) => {
-                    if self.on_new_thread(number, event) {
+                    if self.on_new_thread(thread_id, event) {
                         return;
                     }
                 }
-                Ok(WaitStatus::Stopped(_, Signal::SIGSEGV)) if self.emulate_counter(number) => {}
+                Ok(WaitStatus::Stopped(_, Signal::SIGSEGV)) if self.emulate_counter(thread_id) => {}
                 Ok(WaitStatus::Stopped(_, Signal::SIGSTOP)) => {
-                    if self.block_if_sleeping(number) {
+                    if self.block_if_sleeping(thread_id) {
                         return;
                     }
                 }
-                Ok(WaitStatus::Stopped(_, Signal::SIGTRAP)) => self.note_call(number, machine),
+                Ok(WaitStatus::Stopped(_, Signal::SIGTRAP)) => self.note_call(thread_id, machine),
                 Ok(WaitStatus::Stopped(_, Signal::SIGXCPU)) => {
                     let why = "it computed for a minute without a system call";
                     self.end.get_or_insert_with(|| why.to_owned());
                     return;
                 }
                 Ok(WaitStatus::Stopped(_, other)) => signal = Some(other),
-                Ok(ended) => self.remove(number, &ending(ended)),
-                Err(_) => self.remove(number, "it was killed"),
+                Ok(ended) => self.remove(thread_id, &ending(ended)),
+                Err(_) => self.remove(thread_id, "it was killed"),
             }
         }
     }
 
     /// Waits until a thread stops or ends. Also handles the end of other threads, if the process dies.
-    fn next_stop(&mut self, number: u64) -> nix::Result<WaitStatus> {
-        let thread = self.threads.get(&number).ok_or(nix::Error::ESRCH)?;
-        let _watch = WatchdogGuard::new(thread.id, thread.process.id);
+    fn next_stop(&mut self, thread_id: ThreadId) -> nix::Result<WaitStatus> {
+        let thread = self.threads.get(&thread_id).ok_or(nix::Error::ESRCH)?;
+        let _watch = WatchdogGuard::new(thread.tid, thread.process.id);
         loop {
             let status = waitpid(None, Some(TRACED_HERE))?;
-            let (Some(thread), Some(id)) = (self.threads.get(&number), status.pid()) else {
+            let (Some(thread), Some(id)) = (self.threads.get(&thread_id), status.pid()) else {
                 return Err(nix::Error::ESRCH);
             };
-            if id == thread.id {
+            if id == thread.tid {
                 return Ok(status);
             }
             let process = thread.process.id;
@@ -104,15 +104,15 @@ impl Guest {
                 // After `execve`, a thread has the id of its process, and the other threads are gone.
                 WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_EXEC) if id == process => {
                     self.threads.retain(|&other, thread| {
-                        if other == number {
-                            thread.id = id;
+                        if other == thread_id {
+                            thread.tid = id;
                         }
-                        other == number || thread.process.id != process
+                        other == thread_id || thread.process.id != process
                     });
                     return Ok(status);
                 }
                 WaitStatus::Exited(..) | WaitStatus::Signaled(..) => {
-                    let ended = self.threads.iter().find(|(_, other)| other.id == id);
+                    let ended = self.threads.iter().find(|(_, other)| other.tid == id);
                     if let Some((&ended, _)) = ended {
                         self.remove(ended, &ending(status));
                     }
@@ -123,9 +123,9 @@ impl Guest {
     }
 
     /// Adds a new thread or process. Returns whether the parent is blocked by a `vfork`.
-    fn on_new_thread(&mut self, number: u64, event: i32) -> bool {
-        let parent = &self.threads[&number];
-        let (parent, process) = (parent.id, Rc::clone(&parent.process));
+    fn on_new_thread(&mut self, thread_id: ThreadId, event: i32) -> bool {
+        let parent = &self.threads[&thread_id];
+        let (parent, process) = (parent.tid, Rc::clone(&parent.process));
         let Ok(id) = ptrace::getevent(parent).map(|id| Pid::from_raw(id as i32)) else {
             return false;
         };
@@ -143,7 +143,7 @@ impl Guest {
         }
         let is_vfork = event == libc::PTRACE_EVENT_VFORK;
         if is_vfork {
-            self.threads.get_mut(&number).expect("it runs").wait = Wait::Vfork(id);
+            self.threads.get_mut(&thread_id).expect("it runs").wait = Wait::Vfork(id);
         }
         is_vfork
     }
@@ -157,12 +157,12 @@ impl Guest {
     }
 
     /// Removes an ended thread. The program ends with its first process.
-    fn remove(&mut self, number: u64, why: &str) {
-        let Some(thread) = self.threads.remove(&number) else { return };
-        self.end_vfork(thread.id);
+    fn remove(&mut self, thread_id: ThreadId, why: &str) {
+        let Some(thread) = self.threads.remove(&thread_id) else { return };
+        self.end_vfork(thread.tid);
         let process = &thread.process;
         let others = self.threads.values().any(|other| other.process.id == process.id);
-        if others && thread.id != process.id {
+        if others && thread.tid != process.id {
             return;
         }
         if process.id == self.id {
@@ -182,8 +182,8 @@ impl Guest {
                 call.args[3],
             )
         };
-        let is_waited_for = |&(its_parent, child): &(Pid, Pid)| {
-            its_parent == parent && (wanted <= 0 || wanted == child.as_raw())
+        let is_waited_for = |&(child_parent, child): &(Pid, Pid)| {
+            child_parent == parent && (wanted <= 0 || wanted == child.as_raw())
         };
         let Some(index) = self.ended_children.iter().position(is_waited_for) else { return false };
         if options & libc::WNOWAIT as u64 == 0 {

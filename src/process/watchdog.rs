@@ -18,7 +18,7 @@ use nix::unistd::Pid;
 const TIMEOUT: Duration = Duration::from_millis(20);
 
 /// The processor time without a system call after which a thread is in an endless loop: a minute, in hundredths of a second.
-const LOOPS_AFTER: u64 = 6_000;
+const CPU_TICKS_MAX: u64 = 6_000;
 
 /// A thread that runs.
 struct RunningThread {
@@ -70,7 +70,7 @@ fn interrupt() {
         let Some((sleeps, used)) = state(thread) else { continue };
         let signal = if sleeps {
             Signal::SIGSTOP
-        } else if used - *thread.used_before.get_or_insert(used) >= LOOPS_AFTER {
+        } else if used - *thread.used_before.get_or_insert(used) >= CPU_TICKS_MAX {
             Signal::SIGXCPU
         } else {
             continue;

@@ -15,7 +15,7 @@ const CONVERGES_WITHIN: Duration = Duration::from_secs(5);
 /// Checks that no program exits.
 #[derive(Debug, Default)]
 pub struct Exit {
-    runs: bool,
+    has_started: bool,
 }
 
 impl Checker for Exit {
@@ -29,7 +29,7 @@ impl Checker for Exit {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match (&event.fact, event.node) {
-            (Fact::Started { .. }, _) => self.runs = true,
+            (Fact::Started { .. }, _) => self.has_started = true,
             (Fact::Stopped(Stop::Exit(reason)), Some(node)) => {
                 if let Some(why) = reason.strip_prefix(ENDED) {
                     let message = format!("the program of {node} ended: {why}");
@@ -42,7 +42,7 @@ impl Checker for Exit {
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        Verdict::ok_if(self.runs, "no program was started")
+        Verdict::ok_if(self.has_started, "no program was started")
     }
 }
 
@@ -70,20 +70,23 @@ impl Checker for Echo {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        let Some(it) = history_event(event).filter(|it| it.operation.function == "echo") else {
+        let Some(history) =
+            history_event(event).filter(|history| history.operation.function == "echo")
+        else {
             return Ok(());
         };
-        let expected = match it.phase {
-            Phase::Invoke => self.requests.insert(it.process, it.operation.value.clone()),
-            _ => self.requests.remove(&it.process),
+        let expected = match history.phase {
+            Phase::Invoke => self.requests.insert(history.process, history.operation.value.clone()),
+            _ => self.requests.remove(&history.process),
         };
-        let Some(expected) = expected.filter(|_| it.phase == Phase::Ok) else { return Ok(()) };
+        let Some(expected) = expected.filter(|_| history.phase == Phase::Ok) else { return Ok(()) };
         self.answers += 1;
-        if expected == it.operation.value {
+        if expected == history.operation.value {
             return Ok(());
         }
-        let message = format!("{} asked for {expected} and got {}", it.client, it.operation.value);
-        Err(Violation::new(event.at, message).because(event).about(it.request))
+        let message =
+            format!("{} asked for {expected} and got {}", history.client, history.operation.value);
+        Err(Violation::new(event.at, message).because(event).about(history.request))
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
@@ -107,14 +110,15 @@ impl Checker for Unique {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        let generated =
-            |it: &&HistoryEvent| it.operation.function == "generate" && it.phase == Phase::Ok;
-        let Some(it) = history_event(event).filter(generated) else { return Ok(()) };
-        let id = it.operation.value.clone();
+        let generated = |history: &&HistoryEvent| {
+            history.operation.function == "generate" && history.phase == Phase::Ok
+        };
+        let Some(history) = history_event(event).filter(generated) else { return Ok(()) };
+        let id = history.operation.value.clone();
         let Some(before) = self.seen.insert(id.clone(), event.clone()) else { return Ok(()) };
         let violation = Violation::new(event.at, format!("the id {id} was generated twice"));
         let other = history_event(&before).expect("only history events are kept").request;
-        Err(violation.because_both(&before, event).about(it.request).about(other))
+        Err(violation.because_both(&before, event).about(history.request).about(other))
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
@@ -146,27 +150,28 @@ impl Updates {
         function: &str,
         event: &'a Event,
     ) -> Option<(&'a HistoryEvent, Instant)> {
-        let Some(it) = history_event(event) else {
+        let Some(history) = history_event(event) else {
             self.quiet.observe(event);
             return None;
         };
-        let is_update = it.operation.function == function;
-        if it.phase == Phase::Invoke {
+        let is_update = history.operation.function == function;
+        if history.phase == Phase::Invoke {
             if is_update {
-                self.all.push(Update { value: it.operation.value.clone(), acknowledged: None });
+                self.all
+                    .push(Update { value: history.operation.value.clone(), acknowledged: None });
             }
             let entry = if is_update { Ok(self.all.len() - 1) } else { Err(event.at) };
-            self.pending.insert(it.process, entry);
+            self.pending.insert(history.process, entry);
             return None;
         }
-        match (self.pending.remove(&it.process)?, it.phase) {
+        match (self.pending.remove(&history.process)?, history.phase) {
             (Ok(index), Phase::Ok) => self.all[index].acknowledged = Some(event.clone()),
             // A failed update has no effect, so no read may show it.
             (Ok(index), Phase::Fail) => self.all[index].value = Value::Nil,
-            (Err(started), Phase::Ok) if it.operation.function == functions::READ => {
+            (Err(started), Phase::Ok) if history.operation.function == functions::READ => {
                 let is_due = self.quiet.overdue(Instant::ZERO, CONVERGES_WITHIN, started);
                 self.reads += u64::from(is_due);
-                return Some((it, started));
+                return Some((history, started));
             }
             _ => {}
         }
@@ -216,24 +221,25 @@ impl Checker for Union {
         let Some((read, started)) = self.updates.observe(self.function, event) else {
             return Ok(());
         };
-        let shown: SortedSet<Value> = match &read.operation.value {
+        let returned: SortedSet<Value> = match &read.operation.value {
             Value::List(values) => values.iter().cloned().collect(),
             _ => SortedSet::new(),
         };
-        let about = |message: String| Violation::new(event.at, message).about(read.request);
+        let violation_with =
+            |message: String| Violation::new(event.at, message).about(read.request);
         let added: SortedSet<&Value> =
             self.updates.all.iter().map(|update| &update.value).collect();
-        if let Some(invented) = shown.iter().find(|value| !added.contains(value)) {
+        if let Some(invented) = returned.iter().find(|value| !added.contains(value)) {
             let message = format!("{} reads {invented}, which nobody added", read.client);
-            return Err(about(message).because(event));
+            return Err(violation_with(message).because(event));
         }
-        let mut unseen = self.updates.all.iter().filter(|update| !shown.contains(&update.value));
+        let mut unseen = self.updates.all.iter().filter(|update| !returned.contains(&update.value));
         match unseen.find_map(|update| Some((&update.value, self.updates.due(update, started)?))) {
             None => Ok(()),
             Some((missing, acknowledged)) => {
                 let message =
                     format!("{} does not read {missing}, which was acknowledged", read.client);
-                Err(about(message).because_both(acknowledged, event))
+                Err(violation_with(message).because_both(acknowledged, event))
             }
         }
     }
@@ -263,19 +269,20 @@ impl Checker for Sum {
         if !self.updates.quiet.overdue(Instant::ZERO, CONVERGES_WITHIN, started) {
             return Ok(());
         }
-        let (mut least, mut most) = (0, 0);
+        let (mut lowest, mut highest) = (0, 0);
         for update in &self.updates.all {
             let delta = update.value.as_int().unwrap_or_default();
             let is_certain = self.updates.due(update, started).is_some();
-            least += if is_certain { delta } else { delta.min(0) };
-            most += if is_certain { delta } else { delta.max(0) };
+            lowest += if is_certain { delta } else { delta.min(0) };
+            highest += if is_certain { delta } else { delta.max(0) };
         }
-        let shown = &read.operation.value;
-        if shown.as_int().is_some_and(|sum| (least..=most).contains(&sum)) {
+        let returned = &read.operation.value;
+        if returned.as_int().is_some_and(|sum| (lowest..=highest).contains(&sum)) {
             return Ok(());
         }
-        let expected = if least == most { least.to_string() } else { format!("{least} to {most}") };
-        let message = format!("{} reads {shown}, but the sum is {expected}", read.client);
+        let expected =
+            if lowest == highest { lowest.to_string() } else { format!("{lowest} to {highest}") };
+        let message = format!("{} reads {returned}, but the sum is {expected}", read.client);
         Err(Violation::new(event.at, message).because(event).about(read.request))
     }
 
