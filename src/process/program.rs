@@ -1,11 +1,12 @@
 //! The node that runs a program.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value as Json, json};
 
 use crate::address::Address;
 use crate::claims::{self, Report};
@@ -15,17 +16,25 @@ use crate::folder::Folder;
 use crate::guest::{Guest, Pause};
 use crate::kernel::ids::NodeId;
 use crate::kernel::names::interned;
-use crate::kernel::sorted::SortedMap;
+use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::node::context::Context;
 use crate::node::disk::{DiskResult, DiskTicket};
 use crate::node::note::{Note, NoteKind};
-use crate::node::{self, Node, Request};
+use crate::node::{self, Node, Reply, Request};
 use crate::protocol::{self, ELARA, Message};
 use crate::services::Services;
 use crate::sockets::Sockets;
 
 /// The prefix of the stop reason if a program has ended. [`Exit`](crate::workload_checkers::Exit) checks it.
 pub(crate) const ENDED: &str = "the program ended: ";
+
+/// The state that all programs of a run share.
+#[derive(Debug, Default)]
+pub struct SharedState {
+    services: Services,
+    /// The nodes that are in their first setup. As in Maelstrom, no node gets a request before all are set up.
+    in_first_setup: SortedSet<NodeId>,
+}
 
 /// A node whose code is a program.
 #[derive(Debug)]
@@ -39,9 +48,10 @@ pub struct Program {
     has_written: bool,
     guest: Option<Guest>,
     partial_line: String,
-    /// The services that programs can use, such as `lin-kv`.
-    services: Rc<RefCell<Services>>,
-    /// The messages in flight to or from one of these services, by number.
+    /// The bodies of `init` and `topology`, until the program has answered them. It gets one at a time.
+    setup: VecDeque<Json>,
+    shared: Rc<RefCell<SharedState>>,
+    /// The messages in flight to or from a service such as `lin-kv`, by number.
     in_flight: SortedMap<u64, Message>,
     sent: u64,
 }
@@ -112,19 +122,18 @@ const SERVICE_DELAY: (Duration, Duration) = (Duration::from_millis(1), Duration:
 impl Program {
     /// A node that runs `command`. With `has_topology`, the program gets a list of its neighbours.
     #[must_use]
-    pub fn new(command: String, has_topology: bool, services: Rc<RefCell<Services>>) -> Self {
-        let (partial_line, in_flight) = (String::new(), SortedMap::new());
-        let (is_service, has_written, guest, sent) = (false, false, None, 0);
+    pub fn new(command: String, has_topology: bool, shared: Rc<RefCell<SharedState>>) -> Self {
         Self {
             command,
             has_topology,
-            is_service,
-            has_written,
-            guest,
-            partial_line,
-            services,
-            in_flight,
-            sent,
+            is_service: false,
+            has_written: false,
+            guest: None,
+            partial_line: String::new(),
+            setup: VecDeque::new(),
+            shared,
+            in_flight: SortedMap::new(),
+            sent: 0,
         }
     }
 
@@ -151,9 +160,12 @@ impl Program {
             if let Some(call) = refused_call {
                 ctx.note(|| Note::from(format!("cannot call {call}")).kind(NoteKind::Routine));
             }
+            let unanswered = self.setup.len();
             if let Err(reason) = self.handle_output(&output, ctx) {
                 return self.fail(&reason, ctx);
             }
+            let may_continue =
+                may_continue | (self.setup.len() < unanswered && self.continue_setup(ctx.id()));
             if let Some(end) = end {
                 // In most languages, the last line contains the error.
                 let last: String =
@@ -175,6 +187,17 @@ impl Program {
                 Pause::Idle(None) => return ctx.cancel_timer(Timer::Wake),
             }
         }
+    }
+
+    /// Writes the next message of the setup to the program. Returns `false` if the setup is complete.
+    fn continue_setup(&mut self, node: NodeId) -> bool {
+        let (Some(guest), Some(body)) = (&mut self.guest, self.setup.front().cloned()) else {
+            self.shared.borrow_mut().in_first_setup.remove(&node);
+            return false;
+        };
+        let (source, destination) = (ELARA.to_owned(), protocol::node_name(node));
+        guest.write(&Message { source, destination, body }.line());
+        true
     }
 
     /// Sends the program's TCP and UDP output. Returns whether this may have unblocked the program.
@@ -202,6 +225,13 @@ impl Program {
                     if message.destination != ELARA {
                         self.handle_message(message, ctx);
                         continue;
+                    }
+                    if self
+                        .setup
+                        .front()
+                        .is_some_and(|it| it["msg_id"] == message.body["in_reply_to"])
+                    {
+                        self.setup.pop_front();
                     }
                     match claims::report(&message.body)? {
                         Some(Report::Claim(claim)) => ctx.claim(claim),
@@ -256,7 +286,8 @@ impl Program {
         if destination == protocol::node_name(node) {
             return self.step(Some(&Message { source, destination, body }), ctx);
         }
-        let response = self.services.borrow_mut().handle(&destination, node, &body, ctx.random());
+        let response =
+            self.shared.borrow_mut().services.handle(&destination, node, &body, ctx.random());
         match response {
             Some(body) => {
                 self.send_delayed(Message { source: destination, destination: source, body }, ctx);
@@ -294,14 +325,13 @@ impl Node for Program {
             }
         }
         let (node, nodes) = (ctx.id(), ctx.nodes().collect::<Vec<NodeId>>());
-        let mut bodies = vec![protocol::init(node, &nodes)];
-        if self.has_topology {
-            bodies.push(protocol::topology(&nodes));
+        self.setup.push_back(protocol::init(node, &nodes));
+        self.setup.extend(self.has_topology.then(|| protocol::topology(&nodes)));
+        if ctx.machine().is_first_start() {
+            self.shared.borrow_mut().in_first_setup.insert(node);
         }
-        for body in bodies {
-            let (source, destination) = (ELARA.to_owned(), protocol::node_name(node));
-            self.step(Some(&Message { source, destination, body }), ctx);
-        }
+        self.continue_setup(node);
+        self.step(None, ctx);
     }
 
     fn on_message(&mut self, from: NodeId, message: ProgramMessage, ctx: &mut Context<'_, Self>) {
@@ -338,6 +368,16 @@ impl Node for Program {
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        let unready = if self.setup.is_empty() {
+            self.shared.borrow().in_first_setup.first().copied()
+        } else {
+            Some(ctx.id())
+        };
+        if let Some(node) = unready.map(protocol::node_name) {
+            let messages = if self.has_topology { "`init` and `topology`" } else { "`init`" };
+            let reason = interned(&format!("the program of {node} has not answered {messages}"));
+            return ctx.reply(request.token, Reply::Refused(reason));
+        }
         let mut message = protocol::encode_request(&request, ctx.id(), ctx.cluster_size() as u32);
         if self.is_service {
             message.body["operation"] = json!(request.operation);

@@ -27,9 +27,8 @@ impl Workload {
     #[must_use]
     pub fn host(&self, config: &SystemConfig) -> Box<dyn Host> {
         let (command, has_topology) = (config.text(PROGRAM), self.has_topology);
-        let services = Rc::default();
-        let node =
-            move |_: NodeId| Program::new(command.clone(), has_topology, Rc::clone(&services));
+        let shared = Rc::default();
+        let node = move |_: NodeId| Program::new(command.clone(), has_topology, Rc::clone(&shared));
         Box::new(Nodes::new(node))
     }
 

@@ -83,7 +83,7 @@ pub(crate) fn run<T: Debug, A: IntoReply + 'static>(
     LocalSet::new().block_on(&runtime, async {
         let input = io::stdin().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd);
         let mut lines = BufReader::new(input.expect("elara writes to a pipe")).lines();
-        let node = first_message(&mut lines).await;
+        let node = initialise(&mut lines).await;
         tokio::task::spawn_local(execute_operations(lines, node, Rc::new(client)));
         let end = serve(node).await;
         eprintln!("the service has ended: {end:?}");
@@ -91,15 +91,16 @@ pub(crate) fn run<T: Debug, A: IntoReply + 'static>(
     })
 }
 
-/// The first message names this node.
-async fn first_message(lines: &mut Lines<BufReader<Receiver>>) -> Node {
+/// Answers `init`, which names this node.
+async fn initialise(lines: &mut Lines<BufReader<Receiver>>) -> Node {
     let line = lines.next_line().await.ok().flatten().unwrap_or_default();
     let body = serde_json::from_str::<Json>(&line).map(|mut line| line["body"].take());
     let body = body.unwrap_or_default();
     let name = body["node_id"].as_str().and_then(|name| name.strip_prefix('n'));
     let number: u32 = name.and_then(|name| name.parse().ok()).expect("elara names the node");
     // From here on, elara records the output of the service.
-    println!("\n{}", json!({ "src": name, "dest": "elara", "body": { "type": "init_ok" } }));
+    let init_ok = json!({ "type": "init_ok", "in_reply_to": body["msg_id"] });
+    println!("\n{}", json!({ "src": name, "dest": "elara", "body": init_ok }));
     let nodes = body["node_ids"].as_array().map_or(1, Vec::len) as u32;
     #[cfg(target_env = "gnu")]
     crate::calls::activate(nodes);
@@ -113,8 +114,8 @@ async fn execute_operations<A: IntoReply + 'static>(
     client: Rc<impl AsyncFn(Node, Operation) -> A + 'static>,
 ) {
     while let Ok(Some(line)) = lines.next_line().await {
-        let mut question: Json = serde_json::from_str(&line).unwrap_or_default();
-        let operation = question["body"]["operation"].take();
+        let mut request: Json = serde_json::from_str(&line).unwrap_or_default();
+        let operation = request["body"]["operation"].take();
         let Ok(operation) = serde_json::from_value(operation) else { continue };
         let client = Rc::clone(&client);
         tokio::task::spawn_local(async move {
@@ -131,8 +132,8 @@ async fn execute_operations<A: IntoReply + 'static>(
                     json!({ "type": "error", "code": 11, "text": "not the leader", "leader": leader })
                 }
             };
-            body["in_reply_to"] = question["body"]["msg_id"].take();
-            let answer = json!({ "src": question["dest"], "dest": question["src"], "body": body });
+            body["in_reply_to"] = request["body"]["msg_id"].take();
+            let answer = json!({ "src": request["dest"], "dest": request["src"], "body": body });
             // The service may have written a part of a line.
             let line = format!("\n{answer}\n");
             let mut output = io::stdout().lock();

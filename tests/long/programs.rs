@@ -50,7 +50,7 @@ fn run(command: &str, workload: &str, set: &[&str]) -> Option<RunReport> {
     Some(report)
 }
 
-fn objecting(report: &RunReport) -> Vec<&str> {
+fn violated(report: &RunReport) -> Vec<&str> {
     report.violations.iter().map(|found| &*found.checker).collect()
 }
 
@@ -67,7 +67,7 @@ fn an_id_is_given_out_twice_only_if_the_sync_is_forgotten() {
     assert_eq!(report.digest, again.digest, "the same seed gives the same run");
 
     let report = run(&format!("{command} no-sync"), "unique-ids", &[POWER_FAILS]);
-    assert_eq!(objecting(&report.expect("it ran before")), ["unique-ids"]);
+    assert_eq!(violated(&report.expect("it ran before")), ["unique-ids"]);
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn messages_that_are_sent_once_are_lost_in_a_cut() {
     let Some(report) = run(command, "broadcast", &[ALWAYS_CUT]) else { return };
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     let report = run(&format!("{command} once"), "broadcast", &[ALWAYS_CUT]);
-    assert_eq!(objecting(&report.expect("it ran before")), ["all-messages-arrive"]);
+    assert_eq!(violated(&report.expect("it ran before")), ["all-messages-arrive"]);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn a_program_with_many_threads_is_repeatable_too() {
     let again = run(command, "lin-kv", &[ALWAYS_CUT]).expect("it ran before");
     assert_eq!(report.digest, again.digest, "the same seed gives the same run");
     let report = run(&format!("{command} everywhere"), "lin-kv", &[ALWAYS_CUT]);
-    assert_eq!(objecting(&report.expect("it ran before")), ["linearizability"]);
+    assert_eq!(violated(&report.expect("it ran before")), ["linearizability"]);
 }
 
 /// The time between an answer and its sync is short, so the power fails often here.
@@ -98,7 +98,7 @@ fn an_answer_that_is_given_before_its_sync_is_found() {
     let Some(report) = run("python3 tests/programs/answers_first.py", "unique-ids", &set) else {
         return;
     };
-    assert_eq!(objecting(&report), ["unique-ids"]);
+    assert_eq!(violated(&report), ["unique-ids"]);
 }
 
 fn run_storage(method: &str, more: &[&str]) -> Option<RunReport> {
@@ -131,7 +131,7 @@ fn every_durable_way_to_write_survives_power_failures() {
 fn calls_that_only_look_like_a_sync_lose_data() {
     for method in ["sync_file_range", "dsync_elsewhere", "msync_elsewhere"] {
         let Some(report) = run_storage(method, &[POWER_FAILS]) else { return };
-        assert_eq!(objecting(&report), ["unique-ids"], "{method}");
+        assert_eq!(violated(&report), ["unique-ids"], "{method}");
     }
 }
 
@@ -144,7 +144,7 @@ fn after_a_failed_sync_a_program_may_exit_or_write_again_but_not_only_sync_again
         assert_eq!(report.verdict, RunVerdict::Ok, "{method}: {report}");
     }
     let report = run_storage("sync_again", &[faults]).expect("it ran before");
-    assert_eq!(objecting(&report), ["unique-ids"]);
+    assert_eq!(violated(&report), ["unique-ids"]);
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn programs_connect_to_each_other() {
     assert_eq!(report.digest, again.digest, "the same seed gives the same run");
 
     let report = run(&format!("{command} careless"), "unique-ids", &[both]);
-    assert_eq!(objecting(&report.expect("it ran before")), ["unique-ids"]);
+    assert_eq!(violated(&report.expect("it ran before")), ["unique-ids"]);
 }
 
 /// The first call that differs is named, and so is the earlier one that gave the program another time.
@@ -258,6 +258,17 @@ fn a_peer_that_does_not_read_holds_no_sync_up() {
 }
 
 #[test]
+fn requests_wait_until_all_programs_have_answered_init() {
+    let set = ["nemesis=[]", "workload.think=20ms"];
+    let Some(report) = run("python3 tests/programs/slow_init.py", "g-counter", &set) else {
+        return;
+    };
+    assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
+    let report = run("sh -c 'cat > /dev/null'", "echo", &set).expect("it ran before");
+    assert!(report.to_string().contains("has not answered `init`"), "{report}");
+}
+
+#[test]
 fn a_program_may_start_others() {
     let command = "sh -c 'true; mkdir files; mkdir more; python3 tests/programs/echo.py'";
     let command = command.replace("tests", concat!(env!("CARGO_MANIFEST_DIR"), "/tests"));
@@ -284,7 +295,7 @@ fn every_workload_finds_a_mistake() {
         let Some(report) = run(&command, workload, &[ALWAYS_CUT]) else { return };
         assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
         let report = run(&format!("{command} {mistake}"), workload, &[ALWAYS_CUT]);
-        assert_eq!(objecting(&report.expect("it ran before")), [checker], "{program}");
+        assert_eq!(violated(&report.expect("it ran before")), [checker], "{program}");
     }
 }
 
