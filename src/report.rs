@@ -34,7 +34,7 @@ use crate::run::check::CheckReport;
 use crate::run::report::{RunReport, RunVerdict};
 
 /// The exit codes of the command line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
     /// As expected.

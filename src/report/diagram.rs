@@ -1,7 +1,7 @@
 //! The diagram of a run: one picture that shows what went wrong.
 //!
 //! A short run is drawn message by message (`moments`). A long run is drawn as an overview of its leaders and of the clients'
-//! operations (`overview`). `choice` and `past` select what is drawn, `time` maps times to positions, and `canvas` keeps texts
+//! operations (`overview`). `selection` and `relevance` select what is drawn, `time` maps times to positions, and `canvas` keeps texts
 //! apart. The same scene always gives the same bytes.
 
 mod boxes;

@@ -101,7 +101,7 @@ fn errors(sweep: &SweepReport) -> usize {
     sweep.unknown_because.len() + sweep.not_deterministic.len()
 }
 
-/// The problem of a sweep as a sweep_problem, if there is one.
+/// The problem of a sweep as a whole, if there is one.
 fn sweep_problem(sweep: &SweepReport) -> Option<(&'static str, String)> {
     let (failed, runs) = (sweep.failures.len(), sweep.runs + sweep.remembered.runs);
     if failed > 0 {

@@ -3,12 +3,12 @@
 //!
 //! A [`Scene`] has a limited size, however long the run was. The events that are left out are counted.
 
-pub(super) mod choice;
+pub(super) mod selection;
 mod disks;
 mod events;
-pub(super) mod fact;
+pub(super) mod fields;
 mod operations;
-mod past;
+mod relevance;
 mod window;
 pub(super) mod wording;
 

@@ -171,7 +171,7 @@ fn claim_fields(claim: &Claim, run: &RunReport) -> Fields {
         Claim::Recovered { last, applied, .. } => {
             vec![("index", json!(last)), ("applied", json!(applied))]
         }
-        // Padded with zeros, so that sorting the texts sorts the timestamps.
+        // Padded with zeros, so that sorting the texts sorts the timestamps, unless they are negative.
         Claim::Stamped { stamp, .. } => {
             let text = format!("{:020}+{:020}", stamp.wall.as_nanos(), stamp.counter);
             vec![("stamp", json!(text))]

@@ -25,12 +25,13 @@ pub mod replica;
 use std::time::Duration;
 
 use crate::claim::Claim;
+use crate::claim::versioning::Stamp;
 use crate::components::codec::MESSAGE_HEADER_BYTES;
 use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
 use crate::history::{Value, functions};
 use crate::kernel::ids::{LogIndex, NodeId};
 use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::WallReading;
+use crate::kernel::time::{WallReading, WallTime};
 use crate::node::context::Context;
 use crate::node::disk::DiskResult;
 use crate::node::{Message, Node, Reply, Request};
@@ -53,13 +54,19 @@ pub struct Settings {
 pub struct Parts {
     /// The timestamp of a write.
     pub timestamp: fn(&mut LamportClock, WallReading) -> Timestamp,
+    /// A timestamp as checkers and reports see it.
+    pub stamp: fn(Timestamp) -> Stamp,
     /// Writes a new version of a cart: see [`object::write_cart`].
     pub write_cart: fn(local: Option<&Object>, read: Option<&Object>, Value, Timestamp) -> Object,
 }
 
 impl Default for Parts {
     fn default() -> Self {
-        Self { timestamp: |clock, _| clock.tick(), write_cart: object::write_cart }
+        Self {
+            timestamp: |clock, _| clock.tick(),
+            stamp: |at| Stamp { wall: WallTime::ZERO, counter: at.counter },
+            write_cart: object::write_cart,
+        }
     }
 }
 

@@ -185,7 +185,7 @@ fn programs_connect_to_each_other() {
     let again = run(command, "unique-ids", &[both]).expect("it ran before");
     assert_eq!(report.digest, again.digest, "the same seed gives the same run");
 
-    let report = run(&format!("{command} careless"), "unique-ids", &[both]);
+    let report = run(&format!("{command} careless"), "unique-ids", &[both, "disk.survival=0"]);
     assert_eq!(violated(&report.expect("it ran before")), ["unique-ids"]);
 }
 
@@ -259,7 +259,7 @@ fn a_peer_that_does_not_read_holds_no_sync_up() {
 
 #[test]
 fn requests_wait_until_all_programs_have_answered_init() {
-    let set = ["nemesis=[]", "workload.think=20ms"];
+    let set = ["nemesis=[]"];
     let Some(report) = run("python3 tests/programs/slow_init.py", "g-counter", &set) else {
         return;
     };

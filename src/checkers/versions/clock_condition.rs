@@ -173,11 +173,14 @@ mod tests {
     fn a_clock_that_goes_back_is_a_violation_even_after_a_restart() {
         let script = Script::new().stamps(0, (90, 5), (0, 0)).stop(0).start(0);
         let verdict = script.clone().stamps(0, (80, 9), (0, 0)).check(NAME);
-        assert_violation(&verdict, "the clock of node#0 gives out 80 ns + 9 after 90 ns + 5");
-        assert_violation(&verdict, "node#0 stamps 90 ns + 5");
+        assert_violation(
+            &verdict,
+            "the clock of node#0 gives out 0.000000080 s + 9 after 0.000000090 s + 5",
+        );
+        assert_violation(&verdict, "node#0 stamps 0.000000090 s + 5");
         assert_violation(
             &script.stamps(0, (90, 5), (0, 0)).check(NAME),
-            "90 ns + 5 after 90 ns + 5",
+            "0.000000090 s + 5 after 0.000000090 s + 5",
         );
     }
 

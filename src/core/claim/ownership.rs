@@ -61,7 +61,7 @@ pub enum Ownership {
     },
     /// A client library or a server mapped a key to a partition, to route or serve a request.
     Mapped {
-        /// The key.
+        /// The hash of the key.
         key: u64,
         /// The partition.
         partition: u64,
@@ -86,7 +86,9 @@ impl fmt::Display for Ownership {
             Self::WriteAccepted { key, epoch } => {
                 write!(f, "accepts a write to key {key} in {epoch}")
             }
-            Self::Mapped { key, partition } => write!(f, "maps key {key} to partition {partition}"),
+            Self::Mapped { key, partition } => {
+                write!(f, "maps the key with hash {key:016x} to partition {partition}")
+            }
             Self::Placed { partition, on, epoch } => {
                 write!(f, "places partition {partition} on {on} in {epoch}")
             }

@@ -24,11 +24,14 @@ impl fmt::Display for Stamp {
         if self.wall == WallTime::ZERO {
             return write!(f, "{}", self.counter);
         }
-        let nanos = self.wall.as_nanos();
-        if nanos % 1_000_000 == 0 {
-            write!(f, "{}.{:03} s", nanos / 1_000_000_000, nanos / 1_000_000 % 1_000)?;
+        // A clock that is behind shows negative times at the start of a run.
+        let sign = if self.wall < WallTime::ZERO { "-" } else { "" };
+        let nanos = self.wall.as_nanos().unsigned_abs();
+        let (seconds, fraction) = (nanos / 1_000_000_000, nanos % 1_000_000_000);
+        if fraction.is_multiple_of(1_000_000) {
+            write!(f, "{sign}{seconds}.{:03} s", fraction / 1_000_000)?;
         } else {
-            write!(f, "{nanos} ns")?;
+            write!(f, "{sign}{seconds}.{fraction:09} s")?;
         }
         if self.counter > 0 { write!(f, " + {}", self.counter) } else { Ok(()) }
     }
@@ -117,5 +120,20 @@ impl fmt::Display for Versioning {
                 write!(f, "returns version {dot} to request {request}")
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stamps_are_written_in_seconds() {
+        let text =
+            |nanos, counter| Stamp { wall: WallTime::from_nanos(nanos), counter }.to_string();
+        assert_eq!(text(0, 7), "7");
+        assert_eq!(text(1_041_000_000, 2), "1.041 s + 2");
+        assert_eq!(text(-20_000_000, 0), "-0.020 s");
+        assert_eq!(text(3_004_512, 0), "0.003004512 s");
     }
 }

@@ -1,9 +1,9 @@
 //! The boxes on the lanes: events of nodes, and the operations of clients with their results.
 
 use crate::report::diagram::canvas::{Anchor, Canvas, width, wrapped};
-use crate::report::diagram::moments::Plan;
+use crate::report::diagram::moments::Layout;
 use crate::report::diagram::time::SpaceNeed;
-use crate::report::scene::choice::{Choice, NodeEvent};
+use crate::report::scene::selection::{NodeEvent, Selection};
 use crate::report::scene::{Scene, SceneOperation};
 use crate::report::xml::escaped;
 use crate::run::report::functions;
@@ -72,10 +72,10 @@ fn implies(one: &str, other: &str) -> bool {
 }
 
 /// All boxes. `distance` is the distance between two lanes.
-pub(super) fn event_boxes(scene: &Scene, choice: &Choice, distance: i32) -> Vec<EventBox> {
+pub(super) fn event_boxes(scene: &Scene, selection: &Selection, distance: i32) -> Vec<EventBox> {
     let width_max = (distance - 22).min(130);
     let mut event_boxes: Vec<EventBox> = Vec::new();
-    let simultaneous = choice.node_events.chunk_by(|a, b| (a.at, a.lane) == (b.at, b.lane));
+    let simultaneous = selection.node_events.chunk_by(|a, b| (a.at, a.lane) == (b.at, b.lane));
     for events in simultaneous {
         let is_shown =
             |event: &&NodeEvent| !events.iter().any(|other| implies(&other.label, &event.label));
@@ -103,7 +103,7 @@ pub(super) fn event_boxes(scene: &Scene, choice: &Choice, distance: i32) -> Vec<
             },
         });
     }
-    for &index in &choice.operations {
+    for &index in &selection.operations {
         let operation = &scene.operations[index];
         let (invocation, result) = label(operation);
         let event_box = |at, text: &str| EventBox {
@@ -136,10 +136,10 @@ pub(super) fn event_boxes(scene: &Scene, choice: &Choice, distance: i32) -> Vec<
     merged
 }
 
-pub(super) fn draw(plan: &Plan<'_>, canvas: &mut Canvas) {
-    for event_box in &plan.event_boxes {
-        let Some(x) = plan.x(event_box.lane) else { continue };
-        let (y, half) = (plan.scale.y(event_box.at), event_box.half());
+pub(super) fn draw(layout: &Layout<'_>, canvas: &mut Canvas) {
+    for event_box in &layout.event_boxes {
+        let Some(x) = layout.x(event_box.lane) else { continue };
+        let (y, half) = (layout.scale.y(event_box.at), event_box.half());
         let (left, top, height) = (x - half, y - 8, LINE_HEIGHT * event_box.lines.len() as i32 + 3);
         let (box_width, class, title) = (2 * half, event_box.class, escaped(&event_box.title));
         canvas.push(format_args!(

@@ -5,9 +5,9 @@ use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::report::diagram::EDGE;
 use crate::report::diagram::canvas::{Anchor, Canvas, wrapped};
 use crate::report::diagram::legend::{self, Legend};
-use crate::report::diagram::moments::{LANE, Plan, TIMES};
+use crate::report::diagram::moments::{LANE, Layout, TIMES};
 use crate::report::diagram::walls::sort_by_side;
-use crate::report::scene::choice::{Choice, Message};
+use crate::report::scene::selection::{Message, Selection};
 use crate::report::scene::{Scene, SceneOperation, Span};
 use crate::report::xml::escaped;
 
@@ -17,14 +17,14 @@ const HALF_LANE: i32 = LANE / 2;
 
 /// Selects and orders the lanes: nodes on the same side of a partition are together, and clients are at the edges, near the node
 /// that answered them.
-pub(super) fn shown(scene: &Scene, choice: &Choice) -> Vec<usize> {
+pub(super) fn shown(scene: &Scene, selection: &Selection) -> Vec<usize> {
     let nodes: Vec<usize> =
         (0..scene.lanes.len()).filter(|&lane| scene.lanes[lane].group.is_empty()).collect();
-    let active: SortedSet<usize> = choice
+    let active: SortedSet<usize> = selection
         .messages
         .iter()
         .flat_map(|message| [message.from, message.to])
-        .chain(choice.node_events.iter().map(|it| it.lane))
+        .chain(selection.node_events.iter().map(|it| it.lane))
         .collect();
     let is_few = nodes.len() <= ALL_SHOWN_MAX;
     let mut lanes: Vec<usize> =
@@ -32,13 +32,13 @@ pub(super) fn shown(scene: &Scene, choice: &Choice) -> Vec<usize> {
     sort_by_side(scene, &mut lanes);
     let nodes = lanes.clone();
     let mut clients: SortedMap<usize, &SceneOperation> = SortedMap::new();
-    for &index in &choice.operations {
+    for &index in &selection.operations {
         let operation = &scene.operations[index];
         clients.entry(operation.lane as usize).or_insert(operation);
     }
     for (client, operation) in clients {
         let is_answer = |it: &&Message| it.to == client && it.ended == operation.to_ns;
-        let responder = choice.messages.iter().find(is_answer).map(|message| message.from);
+        let responder = selection.messages.iter().find(is_answer).map(|message| message.from);
         let position = nodes.iter().position(|node| Some(*node) == responder);
         if position.is_some_and(|position| position * 2 + 1 < nodes.len()) {
             lanes.insert(0, client);
@@ -50,47 +50,47 @@ pub(super) fn shown(scene: &Scene, choice: &Choice) -> Vec<usize> {
 }
 
 /// Draws the lanes, with the roles and downtimes of nodes, and the times.
-pub(super) fn draw(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend) {
-    let (top, end) = (plan.top - 16, plan.scale.end.max(plan.top) + 6);
-    for &lane in &plan.lanes {
-        let x = plan.x(lane).expect("it is shown");
-        let name = &plan.scene.lanes[lane].name;
-        let name = wrapped(name, 14, plan.lane_distance - 6, 1).concat();
-        canvas.text((x, plan.top - 26), ("name", 14), Anchor::Middle, &name);
-        let is_node = plan.scene.lanes[lane].group.is_empty();
+pub(super) fn draw(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend) {
+    let (top, end) = (layout.top - 16, layout.scale.end.max(layout.top) + 6);
+    for &lane in &layout.lanes {
+        let x = layout.x(lane).expect("it is shown");
+        let name = &layout.scene.lanes[lane].name;
+        let name = wrapped(name, 14, layout.lane_distance - 6, 1).concat();
+        canvas.text((x, layout.top - 26), ("name", 14), Anchor::Middle, &name);
+        let is_node = layout.scene.lanes[lane].group.is_empty();
         if !is_node {
             canvas.push(format_args!("<path d=\"M{x} {top}V{end}\" class=\"client\"/>"));
             continue;
         }
         let is_of_lane = |span: &&Span| span.lanes == [lane as u32];
-        let roles: Vec<&Span> = plan.scene.roles.iter().filter(is_of_lane).collect();
+        let roles: Vec<&Span> = layout.scene.roles.iter().filter(is_of_lane).collect();
         if roles.is_empty() {
             band(canvas, (x, top, end), "class=\"up\"");
         }
         for role in roles {
-            draw_role(plan, canvas, legend, (x, end), role);
+            draw_role(layout, canvas, legend, (x, end), role);
         }
-        for absence in plan.scene.absences.iter().filter(is_of_lane) {
-            draw_absence(plan, canvas, legend, (x, end), absence);
+        for absence in layout.scene.absences.iter().filter(is_of_lane) {
+            draw_absence(layout, canvas, legend, (x, end), absence);
         }
     }
     let mut last = String::new();
-    for &(at, y) in plan.scale.moments() {
+    for &(at, y) in layout.scale.moments() {
         let text = format!("{}.{:03} s", at / 1_000_000_000, at / 1_000_000 % 1_000);
         if text != last {
             canvas.text((EDGE + TIMES - 8, y + 4), ("small dim", 11), Anchor::End, &text);
             last = text;
         }
     }
-    draw_operations(plan, canvas, legend, end);
-    draw_walls(plan, canvas, legend);
-    if !plan.scene.violation.is_empty() {
-        let (y, (left, right)) = (plan.scale.y(plan.scene.focus_ns), plan.sides());
+    draw_operations(layout, canvas, legend, end);
+    draw_walls(layout, canvas, legend);
+    if !layout.scene.violation.is_empty() {
+        let (y, (left, right)) = (layout.scale.y(layout.scene.focus_ns), layout.sides());
         canvas.push(format_args!("<path d=\"M{left} {y}H{right}\" class=\"edge-bad\"/>"));
         legend.explain(17, "<path d=\"M-16 0H16\" class=\"edge-bad\"/>", "the check fails");
     }
-    let (left, right) = plan.sides();
-    for &(y, _) in &plan.scale.breaks {
+    let (left, right) = layout.sides();
+    for &(y, _) in &layout.scale.breaks {
         let (y, width) = (y - 6, right - left);
         canvas.push(format_args!(
             "<rect transform=\"translate({left} {y})\" width=\"{width}\" height=\"12\" fill=\"url(#v)\"/>"
@@ -121,15 +121,18 @@ fn wide_band(canvas: &mut Canvas, (x, half): (i32, i32), (top, bottom): (i32, i3
 }
 
 /// The top and the bottom of a span in the picture; `None` if it is outside.
-fn vertical_extent(plan: &Plan<'_>, end: i32, span: &Span) -> Option<(i32, i32)> {
-    let moments = plan.scale.moments();
+fn vertical_extent(layout: &Layout<'_>, end: i32, span: &Span) -> Option<(i32, i32)> {
+    let moments = layout.scale.moments();
     let (first, last) = (moments.first()?.0, moments.last()?.0);
     if span.to_ns < first || span.from_ns > last {
         return None;
     }
-    let top = if span.from_ns <= first { plan.top - 16 } else { plan.scale.y(span.from_ns) };
-    let bottom =
-        if span.to_ns >= last.min(plan.scene.length_ns) { end } else { plan.scale.y(span.to_ns) };
+    let top = if span.from_ns <= first { layout.top - 16 } else { layout.scale.y(span.from_ns) };
+    let bottom = if span.to_ns >= last.min(layout.scene.length_ns) {
+        end
+    } else {
+        layout.scale.y(span.to_ns)
+    };
     Some((top, bottom))
 }
 
@@ -140,13 +143,13 @@ pub(super) fn look(role: &Span) -> String {
 }
 
 fn draw_role(
-    plan: &Plan<'_>,
+    layout: &Layout<'_>,
     canvas: &mut Canvas,
     legend: &mut Legend,
     (x, end): (i32, i32),
     role: &Span,
 ) {
-    let Some((top, bottom)) = vertical_extent(plan, end, role) else { return };
+    let Some((top, bottom)) = vertical_extent(layout, end, role) else { return };
     let look = look(role);
     let strip = strip(x, role);
     wide_band(canvas, strip, (top, bottom), &look);
@@ -163,16 +166,16 @@ fn draw_role(
 }
 
 /// Writes the generations into the lanes, where boxes leave space.
-pub(super) fn label_generations(plan: &Plan<'_>, canvas: &mut Canvas) {
-    let end = plan.scale.end.max(plan.top);
-    for role in plan
+pub(super) fn label_generations(layout: &Layout<'_>, canvas: &mut Canvas) {
+    let end = layout.scale.end.max(layout.top);
+    for role in layout
         .scene
         .roles
         .iter()
         .filter(|role| role.text.len() <= 2 && role.text != "0" && role.part.is_none())
     {
-        let lane = role.lanes.first().and_then(|lane| plan.x(*lane as usize));
-        let (Some(x), Some((top, bottom))) = (lane, vertical_extent(plan, end, role)) else {
+        let lane = role.lanes.first().and_then(|lane| layout.x(*lane as usize));
+        let (Some(x), Some((top, bottom))) = (lane, vertical_extent(layout, end, role)) else {
             continue;
         };
         let positions = (top + 12..bottom - 3).step_by(3).map(|y| (x, y));
@@ -185,13 +188,13 @@ pub(super) fn label_generations(plan: &Plan<'_>, canvas: &mut Canvas) {
 }
 
 fn draw_absence(
-    plan: &Plan<'_>,
+    layout: &Layout<'_>,
     canvas: &mut Canvas,
     legend: &mut Legend,
     (x, end): (i32, i32),
     absence: &Span,
 ) {
-    let Some((top, bottom)) = vertical_extent(plan, end, absence) else { return };
+    let Some((top, bottom)) = vertical_extent(layout, end, absence) else { return };
     let is_paused = absence.kind.starts_with("pause");
     band(canvas, (x, top, bottom), "class=\"card\"");
     if is_paused {
@@ -203,13 +206,13 @@ fn draw_absence(
     }
 }
 
-fn draw_operations(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend, end: i32) {
-    for &index in &plan.choice.operations {
-        let operation = &plan.scene.operations[index];
-        let Some(x) = plan.x(operation.lane as usize) else { continue };
-        let top = plan.scale.y(operation.from_ns);
-        let is_unfinished = operation.outcome.is_empty() || operation.to_ns > plan.scene.end_ns();
-        let bottom = if is_unfinished { end } else { plan.scale.y(operation.to_ns) };
+fn draw_operations(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend, end: i32) {
+    for &index in &layout.selection.operations {
+        let operation = &layout.scene.operations[index];
+        let Some(x) = layout.x(operation.lane as usize) else { continue };
+        let top = layout.scale.y(operation.from_ns);
+        let is_unfinished = operation.outcome.is_empty() || operation.to_ns > layout.scene.end_ns();
+        let bottom = if is_unfinished { end } else { layout.scale.y(operation.to_ns) };
         let (class, order, meaning) = match &*operation.outcome {
             "ok" => ("ok", 6, "succeeded"),
             "fail" => ("fail", 7, "failed"),
@@ -221,11 +224,11 @@ fn draw_operations(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend, en
     }
 }
 
-fn draw_walls(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend) {
-    let end = plan.scale.end.max(plan.top) + 6;
-    for wall in &plan.walls {
+fn draw_walls(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend) {
+    let end = layout.scale.end.max(layout.top) + 6;
+    for wall in &layout.walls {
         let span = Span { from_ns: wall.from, to_ns: wall.to, ..Span::default() };
-        let Some((top, bottom)) = vertical_extent(plan, end, &span) else { continue };
+        let Some((top, bottom)) = vertical_extent(layout, end, &span) else { continue };
         let (x, height, title) = (wall.x - 5, bottom - top, escaped(&wall.text));
         canvas.push(format_args!(
             "<rect x=\"{x}\" y=\"{top}\" width=\"10\" height=\"{height}\" fill=\"url(#w)\"><title>{title}</title></rect>"

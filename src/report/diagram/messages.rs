@@ -2,19 +2,19 @@
 
 use crate::report::diagram::canvas::{Anchor, Canvas, area, width};
 use crate::report::diagram::legend::Legend;
-use crate::report::diagram::moments::Plan;
+use crate::report::diagram::moments::Layout;
 use crate::report::diagram::walls::Wall;
-use crate::report::scene::choice::{Fate, Message};
+use crate::report::scene::selection::{Fate, Message};
 use crate::report::xml::escaped;
 
 /// The ends of an arrow, as `[x1, y1, x2, y2]`.
-fn ends(plan: &Plan<'_>, message: &Message) -> Option<[i32; 4]> {
-    let (from, to) = (plan.x(message.from)?, plan.x(message.to)?);
+fn ends(layout: &Layout<'_>, message: &Message) -> Option<[i32; 4]> {
+    let (from, to) = (layout.x(message.from)?, layout.x(message.to)?);
     let side = (to - from).signum();
-    let half = |lane, at| side * (plan.half(lane, at) + 1);
+    let half = |lane, at| side * (layout.half(lane, at) + 1);
     let (from, to) =
         (from + half(message.from, message.sent), to - half(message.to, message.ended));
-    let (top, bottom) = (plan.scale.y(message.sent), plan.scale.y(message.ended));
+    let (top, bottom) = (layout.scale.y(message.sent), layout.scale.y(message.ended));
     Some(match message.fate {
         Fate::Arrived | Fate::Late | Fate::Duplicate | Fate::ReceiverDown => {
             [from, top, to, bottom]
@@ -25,22 +25,23 @@ fn ends(plan: &Plan<'_>, message: &Message) -> Option<[i32; 4]> {
                 let between = wall.x > from.min(to) && wall.x < from.max(to);
                 between && (wall.from..=wall.to).contains(&message.ended)
             };
-            let walls = plan.walls.iter().filter(is_crossed).map(|wall| wall.x - 6 * side.signum());
+            let walls =
+                layout.walls.iter().filter(is_crossed).map(|wall| wall.x - 6 * side.signum());
             let first = walls.min_by_key(|x| (x - from).abs());
             let halfway =
-                from + plan.lane_distance.min((to - from).abs()) * 11 / 20 * side.signum();
+                from + layout.lane_distance.min((to - from).abs()) * 11 / 20 * side.signum();
             let wall = first.filter(|_| message.fate == Fate::Cut);
             [from, top, wall.unwrap_or(halfway), top.max(bottom.min(top + 8))]
         }
     })
 }
 
-pub(super) fn draw(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend) {
-    for message in &plan.choice.messages {
-        let Some([x1, y1, x2, y2]) = ends(plan, message) else { continue };
+pub(super) fn draw(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend) {
+    for message in &layout.selection.messages {
+        let Some([x1, y1, x2, y2]) = ends(layout, message) else { continue };
         let class = if message.is_causal { " leads" } else { "" };
         let (arrow_style, order, meaning) = arrow_style(message.fate, message.is_causal);
-        let names = |lane: usize| &plan.scene.lanes[lane].name;
+        let names = |lane: usize| &layout.scene.lanes[lane].name;
         let title = format!(
             "{} from {} to {}: {}",
             message.kind,
@@ -77,9 +78,9 @@ fn arrow_style(fate: Fate, is_causal: bool) -> (&'static str, u32, &'static str)
 }
 
 /// Writes the types of messages at their arrows, where there is space.
-pub(super) fn label(plan: &Plan<'_>, canvas: &mut Canvas) {
-    for message in &plan.choice.messages {
-        let Some([x1, y1, x2, y2]) = ends(plan, message) else { continue };
+pub(super) fn label(layout: &Layout<'_>, canvas: &mut Canvas) {
+    for message in &layout.selection.messages {
+        let Some([x1, y1, x2, y2]) = ends(layout, message) else { continue };
         let more = match message.times {
             1 => String::new(),
             times => format!(" \u{d7}{times}"),

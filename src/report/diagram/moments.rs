@@ -9,7 +9,7 @@ use crate::report::diagram::time::{SpaceNeed, TimeScale};
 use crate::report::diagram::walls::{Wall, walls};
 use crate::report::diagram::{EDGE, WIDTH, boxes, heading, lanes, messages};
 use crate::report::scene::Scene;
-use crate::report::scene::choice::Choice;
+use crate::report::scene::selection::Selection;
 use crate::report::text::with_thousands_separators;
 
 /// The widths of the times on the left, and of the steps on the right.
@@ -26,9 +26,9 @@ const LANE_MAX: i32 = 138;
 pub(super) const LANE: i32 = 16;
 
 /// The layout, which all parts of the picture use.
-pub(super) struct Plan<'a> {
+pub(super) struct Layout<'a> {
     pub scene: &'a Scene,
-    pub choice: Choice,
+    pub selection: Selection,
     /// The lanes to show, from left to right, as indices into the lanes of the scene.
     pub lanes: Vec<usize>,
     /// The position of the first lane, and the distance between lanes.
@@ -40,7 +40,7 @@ pub(super) struct Plan<'a> {
     pub top: i32,
 }
 
-impl Plan<'_> {
+impl Layout<'_> {
     /// The position of a lane, if it is shown.
     pub fn x(&self, lane: usize) -> Option<i32> {
         let column = self.lanes.iter().position(|shown| *shown == lane)?;
@@ -64,9 +64,9 @@ impl Plan<'_> {
 
 /// The picture without its frame, and its size.
 pub(super) fn draw(scene: &Scene) -> (Canvas, i32, i32) {
-    let choice = Choice::of(scene);
-    let lanes = lanes::shown(scene, &choice);
-    let draft = Draft::of(scene, (choice, lanes), (WIDTH, STEPS));
+    let selection = Selection::of(scene);
+    let lanes = lanes::shown(scene, &selection);
+    let draft = Draft::of(scene, (selection, lanes), (WIDTH, STEPS));
     let mut canvas = Canvas::default();
     let top = heading(scene, &mut canvas, draft.width) + 56;
     let mut needs = draft.steps.needs(draft.lanes.len());
@@ -78,9 +78,9 @@ pub(super) fn draw(scene: &Scene) -> (Canvas, i32, i32) {
 /// have neither heading nor texts. A line marks the moment at which the runs diverge.
 pub(super) fn draw_pair(scenes: [&Scene; 2], divergence: Option<u64>) -> [(Canvas, i32, i32); 2] {
     let [mut first, mut second] = scenes.map(|scene| {
-        let choice = Choice::of(scene);
-        let lanes = lanes::shown(scene, &choice);
-        (choice, lanes)
+        let selection = Selection::of(scene);
+        let lanes = lanes::shown(scene, &selection);
+        (selection, lanes)
     });
     if scenes[0].lanes == scenes[1].lanes {
         if let Some(at) = divergence {
@@ -108,7 +108,7 @@ pub(super) fn draw_pair(scenes: [&Scene; 2], divergence: Option<u64>) -> [(Canva
 /// The parts of a picture that do not depend on the scale of time.
 struct Draft<'a> {
     scene: &'a Scene,
-    choice: Choice,
+    selection: Selection,
     steps: Steps,
     has_texts: bool,
     lanes: Vec<usize>,
@@ -121,23 +121,23 @@ impl<'a> Draft<'a> {
     /// The draft of a picture with this width, or more if it has many lanes, and this space for texts on the right.
     fn of(
         scene: &'a Scene,
-        (choice, lanes): (Choice, Vec<usize>),
+        (selection, lanes): (Selection, Vec<usize>),
         (width, texts): (i32, i32),
     ) -> Self {
         let count = lanes.len().max(1) as i32;
         let most = if texts == 0 { LANE_MAX } else { width };
         let lane_distance = ((width - 2 * EDGE - TIMES - texts) / count).clamp(LANE_MIN, most);
         let width = 2 * EDGE + TIMES + texts + lane_distance * count;
-        let event_boxes = boxes::event_boxes(scene, &choice, lane_distance);
+        let event_boxes = boxes::event_boxes(scene, &selection, lane_distance);
         let (steps, has_texts) = (Steps::of(scene), texts > 0);
-        Self { scene, choice, steps, has_texts, lanes, lane_distance, event_boxes, width }
+        Self { scene, selection, steps, has_texts, lanes, lane_distance, event_boxes, width }
     }
 
     fn needs(&self) -> Vec<SpaceNeed> {
         let column = |lane| self.lanes.iter().position(|shown| *shown == lane).unwrap_or_default();
         let need = |at, lane| SpaceNeed { at, column: column(lane), height: 0 };
         let boxes = self.event_boxes.iter().filter_map(|event_box| event_box.need(&self.lanes));
-        let ends = self.choice.messages.iter();
+        let ends = self.selection.messages.iter();
         let boxes = boxes.chain(self.steps.needs_on(&self.lanes));
         boxes.chain(ends.flat_map(|it| [need(it.sent, it.from), need(it.ended, it.to)])).collect()
     }
@@ -148,48 +148,57 @@ impl<'a> Draft<'a> {
         (scale, top): (TimeScale, i32),
         divergence: Option<u64>,
     ) -> (Canvas, i32, i32) {
-        let Self { scene, choice, steps, has_texts, lanes, lane_distance, event_boxes, width } =
+        let Self { scene, selection, steps, has_texts, lanes, lane_distance, event_boxes, width } =
             self;
         let first = EDGE + TIMES + lane_distance / 2;
         let walls = walls(scene, &lanes, (first, lane_distance));
-        let plan =
-            Plan { scene, choice, lanes, first, lane_distance, scale, walls, event_boxes, top };
+        let layout = Layout {
+            scene,
+            selection,
+            lanes,
+            first,
+            lane_distance,
+            scale,
+            walls,
+            event_boxes,
+            top,
+        };
         let mut legend = Legend::default();
-        legend.notes = notes(&plan, width);
-        lanes::draw(&plan, &mut canvas, &mut legend);
-        messages::draw(&plan, &mut canvas, &mut legend);
-        boxes::draw(&plan, &mut canvas);
+        legend.notes = notes(&layout, width);
+        lanes::draw(&layout, &mut canvas, &mut legend);
+        messages::draw(&layout, &mut canvas, &mut legend);
+        boxes::draw(&layout, &mut canvas);
         if has_texts {
-            steps.draw_texts(&plan, &mut canvas);
+            steps.draw_texts(&layout, &mut canvas);
         }
-        steps.draw_numbers(&plan, &mut canvas);
-        lanes::label_generations(&plan, &mut canvas);
-        messages::label(&plan, &mut canvas);
+        steps.draw_numbers(&layout, &mut canvas);
+        lanes::label_generations(&layout, &mut canvas);
+        messages::label(&layout, &mut canvas);
         if let Some(at) = divergence {
-            draw_divergence(&plan, &mut canvas, &mut legend, at);
+            draw_divergence(&layout, &mut canvas, &mut legend, at);
         }
-        let bottom = legend.draw(&mut canvas, plan.scale.end + 34, width);
+        let bottom = legend.draw(&mut canvas, layout.scale.end + 34, width);
         (canvas, width, bottom + EDGE)
     }
 }
 
 /// A line at the moment at which two runs diverge.
-fn draw_divergence(plan: &Plan<'_>, canvas: &mut Canvas, legend: &mut Legend, at: u64) {
+fn draw_divergence(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend, at: u64) {
     const LOOK: &str = "class=\"stop\" stroke-dasharray=\"7 4\"";
-    let (y, (left, right)) = (plan.scale.y(at) - 9, plan.sides());
+    let (y, (left, right)) = (layout.scale.y(at) - 9, layout.sides());
     canvas.draw_below(format_args!("<path d=\"M{left} {y}H{right}\" {LOOK}/>"));
     legend.explain(16, &format!("<path d=\"M-16 0H16\" {LOOK}/>"), "the runs begin to differ");
 }
 
 /// The notes below the legend.
-fn notes(plan: &Plan<'_>, width: i32) -> Vec<String> {
+fn notes(layout: &Layout<'_>, width: i32) -> Vec<String> {
     let mut notes = Vec::new();
     let room = width.min(WIDTH) - 2 * EDGE;
-    if plan.choice.node_events.iter().any(|event| event.label.contains('(')) {
+    if layout.selection.node_events.iter().any(|event| event.label.contains('(')) {
         notes.extend(wrapped("A log entry is shown as: #index (content).", 11, room, 4));
     }
-    if plan.choice.routine > 0 {
-        let routine = with_thousands_separators(plan.choice.routine as u64);
+    if layout.selection.routine > 0 {
+        let routine = with_thousands_separators(layout.selection.routine as u64);
         let text = format!("{routine} other messages, such as heartbeats, are not shown.");
         notes.extend(wrapped(&text, 11, room, 4));
     }

@@ -1,9 +1,9 @@
 //! The steps of the story: numbered texts on the right, and the same numbers at their events.
 
 use crate::report::diagram::canvas::{Anchor, Canvas, wrapped};
-use crate::report::diagram::moments::{Plan, STEPS};
+use crate::report::diagram::moments::{Layout, STEPS};
 use crate::report::diagram::time::SpaceNeed;
-use crate::report::scene::fact::Fact;
+use crate::report::scene::fields::EventFields;
 use crate::report::scene::wording::short;
 use crate::report::scene::{Scene, SceneStep};
 
@@ -47,13 +47,14 @@ impl Steps {
     }
 
     /// Writes the number of each step on its lane or on its partition, or else as near to it as there is room.
-    pub fn draw_numbers(&self, plan: &Plan<'_>, canvas: &mut Canvas) {
-        let (left, right) = plan.sides();
-        for (number, step) in plan.scene.story.iter().enumerate() {
-            let y = plan.scale.y(self.steps[number].0);
-            let wall = || plan.walls.iter().find(|wall| wall.from == step.at_ns).map(|wall| wall.x);
+    pub fn draw_numbers(&self, layout: &Layout<'_>, canvas: &mut Canvas) {
+        let (left, right) = layout.sides();
+        for (number, step) in layout.scene.story.iter().enumerate() {
+            let y = layout.scale.y(self.steps[number].0);
+            let wall =
+                || layout.walls.iter().find(|wall| wall.from == step.at_ns).map(|wall| wall.x);
             let best =
-                self.lanes[number].and_then(|lane| plan.x(lane)).or_else(wall).unwrap_or(left);
+                self.lanes[number].and_then(|lane| layout.x(lane)).or_else(wall).unwrap_or(left);
             let is_free = |x: &i32| canvas.is_free([x - 6, y - 6, x + 6, y + 6]);
             let x = (left..=right).filter(is_free).min_by_key(|x| x.abs_diff(best));
             badge(canvas, (x.unwrap_or(best), y), number + 1, step.is_wrong);
@@ -71,15 +72,15 @@ impl Steps {
         simultaneous.map(need).collect()
     }
 
-    pub fn draw_texts(&self, plan: &Plan<'_>, canvas: &mut Canvas) {
-        let (_, right) = plan.sides();
+    pub fn draw_texts(&self, layout: &Layout<'_>, canvas: &mut Canvas) {
+        let (_, right) = layout.sides();
         let x = right + 12;
         let mut free = 0;
         for (number, (at, lines)) in self.steps.iter().enumerate() {
-            let moment = plan.scale.y(*at);
+            let moment = layout.scale.y(*at);
             let y = moment.max(free);
-            let is_end = number == plan.scene.story.len();
-            let is_wrong = plan.scene.story.get(number).is_some_and(|step| step.is_wrong);
+            let is_end = number == layout.scene.story.len();
+            let is_wrong = layout.scene.story.get(number).is_some_and(|step| step.is_wrong);
             if is_end {
                 cross(canvas, (x, y));
             } else {
@@ -102,7 +103,7 @@ impl Steps {
 
 /// The exact time of a step. The time of a step without events is rounded to a microsecond, so it is looked up in the trace.
 fn moment(scene: &Scene, step: &SceneStep) -> u64 {
-    let facts = scene.events.iter().map(|event| Fact(event).at());
+    let facts = scene.events.iter().map(|event| EventFields(event).at());
     let mut same = facts.filter(|at| at / 1_000 == step.at_ns / 1_000);
     same.find(|_| step.events.is_empty()).unwrap_or(step.at_ns)
 }
@@ -128,9 +129,9 @@ fn lane_of(scene: &Scene, step: &SceneStep) -> Option<usize> {
     let Some(&first) = step.events.first() else {
         return lane(step.text.split([' ', '\'']).next()?);
     };
-    let is_part = |fact: &Fact<'_>| {
+    let is_part = |fact: &EventFields<'_>| {
         fact.event() == first
             || fact.cause() == first && ["stopped", "paused", "wiped"].contains(&fact.kind())
     };
-    scene.events.iter().map(Fact).filter(is_part).find_map(|fact| lane(fact.text("on")))
+    scene.events.iter().map(EventFields).filter(is_part).find_map(|fact| lane(fact.text("on")))
 }

@@ -7,8 +7,8 @@ use serde_json::{Map, json};
 use super::*;
 use crate::explore::shrink::explained::explain;
 use crate::report::diagram::canvas::{overlap, width};
-use crate::report::scene::choice::Choice;
-use crate::report::scene::fact::Fact;
+use crate::report::scene::fields::EventFields;
+use crate::report::scene::selection::Selection;
 use crate::report::scene::{Lane, SceneOperation, SceneStep, Span};
 use crate::run::systems::shipped;
 use crate::scenario::Scenario;
@@ -126,29 +126,30 @@ fn pictures_are_small_and_no_text_covers_another() {
 fn a_picture_shows_what_is_in_the_trace() {
     for name in FAILURES {
         let scene = failure(name);
-        let choice = Choice::of(&scene);
-        let facts = || scene.events.iter().map(Fact);
+        let selection = Selection::of(&scene);
+        let facts = || scene.events.iter().map(EventFields);
         let lane = |lane: usize| &*scene.lanes[lane].name;
-        for drawn in &choice.node_events {
+        for drawn in &selection.node_events {
             let fact =
                 facts().find(|fact| fact.event() == drawn.event).expect("it is in the trace");
             assert_eq!((fact.at(), fact.text("on")), (drawn.at, lane(drawn.lane)), "{name}");
             assert_eq!(fact.number("rank"), 3, "{name}: the page shows {} less", drawn.text);
         }
-        for message in &choice.messages {
+        for message in &selection.messages {
             let (from, to) = (lane(message.from), lane(message.to));
-            let is_sent = |fact: &Fact<'_>| {
+            let is_sent = |fact: &EventFields<'_>| {
                 let ends = (fact.kind(), fact.text("from"), fact.text("to"));
                 ends == ("sent", from, to) && fact.at() == message.sent
             };
-            let ends = |fact: Fact<'_>| {
+            let ends = |fact: EventFields<'_>| {
                 facts().any(|it| it.cause() == fact.event() && it.at() == message.ended)
             };
             let is_there = facts().filter(is_sent).any(ends);
             assert!(is_there, "{name}: {message:?} from {from} to {to} is not in the trace");
         }
         let wrong = scene.story.iter().find(|step| step.is_wrong);
-        let red = choice.node_events.iter().filter(|drawn| drawn.is_cause).map(|drawn| drawn.event);
+        let red =
+            selection.node_events.iter().filter(|drawn| drawn.is_cause).map(|drawn| drawn.event);
         let is_wrong = |event: u64| wrong.is_some_and(|step| step.events.contains(&event));
         assert!(red.clone().all(is_wrong), "{name}: something else is red too");
     }

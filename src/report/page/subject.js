@@ -86,7 +86,7 @@ function ordersOf(runs, failed) {
   /** @param {Stamped[]} items @returns {Order} */
   const order = (items) => {
     const byTime = items.sort((one, other) => one.at - other.at).slice(-ORDERED_MAX);
-    const byStamp = [...byTime].sort((one, other) => one.stamp.localeCompare(other.stamp));
+    const byStamp = [...byTime].sort((one, other) => compareStamps(one.stamp, other.stamp));
     return { texts: byTime.map(({ text }) => text), ranks: byTime.map((item) => byStamp.indexOf(item)) };
   };
   /** @param {Orders} orders */
@@ -99,6 +99,16 @@ function ordersOf(runs, failed) {
   const cause = first.find((one) => second.some((it) => it.event === one.event && it.at === one.at && it.stamp !== one.stamp));
   if (cause) candidates.push({ of: "timestamps", runs: runs.map(({ scene }) => order(timestamps(scene, cause.at))) });
   return candidates.find(differsIfFailed);
+}
+
+/**
+ * Compares two stamps of the trace: a wall time, which may be negative, a plus sign, and a counter.
+ * @param {string} one
+ * @param {string} other
+ */
+function compareStamps(one, other) {
+  const [[wall, counter], [otherWall, otherCounter]] = [one, other].map((stamp) => stamp.split("+").map(BigInt));
+  return Number(wall - otherWall || counter - otherCounter);
 }
 
 /**

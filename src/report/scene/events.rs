@@ -4,8 +4,8 @@ use serde_json::{Map, Value, json};
 
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::report::scene::Scene;
-use crate::report::scene::choice::Choice;
-use crate::report::scene::fact::Fact;
+use crate::report::scene::fields::EventFields;
+use crate::report::scene::selection::Selection;
 
 /// A message is late if it took more than this many times the median delay of its link.
 const LATE_FACTOR: u64 = 4;
@@ -23,10 +23,10 @@ pub(super) fn add_violation(scene: &mut Scene) {
     }
     let at = scene.focus_ns;
     let last = direct_causes(scene).max();
-    let cause = scene.events.iter().position(|event| Some(Fact(event).event()) == last);
-    let cause = cause.filter(|&index| Fact(&scene.events[index]).at() >= at);
+    let cause = scene.events.iter().position(|event| Some(EventFields(event).event()) == last);
+    let cause = cause.filter(|&index| EventFields(&scene.events[index]).at() >= at);
     let index = cause.map_or_else(
-        || scene.events.partition_point(|event| Fact(event).at() <= at),
+        || scene.events.partition_point(|event| EventFields(event).at() <= at),
         |index| index + 1,
     );
     let fields = [
@@ -50,7 +50,7 @@ pub(super) fn mark_late(events: &mut [Map<String, Value>]) {
     let mut sent = SortedMap::new();
     let mut links: SortedMap<(&str, &str), Vec<(u64, usize)>> = SortedMap::new();
     for (index, event) in events.iter().enumerate() {
-        let fact = Fact(event);
+        let fact = EventFields(event);
         if fact.kind() == "sent" {
             sent.insert(fact.event(), fact.at());
         } else if let ("delivered", Some(sent)) = (fact.kind(), sent.get(&fact.cause())) {
@@ -80,15 +80,16 @@ fn median<'a>(delays: impl IntoIterator<Item = &'a (u64, usize)>) -> u64 {
 pub(super) fn rank(scene: &mut Scene) {
     let steps = scene.story.iter().flat_map(|step| step.events.iter().copied());
     let mut key: SortedSet<u64> = direct_causes(scene).chain(steps).collect();
-    key.extend(Choice::of(scene).events(scene));
-    let group =
-        |fact: Fact<'_>| [fact.kind(), fact.text("message"), fact.text("claim")].map(str::to_owned);
+    key.extend(Selection::of(scene).events(scene));
+    let group = |fact: EventFields<'_>| {
+        [fact.kind(), fact.text("message"), fact.text("claim")].map(str::to_owned)
+    };
     let mut counts: SortedMap<[String; 3], usize> = SortedMap::new();
     for event in &scene.events {
-        *counts.entry(group(Fact(event))).or_default() += 1;
+        *counts.entry(group(EventFields(event))).or_default() += 1;
     }
     for event in &mut scene.events {
-        let fact = Fact(event);
+        let fact = EventFields(event);
         let is_key = key.contains(&fact.event()) || fact.kind() == "violation";
         let rank = if is_key { 3 } else { usual_rank(fact, counts[&group(fact)]) };
         if rank > 0 {
@@ -98,7 +99,7 @@ pub(super) fn rank(scene: &mut Scene) {
 }
 
 /// The rank of an event that does not help to explain the violation. `count` is the number of events of its kind.
-fn usual_rank(fact: Fact<'_>, count: usize) -> u8 {
+fn usual_rank(fact: EventFields<'_>, count: usize) -> u8 {
     let if_rare = |most| if count <= most { 2 } else { 1 };
     match (fact.kind(), fact.text("claim")) {
         ("operation", _) => if_rare(RARE_OPERATIONS_MAX),
@@ -137,7 +138,8 @@ mod tests {
         let far = (7..=12).flat_map(|number| message(number, "far", 90));
         let mut events: Vec<_> = near.chain(far).collect();
         mark_late(&mut events);
-        let late = events.iter().map(Fact).filter(|fact| fact.is_late()).map(Fact::event);
+        let late =
+            events.iter().map(EventFields).filter(|fact| fact.is_late()).map(EventFields::event);
         assert_eq!(late.collect::<Vec<u64>>(), [9]);
     }
 }

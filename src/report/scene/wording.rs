@@ -1,12 +1,12 @@
 //! The labels of events in the picture: two or three words each. The tooltip has the whole sentence.
 
-use crate::report::scene::fact::Fact;
+use crate::report::scene::fields::EventFields;
 
 /// The trace shows 16 digits of a digest; four are enough to distinguish the contents of log entries here.
 pub(in crate::report) const DIGITS: usize = 4;
 
 /// The label of an event; `None` if it needs none.
-pub(in crate::report) fn label(fact: Fact<'_>) -> Option<String> {
+pub(in crate::report) fn label(fact: EventFields<'_>) -> Option<String> {
     let index = fact.number("index");
     Some(match (fact.kind(), fact.text("claim")) {
         ("claim", "role") => match fact.text("role") {
@@ -86,7 +86,7 @@ fn delivery(text: &str) -> String {
 }
 
 /// The digest of the log entry that a claim is about.
-pub(in crate::report) fn content(fact: Fact<'_>) -> Option<&str> {
+pub(in crate::report) fn content(fact: EventFields<'_>) -> Option<&str> {
     if !["append", "apply", "agreement"].contains(&fact.text("claim")) {
         return None;
     }

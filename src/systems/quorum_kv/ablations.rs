@@ -1,9 +1,14 @@
 //! The ablations of quorum-kv: each replaces a pattern with the design of a reasonable engineer who does not know it.
 
+use crate::claim::versioning::Stamp;
+use crate::kernel::time::WallTime;
 use crate::patterns::lamport_clock::Timestamp;
 use crate::quorum_kv::Parts;
 use crate::quorum_kv::object::Object;
 use crate::system::{Ablation, Replacement};
+
+/// With this bit flipped, negative times keep their order as unsigned numbers.
+const SIGN_BIT: u64 = 1 << 63;
 
 /// Each ablation, and the part that it replaces. They are in the order of the book.
 pub const TABLE: [Replacement<Parts>; 2] = [
@@ -26,9 +31,12 @@ pub const TABLE: [Replacement<Parts>; 2] = [
         },
         |parts| {
             parts.timestamp = |clock, reading| {
-                // With the sign bit flipped, negative times keep their order as unsigned numbers.
-                let counter = reading.time.as_nanos().cast_unsigned() ^ (1 << 63);
+                let counter = reading.time.as_nanos().cast_unsigned() ^ SIGN_BIT;
                 Timestamp { counter, ..clock.tick() }
+            };
+            parts.stamp = |at| Stamp {
+                wall: WallTime::from_nanos((at.counter ^ SIGN_BIT).cast_signed()),
+                counter: 0,
             };
         },
     ),

@@ -11,7 +11,6 @@ use crate::kernel::time::{LocalTime, WallTime};
 use crate::node::disk::DiskResult;
 use crate::node::note::Note;
 use crate::node::{Reply, ReplyToken, Request};
-use crate::patterns::lamport_clock::Timestamp;
 use crate::patterns::majority_quorum::majority;
 use crate::quorum_kv::object::{self, Key, Object, merge_replicas};
 use crate::quorum_kv::{Ctx, QuorumKv, QuorumMessage, Timer};
@@ -165,7 +164,7 @@ impl QuorumKv {
             replica.merge(&pending.key, object, ctx.machine())?;
         }
         if let Some(timestamp) = issued {
-            let stamp = |at: Timestamp| Stamp { wall: WallTime::ZERO, counter: at.counter };
+            let stamp = self.parts.stamp;
             let (stamp, after) = (stamp(timestamp), previous_timestamp.map_or(Stamp::NONE, stamp));
             ctx.claim(Claim::Stamped { stamp, after, clock: WallTime::ZERO });
         }

@@ -3,9 +3,9 @@
 use serde_json::{Map, Value};
 
 #[derive(Clone, Copy, Debug)]
-pub(in crate::report) struct Fact<'a>(pub &'a Map<String, Value>);
+pub(in crate::report) struct EventFields<'a>(pub &'a Map<String, Value>);
 
-impl<'a> Fact<'a> {
+impl<'a> EventFields<'a> {
     /// The value of a number; 0 if the field is missing.
     pub fn number(self, field: &str) -> u64 {
         self.0.get(field).and_then(Value::as_u64).unwrap_or(0)

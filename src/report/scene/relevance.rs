@@ -6,7 +6,7 @@
 use crate::kernel::sorted::{SortedMap, SortedSet};
 
 use crate::report::scene::Scene;
-use crate::report::scene::fact::Fact;
+use crate::report::scene::fields::EventFields;
 use crate::report::scene::wording::{content, label};
 
 /// The maximal number of events that are marked as causes.
@@ -24,21 +24,21 @@ const ENTRY_WEIGHT: u32 = 23;
 const RETRY_COST: u32 = 100;
 
 /// The weights of events, and the events that led to the violation.
-pub(in crate::report) struct Past {
+pub(in crate::report) struct Relevance {
     weights: SortedMap<u64, u32>,
     is_causal: SortedSet<u64>,
 }
 
-impl Past {
-    pub fn of(scene: &Scene, facts: &[Fact<'_>], operations: &[usize]) -> Self {
-        let facts_by_event: SortedMap<u64, Fact<'_>> =
+impl Relevance {
+    pub fn of(scene: &Scene, facts: &[EventFields<'_>], operations: &[usize]) -> Self {
+        let facts_by_event: SortedMap<u64, EventFields<'_>> =
             facts.iter().map(|it| (it.event(), *it)).collect();
         let causes = causes(scene, facts);
         // The first and the last event of a step are enough.
         let story_events =
             scene.story.iter().flat_map(|step| [step.events.first(), step.events.last()]);
         let story_events: SortedSet<u64> = story_events.flatten().copied().collect();
-        let cause_facts: Vec<Fact<'_>> =
+        let cause_facts: Vec<EventFields<'_>> =
             causes.iter().filter_map(|cause| facts_by_event.get(cause).copied()).collect();
         let ends: SortedSet<(u64, u64)> = operations
             .iter()
@@ -58,7 +58,7 @@ impl Past {
         let start = scene.story.first().map_or(0, |step| step.at_ns);
         let start = ends.iter().map(|(_, at)| *at).fold(start, u64::min);
         let mut seen = SortedSet::new();
-        let mut past = Self { weights: SortedMap::new(), is_causal: SortedSet::new() };
+        let mut relevance = Self { weights: SortedMap::new(), is_causal: SortedSet::new() };
         let clients: SortedSet<&str> = scene
             .lanes
             .iter()
@@ -85,18 +85,23 @@ impl Past {
                 }
                 () => weight(*fact, &ends),
             };
-            past.propagate(event, (own_weight, is_cause), &facts_by_event, &clients);
+            relevance.propagate(event, (own_weight, is_cause), &facts_by_event, &clients);
             // The steps of the story are drawn. Their causes are drawn only if they have their own weight.
             if story_events.contains(&event) {
-                let weight = past.weights.entry(event).or_default();
+                let weight = relevance.weights.entry(event).or_default();
                 *weight = STORY_WEIGHT.max(*weight);
                 // A note shows little without the message that led to it.
                 if fact.kind() == "note" {
-                    past.propagate(fact.cause(), (ENTRY_WEIGHT, false), &facts_by_event, &clients);
+                    relevance.propagate(
+                        fact.cause(),
+                        (ENTRY_WEIGHT, false),
+                        &facts_by_event,
+                        &clients,
+                    );
                 }
             }
         }
-        past
+        relevance
     }
 
     /// Passes the weight of an event on to its causes.
@@ -104,7 +109,7 @@ impl Past {
         &mut self,
         mut event: u64,
         (mut weight, mut is_causal): (u32, bool),
-        facts_by_event: &SortedMap<u64, Fact<'_>>,
+        facts_by_event: &SortedMap<u64, EventFields<'_>>,
         clients: &SortedSet<&str>,
     ) {
         while weight > 0 {
@@ -140,7 +145,7 @@ impl Past {
 }
 
 /// The requests of the operations with these ends.
-fn requests<'a>(facts: &[Fact<'a>], ends: &SortedSet<(u64, u64)>) -> SortedSet<&'a str> {
+fn requests<'a>(facts: &[EventFields<'a>], ends: &SortedSet<(u64, u64)>) -> SortedSet<&'a str> {
     let ends = facts.iter().filter(|fact| {
         fact.kind() == "operation" && ends.contains(&(fact.number("process"), fact.at()))
     });
@@ -148,28 +153,30 @@ fn requests<'a>(facts: &[Fact<'a>], ends: &SortedSet<(u64, u64)>) -> SortedSet<&
 }
 
 /// Whether two claims are about the same log entry, or come from one node and are about the same other node.
-fn are_related(one: Fact<'_>, other: Fact<'_>) -> bool {
+fn are_related(one: EventFields<'_>, other: EventFields<'_>) -> bool {
     let index = one.number("index");
     let of_members = one.claims("membership") && other.claims("membership");
     // Matches "suspects n1" and "trusts n1", but not "names n1 leader of a view".
-    let subject =
-        |fact: Fact<'_>| fact.text("text").split_once(' ').map(|(_, subject)| subject.to_owned());
+    let subject = |fact: EventFields<'_>| {
+        fact.text("text").split_once(' ').map(|(_, subject)| subject.to_owned())
+    };
     index > 0 && index == other.number("index") && one.number("group") == other.number("group")
         || of_members && one.text("on") == other.text("on") && subject(one) == subject(other)
 }
 
 /// The direct causes of the violation; without any, the last event before it.
-fn causes(scene: &Scene, facts: &[Fact<'_>]) -> SortedSet<u64> {
+fn causes(scene: &Scene, facts: &[EventFields<'_>]) -> SortedSet<u64> {
     if !scene.causes.is_empty() {
         return scene.causes.iter().copied().take(CAUSES_MAX).collect();
     }
-    let is_visible = |fact: &&Fact<'_>| fact.kind() == "operation" || label(**fact).is_some();
+    let is_visible =
+        |fact: &&EventFields<'_>| fact.kind() == "operation" || label(**fact).is_some();
     let last = facts.iter().rev().find(is_visible);
     last.filter(|_| !scene.violation.is_empty()).map(|fact| fact.event()).into_iter().collect()
 }
 
 /// The weight that an event has by itself.
-fn weight(fact: Fact<'_>, ends: &SortedSet<(u64, u64)>) -> u32 {
+fn weight(fact: EventFields<'_>, ends: &SortedSet<(u64, u64)>) -> u32 {
     match (fact.kind(), fact.text("claim"), fact.text("role")) {
         ("operation", ..) if ends.contains(&(fact.number("process"), fact.at())) => 60,
         ("claim", "role", "leader") => 42,

@@ -5,8 +5,8 @@
 
 use crate::kernel::sorted::{SortedMap, SortedSet};
 
-use crate::report::scene::fact::Fact;
-use crate::report::scene::past::Past;
+use crate::report::scene::fields::EventFields;
+use crate::report::scene::relevance::Relevance;
 use crate::report::scene::wording::{DIGITS, content, label};
 use crate::report::scene::{Scene, SceneOperation};
 
@@ -65,7 +65,7 @@ pub(in crate::report) struct NodeEvent {
 
 /// The selected parts of a scene.
 #[derive(Debug)]
-pub(in crate::report) struct Choice {
+pub(in crate::report) struct Selection {
     pub messages: Vec<Message>,
     pub node_events: Vec<NodeEvent>,
     /// Indices into the operations of the scene.
@@ -74,15 +74,15 @@ pub(in crate::report) struct Choice {
     pub routine: usize,
 }
 
-impl Choice {
+impl Selection {
     pub fn of(scene: &Scene) -> Self {
         let end = scene.end_ns();
-        let facts: Vec<Fact<'_>> =
-            scene.events.iter().map(Fact).filter(|fact| fact.at() <= end).collect();
+        let facts: Vec<EventFields<'_>> =
+            scene.events.iter().map(EventFields).filter(|fact| fact.at() <= end).collect();
         let operations = operations(scene, &facts);
-        let past = Past::of(scene, &facts, &operations);
-        let (sent_times, messages) = messages(scene, &facts, (&past, &operations));
-        let node_events = node_events(scene, &facts, &past);
+        let relevance = Relevance::of(scene, &facts, &operations);
+        let (sent_times, messages) = messages(scene, &facts, (&relevance, &operations));
+        let node_events = node_events(scene, &facts, &relevance);
         let times = messages.iter().map(|it| it.sent).chain(node_events.iter().map(|it| it.at));
         let from = times.min().unwrap_or(0);
         let meanwhile = sent_times.iter().filter(|&&sent| sent >= from).count();
@@ -115,10 +115,10 @@ impl Choice {
         let operations = self.operations.iter().map(|index| &scene.operations[*index]);
         let ends: SortedSet<(u64, u64)> =
             operations.flat_map(|it| [(it.process, it.from_ns), (it.process, it.to_ns)]).collect();
-        let is_end = |fact: &Fact<'_>| {
+        let is_end = |fact: &EventFields<'_>| {
             fact.kind() == "operation" && ends.contains(&(fact.number("process"), fact.at()))
         };
-        let ends = scene.events.iter().map(Fact).filter(is_end).map(Fact::event);
+        let ends = scene.events.iter().map(EventFields).filter(is_end).map(EventFields::event);
         let messages = self.messages.iter().filter(|it| it.is_causal || it.fate >= Fate::Lost);
         let messages = messages.flat_map(|message| message.events);
         ends.chain(messages).chain(self.node_events.iter().map(|it| it.event)).collect()
@@ -127,11 +127,12 @@ impl Choice {
 
 /// The operations to draw, the most important first: those that show the violation, those of the story, or else others on the
 /// same object. Without a story, the latest ones fill the remaining space.
-fn operations(scene: &Scene, facts: &[Fact<'_>]) -> Vec<usize> {
-    let is_cause = |it: &&Fact<'_>| it.kind() == "operation" && scene.causes.contains(&it.event());
+fn operations(scene: &Scene, facts: &[EventFields<'_>]) -> Vec<usize> {
+    let is_cause =
+        |it: &&EventFields<'_>| it.kind() == "operation" && scene.causes.contains(&it.event());
     let causes: SortedSet<(u64, u64)> =
         facts.iter().filter(is_cause).map(|it| (it.number("process"), it.at())).collect();
-    let is_step = |it: &&Fact<'_>| {
+    let is_step = |it: &&EventFields<'_>| {
         it.text("phase") == "invoke"
             && scene.story.iter().any(|step| step.events.contains(&it.event()))
     };
@@ -179,10 +180,10 @@ fn lane(scene: &Scene, name: &str) -> Option<usize> {
 /// The times at which messages were sent, and the messages to draw.
 fn messages(
     scene: &Scene,
-    facts: &[Fact<'_>],
-    (past, operations): (&Past, &[usize]),
+    facts: &[EventFields<'_>],
+    (relevance, operations): (&Relevance, &[usize]),
 ) -> (Vec<u64>, Vec<Message>) {
-    let mut sent: SortedMap<u64, (Fact<'_>, bool)> = SortedMap::new();
+    let mut sent: SortedMap<u64, (EventFields<'_>, bool)> = SortedMap::new();
     let mut sent_times = Vec::new();
     let mut messages: Vec<Message> = Vec::new();
     let mut first_lost: SortedMap<(&str, &str, &str), usize> = SortedMap::new();
@@ -196,7 +197,7 @@ fn messages(
         let (from, to, kind) = (origin.text("from"), origin.text("to"), origin.text("message"));
         let ends = (lane(scene, from), lane(scene, to));
         let (Some(from_lane), Some(to_lane)) = ends else { continue };
-        let mut weight = past.weight(fact.event());
+        let mut weight = relevance.weight(fact.event());
         let fate = match (fact.kind(), fact.text("reason")) {
             ("delivered", _) if *arrived => Fate::Duplicate,
             ("delivered", _) if fact.is_late() => Fate::Late,
@@ -213,7 +214,7 @@ fn messages(
                 continue;
             }
             first_lost.insert((from, to, kind), messages.len());
-            weight = weight.max(past.weight(origin.cause()));
+            weight = weight.max(relevance.weight(origin.cause()));
         } else {
             *arrived = true;
             first_lost.retain(|(a, b, _), _| (*a, *b) != (from, to));
@@ -227,7 +228,7 @@ fn messages(
             kind: kind.to_owned(),
             text: origin.text("text").to_owned(),
             times: 1,
-            is_causal: past.is_causal(fact.event()),
+            is_causal: relevance.is_causal(fact.event()),
             events: [origin.event(), fact.event()],
             weight,
         });
@@ -256,7 +257,7 @@ fn heaviest<T>(mut all: Vec<T>, count: usize, key: impl Fn(&T) -> (u32, u64)) ->
 }
 
 /// The votes and log entries without a sync, of nodes that later lost unsynced data.
-fn unsynced(facts: &[Fact<'_>]) -> SortedSet<u64> {
+fn unsynced(facts: &[EventFields<'_>]) -> SortedSet<u64> {
     let mut lost: SortedMap<&str, u64> = SortedMap::new();
     let mut synced = SortedSet::new();
     for fact in facts {
@@ -267,15 +268,16 @@ fn unsynced(facts: &[Fact<'_>]) -> SortedSet<u64> {
         }
     }
     let claims = facts.iter().filter(|fact| fact.claims("append") || fact.claims("vote"));
-    let is_lost = |fact: &&Fact<'_>| lost.get(fact.text("on")).is_some_and(|at| fact.at() < *at);
+    let is_lost =
+        |fact: &&EventFields<'_>| lost.get(fact.text("on")).is_some_and(|at| fact.at() < *at);
     let claims = claims.filter(is_lost).filter(|fact| !synced.contains(&fact.cause()));
     claims.map(|fact| fact.event()).collect()
 }
 
 /// The events of nodes to draw, in order of time.
-fn node_events(scene: &Scene, facts: &[Fact<'_>], past: &Past) -> Vec<NodeEvent> {
+fn node_events(scene: &Scene, facts: &[EventFields<'_>], relevance: &Relevance) -> Vec<NodeEvent> {
     let unsynced = unsynced(facts);
-    let weighty = facts.iter().filter(|fact| past.weight(fact.event()) >= WEIGHT_MIN);
+    let weighty = facts.iter().filter(|fact| relevance.weight(fact.event()) >= WEIGHT_MIN);
     let node_events = weighty.filter_map(|fact| {
         let mut label = label(*fact)?;
         if let Some(digest) = content(*fact) {
@@ -291,10 +293,10 @@ fn node_events(scene: &Scene, facts: &[Fact<'_>], past: &Past) -> Vec<NodeEvent>
             at: fact.at(),
             label,
             text: fact.text("text").to_owned(),
-            is_causal: past.is_causal(fact.event()),
+            is_causal: relevance.is_causal(fact.event()),
             is_cause: scene.causes.contains(&fact.event()),
             event: fact.event(),
-            weight: past.weight(fact.event()),
+            weight: relevance.weight(fact.event()),
         })
     });
     let mut chosen = heaviest(node_events.collect(), NODE_EVENTS_MAX, |it| (it.weight, it.event));
