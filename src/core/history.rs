@@ -133,6 +133,8 @@ pub mod functions {
     pub const SEND: &str = "send";
     /// Returns events of a log from an offset on: a list of `[offset, event]`.
     pub const POLL: &str = "poll";
+    /// Reports the last offset of a log that the client has polled.
+    pub const COMMIT_OFFSETS: &str = "commit-offsets";
     /// Executes a transaction: a list of `[function, key, value]` with the functions `r`, `w` and `append`. The value of a read
     /// is `Nil` in the request.
     pub const TRANSACTION: &str = "txn";

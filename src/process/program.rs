@@ -1,12 +1,11 @@
 //! The node that runs a program.
 
 use std::cell::RefCell;
-use std::collections::VecDeque;
 use std::fmt;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
 use crate::address::Address;
 use crate::claims::{self, Report};
@@ -16,12 +15,12 @@ use crate::folder::Folder;
 use crate::guest::{Guest, Pause};
 use crate::kernel::ids::NodeId;
 use crate::kernel::names::interned;
-use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::kernel::sorted::SortedMap;
 use crate::node::context::Context;
 use crate::node::disk::{DiskResult, DiskTicket};
 use crate::node::note::{Note, NoteKind};
 use crate::node::{self, Node, Reply, Request};
-use crate::protocol::{self, ELARA, Message};
+use crate::protocol::{self, ELARA, Message, Protocol, SETUP_CLIENT};
 use crate::services::Services;
 use crate::sockets::Sockets;
 
@@ -32,24 +31,24 @@ pub(crate) const ENDED: &str = "the program ended: ";
 #[derive(Debug, Default)]
 pub struct SharedState {
     services: Services,
-    /// The nodes that are in their first setup. As in Maelstrom, no node gets a request before all are set up.
-    in_first_setup: SortedSet<NodeId>,
+    /// The nodes that are in their first setup; an entry expires when the setup or the program ends. As in Maelstrom, no node
+    /// gets a request before all are set up.
+    in_first_setup: Vec<Weak<NodeId>>,
 }
 
 /// A node whose code is a program.
 #[derive(Debug)]
 pub struct Program {
     command: String,
-    has_topology: bool,
-    /// Whether the program is a service on tokio: it gets the operations of clients unchanged, and may write lines that are not
-    /// messages.
-    is_service: bool,
+    protocol: Protocol,
     /// Whether the program has written its first message.
     has_written: bool,
     guest: Option<Guest>,
     partial_line: String,
-    /// The bodies of `init` and `topology`, until the program has answered them. It gets one at a time.
-    setup: VecDeque<Json>,
+    /// The bodies of `init` and `topology`, until the program has answered them.
+    unanswered_setup: Vec<Json>,
+    /// Keeps requests from all nodes while this one is in its first setup.
+    first_setup: Option<Rc<NodeId>>,
     shared: Rc<RefCell<SharedState>>,
     /// The messages in flight to or from a service such as `lin-kv`, by number.
     in_flight: SortedMap<u64, Message>,
@@ -120,17 +119,17 @@ pub enum Timer {
 const SERVICE_DELAY: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(5));
 
 impl Program {
-    /// A node that runs `command`. With `has_topology`, the program gets a list of its neighbours.
+    /// A node that runs `command`.
     #[must_use]
-    pub fn new(command: String, has_topology: bool, shared: Rc<RefCell<SharedState>>) -> Self {
+    pub fn new(command: String, protocol: Protocol, shared: Rc<RefCell<SharedState>>) -> Self {
         Self {
             command,
-            has_topology,
-            is_service: false,
+            protocol,
             has_written: false,
             guest: None,
             partial_line: String::new(),
-            setup: VecDeque::new(),
+            unanswered_setup: Vec::new(),
+            first_setup: None,
             shared,
             in_flight: SortedMap::new(),
             sent: 0,
@@ -141,13 +140,13 @@ impl Program {
     /// unchanged.
     #[must_use]
     pub fn service(command: String) -> Self {
-        Self { is_service: true, ..Self::new(command, false, Rc::default()) }
+        Self::new(command, Protocol::Service, Rc::default())
     }
 
     /// Delivers a message, if there is one, runs the program, and handles its output.
     fn step(&mut self, message: Option<&Message>, ctx: &mut Context<'_, Self>) {
         if let (Some(guest), Some(message)) = (&mut self.guest, message) {
-            guest.write(&message.line());
+            guest.write(message.line());
         }
         while let Some(guest) = &mut self.guest {
             let pause = guest.run(ctx.machine());
@@ -160,12 +159,9 @@ impl Program {
             if let Some(call) = refused_call {
                 ctx.note(|| Note::from(format!("cannot call {call}")).kind(NoteKind::Routine));
             }
-            let unanswered = self.setup.len();
             if let Err(reason) = self.handle_output(&output, ctx) {
                 return self.fail(&reason, ctx);
             }
-            let may_continue =
-                may_continue | (self.setup.len() < unanswered && self.continue_setup(ctx.id()));
             if let Some(end) = end {
                 // In most languages, the last line contains the error.
                 let last: String =
@@ -189,15 +185,11 @@ impl Program {
         }
     }
 
-    /// Writes the next message of the setup to the program. Returns `false` if the setup is complete.
-    fn continue_setup(&mut self, node: NodeId) -> bool {
-        let (Some(guest), Some(body)) = (&mut self.guest, self.setup.front().cloned()) else {
-            self.shared.borrow_mut().in_first_setup.remove(&node);
-            return false;
-        };
-        let (source, destination) = (ELARA.to_owned(), protocol::node_name(node));
-        guest.write(&Message { source, destination, body }.line());
-        true
+    fn on_setup_reply(&mut self, reply: &Message) {
+        self.unanswered_setup.retain(|request| request["msg_id"] != reply.body["in_reply_to"]);
+        if self.unanswered_setup.is_empty() {
+            self.first_setup = None;
+        }
     }
 
     /// Sends the program's TCP and UDP output. Returns whether this may have unblocked the program.
@@ -226,13 +218,6 @@ impl Program {
                         self.handle_message(message, ctx);
                         continue;
                     }
-                    if self
-                        .setup
-                        .front()
-                        .is_some_and(|it| it["msg_id"] == message.body["in_reply_to"])
-                    {
-                        self.setup.pop_front();
-                    }
                     match claims::report(&message.body)? {
                         Some(Report::Claim(claim)) => ctx.claim(claim),
                         Some(Report::Mark(name)) => ctx.mark(name),
@@ -240,7 +225,7 @@ impl Program {
                     }
                 }
                 // A test harness writes some lines before the first message, and `elara-claims` an empty one before each claim.
-                Err(_) if self.is_service || line.is_empty() => {
+                Err(_) if self.protocol == Protocol::Service || line.is_empty() => {
                     if self.has_written && !line.is_empty() {
                         ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine));
                     }
@@ -258,7 +243,9 @@ impl Program {
 
     /// Sends a message to a node or a service, or replies to a client.
     fn handle_message(&mut self, message: Message, ctx: &mut Context<'_, Self>) {
-        if let Some(node) = protocol::node_of(&message.destination) {
+        if message.destination == SETUP_CLIENT {
+            self.on_setup_reply(&message);
+        } else if let Some(node) = protocol::node_of(&message.destination) {
             ctx.send(node, ProgramMessage::Line(message));
         } else if let Some((token, reply)) =
             protocol::decode_reply(&message, ctx.cluster_size() as u32)
@@ -279,18 +266,17 @@ impl Program {
 
     /// Handles the arrival of a message at a service, or of its response.
     fn on_arrival(&mut self, number: u64, ctx: &mut Context<'_, Self>) {
-        let Some(Message { source, destination, body }) = self.in_flight.remove(&number) else {
-            return;
-        };
+        let Some(message) = self.in_flight.remove(&number) else { return };
         let node = ctx.id();
-        if destination == protocol::node_name(node) {
-            return self.step(Some(&Message { source, destination, body }), ctx);
+        if message.destination == protocol::node_name(node) {
+            return self.step(Some(&message), ctx);
         }
+        let Message { source, destination, body, .. } = message;
         let response =
             self.shared.borrow_mut().services.handle(&destination, node, &body, ctx.random());
         match response {
             Some(body) => {
-                self.send_delayed(Message { source: destination, destination: source, body }, ctx);
+                self.send_delayed(Message::new(destination, source, body), ctx);
             }
             None => {
                 ctx.note(|| format!("sends a message to `{destination}`, which does not exist"));
@@ -325,13 +311,20 @@ impl Node for Program {
             }
         }
         let (node, nodes) = (ctx.id(), ctx.nodes().collect::<Vec<NodeId>>());
-        self.setup.push_back(protocol::init(node, &nodes));
-        self.setup.extend(self.has_topology.then(|| protocol::topology(&nodes)));
-        if ctx.machine().is_first_start() {
-            self.shared.borrow_mut().in_first_setup.insert(node);
+        let mut setup = vec![protocol::init(node, &nodes)];
+        if self.protocol == Protocol::Broadcast {
+            setup.push(protocol::topology(&nodes));
         }
-        self.continue_setup(node);
-        self.step(None, ctx);
+        self.unanswered_setup.clone_from(&setup);
+        if ctx.machine().is_first_start() {
+            let guard = self.first_setup.insert(Rc::new(node));
+            self.shared.borrow_mut().in_first_setup.push(Rc::downgrade(guard));
+        }
+        // Both are written at once, so that no message of another node arrives between them.
+        for body in setup {
+            let message = Message::new(SETUP_CLIENT.to_owned(), protocol::node_name(node), body);
+            self.step(Some(&message), ctx);
+        }
     }
 
     fn on_message(&mut self, from: NodeId, message: ProgramMessage, ctx: &mut Context<'_, Self>) {
@@ -368,20 +361,21 @@ impl Node for Program {
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        let unready = if self.setup.is_empty() {
-            self.shared.borrow().in_first_setup.first().copied()
+        let unready = if self.unanswered_setup.is_empty() {
+            self.shared.borrow().in_first_setup.iter().find_map(Weak::upgrade).map(|node| *node)
         } else {
             Some(ctx.id())
         };
         if let Some(node) = unready.map(protocol::node_name) {
-            let messages = if self.has_topology { "`init` and `topology`" } else { "`init`" };
-            let reason = interned(&format!("the program of {node} has not answered {messages}"));
+            let reason = interned(&format!("the program of {node} is not set up yet"));
             return ctx.reply(request.token, Reply::Refused(reason));
         }
-        let mut message = protocol::encode_request(&request, ctx.id(), ctx.cluster_size() as u32);
-        if self.is_service {
-            message.body["operation"] = json!(request.operation);
-        }
-        self.step(Some(&message), ctx);
+        let nodes = ctx.cluster_size() as u32;
+        self.step(Some(&protocol::encode_request(&request, self.protocol, ctx.id(), nodes)), ctx);
+    }
+
+    fn waits_for(&self) -> String {
+        let kind = self.unanswered_setup.first().and_then(|request| request["type"].as_str());
+        kind.map(|kind| format!("its program to answer `{kind}`")).unwrap_or_default()
     }
 }

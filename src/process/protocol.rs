@@ -3,8 +3,11 @@
 //! A message has a source, a destination and a body. The body has a type, and ids that match a response to its request. Source:
 //! <https://github.com/jepsen-io/maelstrom/blob/main/doc/protocol.md>.
 
+use std::collections::BTreeMap;
+use std::fmt;
 use std::hash::{Hash, Hasher};
 
+use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 
 use crate::history::{Operation, Value, functions};
@@ -12,8 +15,27 @@ use crate::kernel::ids::NodeId;
 use crate::kernel::names::interned;
 use crate::node::{self, Reply, ReplyToken, Request};
 
-/// The name of elara itself: it sends the first messages to a program, and receives its claims.
+/// The destination of a program's claims.
 pub const ELARA: &str = "elara";
+
+/// The sender of `init` and `topology`. In Maelstrom it is a client, and some programs rely on the form of its name.
+pub const SETUP_CLIENT: &str = "c99999";
+
+/// The start of each text that the workload `echo` sends. A number follows.
+const ECHO_PREFIX: &str = "Please echo ";
+
+/// The differences between the messages of workloads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// A `read` has no key.
+    Plain,
+    /// Like `Plain`, and `topology` follows `init`.
+    Broadcast,
+    /// A `read` has a key.
+    KeyValue,
+    /// For services on tokio: requests contain the client's operation, and the output may have lines that are not messages.
+    Service,
+}
 
 const TEMPORARILY_UNAVAILABLE: u64 = 11;
 const KEY_DOES_NOT_EXIST: u64 = 20;
@@ -23,7 +45,7 @@ const KEY_DOES_NOT_EXIST: u64 = 20;
 const DEFINITE_ERRORS: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
 /// A message between programs, or between a client and a program.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, PartialEq)]
 pub struct Message {
     /// The sender.
     pub source: String,
@@ -31,9 +53,18 @@ pub struct Message {
     pub destination: String,
     /// The content.
     pub body: Json,
+    /// The message as its sender wrote it. `body` has rounded the integers that do not fit 64 bits.
+    line: String,
 }
 
 impl Message {
+    /// A message that elara writes.
+    #[must_use]
+    pub fn new(source: String, destination: String, body: Json) -> Self {
+        let line = json!({ "src": source, "dest": destination, "body": body }).to_string();
+        Self { source, destination, body, line }
+    }
+
     /// Parses a line of a program's output.
     ///
     /// # Errors
@@ -47,13 +78,32 @@ impl Message {
         if !json["body"].is_object() {
             return Err("it has no `body`".to_owned());
         }
-        Ok(Self { source: text("src")?, destination: text("dest")?, body: json["body"].clone() })
+        Ok(Self {
+            source: text("src")?,
+            destination: text("dest")?,
+            body: json["body"].clone(),
+            line: line.trim().to_owned(),
+        })
     }
 
-    /// Encodes the message as a line.
+    /// The message as a line of JSON.
     #[must_use]
-    pub fn line(&self) -> String {
-        json!({ "src": self.source, "dest": self.destination, "body": self.body }).to_string()
+    pub fn line(&self) -> &str {
+        &self.line
+    }
+
+    /// The text of a field of the body, as the sender wrote it.
+    fn raw_field(&self, name: &str) -> Option<&str> {
+        type Fields<'a> = BTreeMap<String, &'a RawValue>;
+        let message: Fields<'_> = serde_json::from_str(&self.line).ok()?;
+        let body: Fields<'_> = serde_json::from_str(message.get("body")?.get()).ok()?;
+        body.get(name).map(|value| value.get())
+    }
+}
+
+impl fmt::Debug for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.body)
     }
 }
 
@@ -110,21 +160,25 @@ pub fn topology(nodes: &[NodeId]) -> Json {
 /// Converts a client's request to a message. The message id contains the attempt and whether it is a read, so any node can decode
 /// the response. In `request`, clients are numbered after the `nodes`; in messages, from `c0`.
 #[must_use]
-pub fn encode_request(request: &Request, node: NodeId, nodes: u32) -> Message {
+pub fn encode_request(request: &Request, protocol: Protocol, node: NodeId, nodes: u32) -> Message {
     let Operation { function, key, value } = &request.operation;
     let (key, value) = (json!(key), json!(value));
     let mut body = match &**function {
-        functions::CAS => json!({ "type": "cas", "key": key, "from": value[0], "to": value[1] }),
+        functions::CAS => {
+            // Maelstrom never expects `null`. No client writes -1, so this operation fails and has no effect.
+            let from = if value[0].is_null() { &json!(-1) } else { &value[0] };
+            json!({ "type": "cas", "key": key, "from": from, "to": value[1] })
+        }
         functions::WRITE => json!({ "type": "write", "key": key, "value": value }),
-        functions::READ => json!({ "type": "read", "key": key }),
+        functions::READ if protocol == Protocol::KeyValue => json!({ "type": "read", "key": key }),
         functions::TRANSACTION => json!({ "type": "txn", "txn": value }),
-        "echo" => json!({ "type": "echo", "echo": value }),
+        "echo" => json!({ "type": "echo", "echo": format!("{ECHO_PREFIX}{value}") }),
         "broadcast" => json!({ "type": "broadcast", "message": value }),
         "add-element" => json!({ "type": "add", "element": value }),
         "add" => json!({ "type": "add", "delta": value }),
         "send" => json!({ "type": "send", "key": key.to_string(), "msg": value }),
         "poll" => json!({ "type": "poll", "offsets": { key.to_string(): value } }),
-        "commit-offsets" => {
+        functions::COMMIT_OFFSETS => {
             json!({ "type": "commit_offsets", "offsets": { key.to_string(): value } })
         }
         "list-committed-offsets" => {
@@ -134,8 +188,11 @@ pub fn encode_request(request: &Request, node: NodeId, nodes: u32) -> Message {
     };
     let is_read = function == functions::READ;
     body["msg_id"] = json!(request.token.attempt * 2 + u64::from(is_read));
+    if protocol == Protocol::Service {
+        body["operation"] = json!(request.operation);
+    }
     let source = format!("c{}", request.token.client - nodes);
-    Message { source, destination: node_name(node), body }
+    Message::new(source, node_name(node), body)
 }
 
 /// Converts a program's message to a reply to a client; `None` if it is not one.
@@ -157,6 +214,10 @@ pub fn decode_reply(message: &Message, nodes: u32) -> Option<(ReplyToken, Reply)
             Some(code) if DEFINITE_ERRORS.contains(&code) => Reply::Fail(text),
             _ => Reply::Unknown(text),
         }
+    } else if let Some(number) = echoed_number(body) {
+        Reply::ok(number)
+    } else if body.get("id").is_some_and(has_float) {
+        Reply::ok(message.raw_field("id").map_or(Value::Nil, Value::from))
     } else {
         let results = ["value", "messages", "txn", "id", "echo", "offset"];
         let result = results.into_iter().find_map(|name| body.get(name));
@@ -166,6 +227,19 @@ pub fn decode_reply(message: &Message, nodes: u32) -> Option<(ReplyToken, Reply)
         Reply::ok(result.map_or(Value::Nil, value_of))
     };
     Some((ReplyToken { client: nodes.checked_add(client)?, attempt }, reply))
+}
+
+fn echoed_number(body: &Json) -> Option<i64> {
+    body["echo"].as_str()?.strip_prefix(ECHO_PREFIX)?.parse().ok()
+}
+
+/// Whether a value contains a floating-point number, which may be a rounded integer.
+fn has_float(json: &Json) -> bool {
+    match json {
+        Json::Array(items) => items.iter().any(has_float),
+        Json::Object(fields) => fields.values().any(has_float),
+        other => other.is_f64(),
+    }
 }
 
 /// Converts JSON to a history value. Other types, such as objects, become text.
@@ -184,14 +258,17 @@ mod tests {
     use super::*;
     use crate::kernel::ids::RequestId;
 
-    fn message_for(operation: Operation) -> Message {
+    fn request_for(operation: Operation) -> Request {
         let id = RequestId { session: 1, sequence: 1 };
-        let token = ReplyToken { client: 7, attempt: 3 };
-        encode_request(&Request { id, operation, token }, NodeId(1), 5)
+        Request { id, operation, token: ReplyToken { client: 7, attempt: 3 } }
+    }
+
+    fn message_for(operation: Operation) -> Message {
+        encode_request(&request_for(operation), Protocol::KeyValue, NodeId(1), 5)
     }
 
     fn reply_to(body: Json) -> Option<(ReplyToken, Reply)> {
-        decode_reply(&Message { source: "n2".into(), destination: "c2".into(), body }, 5)
+        decode_reply(&Message::new("n2".into(), "c2".into(), body), 5)
     }
 
     #[test]
@@ -206,6 +283,28 @@ mod tests {
             message_for(txn).body,
             json!({ "type": "txn", "txn": [["append", 5, 9]], "msg_id": 6 })
         );
+    }
+
+    #[test]
+    fn requests_contain_only_values_that_maelstrom_sends() {
+        let cas = Operation::new(functions::CAS, 5, Value::list([Value::Nil, 2.into()]));
+        assert_eq!(message_for(cas).body["from"], -1);
+        assert_eq!(message_for(Operation::new("echo", 0, 35)).body["echo"], "Please echo 35");
+        let read = request_for(Operation::new(functions::READ, 0, Value::Nil));
+        let read = encode_request(&read, Protocol::Plain, NodeId(1), 5);
+        assert_eq!(read.body, json!({ "type": "read", "msg_id": 7 }));
+    }
+
+    #[test]
+    fn integers_above_64_bits_are_not_rounded() {
+        let [first, second] = [1_u128 << 90, (1 << 90) + 1].map(|id| {
+            let line =
+                format!(r#"{{"src":"n1","dest":"c0","body":{{"in_reply_to":2,"id":[{id}]}}}}"#);
+            let message = Message::parse(&line).expect("it is a message");
+            assert_eq!(message.line(), line);
+            decode_reply(&message, 5)
+        });
+        assert_ne!(first, second);
     }
 
     #[test]

@@ -27,8 +27,8 @@ use crate::process::Process;
 use crate::socket_calls::SOCKET_CALLS;
 use crate::sync_calls::SYNC_CALLS;
 
-/// The system calls at which the program stops, in addition to `READ_CALLS`, `FILE_CALLS`, `SYNC_CALLS`, `TIME_CALLS` and `SOCKET_CALLS`: those that
-/// block, return random bytes or facts about the machine, or reach other processes.
+/// The system calls at which the program stops, besides those for reads, files, syncs, time and sockets: those that block, return
+/// random bytes or facts about the machine, or reach other processes.
 const OTHER_CALLS: &[i64] = &[
     sys::SYS_poll,
     sys::SYS_ppoll,

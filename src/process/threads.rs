@@ -74,14 +74,16 @@ impl Guest {
                         return;
                     }
                 }
-                Ok(WaitStatus::Stopped(_, Signal::SIGTRAP)) => self.note_call(thread_id, machine),
+                Ok(WaitStatus::Stopped(_, Signal::SIGTRAP)) if is_syscall_stop(id) => {
+                    self.note_call(thread_id, machine);
+                }
                 Ok(WaitStatus::Stopped(_, Signal::SIGXCPU)) => {
                     let why = "it computed for a minute without a system call";
                     self.end.get_or_insert_with(|| why.to_owned());
                     return;
                 }
                 Ok(WaitStatus::Stopped(_, other)) => signal = Some(other),
-                Ok(ended) => self.remove(thread_id, &ending(ended)),
+                Ok(ended) => self.remove(thread_id, &exit_reason(ended)),
                 Err(_) => self.remove(thread_id, "it was killed"),
             }
         }
@@ -114,7 +116,7 @@ impl Guest {
                 WaitStatus::Exited(..) | WaitStatus::Signaled(..) => {
                     let ended = self.threads.iter().find(|(_, other)| other.tid == id);
                     if let Some((&ended, _)) = ended {
-                        self.remove(ended, &ending(status));
+                        self.remove(ended, &exit_reason(status));
                     }
                 }
                 _ => self.early_threads.push(id),
@@ -193,7 +195,12 @@ impl Guest {
     }
 }
 
-fn ending(status: WaitStatus) -> String {
+/// Whether a `SIGTRAP` reports a system call. Otherwise the program has executed a trap instruction, and must get the signal.
+fn is_syscall_stop(thread: Pid) -> bool {
+    ptrace::getsiginfo(thread).is_ok_and(|signal| signal.si_code == libc::SIGTRAP)
+}
+
+fn exit_reason(status: WaitStatus) -> String {
     match status {
         WaitStatus::Exited(_, code) => format!("it exited with code {code}"),
         WaitStatus::Signaled(_, signal, _) => format!("{signal} ended it"),

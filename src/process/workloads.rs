@@ -8,6 +8,7 @@ use crate::checkers::Checker;
 use crate::kernel::ids::NodeId;
 use crate::node::host::{Host, Nodes};
 use crate::program::Program;
+use crate::protocol::Protocol;
 use crate::system::{Assumption, Description, OptionKind, OptionSchema, SystemConfig};
 use crate::workload_checkers::{Exit, Sum, Union, Unique};
 
@@ -18,7 +19,7 @@ pub struct Workload {
     pub description: &'static Description,
     /// The default workload of a scenario.
     pub clients: fn() -> Json,
-    has_topology: bool,
+    protocol: Protocol,
     checkers: fn() -> Vec<Box<dyn Checker>>,
 }
 
@@ -26,9 +27,9 @@ impl Workload {
     /// Creates the nodes of a run.
     #[must_use]
     pub fn host(&self, config: &SystemConfig) -> Box<dyn Host> {
-        let (command, has_topology) = (config.text(PROGRAM), self.has_topology);
+        let (command, protocol) = (config.text(PROGRAM), self.protocol);
         let shared = Rc::default();
-        let node = move |_: NodeId| Program::new(command.clone(), has_topology, Rc::clone(&shared));
+        let node = move |_: NodeId| Program::new(command.clone(), protocol, Rc::clone(&shared));
         Box::new(Nodes::new(node))
     }
 
@@ -144,19 +145,19 @@ pub static WORKLOADS: &[Workload] = &[
     Workload {
         description: &LIN_KV,
         clients: || clients(&json!({ "read": 2, "write": 1, "cas": 1 }), &json!({ "keys": 5 })),
-        has_topology: false,
+        protocol: Protocol::KeyValue,
         checkers: Vec::new,
     },
     Workload {
         description: &TXN,
-        clients: || clients(&json!({ "txn": 1 }), &json!({ "keys": 5 })),
-        has_topology: false,
+        clients: || clients(&json!({ "txn": 1 }), &json!({ "keys": 5, "once": true })),
+        protocol: Protocol::Plain,
         checkers: Vec::new,
     },
     Workload {
         description: &TXN_REGISTERS,
-        clients: || clients(&json!({ "txn-rw": 1 }), &json!({ "keys": 5 })),
-        has_topology: false,
+        clients: || clients(&json!({ "txn-rw": 1 }), &json!({ "keys": 5, "once": true })),
+        protocol: Protocol::Plain,
         checkers: Vec::new,
     },
     Workload {
@@ -167,7 +168,7 @@ pub static WORKLOADS: &[Workload] = &[
                 &json!({ "keys": 1, "limit": LIMIT, "arguments": { "broadcast": [0, 1_000_000] } }),
             )
         },
-        has_topology: true,
+        protocol: Protocol::Broadcast,
         checkers: || vec![Box::new(Union::of("all-messages-arrive", "broadcast"))],
     },
     Workload {
@@ -178,7 +179,7 @@ pub static WORKLOADS: &[Workload] = &[
                 &json!({ "keys": 1, "limit": LIMIT, "arguments": { "add-element": [0, 1_000_000] } }),
             )
         },
-        has_topology: false,
+        protocol: Protocol::Plain,
         checkers: || vec![Box::new(Union::of("all-elements-stay", "add-element"))],
     },
     Workload {
@@ -189,7 +190,7 @@ pub static WORKLOADS: &[Workload] = &[
                 &json!({ "keys": 1, "limit": LIMIT, "arguments": { "add": [-5, 5] } }),
             )
         },
-        has_topology: false,
+        protocol: Protocol::Plain,
         checkers: || vec![Box::new(Sum::default())],
     },
     Workload {
@@ -200,7 +201,7 @@ pub static WORKLOADS: &[Workload] = &[
                 &json!({ "keys": 1, "limit": LIMIT, "arguments": { "add": [0, 5] } }),
             )
         },
-        has_topology: false,
+        protocol: Protocol::Plain,
         checkers: || vec![Box::new(Sum::default())],
     },
     Workload {
@@ -209,19 +210,15 @@ pub static WORKLOADS: &[Workload] = &[
             let operations = json!({
                 "send": 4, "poll": 4, "commit-offsets": 1, "list-committed-offsets": 1,
             });
-            let offsets = json!([0, 50]);
-            let arguments = json!({
-                "send": [0, 1_000_000], "poll": offsets, "commit-offsets": offsets,
-            });
-            clients(&operations, &json!({ "keys": 2, "arguments": arguments }))
+            clients(&operations, &json!({ "keys": 2 }))
         },
-        has_topology: false,
+        protocol: Protocol::Plain,
         checkers: Vec::new,
     },
     Workload {
         description: &UNIQUE_IDS,
         clients: || clients(&json!({ "generate": 1 }), &json!({ "keys": 1 })),
-        has_topology: false,
+        protocol: Protocol::Plain,
         checkers: || vec![Box::new(Unique::default())],
     },
     Workload {
@@ -232,7 +229,7 @@ pub static WORKLOADS: &[Workload] = &[
                 &json!({ "keys": 1, "arguments": { "echo": [0, 1_000_000] } }),
             )
         },
-        has_topology: false,
+        protocol: Protocol::Plain,
         checkers: || vec![Box::new(crate::workload_checkers::Echo::default())],
     },
 ];

@@ -68,7 +68,9 @@ impl Simulation {
         let to = Endpoint(token.client);
         let clients = self.machines.len()..self.machines.len() + self.clients.len();
         let is_client = clients.contains(&(to.0 as usize));
-        run_node_code(from, || assert!(is_client, "it replies to a request from another run"));
+        run_node_code(from, || {
+            assert!(is_client, "it replies to a client that does not exist in this run")
+        });
         let digest = Digest::of(&reply);
         self.record(cause, Some(from), Fact::Replied { to, digest });
         let envelope = Envelope { from: from.into(), to, kind: "reply", size: REQUEST_BYTES };

@@ -94,13 +94,13 @@ pub(crate) fn run<T: Debug, A: IntoReply + 'static>(
 /// Answers `init`, which names this node.
 async fn initialise(lines: &mut Lines<BufReader<Receiver>>) -> Node {
     let line = lines.next_line().await.ok().flatten().unwrap_or_default();
-    let body = serde_json::from_str::<Json>(&line).map(|mut line| line["body"].take());
-    let body = body.unwrap_or_default();
+    let init: Json = serde_json::from_str(&line).unwrap_or_default();
+    let body = &init["body"];
     let name = body["node_id"].as_str().and_then(|name| name.strip_prefix('n'));
     let number: u32 = name.and_then(|name| name.parse().ok()).expect("elara names the node");
     // From here on, elara records the output of the service.
     let init_ok = json!({ "type": "init_ok", "in_reply_to": body["msg_id"] });
-    println!("\n{}", json!({ "src": name, "dest": "elara", "body": init_ok }));
+    println!("\n{}", json!({ "src": name, "dest": init["src"], "body": init_ok }));
     let nodes = body["node_ids"].as_array().map_or(1, Vec::len) as u32;
     #[cfg(target_env = "gnu")]
     crate::calls::activate(nodes);

@@ -265,7 +265,13 @@ fn requests_wait_until_all_programs_have_answered_init() {
     };
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     let report = run("sh -c 'cat > /dev/null'", "echo", &set).expect("it ran before");
-    assert!(report.to_string().contains("has not answered `init`"), "{report}");
+    assert!(report.to_string().contains("waits for its program to answer `init`"), "{report}");
+}
+
+#[test]
+fn a_program_gets_its_own_trap_signal() {
+    let Some(report) = run("sh -c 'kill -TRAP $$'", "echo", &[]) else { return };
+    assert!(report.violations[0].message.contains("SIGTRAP ended it"), "{report}");
 }
 
 #[test]

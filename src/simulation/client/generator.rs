@@ -105,13 +105,19 @@ impl OperationGenerator {
                     Value::Int(low.wrapping_add_unsigned(offset))
                 }
                 None if custom == functions::SEND => self.fresh_value(),
-                None if custom == functions::POLL => {
-                    Value::Int(self.logs.get(&key).map_or(0, |position| position.poll_offset))
+                None if custom == functions::POLL => Value::Int(self.poll_offset(&key)),
+                None if custom == functions::COMMIT_OFFSETS => {
+                    Value::Int((self.poll_offset(&key) - 1).max(0))
                 }
                 None => Value::Nil,
             },
         };
         Operation { function, key, value }
+    }
+
+    /// The offset after the last event that the client has polled from this log.
+    fn poll_offset(&self, log: &Value) -> i64 {
+        self.logs.get(log).map_or(0, |position| position.poll_offset)
     }
 
     /// Moves money between two accounts.
