@@ -350,6 +350,6 @@ fn an_answer_to_a_request_of_another_run_is_a_panic_of_the_node() {
     for nodes in [2, 5] {
         let (checker, violation) = &run(nodes).violations[0];
         assert_eq!(*checker, "panic");
-        assert!(violation.message.contains("from another run"), "{}", violation.message);
+        assert!(violation.message.contains("does not exist in this run"), "{}", violation.message);
     }
 }

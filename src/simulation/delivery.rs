@@ -69,7 +69,7 @@ impl Simulation {
         let clients = self.machines.len()..self.machines.len() + self.clients.len();
         let is_client = clients.contains(&(to.0 as usize));
         run_node_code(from, || {
-            assert!(is_client, "it replies to a client that does not exist in this run")
+            assert!(is_client, "it replies to a client that does not exist in this run");
         });
         let digest = Digest::of(&reply);
         self.record(cause, Some(from), Fact::Replied { to, digest });

@@ -265,7 +265,8 @@ fn requests_wait_until_all_programs_have_answered_init() {
     };
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     let report = run("sh -c 'cat > /dev/null'", "echo", &set).expect("it ran before");
-    assert!(report.to_string().contains("waits for its program to answer `init`"), "{report}");
+    let evidence = report.violations[0].evidence.join("\n");
+    assert!(evidence.contains("waits for its program to answer `init`"), "{evidence}");
 }
 
 #[test]

@@ -24,15 +24,15 @@ def check_listeners():
             assert peer == client.getsockname() and peer[0] == address, (peer, client.getsockname())
 
 
-def ask(number):
+def ask(text):
     """A datagram may be lost, so it is sent until an answer comes."""
     family, kind, _, _, address = socket.getaddrinfo("n1", 9000, type=socket.SOCK_DGRAM)[0]
     with socket.socket(family, kind) as sender:
         sender.settimeout(0.1)
         while True:
-            sender.sendto(str(number).encode(), address)
+            sender.sendto(text.encode(), address)
             try:
-                return int(sender.recv(2000))
+                return sender.recv(2000).decode()
             except TimeoutError:
                 pass
 
