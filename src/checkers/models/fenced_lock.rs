@@ -110,6 +110,16 @@ mod tests {
     }
 
     #[test]
+    fn the_greatest_token_can_be_released() {
+        let (held, release) =
+            (state(i64::MAX.into(), i64::MAX), Operation::new("release", 1, Value::Nil));
+        assert_eq!(
+            FencedLock.step(&held, &release),
+            Some((state(Value::Nil, i64::MAX), Value::Nil))
+        );
+    }
+
+    #[test]
     fn an_unknown_token_stands_for_any_higher_one() {
         let acquire = Operation::new("acquire", 1, Value::Nil);
         let (held, _) = FencedLock.step(&state(Value::Nil, 5), &acquire).expect("it is free");
