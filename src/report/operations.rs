@@ -28,7 +28,7 @@ fn describe_reason(reason: &str) -> String {
         "no-leader" => "found no leader".to_owned(),
         "session-expired" => "had an expired session".to_owned(),
         "timeout" => "timed out before any node accepted them".to_owned(),
-        "too-stale" => "reads found only data that is too old".to_owned(),
+        "too-stale" => "reads were refused by a replica that was too far behind".to_owned(),
         "wrong-type" => "found a value of another type".to_owned(),
         other => format!("({other})"),
     }

@@ -1,14 +1,15 @@
 //! The report of a run as text, in reading order: the scenario, the phases and the timeline, the verdict with its reasons, and
 //! the command that replays the run.
 
-use crate::kernel::ids::GroupId;
+mod phases;
+
 use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::{Instant, nanos};
+use crate::kernel::time::Instant;
 use crate::report::shrink::story_text;
 use crate::report::{chaos, operations, timeline};
 use crate::run::report::{Expectation, RunReport, RunVerdict, ViolationReport};
+use crate::story::Story;
 pub(super) use crate::story::with_thousands_separators;
-use crate::story::{Story, faults};
 
 /// The level of detail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,8 +87,6 @@ impl ColorMode {
 pub const WIDTH: usize = 80;
 /// The width of the names of fields.
 const NAME_COLUMNS: usize = 12;
-/// The width of the time before an event.
-const TIME_COLUMNS: usize = 15;
 /// The maximal number of events in a phase, and of facts of evidence, unless the report is verbose.
 const SHOWN_MAX: usize = 12;
 
@@ -100,7 +99,7 @@ pub fn render(run: &RunReport, story: Option<&Story>, style: Style) -> String {
     let mut text = String::new();
     title(run, style, &mut text);
     text += &chaos::swarm_generators(run);
-    phases(run, style, &mut text);
+    phases::render(run, style, &mut text);
     text += &timeline::render(&run.overview, run.virtual_ns, style);
     let mut page = Page { text, colors: style.colors, width: style.width };
     statistics(run, style, &mut page);
@@ -136,71 +135,13 @@ fn title(run: &RunReport, style: Style, text: &mut String) {
     }
     let name = style.colors.paint(TextColor::Bold, &run.scenario);
     *text += &format!("{name}  {}\n", parts.join(" · "));
-    for line in wrapped(&run.overview.about, style.width) {
+    // A scenario describes the run that it expects, which is not this one.
+    let is_ablated = !run.without.is_empty() && !run.as_expected && !run.overview.about.is_empty();
+    let label = if is_ablated { "The scenario expects this: " } else { "" };
+    for line in wrapped(&format!("{label}{}", run.overview.about), style.width) {
         *text += &format!("{line}\n");
     }
     text.push('\n');
-}
-
-fn phases(run: &RunReport, style: Style, text: &mut String) {
-    let events = events(run);
-    *text += &format!("{}\n", style.colors.paint(TextColor::Bold, "What happened"));
-    for (index, phase) in run.overview.phases.iter().enumerate() {
-        let (from, to) = (span(phase.from.as_nanos()), span(phase.to.as_nanos()));
-        let head = format!("{} {from} to {to}", phase.name);
-        let counts = phase.operations;
-        let outcome =
-            if counts.total() == 0 { String::new() } else { operations::outcome_counts(counts) };
-        *text += format!("  {head:<22} {outcome}").trim_end();
-        text.push('\n');
-        // An event at the very end belongs to the last phase.
-        let is_last = index + 1 == run.overview.phases.len();
-        let within = |at: Instant| phase.from <= at && (at < phase.to || is_last);
-        let in_phase: Vec<_> = events.iter().filter(|(at, _)| within(*at)).collect();
-        let limit = if style.detail == Detail::Verbose { usize::MAX } else { SHOWN_MAX };
-        for (at, event) in in_phase.iter().take(limit) {
-            for (index, line) in wrapped(event, style.width - TIME_COLUMNS).iter().enumerate() {
-                let at = if index == 0 { precise(*at) } else { String::new() };
-                *text += &format!("    {at:>9}  {line}\n");
-            }
-        }
-        if in_phase.len() > limit {
-            *text +=
-                &format!("    {:>9}  and {} more (-v shows all)\n", "...", in_phase.len() - limit);
-        }
-    }
-    text.push('\n');
-}
-
-/// The notable events, in order of time.
-fn events(run: &RunReport) -> Vec<(Instant, String)> {
-    let overview = &run.overview;
-    let end = Instant::from_nanos(run.virtual_ns);
-    let faults = overview.faults.iter().map(|it| (it.from, faults::describe(overview, it, end)));
-    let leaders = overview.leaders.iter().map(|leader| {
-        // A node may belong to several groups (replicated logs), each with its own leader.
-        let group = match leader.group {
-            GroupId(0) => String::new(),
-            group => format!(" ({group})"),
-        };
-        (leader.from, format!("{}{group} leads {}", overview.name(leader.node), leader.generation))
-    });
-    let violations = run.violations.iter().map(|violation| {
-        (Instant::from_nanos(violation.at_ns), format!("{} is violated", violation.checker))
-    });
-    let exits = overview.downtimes.iter().filter(|it| !it.exit_reason.is_empty()).map(|exit| {
-        let back = if exit.to < end {
-            format!("it is back after {}", span(nanos(exit.to.since(exit.from))))
-        } else {
-            "it does not come back".to_owned()
-        };
-        let name = overview.name(exit.node);
-        (exit.from, format!("{name} stops itself: {}; {back}", exit.exit_reason))
-    });
-    let mut events: Vec<(Instant, String)> =
-        faults.chain(exits).chain(leaders).chain(violations).collect();
-    events.sort_by_key(|(at, _)| *at);
-    events
 }
 
 /// A text of named fields: the name on the left, and the lines of its value on the right.
@@ -261,7 +202,7 @@ fn statistics(run: &RunReport, style: Style, page: &mut Page) {
             .map(with_thousands_separators);
     page.wrapped_field(
         "Messages",
-        &format!("{sent} sent, {delivered} delivered, {lost} lost, {cut} cut"),
+        &format!("{sent} sent, {delivered} delivered, {lost} lost, {cut} dropped by partitions"),
     );
     if style.detail == Detail::Verbose {
         page.line(&format!("{} duplicated", with_thousands_separators(messages.duplicated)));
@@ -292,7 +233,9 @@ fn coverage(run: &RunReport, style: Style, page: &mut Page) {
             1 => format!("1 other coverage mark of {} was", run.system),
             count => format!("{count} other coverage marks of {} were", run.system),
         };
-        page.wrapped_line(&format!("{marks} not reached; none is required here (-v lists them)"));
+        page.wrapped_line(&format!(
+            "{marks} not reached (-v lists them); this scenario does not require them"
+        ));
     }
 }
 

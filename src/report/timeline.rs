@@ -18,7 +18,7 @@ const NODES_MAX: usize = 24;
 
 /// The meaning of the characters.
 const LEGEND: [&str; 7] =
-    ["█ leads", "─ up", "╌ cut off", "░ paused", "· down", "▼ ═ fault", "× nothing ok"];
+    ["█ leads", "─ up", "╌ cut off", "░ paused", "· down", "▼═ fault", "× none ok"];
 
 /// The timeline of a run with this length; empty if the length is zero.
 #[must_use]

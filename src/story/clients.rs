@@ -72,7 +72,14 @@ fn explained_step(
     let request = operation.invoked.request;
     match violation.severity() {
         Severity::DataLoss if !is_read(operation.invoked) => {
-            step.contradicted_by(answer.why_premature(request).unwrap_or_default())
+            let problem = answer.why_premature(request).unwrap_or_default();
+            if problem.is_empty()
+                && violation.checker == "durability"
+                && !is_still_read(run, violation)
+            {
+                step.text.push_str(", and it is lost later");
+            }
+            step.contradicted_by(problem)
         }
         Severity::NoAnswer => {
             if let Some(meanwhile) = answer.why_slow(operation.invoked.at) {

@@ -57,8 +57,10 @@ pub(super) fn problem(run: &RunReport, violation: &ViolationReport) -> Option<St
                         none if none == "0 s" => "right after".into(),
                         elapsed => format!("{elapsed} after"),
                     };
-                    let (writer, update_noun) =
-                        (newest.invoked.client, update_noun(&newest.invoked.operation));
+                    let (writer, update_noun) = (
+                        newest.invoked.client,
+                        update_noun(&newest.invoked.operation, &newest.ended?.operation.value),
+                    );
                     let allowed = if age.is_zero() {
                         String::new()
                     } else {
@@ -99,10 +101,11 @@ pub(super) fn problem(run: &RunReport, violation: &ViolationReport) -> Option<St
 }
 
 /// An update as a noun, without its key.
-fn update_noun(operation: &Operation) -> String {
+fn update_noun(operation: &Operation, result: &Value) -> String {
     match &*operation.function {
         functions::WRITE => format!("write of {}", operation.value),
         functions::DELETE => "deletion".into(),
+        functions::INCREMENT if result.as_int().is_some() => format!("increment to {result}"),
         _ => noun(operation),
     }
 }

@@ -1,0 +1,81 @@
+//! The part "What happened" of a report: each phase of the run, with its faults, leaders and failed checks.
+
+use crate::kernel::ids::GroupId;
+use crate::kernel::time::{Instant, nanos};
+use crate::report::operations;
+use crate::report::text::{Detail, SHOWN_MAX, Style, TextColor, precise, span, wrapped};
+use crate::run::report::{RunReport, Severity};
+use crate::story::faults;
+
+/// The width of the time before an event.
+const TIME_COLUMNS: usize = 15;
+
+pub(super) fn render(run: &RunReport, style: Style, text: &mut String) {
+    let events = events(run);
+    *text += &format!("{}\n", style.colors.paint(TextColor::Bold, "What happened"));
+    for (index, phase) in run.overview.phases.iter().enumerate() {
+        // As precise as the times of the events, so that none of them seems to be outside its phase.
+        let [from, to] = [phase.from, phase.to].map(|at| match at.as_nanos() {
+            nanos @ ..1_000_000_000 => span(nanos),
+            _ => format!("{}s", precise(at).trim_end_matches(['s', '0']).trim_end_matches('.')),
+        });
+        let head = format!("{} {from} to {to}", phase.name);
+        let counts = phase.operations;
+        let outcome =
+            if counts.total() == 0 { String::new() } else { operations::outcome_counts(counts) };
+        *text += format!("  {head:<22} {outcome}").trim_end();
+        text.push('\n');
+        // An event at the very end belongs to the last phase.
+        let is_last = index + 1 == run.overview.phases.len();
+        let within = |at: Instant| phase.from <= at && (at < phase.to || is_last);
+        let in_phase: Vec<_> = events.iter().filter(|(at, _)| within(*at)).collect();
+        let limit = if style.detail == Detail::Verbose { usize::MAX } else { SHOWN_MAX };
+        for (at, event) in in_phase.iter().take(limit) {
+            for (index, line) in wrapped(event, style.width - TIME_COLUMNS).iter().enumerate() {
+                let at = if index == 0 { precise(*at) } else { String::new() };
+                *text += &format!("    {at:>9}  {line}\n");
+            }
+        }
+        if in_phase.len() > limit {
+            *text +=
+                &format!("    {:>9}  and {} more (-v shows all)\n", "...", in_phase.len() - limit);
+        }
+    }
+    text.push('\n');
+}
+
+/// The notable events, in order of time.
+fn events(run: &RunReport) -> Vec<(Instant, String)> {
+    let overview = &run.overview;
+    let end = Instant::from_nanos(run.virtual_ns);
+    let faults = overview.faults.iter().map(|it| (it.from, faults::describe(overview, it, end)));
+    let leaders = overview.leaders.iter().map(|leader| {
+        // A node may belong to several groups (replicated logs), each with its own leader.
+        let group = match leader.group {
+            GroupId(0) => String::new(),
+            group => format!(" ({group})"),
+        };
+        (leader.from, format!("{}{group} leads {}", overview.name(leader.node), leader.generation))
+    });
+    let violations = run.violations.iter().map(|violation| {
+        let mut text = format!("{} check fails", violation.checker);
+        // The story below explains the violations that clients notice.
+        if violation.severity() == Severity::InternalRule {
+            text = format!("{text}: {}", run.with_names(&violation.message));
+        }
+        (Instant::from_nanos(violation.at_ns), text)
+    });
+    let exits = overview.downtimes.iter().filter(|it| !it.exit_reason.is_empty()).map(|exit| {
+        let back = if exit.to < end {
+            format!("it is back after {}", span(nanos(exit.to.since(exit.from))))
+        } else {
+            "it does not come back".to_owned()
+        };
+        let name = overview.name(exit.node);
+        (exit.from, format!("{name} stops itself: {}; {back}", exit.exit_reason))
+    });
+    let mut events: Vec<(Instant, String)> =
+        faults.chain(exits).chain(leaders).chain(violations).collect();
+    events.sort_by_key(|(at, _)| *at);
+    events
+}
