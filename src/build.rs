@@ -7,11 +7,11 @@ use std::{env, fs, io};
 
 fn main() -> io::Result<()> {
     let is = |name: &str, value: &str| env::var_os(name).is_some_and(|actual| actual == value);
-    println!("cargo::rustc-check-cfg=cfg(can_trace)");
+    println!("cargo::rustc-check-cfg=cfg(has_ptrace)");
     if is("CARGO_CFG_TARGET_OS", "linux")
         && (is("CARGO_CFG_TARGET_ARCH", "x86_64") || is("CARGO_CFG_TARGET_ARCH", "aarch64"))
     {
-        println!("cargo::rustc-cfg=can_trace");
+        println!("cargo::rustc-cfg=has_ptrace");
     }
 
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");

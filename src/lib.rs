@@ -37,7 +37,7 @@ pub use elara_checkers as checkers;
 pub use elara_core::{claim, command_line, history, kernel, node, system, trace};
 #[doc(inline)]
 pub use elara_patterns as patterns;
-#[cfg(can_trace)]
+#[cfg(has_ptrace)]
 #[doc(inline)]
 pub use elara_process as process;
 #[doc(inline)]

@@ -1,4 +1,4 @@
-//! Checkers of ownership: locks, partitions and the keys in them.
+//! Checkers of ownership: who holds a lock, who owns a data partition (shard), and to which partition a key maps.
 
 pub mod mapping_stability;
 pub mod mutual_exclusion;

@@ -1,19 +1,20 @@
 //! Single-Socket Channel: a leader sends everything to a follower on one connection, which keeps the order.
 //!
-//! **Problem**: If a leader uses several connections to a follower, or opens a new one for lost messages, messages arrive out of
-//! order, twice, or not at all. TCP keeps the order within one connection only. A follower that appends what arrives then has a
-//! different log from its leader's.
+//! **Problem**: If a leader uses several connections to a follower, or resends without finding out what has arrived, messages
+//! arrive out of order, twice, or not at all. TCP keeps the order within one connection only. A follower that appends what
+//! arrives then has a different log from its leader's.
 //!
 //! **Rule**: The leader has one connection to each follower, and sends everything over it, heartbeats too. Its messages
 //! (*frames*) are numbered, and the receiver delivers them in this order. If a frame is not acknowledged in time, the connection
-//! is broken: the sender opens another one with a higher *epoch*, finds out which log entries the receiver has, and continues
-//! from there. Frames of older epochs are rejected.
+//! is broken: the sender opens another one, finds out which log entries the receiver has, and continues from there. Each
+//! connection has a higher number than the last, its *epoch* (not the leader's term). Frames of older epochs are rejected.
 //!
-//! **Invariant**: `ordered-channel`: the receiver delivers frames in the order of sending, without a gap. So the follower's log
-//! is a prefix of the leader's (`log-matching`), and an acknowledgement also covers everything that was sent before.
+//! **Invariant**: `ordered-channel`: the receiver delivers frames in the order of sending, without a gap. So once the two logs
+//! are reconciled, the follower's stays a prefix of the leader's, which implies `log-matching`. An acknowledgement also covers
+//! everything that was sent before.
 //!
-//! **What your code must do**: Never use an epoch twice. The receiver saves a new epoch before it delivers the first frame:
-//! copies of old frames may arrive after a restart. Use the first frame to find the last entry that both logs share. Send
+//! **What your code must do**: Never use an epoch twice. At the receiver, sync a new epoch to disk before you process its first
+//! frame: copies of old frames may arrive after a restart. Use the first frame to find the last entry that both logs share. Send
 //! heartbeats, so that a broken connection is noticed.
 //!
 //! **Source**: Joshi (2023), ch. 30. Zab, the protocol of ZooKeeper, relies on such channels: Junqueira, Reed and Serafini
@@ -92,7 +93,7 @@ pub struct ChannelReceiver<T> {
 }
 
 impl<T> ChannelReceiver<T> {
-    /// A receiver that refuses all connections through this epoch.
+    /// A receiver that accepts only epochs greater than `epoch`.
     #[must_use]
     pub const fn after(epoch: u64) -> Self {
         Self { epoch, next: None, out_of_order: SortedMap::new() }

@@ -229,7 +229,7 @@ impl Guest {
                         _ if operation & libc::FUTEX_CLOCK_REALTIME as u64 != 0 => {
                             self.clock.now() + span.saturating_sub(self.clock.wall() as u64)
                         }
-                        _ => span.saturating_sub(self.clock.boot),
+                        _ => span.saturating_sub(self.clock.uptime_offset),
                     };
                     return Ok(self.wait(thread_id, call, Wait::Futex(at, value as u32), until));
                 }
@@ -303,7 +303,7 @@ impl Guest {
         while process.long(at) != libc::AT_NULL {
             match process.long(at) {
                 libc::AT_SYSINFO_EHDR => {
-                    process.clock.set(0);
+                    process.clock_page.set(0);
                     match clock::install(thread.tid, process, process.long(at + 8)) {
                         Ok(library) => process.write(at + 8, &library.to_le_bytes()),
                         // Without this entry, the program uses no vDSO.

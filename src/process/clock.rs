@@ -1,11 +1,10 @@
 //! The clock in a program's memory.
 //!
-//! The kernel maps a small library, the vDSO, into each program, which reads the time from it without a system call. elara
-//! replaces it by a copy with another function, which reads the time from a page that elara writes. So reading the clock is as
-//! cheap as usual, and most programs do it all the time.
+//! Programs read the time through the vDSO, a small library that Linux maps into them, without a system call. elara maps a copy
+//! whose `clock_gettime` reads a page that elara writes. This keeps clock reads cheap, and most programs make many.
 //!
-//! The page has three 64-bit numbers: the clock reads since the last other system call, the monotonic clock and the wall clock.
-//! While a process runs, the current time is in its page. elara reads it from there only when it needs the time.
+//! The page has three 64-bit numbers: a count of clock reads, which detects spinning, the monotonic clock and the wall clock.
+//! While a process runs, the current time is in its page. elara copies it back only when it needs the time.
 
 use std::io;
 use std::rc::Rc;
@@ -24,7 +23,7 @@ use crate::node::context::Machine;
 use crate::process::Process;
 use crate::start::execute;
 
-/// The time that passes per clock read, in nanoseconds. The machine code contains this number and [`READS_MAX`] too.
+/// The time that passes per clock read, in nanoseconds. [`arch::clock_gettime_code`] repeats it, and [`READS_MAX`].
 const READ_TIME: u64 = 50;
 
 /// The number of clock reads without another system call after which a program is assumed to spin. Its clock reads then become
@@ -52,8 +51,8 @@ pub(crate) const TIME_CALLS: [i64; 6] = [
 /// The wall clock at the start of each run, in nanoseconds since 1970: a day in November 2023.
 const EPOCH: i64 = 1_700_000_000_000_000_000;
 
-/// The minimum and maximum of [`Clock::boot`]. It is not 0, because some programs take a monotonic time of 0 for "never".
-const BOOT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
+/// The range of [`Clock::uptime_offset`]. It excludes 0, which some programs take for "never".
+const UPTIME_OFFSET: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
 
 /// The maximum error of the wall clock at the start of a program, in addition to the one that the scenario sets.
 const ERROR_MAX: Duration = Duration::from_millis(1);
@@ -65,17 +64,17 @@ const ERROR_MAX: Duration = Duration::from_millis(1);
 #[derive(Debug)]
 pub(crate) struct Clock {
     /// The difference between the monotonic clock that the program reads and that of its node, in nanoseconds.
-    pub boot: u64,
+    pub uptime_offset: u64,
     /// The error of the wall clock, in nanoseconds.
     error: i64,
-    /// The monotonic clock of the node, in nanoseconds: without `boot`.
+    /// The monotonic clock of the node, in nanoseconds: without `uptime_offset`.
     now: u64,
     /// The wall clock, in nanoseconds since 1970.
     wall: i64,
-    /// The number of clock reads since the last other system call.
+    /// The number of clock reads since [`advance`](Self::advance) last reset it.
     reads: u64,
-    /// Whether the program has made another system call since `reads` was last compared with [`READS_MAX`].
-    has_called: bool,
+    /// Whether the program has made a system call other than a clock read. The next `advance` then resets `reads`.
+    made_other_call: bool,
     /// The process whose page has the current time. If there is none, the time is here.
     holder: Option<Rc<Process>>,
 }
@@ -83,17 +82,17 @@ pub(crate) struct Clock {
 impl Clock {
     pub fn new(random: &mut Stream) -> Self {
         Self {
-            boot: random.duration(BOOT.0, BOOT.1).as_nanos() as u64,
+            uptime_offset: random.duration(UPTIME_OFFSET.0, UPTIME_OFFSET.1).as_nanos() as u64,
             error: random.duration(Duration::ZERO, ERROR_MAX).as_nanos() as i64,
             now: 0,
             wall: 0,
             reads: 0,
-            has_called: false,
+            made_other_call: false,
             holder: None,
         }
     }
 
-    /// The monotonic clock of the node, in nanoseconds: without `boot`.
+    /// The monotonic clock of the node, in nanoseconds: without `uptime_offset`.
     pub fn now(&mut self) -> u64 {
         self.read_back();
         self.now
@@ -105,7 +104,7 @@ impl Clock {
         self.wall
     }
 
-    /// Sets the clocks to those of the program's machine. The program's clock may be ahead, and never goes back.
+    /// Sets the clocks to those of the program's machine. The program's monotonic clock may be ahead, and never goes back.
     pub fn update(&mut self, machine: &Machine<'_>) {
         let now = machine.now().as_nanos();
         self.now = self.now().max(now);
@@ -115,13 +114,13 @@ impl Clock {
 
     /// The program has made a system call that does not read the clock.
     pub const fn on_call(&mut self) {
-        self.has_called = true;
+        self.made_other_call = true;
     }
 
     /// Advances the time with each clock read. Otherwise a program that waits for a deadline in a loop would never end.
     pub fn advance(&mut self) {
         self.read_back();
-        if std::mem::take(&mut self.has_called) {
+        if std::mem::take(&mut self.made_other_call) {
             self.reads = 0;
         }
         self.reads += 1;
@@ -132,13 +131,13 @@ impl Clock {
 
     /// Writes the time to the page of a process that is about to run.
     pub fn write_to(&mut self, process: &Rc<Process>) {
-        let at = process.clock.get();
-        if at == 0 || self.holder.as_ref().is_some_and(|holder| Rc::ptr_eq(holder, process)) {
+        let page = process.clock_page.get();
+        if page == 0 || self.holder.as_ref().is_some_and(|holder| Rc::ptr_eq(holder, process)) {
             return;
         }
         self.read_back();
-        let numbers = [self.reads, self.now + self.boot, self.wall as u64];
-        process.write(at, &numbers.map(u64::to_le_bytes).concat());
+        let numbers = [self.reads, self.now + self.uptime_offset, self.wall as u64];
+        process.write(page, &numbers.map(u64::to_le_bytes).concat());
         self.holder = Some(Rc::clone(process));
     }
 
@@ -147,14 +146,15 @@ impl Clock {
         self.holder = None;
     }
 
-    /// Reads how much time has passed while a process ran.
+    /// Copies the clocks and the count back from the page of the process that ran last.
     fn read_back(&mut self) {
         if let Some(process) = self.holder.take() {
-            let numbers = process.bytes::<24>(process.clock.get());
+            let numbers = process.bytes::<24>(process.clock_page.get());
             let long = |at: usize| u64::from_le_bytes(numbers[at..at + 8].try_into().expect("8"));
-            // The process may have ended.
-            if long(8) >= self.boot {
-                (self.reads, self.now, self.wall) = (long(0), long(8) - self.boot, long(16) as i64);
+            // If the process has ended, its page reads as zeros, and the old values stay.
+            if long(8) >= self.uptime_offset {
+                (self.reads, self.now, self.wall) =
+                    (long(0), long(8) - self.uptime_offset, long(16) as i64);
             }
         }
     }
@@ -178,7 +178,7 @@ impl Guest {
             sys::SYS_time => self.clock.wall() / 1_000_000_000,
             sys::SYS_sched_yield => {
                 self.clock.advance();
-                // A thread that yields in a loop may wait for the disk or the network, so it must sleep now and then.
+                // A thread that yields in a loop may be waiting for I/O. It sleeps now and then, so that time passes.
                 let polls = &mut self.threads.get_mut(&thread_id).expect("it runs").polls;
                 *polls += 1;
                 let sleep = if polls.is_multiple_of(POLLS_MAX) { SPIN_TIME } else { 0 };
@@ -201,7 +201,7 @@ impl Guest {
     fn read_clock(&mut self, clock: u64) -> u64 {
         self.clock.advance();
         let is_wall = [libc::CLOCK_REALTIME, libc::CLOCK_REALTIME_COARSE].contains(&(clock as i32));
-        if is_wall { self.clock.wall() as u64 } else { self.clock.now() + self.clock.boot }
+        if is_wall { self.clock.wall() as u64 } else { self.clock.now() + self.clock.uptime_offset }
     }
 }
 
@@ -212,7 +212,7 @@ impl Guest {
 pub(crate) fn install(id: Pid, process: &Process, vdso: u64) -> io::Result<u64> {
     let mut image = process.bytes::<VDSO_BYTES>(vdso);
     let function = clock_gettime_offset(&image).ok_or(io::ErrorKind::Unsupported)?;
-    // The program is still in `execve`: lets it complete.
+    // The pending `execve` must return first.
     ptrace::syscall(id, None)?;
     waitpid(id, Some(WaitPidFlag::__WALL))?;
     let protection = libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC;
@@ -236,7 +236,7 @@ pub(crate) fn install(id: Pid, process: &Process, vdso: u64) -> io::Result<u64> 
         word[..bytes.len()].copy_from_slice(bytes);
         ptrace::write(id, address as AddressType, i64::from_le_bytes(word))?;
     }
-    process.clock.set(at + VDSO_BYTES as u64);
+    process.clock_page.set(at + VDSO_BYTES as u64);
     Ok(at)
 }
 
@@ -248,7 +248,7 @@ fn clock_gettime_name() -> Vec<u8> {
 const STRING_TABLE: usize = 5;
 const SYMBOL_TABLE: usize = 6;
 
-/// Finds the offset of `clock_gettime` in the symbol table of the vDSO.
+/// Looks up `clock_gettime` in the symbol table of the vDSO, and returns the offset of its code.
 fn clock_gettime_offset(image: &[u8]) -> Option<usize> {
     let long =
         |at: usize| Some(u64::from_le_bytes(image.get(at..at + 8)?.try_into().ok()?) as usize);
@@ -262,11 +262,11 @@ fn clock_gettime_offset(image: &[u8]) -> Option<usize> {
         (long(dynamic + 8)?..).step_by(16).map_while(|at| Some((long(at)?, long(at + 8)?)));
     let entries: Vec<_> = entries.by_ref().take_while(|entry| entry.0 != 0).collect();
     let entry = |kind: usize| entries.iter().find(|entry| entry.0 == kind).map(|entry| entry.1);
-    let (texts, symbols) = (entry(STRING_TABLE)?, entry(SYMBOL_TABLE)?);
+    let (strings, symbols) = (entry(STRING_TABLE)?, entry(SYMBOL_TABLE)?);
     let wanted = clock_gettime_name();
     let mut symbols = (symbols..image.len()).step_by(24);
     let found = symbols.find(|&at| {
-        let name = long(at).map_or(usize::MAX, |name| texts + (name & 0xffff_ffff));
+        let name = long(at).map_or(usize::MAX, |name| strings + (name & 0xffff_ffff));
         image.get(name..).is_some_and(|rest| rest.starts_with(&wanted))
     })?;
     long(found + 8)

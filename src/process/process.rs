@@ -21,18 +21,18 @@ pub(crate) struct Process {
     pub id: Pid,
     pub parent: Pid,
     /// The address of its clock page; 0 if it has none.
-    pub clock: Cell<u64>,
+    pub clock_page: Cell<u64>,
     handle: OwnedFd,
 }
 
 impl Process {
     /// The process with this id; `None` if it has ended.
-    pub fn of(id: Pid, parent: Pid, clock: u64) -> Option<Self> {
+    pub fn of(id: Pid, parent: Pid, clock_page: u64) -> Option<Self> {
         let number = rustix::process::Pid::from_raw(id.as_raw())?;
         Some(Self {
             id,
             parent,
-            clock: Cell::new(clock),
+            clock_page: Cell::new(clock_page),
             handle: pidfd_open(number, PidfdFlags::empty()).ok()?,
         })
     }

@@ -140,7 +140,7 @@ impl Guest {
             self.add(id, process);
             return false;
         }
-        if let Some(process) = Process::of(id, process.id, process.clock.get()) {
+        if let Some(process) = Process::of(id, process.id, process.clock_page.get()) {
             self.add(id, Rc::new(process));
         }
         let is_vfork = event == libc::PTRACE_EVENT_VFORK;

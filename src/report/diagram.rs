@@ -1,8 +1,8 @@
 //! The diagram of a run: one picture that shows what went wrong.
 //!
 //! A short run is drawn message by message (`moments`). A long run is drawn as an overview of its leaders and of the clients'
-//! operations (`overview`). `selection` and `relevance` select what is drawn, `time` maps times to positions, and `canvas` keeps texts
-//! apart. The same scene always gives the same bytes.
+//! operations (`overview`). `selection` and `relevance` select what is drawn, `time` maps times to positions, and `canvas` keeps
+//! texts apart. The same scene always gives the same bytes.
 
 mod boxes;
 mod canvas;

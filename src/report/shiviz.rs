@@ -1,7 +1,7 @@
-//! The trace of a run for [`ShiViz`](https://bestchai.bitbucket.io/shiviz/), which draws which events can have influenced which.
+//! The trace of a run for [`ShiViz`](https://bestchai.bitbucket.io/shiviz/), which draws the happens-before graph.
 //!
-//! The first line is the regular expression by which `ShiViz` reads the rest; the second line would separate several runs. Each
-//! event has a vector clock: it follows the previous event on its host, and its cause.
+//! The first line is the regular expression by which `ShiViz` reads the rest. The second line, its delimiter between runs, is
+//! empty. The vector clock of an event merges the clock of the previous event on its host with that of its cause.
 
 use crate::kernel::sorted::SortedMap;
 
@@ -14,7 +14,7 @@ use crate::run::report::{Endpoint, Event, RunReport};
 const EXPRESSION: &str = r"(?<host>\S*) (?<clock>{.*})\n(?<time>\S*) (?<event>.*)";
 /// The host of faults and phases, which do not happen on a node.
 const WORLD: &str = "world";
-/// Fields that are not in the list of an event: they are written before or after it, or the vector clock implies them.
+/// Fields that are left out of an event's `name value` pairs: they are written elsewhere, or the vector clock implies them.
 const UNLISTED_FIELDS: [&str; 6] = ["event", "at-ns", "cause", "on", "kind", "text"];
 
 /// A vector clock: the number of events on each host up to and including an event.
@@ -41,7 +41,7 @@ pub fn render(run: &RunReport) -> String {
         if last_uses.contains_key(&event.number) {
             cause_clocks.insert(event.number, clock.clone());
         }
-        // This clock is not needed any more.
+        // After the last effect of a cause, its clock is no longer needed.
         if last_uses.get(&event.cause) == Some(&event.number) {
             last_uses.remove(&event.cause);
             cause_clocks.remove(&event.cause);

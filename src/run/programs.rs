@@ -1,11 +1,11 @@
-//! Programs in any language as systems. They need Linux on x86-64 or arm64; elsewhere there are none.
+//! Runs an external program as the system under test. This needs Linux on x86-64 or arm64.
 
 use serde_json::{Value, json};
 
 use crate::run::systems::System;
 use crate::trace::Event;
 
-#[cfg(can_trace)]
+#[cfg(has_ptrace)]
 mod linux {
     use crate::process::call_notes::why_it_differs;
     pub use crate::process::call_notes::with_call_notes;
@@ -31,22 +31,22 @@ mod linux {
         }
     }
 
-    /// The workloads for programs, each of them a system.
+    /// One system per Maelstrom workload. The command of the program is an option of that system.
     #[must_use]
     pub fn programs() -> Vec<&'static dyn System> {
         WORKLOADS.iter().map(|workload| workload as &dyn System).collect()
     }
 
-    /// The default clients of a workload.
-    pub(super) fn clients(name: &str) -> Option<Value> {
+    /// The default `workload` section of a scenario.
+    pub(super) fn workload_section(name: &str) -> Option<Value> {
         let workload = WORKLOADS.iter().find(|workload| workload.description.name == name)?;
         Some((workload.clients)())
     }
 
-    /// Explains why two runs of a program differ. `runs` has the trace of each run, and the first fact that differs. The
-    /// explanation shows the system calls just before these facts, and an earlier call whose result elara does not control.
-    pub fn why_different(runs: [(&[Event], &Event); 2]) -> Option<String> {
-        let [one, other] = runs.map(|(trace, fact)| calls_before(trace, fact));
+    /// Explains why two runs of a program differ. `runs` has the trace of each run, and the first event that differs. The
+    /// explanation shows the system calls just before these events, and an earlier call whose result elara does not control.
+    pub fn explain_divergence(runs: [(&[Event], &Event); 2]) -> Option<String> {
+        let [one, other] = runs.map(|(trace, event)| calls_before(trace, event));
         let (one, other) = one.iter().zip(&other).find(|(one, other)| text(one) != text(other))?;
         let earlier = runs[0].0.iter().rev().skip_while(|event| event.number >= one.number);
         let mut earlier = earlier.filter(|event| event.node == one.node);
@@ -58,10 +58,10 @@ mod linux {
         Some(format!("\nbecause of these system calls:\n  {one}\n  {other}{cause}"))
     }
 
-    /// The system calls of the fact's node since its previous input, from the notes in the trace.
-    fn calls_before<'a>(trace: &'a [Event], fact: &Event) -> Vec<&'a Event> {
-        let before = trace.iter().rev().skip_while(|event| event.number >= fact.number);
-        let before = before.filter(|event| event.node == fact.node);
+    /// The system calls of the event's node since its previous input, from the notes in the trace.
+    fn calls_before<'a>(trace: &'a [Event], last: &Event) -> Vec<&'a Event> {
+        let before = trace.iter().rev().skip_while(|event| event.number >= last.number);
+        let before = before.filter(|event| event.node == last.node);
         let is_input = |event: &&Event| {
             let input = &event.fact;
             matches!(input, Fact::Started { .. } | Fact::Delivered { .. } | Fact::Requested(_))
@@ -81,36 +81,36 @@ mod linux {
     }
 }
 
-#[cfg(can_trace)]
-use linux::clients;
-#[cfg(can_trace)]
+#[cfg(has_ptrace)]
 pub use linux::programs;
-#[cfg(can_trace)]
-pub(super) use linux::{why_different, with_call_notes};
+#[cfg(has_ptrace)]
+use linux::workload_section;
+#[cfg(has_ptrace)]
+pub(super) use linux::{explain_divergence, with_call_notes};
 
-/// The workloads for programs, each of them a system.
-#[cfg(not(can_trace))]
+/// One system per Maelstrom workload. The command of the program is an option of that system.
+#[cfg(not(has_ptrace))]
 #[must_use]
 pub fn programs() -> Vec<&'static dyn System> {
     Vec::new()
 }
 
-#[cfg(not(can_trace))]
-fn clients(_: &str) -> Option<Value> {
+#[cfg(not(has_ptrace))]
+fn workload_section(_: &str) -> Option<Value> {
     None
 }
 
-#[cfg(not(can_trace))]
+#[cfg(not(has_ptrace))]
 pub(super) fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
     run()
 }
 
-#[cfg(not(can_trace))]
-pub(super) fn why_different(_: [(&[Event], &Event); 2]) -> Option<String> {
+#[cfg(not(has_ptrace))]
+pub(super) fn explain_divergence(_: [(&[Event], &Event); 2]) -> Option<String> {
     None
 }
 
-/// A scenario in which this many nodes run a program, with occasional partitions of the network.
+/// A scenario in which this many nodes run a program, with frequent partitions of the network.
 ///
 /// # Errors
 /// There is no such workload, or programs cannot run on this machine.
@@ -119,7 +119,7 @@ pub fn scenario(program: &str, workload: &str, nodes: u32) -> Result<Value, Stri
     if names.is_empty() {
         return Err("programs can only run on Linux on x86-64 or arm64".into());
     }
-    let clients = clients(workload).ok_or_else(|| {
+    let section = workload_section(workload).ok_or_else(|| {
         format!("there is no workload `{workload}`; there are {}", names.join(", "))
     })?;
     Ok(json!({
@@ -129,10 +129,10 @@ pub fn scenario(program: &str, workload: &str, nodes: u32) -> Result<Value, Stri
         "cluster": { "nodes": nodes },
         "network": { "delay": { "exponential": "5ms" } },
         "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },
-        "workload": clients,
+        "workload": section,
         "nemesis": [
             { "partition": "random-sides", "every": "6s", "for": "3s" },
-            // The other nodes receive no acknowledgements from this one.
+            // One node can receive but not send, so its acknowledgements are lost.
             { "partition": { "one-way": { "from": "any", "to": "all" } }, "every": "5s", "for": "1s" },
         ],
         "duration": "20s",

@@ -1,6 +1,6 @@
 //! Finds the first difference between runs that should be identical.
 
-use crate::run::programs::{why_different, with_call_notes};
+use crate::run::programs::{explain_divergence, with_call_notes};
 use crate::run::report::{RunRecording, RunReport};
 use crate::scenario::expectations::RecordedFailure;
 use crate::trace::{Event, Fact};
@@ -29,7 +29,7 @@ pub fn difference<E>(
         let traces = [&first.recording.trace[..], &repeated.recording.trace];
         if let Some((one, other)) = first_difference(traces) {
             let both = one.zip(other).map(|(one, other)| [(traces[0], one), (traces[1], other)]);
-            let explanation = both.and_then(why_different).unwrap_or_default();
+            let explanation = both.and_then(explain_divergence).unwrap_or_default();
             let explanation = first.with_names(&explanation);
             let (one, other) =
                 (describe(one, &first.recording), describe(other, &repeated.recording));

@@ -1,4 +1,4 @@
-//! Explains why an answer to a client was stale, premature or slow.
+//! Explains why an answer to a client was stale or slow, or why it came before the write was durable.
 
 use crate::kernel::sorted::SortedSet;
 
@@ -15,7 +15,7 @@ use crate::story::words::join_list;
 use crate::story::{StepSeverity, format_time};
 use crate::world::fault::Fault;
 
-/// The syncs during a request are mentioned if there are at least this many.
+/// The syncs during a request are mentioned if there are at least this many, and at least one per appended entry.
 const SYNCS_MIN: usize = 5;
 
 /// An answer that a node sent to a client.
@@ -43,8 +43,8 @@ impl<'a> ServedAnswer<'a> {
         claims.filter(|(node, _)| *node == self.node).map(|(_, claim)| claim)
     }
 
-    /// Whether the node has heard from no majority of the voters since then. Returns `false` if the members changed,
-    /// because the voters are then unknown.
+    /// Whether the node has not heard from a majority of the voters since `since`. Always `false` in a run with a
+    /// reconfiguration, because the voters are then unknown.
     fn lacks_quorum_since(&self, since: Instant) -> bool {
         let voters = &self.run.overview.voters;
         let is_reconfiguration = |it: &FaultSpan| matches!(it.fault, Fault::Reconfigure { .. });
@@ -62,8 +62,8 @@ impl<'a> ServedAnswer<'a> {
         2 * voters.iter().filter(|voter| senders.contains(voter)).count() <= voters.len()
     }
 
-    /// Explains why the node did not know this write when it answered. An answer from a deposed leader is a major mistake. If the
-    /// node was only behind, an earlier mistake may be the cause.
+    /// Explains why the node did not know this write when it answered. The severity is `Major` for a deposed leader. It is
+    /// `Minor` for a node that only lagged, because the root cause may be earlier.
     pub fn why_stale(
         &self,
         write: &HistoryEvent,
@@ -106,7 +106,7 @@ impl<'a> ServedAnswer<'a> {
         Some(deposed.map_or((behind, StepSeverity::Minor), |text| (text, StepSeverity::Major)))
     }
 
-    /// Describes how few nodes had a write when it was acknowledged, if they were not a majority of the nodes with a log.
+    /// Explains an early acknowledgement: a majority of the replicas had not yet appended the write, or not yet synced it.
     pub fn why_premature(&self, write: RequestId) -> Option<String> {
         let (group, index, digest) = log_entry_of(self.run, write)?;
         // In Paxos, a node has an entry in its log once it has accepted it.
@@ -152,7 +152,7 @@ impl<'a> ServedAnswer<'a> {
         Some(problem)
     }
 
-    /// The last note of the node while it handled this request.
+    /// The last note (log message) that the node wrote while it handled this request, with its event number.
     pub fn last_note(&self, request: RequestId) -> Option<(u64, &'a Note)> {
         let is_arrival = |it: &&Event| {
             it.node == Some(self.node)
@@ -228,7 +228,7 @@ impl<'a> ServedAnswer<'a> {
         let notes: Vec<String> = notes.collect();
         let first = notes.first()?;
         let more = if notes.len() > 1 {
-            format!(" (the first of {} decisions)", notes.len())
+            format!(" (and {} more)", notes.len() - 1)
         } else {
             String::new()
         };
@@ -236,7 +236,7 @@ impl<'a> ServedAnswer<'a> {
     }
 }
 
-/// The log, the index and the digest of the entry with this request.
+/// The group, the index and the digest of the entry with this request.
 pub(super) fn log_entry_of(
     run: &RunReport,
     request: RequestId,

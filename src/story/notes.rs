@@ -1,4 +1,4 @@
-//! Steps for the notes of nodes, about their decisions and about each other.
+//! Turns notes, the log messages that nodes write to the trace, into steps of a story.
 
 use crate::kernel::sorted::{SortedMap, SortedSet};
 
@@ -9,7 +9,7 @@ use crate::run::report::{Endpoint, Event, Fact, Note, NoteKind, RunReport, Viola
 use crate::story::causes::earlier;
 use crate::story::{StepSeverity, StoryStep};
 
-/// A note that was made more often than this is routine, and only shown once.
+/// A note that occurs more often than this is shown only once.
 const REPEATS_MAX: usize = 5;
 
 /// The notes until this time, each with its event and its node.
@@ -26,39 +26,40 @@ fn step(run: &RunReport, event: &Event, node: NodeId, note: &Note) -> StoryStep 
         .contradicted_by(run.with_names(&note.contradicted_by))
 }
 
-/// The notes about decisions that concern these keys, or no key. If some are from the same node and time as the evidence, only
-/// those.
+/// Returns the notes about decisions that a node wrote at the same time as one of its events in `evidence`. If there are none,
+/// returns those about `keys` or about no key.
 pub(super) fn steps(
     run: &RunReport,
     end: Instant,
     keys: &[Value],
-    proof: &[StoryStep],
+    evidence: &[StoryStep],
 ) -> Vec<StoryStep> {
-    let evidence = proof.iter().flat_map(|fact| &fact.events);
-    let evidence = evidence.filter_map(|event| run.recording.event(*event));
-    let moments: Vec<_> = evidence.map(|event| (event.at, event.node)).collect();
-    let mut replicated = SortedSet::new();
+    let events = evidence.iter().flat_map(|step| &step.events);
+    let events = events.filter_map(|number| run.recording.event(*number));
+    let moments: Vec<_> = events.map(|event| (event.at, event.node)).collect();
+    let mut seen = SortedSet::new();
     let notes = notes_until(run, end).filter_map(|(event, node, note)| {
-        let is_proof = moments.contains(&(event.at, event.node));
-        let is_decision = match note.kind {
+        let is_at_evidence = moments.contains(&(event.at, event.node));
+        let is_candidate = match note.kind {
             NoteKind::Decision | NoteKind::Files => true,
-            NoteKind::Replicated => replicated.insert((&note.text, &note.contradicted_by)),
+            // Every replica writes this note; only the first one counts.
+            NoteKind::Replicated => seen.insert((&note.text, &note.contradicted_by)),
             NoteKind::Routine | NoteKind::Knows(_) | NoteKind::Members => false,
         };
         let has_relevant_key = note.key.as_ref().is_none_or(|key| keys.contains(key));
-        let is_shown = is_decision && (is_proof || has_relevant_key);
-        is_shown.then(|| (is_proof, step(run, event, node, note)))
+        let is_shown = is_candidate && (is_at_evidence || has_relevant_key);
+        is_shown.then(|| (is_at_evidence, step(run, event, node, note)))
     });
     let mut notes: Vec<(bool, StoryStep)> = notes.collect();
-    if notes.iter().any(|(is_proof, _)| *is_proof) {
-        notes.retain(|(is_proof, _)| *is_proof);
+    if notes.iter().any(|(is_at_evidence, _)| *is_at_evidence) {
+        notes.retain(|(is_at_evidence, _)| *is_at_evidence);
     }
     let mut counts: SortedMap<String, usize> = SortedMap::new();
     for (_, step) in &notes {
         *counts.entry(step.text.clone()).or_default() += 1;
     }
     // Only the first of many equal notes is shown.
-    let is_first = |step: &StoryStep| {
+    let is_kept = |step: &StoryStep| {
         let count = counts.get_mut(&step.text).expect("it was counted");
         let is_shown = *count > 0;
         if *count > REPEATS_MAX {
@@ -66,10 +67,10 @@ pub(super) fn steps(
         }
         is_shown
     };
-    notes.into_iter().map(|(_, step)| step).filter(is_first).collect()
+    notes.into_iter().map(|(_, step)| step).filter(is_kept).collect()
 }
 
-/// The last earlier note about all the files of a wrong decision. It shows how they were created or removed.
+/// If the root cause names files: the latest earlier note that names all of them. It shows how they were created or removed.
 pub(super) fn origin(run: &RunReport, root_cause: &StoryStep) -> Option<StoryStep> {
     let event = run.recording.event(*root_cause.events.first()?)?;
     let Fact::Note(decision) = &event.fact else { return None };
@@ -142,7 +143,7 @@ fn lost_update(
         after.iter().find(|it| it.cause == sent.number && matches!(it.fact, Fact::Lost { .. }))?;
     let Fact::Sent { kind, .. } = sent.fact else { return None };
     let (from, to) = (run.overview.name(from), run.overview.name(to));
-    let text = format!("{from} sends it to {to} only once, and that {kind} message is lost");
+    let text = format!("{from} sends it to {to}, and that {kind} message is lost");
     Some(
         StoryStep::new(lost.at, text, [sent.number, lost.number])
             .with_severity(StepSeverity::Major),

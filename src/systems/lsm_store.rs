@@ -119,7 +119,7 @@ impl LsmStoreNode {
             return self.retry_start(ctx);
         }
         self.server = Some(server);
-        if self.parts.log == WritePolicy::Back {
+        if self.parts.log == WritePolicy::WriteBack {
             ctx.set_timer(Timer::WriteBack, WRITE_BACK_EVERY);
         }
     }

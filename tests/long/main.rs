@@ -22,7 +22,7 @@ mod own_nodes;
 mod partition_mutants;
 mod patterns;
 mod paxos_mutants;
-#[cfg(can_trace)]
+#[cfg(has_ptrace)]
 mod programs;
 mod quorum_mutants;
 mod raft_mutants;

@@ -78,7 +78,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
             "(n3 is paused)",
         ],
     ),
-    ("gossip-dissemination", &["n1 sends it to n4 only once, and that records message is lost"]),
+    ("gossip-dissemination", &["n1 sends it to n4, and that records message is lost"]),
     (
         "heartbeat",
         &[

@@ -135,7 +135,7 @@ impl LeaderCompleteness {
     }
 }
 
-/// What a node's log has at `index`.
+/// The entry of a node's log at `index`, as evidence.
 fn log_evidence(now: Moment, node: NodeId, index: LogIndex, log: &ReplicatedLog) -> Evidence {
     let claimed = &log.node(node).log;
     let text = match claimed.get(index) {

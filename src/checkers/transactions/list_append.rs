@@ -113,7 +113,7 @@ impl<'a> ListAppend<'a> {
                     versions.is_reliable = false;
                 }
             }
-            let is_invalid = |version: &u32| table.possible_writer(*version).is_none();
+            let is_invalid = |version: &u32| table.unaborted_writer(*version).is_none();
             versions.first_invalid =
                 versions.order.iter().position(is_invalid).unwrap_or(versions.order.len());
             if !versions.is_reliable {
@@ -151,7 +151,7 @@ impl<'a> ListAppend<'a> {
         let mut last: Vec<(u32, u32)> = Vec::new();
         let mut current = NONE;
         for version in 0..table.writers.len() as u32 {
-            let Some(writer) = table.possible_writer(version) else { continue };
+            let Some(writer) = table.unaborted_writer(version) else { continue };
             if writer != current {
                 last.clear();
                 current = writer;
@@ -182,7 +182,7 @@ impl<'a> ListAppend<'a> {
 
     fn find_unread(&mut self, table: &TransactionTable<'a>) {
         for (version, &position) in (0..).zip(&self.positions) {
-            let Some(writer) = table.possible_writer(version).filter(|_| position == NONE) else {
+            let Some(writer) = table.unaborted_writer(version).filter(|_| position == NONE) else {
                 continue;
             };
             let unread = &mut self.keys[table.versions.scope(version) as usize].unread;
@@ -195,7 +195,7 @@ impl<'a> ListAppend<'a> {
     /// The first version in `order[position..]` whose writer may have taken effect.
     fn next_version(&self, table: &TransactionTable<'a>, key: u32, position: usize) -> Option<u32> {
         let order = &self.keys[key as usize].order;
-        order[position..].iter().copied().find(|&version| table.possible_writer(version).is_some())
+        order[position..].iter().copied().find(|&version| table.unaborted_writer(version).is_some())
     }
 
     /// The last version in `order[..position]` whose writer may have taken effect.
@@ -206,14 +206,17 @@ impl<'a> ListAppend<'a> {
         position: usize,
     ) -> Option<u32> {
         let order = &self.keys[key as usize].order;
-        order[..position].iter().copied().rfind(|&version| table.possible_writer(version).is_some())
+        order[..position]
+            .iter()
+            .copied()
+            .rfind(|&version| table.unaborted_writer(version).is_some())
     }
 
     fn add_write_dependencies(&self, table: &TransactionTable<'a>, graph: &mut GraphBuilder) {
         for versions in self.keys.iter().filter(|versions| versions.is_reliable) {
             let mut last = None;
             for writer in
-                versions.order.iter().filter_map(|&version| table.possible_writer(version))
+                versions.order.iter().filter_map(|&version| table.unaborted_writer(version))
             {
                 if let Some(last) = last {
                     graph.edge(last, writer, DependencyKind::WriteWrite);
@@ -246,7 +249,7 @@ impl<'a> ListAppend<'a> {
             }
             let last = list.last().and_then(|last| table.versions.find(key, last));
             if let Some((last, writer)) =
-                last.zip(last.and_then(|last| table.possible_writer(last)))
+                last.zip(last.and_then(|last| table.unaborted_writer(last)))
             {
                 graph.edge(writer, transaction, DependencyKind::WriteRead);
                 if writer != transaction && !table.is_final[last as usize] {

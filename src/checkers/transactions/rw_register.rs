@@ -85,7 +85,7 @@ impl RwRegister {
 
     fn add_dependencies(&self, table: &TransactionTable<'_>, graph: &mut GraphBuilder) {
         for &(version, reader) in &self.reads {
-            if let Some(writer) = table.possible_writer(version) {
+            if let Some(writer) = table.unaborted_writer(version) {
                 graph.edge(writer, reader, DependencyKind::WriteRead);
             }
         }
@@ -93,9 +93,9 @@ impl RwRegister {
             let version = group[0].0;
             // Version ids are in the order of their writers.
             let mut writers: Vec<u32> =
-                group.iter().filter_map(|&(_, newer)| table.possible_writer(newer)).collect();
+                group.iter().filter_map(|&(_, newer)| table.unaborted_writer(newer)).collect();
             writers.dedup();
-            if let Some(before) = table.possible_writer(version) {
+            if let Some(before) = table.unaborted_writer(version) {
                 // A writer that has read the version already depends on it.
                 for &writer in writers.iter().filter(|&&w| !self.has_read(version, w)) {
                     graph.edge(before, writer, DependencyKind::WriteWrite);

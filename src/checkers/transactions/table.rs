@@ -1,7 +1,7 @@
 //! The transactions of a history, with ids for keys and versions, and the writer of each version.
 //!
-//! Elements of lists and values of registers are both called *versions* here. Each has one writer: if two transactions write the
-//! same version, the history cannot be checked (Elle: "recoverability").
+//! A *version* is a value of a register, or an element of a list, which stands for the list that its append produced. Each has at
+//! most one writer, which Elle calls *recoverability*. A history that writes a value to a key twice is rejected.
 
 use crate::history::{Phase, Value};
 use crate::kernel::ids::ClientId;
@@ -26,23 +26,23 @@ pub(super) const NONE: u32 = u32::MAX;
 /// One transaction.
 #[derive(Debug)]
 pub(super) struct Transaction<'a> {
-    /// The index of its completion, or of its invocation if there is no completion.
+    /// The `:index` of its completion in the history, or of its invocation if there is no completion.
     pub index: u64,
     pub process: u64,
     client: Option<ClientId>,
     pub status: Status,
     /// Its operations, as in its completion if it committed, otherwise as in its invocation.
     pub operations: &'a [MicroOperation],
-    /// The position of its first operation among all operations.
+    /// The offset of its first operation in [`TransactionTable::key_ids`].
     pub first_operation: usize,
-    /// The position of its invocation among the events.
+    /// The offset of its invocation in the list of events.
     pub invoked: u32,
-    /// The position of its completion; [`NONE`] if its outcome is unknown.
+    /// The offset of its completion in that list; [`NONE`] if its outcome is unknown.
     pub completed: u32,
 }
 
 impl Transaction<'_> {
-    /// The name of its client, or else of its process.
+    /// The name of the simulated client, such as `c0`; in a recorded history, `process 3`.
     pub fn process_name(&self) -> String {
         self.client.map_or_else(|| format!("process {}", self.process), |client| client.to_string())
     }
@@ -57,8 +57,7 @@ pub(super) struct TransactionTable<'a> {
     pub keys: Interner<'a>,
     /// The key of each operation.
     pub key_ids: Vec<u32>,
-    /// The versions that were written, in the order of their writers, and then those that were only read. Each key has
-    /// versions of its own.
+    /// The pairs of key and value: first the written ones, in the order of their transactions, then those that were only read.
     pub versions: Interner<'a>,
     /// The writer of each version.
     pub writers: Vec<u32>,
@@ -168,12 +167,12 @@ impl<'a> TransactionTable<'a> {
             match (workload, operation.function, &operation.value) {
                 (Workload::ListAppend, Function::Write, _) => {
                     return malformed(
-                        "list-append has no `w`; the workload of writes is rw-register".into(),
+                        "list-append has no `w`; for a history with `w`, use rw-register".into(),
                     );
                 }
                 (Workload::RwRegister, Function::Append, _) => {
                     return malformed(
-                        "rw-register has no `append`; the workload of appends is list-append"
+                        "rw-register has no `append`; for a history with `append`, use list-append"
                             .into(),
                     );
                 }
@@ -259,8 +258,8 @@ impl<'a> TransactionTable<'a> {
         (writer != NONE).then_some(writer)
     }
 
-    /// The writer of a version, if it may have taken effect.
-    pub fn possible_writer(&self, version: u32) -> Option<u32> {
+    /// The writer of a version, unless it aborted.
+    pub fn unaborted_writer(&self, version: u32) -> Option<u32> {
         self.writer(version).filter(|&writer| self.status(writer) != Status::Aborted)
     }
 

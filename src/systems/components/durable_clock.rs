@@ -17,7 +17,7 @@ use crate::patterns::hybrid_clock::{HybridClock, HybridTime};
 
 const FILE: &str = "clock";
 const TEMPORARY_FILE: &str = "clock.new";
-/// How far a clock may run ahead of the latest time that any clock of the cluster shows, because of a reservation.
+/// A restarted clock resumes at its saved upper bound, which is at most this far ahead of the fastest wall clock.
 const AHEAD_MAX: Duration = Duration::from_millis(250);
 
 /// Issues a timestamp: [`HybridClock::now`], unless an ablation replaces it.
@@ -31,11 +31,11 @@ pub struct DurableClock {
 }
 
 impl DurableClock {
-    /// Starts the clock after the last timestamp of its earlier incarnations. If the disk has lost that timestamp, the clock
-    /// starts later than any other clock in the cluster can be.
+    /// Starts the clock at its saved upper bound. If the disk has lost the bound, the clock starts ahead of every other clock in
+    /// the cluster.
     ///
     /// # Errors
-    /// `Read`, while `retries` are left. After that, a file that cannot be read counts as lost.
+    /// Any disk error except `NotFound`. Once the retries are exhausted, an unreadable file counts as lost.
     pub fn start(
         issue_timestamp: IssueTimestamp,
         retries: ReadRetries,
@@ -57,8 +57,8 @@ impl DurableClock {
     /// # Errors
     /// Disk errors: the node must stop.
     pub fn now(&mut self, machine: &mut Machine<'_>) -> Result<HybridTime, DiskError> {
-        // The clock is read before the write, which takes time. This is safe: an operation that ends during the write is
-        // concurrent with this one, so it may have a later timestamp.
+        // `save` takes time, so the reading of the wall clock may be old afterwards. This is safe: a client operation that
+        // completes meanwhile is concurrent with this one, so it may have a later timestamp.
         let (wall, previous) = (machine.wall_clock(), self.clock.last());
         if let Some(until) = self.clock.reservation(wall.latest) {
             save(until, &mut machine.disk())?;
@@ -74,7 +74,7 @@ impl DurableClock {
     /// ignore the message.
     #[must_use]
     pub fn observe(&mut self, seen: HybridTime, machine: &Machine<'_>) -> bool {
-        let limit = cluster_upper_bound(2, machine); // a clock that lost its last timestamp may be this far ahead
+        let limit = cluster_upper_bound(2, machine); // a clock that lost its bound may be this far ahead
         if seen <= limit {
             self.clock.observe(seen);
         }
@@ -82,12 +82,12 @@ impl DurableClock {
     }
 }
 
-/// A time that no clock of the cluster has reached, if no clock has a larger error than this one. One margin is this
-/// clock's error plus [`AHEAD_MAX`].
+/// Returns `latest + margins * (uncertainty + AHEAD_MAX)`. No clock of the cluster has reached this time, unless its uncertainty
+/// is larger than this node's.
 fn cluster_upper_bound(margins: u32, machine: &Machine<'_>) -> HybridTime {
     let WallReading { earliest, latest, .. } = machine.wall_clock();
-    let error = Duration::from_nanos(latest.as_nanos().abs_diff(earliest.as_nanos()));
-    HybridTime::at(latest).plus(margins * (error + AHEAD_MAX))
+    let uncertainty = Duration::from_nanos(latest.as_nanos().abs_diff(earliest.as_nanos()));
+    HybridTime::at(latest).plus(margins * (uncertainty + AHEAD_MAX))
 }
 
 fn to_stamp(time: HybridTime) -> Stamp {

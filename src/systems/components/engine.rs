@@ -220,7 +220,7 @@ pub enum EngineTimer {
     Election,
     /// The heartbeat interval of a leader.
     Heartbeat,
-    /// Writes cached data to disk. Only needed for [`WritePolicy::Back`](crate::components::storage::WritePolicy::Back).
+    /// Flushes the cache. Only needed for [`WritePolicy::WriteBack`](crate::components::storage::WritePolicy::WriteBack).
     WriteBack,
 }
 

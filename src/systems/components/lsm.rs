@@ -215,7 +215,7 @@ impl LsmStore {
         self.log.start_sync(disk)
     }
 
-    /// Writes cached data to disk, if the log does not do so at each sync ([`WritePolicy::Back`]).
+    /// Writes cached data to disk, if the log does not do so at each sync ([`WritePolicy::WriteBack`]).
     ///
     /// # Errors
     /// Disk errors: stop the node.

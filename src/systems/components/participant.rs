@@ -209,12 +209,12 @@ impl<C> Participant<C> {
     }
 }
 
-/// Sets the write-back timer, which only [`WritePolicy::Back`] needs.
+/// Sets the write-back timer, which only [`WritePolicy::WriteBack`] needs.
 pub fn set_write_back_timer<M>(
     policies: &[WritePolicy],
     ctx: &mut PartContext<'_, M, EngineTimer>,
 ) {
-    if policies.contains(&WritePolicy::Back) {
+    if policies.contains(&WritePolicy::WriteBack) {
         ctx.set_timer(EngineTimer::WriteBack, WRITE_BACK_EVERY);
     }
 }

@@ -52,7 +52,7 @@ use crate::node::context::{Disk, Machine};
 use crate::node::disk::{DiskError, DiskTicket};
 use crate::patterns::low_water_mark::{Boundary, LowWaterMark};
 
-/// The interval at which cached data is written to disk under [`WritePolicy::Back`], similar to that of an operating system.
+/// The interval at which cached data is written to disk under [`WritePolicy::WriteBack`], similar to that of an operating system.
 pub const WRITE_BACK_EVERY: Duration = Duration::from_millis(500);
 
 /// The coverage marks of a store.
@@ -117,10 +117,10 @@ pub struct Snapshot {
 pub enum WritePolicy {
     /// At each sync, before the call returns.
     #[default]
-    Through,
+    WriteThrough,
     /// Later, when a timer calls [`Storage::flush`]. A sync returns at once, and its caller wrongly believes that the data is
     /// durable. This is the bug of trusting the page cache.
-    Back,
+    WriteBack,
 }
 
 const fn stop_reason(error: DiskError) -> &'static str {
@@ -290,8 +290,8 @@ impl Storage {
     /// `Sync`: stop the node.
     pub fn sync(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         match self.options.log {
-            WritePolicy::Through => self.flush_log(disk),
-            WritePolicy::Back => self.check_poisoned(),
+            WritePolicy::WriteThrough => self.flush_log(disk),
+            WritePolicy::WriteBack => self.check_poisoned(),
         }
     }
 
@@ -303,8 +303,8 @@ impl Storage {
     pub fn start_sync(&mut self, disk: &mut Disk<'_>) -> Result<Option<DiskTicket>, DiskError> {
         self.check_poisoned()?;
         Ok(match self.options.log {
-            WritePolicy::Through => self.log_mut().start_sync(disk),
-            WritePolicy::Back => None,
+            WritePolicy::WriteThrough => self.log_mut().start_sync(disk),
+            WritePolicy::WriteBack => None,
         })
     }
 
@@ -322,7 +322,7 @@ impl Storage {
         Ok(self.acknowledgeable_index())
     }
 
-    /// Syncs all cached writes. A timer calls this under [`WritePolicy::Back`].
+    /// Syncs all cached writes. A timer calls this under [`WritePolicy::WriteBack`].
     ///
     /// # Errors
     /// `Sync`: stop the node.
@@ -359,7 +359,7 @@ impl Storage {
         self.log_mut().truncate_from(disk, from)
     }
 
-    /// Saves the hard state, durably under [`WritePolicy::Through`].
+    /// Saves the hard state, durably under [`WritePolicy::WriteThrough`].
     ///
     /// # Errors
     /// Disk errors: stop the node.
@@ -379,8 +379,8 @@ impl Storage {
         superblock.current.hard_state = hard_state;
         superblock.current.durable = durable;
         let result = match policy {
-            WritePolicy::Through => superblock.write_through(disk),
-            WritePolicy::Back => superblock.write(disk),
+            WritePolicy::WriteThrough => superblock.write_through(disk),
+            WritePolicy::WriteBack => superblock.write(disk),
         };
         self.poison_on_error(result)
     }
@@ -403,12 +403,12 @@ impl Storage {
         self.log().boundary()
     }
 
-    /// The last index that may be acknowledged: the last durable one, or under [`WritePolicy::Back`] simply the last one.
+    /// The last index that may be acknowledged: the last durable one, or under [`WritePolicy::WriteBack`] simply the last one.
     #[must_use]
     pub fn acknowledgeable_index(&self) -> LogIndex {
         match self.options.log {
-            WritePolicy::Through => self.log().durable(),
-            WritePolicy::Back => self.last_index(),
+            WritePolicy::WriteThrough => self.log().durable(),
+            WritePolicy::WriteBack => self.last_index(),
         }
     }
 

@@ -15,7 +15,7 @@ pub const TABLE: [Replacement<Parts>; 5] = [
                 every half second or so. After a power failure, every change since the last write-back is lost.",
             violates: &["durability", "recovery-equivalence"],
         },
-        |parts| parts.log = WritePolicy::Back,
+        |parts| parts.log = WritePolicy::WriteBack,
     ),
     (
         Ablation {

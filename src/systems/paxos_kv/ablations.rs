@@ -44,6 +44,6 @@ pub const TABLE: [Replacement<Parts>; 4] = [
                 get a majority.",
             violates: &["consensus", "state-machine-safety"],
         },
-        |parts| parts.paxos.promise_writes = WritePolicy::Back,
+        |parts| parts.paxos.promise_writes = WritePolicy::WriteBack,
     ),
 ];

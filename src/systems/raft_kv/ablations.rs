@@ -1,8 +1,8 @@
 //! The ablations of raft-kv.
 //!
 //! An ablation switches off one pattern: it replaces a part of the system by the design of a reasonable engineer who does not
-//! know the pattern. Such a design works until a fault occurs; each ablation names the invariants that it then breaks. The system
-//! itself has no switches; see [`Parts`].
+//! know the pattern. Such a design works until a fault occurs; each ablation names the properties that it then breaks. The system
+//! never tests which ablation is active: an ablation overwrites fields of [`Parts`].
 
 use std::borrow::Cow;
 
@@ -29,7 +29,7 @@ pub const TABLE: [Replacement<Parts>; 23] = [
                 every change since the last write-back is lost.",
             violates: &["durability", "recovery-equivalence"],
         },
-        |parts| parts.raft.log_writes = WritePolicy::Back,
+        |parts| parts.raft.log_writes = WritePolicy::WriteBack,
     ),
     (
         Ablation {
@@ -57,12 +57,12 @@ pub const TABLE: [Replacement<Parts>; 23] = [
                 fault.",
             violates: &["state-machine-safety", "linearizability"],
         },
-        |_| (), // the whole engine is replaced: see `every_node_orders`
+        |_| (), // `crate::raft_kv::every_node_orders` replaces the whole engine
     ),
     (
         Ablation {
             name: "heartbeat",
-            about: "No node notices that the leader has failed. A new cluster elects its first leader. If this leader \
+            about: "No node notices that the leader has failed. Only the first election takes place. If its winner \
                 fails, the other nodes wait for it for ever.",
             violates: &["progress"],
         },
@@ -85,11 +85,11 @@ pub const TABLE: [Replacement<Parts>; 23] = [
             name: "generation-clock",
             about: "Replication messages carry no generation, so followers accept entries from a deposed leader. A \
                 leader that was paused or cut off continues where it stopped, and overwrites entries that its successor \
-                has committed.",
+                has committed. A leader also keeps its role when it loses its majority.",
             violates: &["state-machine-safety", "leader-completeness", "durability"],
         },
         |parts| {
-            parts.raft.leader_generation = follow_every_leader;
+            parts.raft.leader_generation = follow_any_leader_unless_leading;
             parts.raft.response_generation = |_, _| GenerationCheck::Current;
             parts.raft.on_quorum_loss = OnQuorumLoss::KeepLeading;
         },
@@ -101,7 +101,7 @@ pub const TABLE: [Replacement<Parts>; 23] = [
                 does not have the entry, they have applied a command that is never committed.",
             violates: &["state-machine-safety", "session-guarantees", "linearizability"],
         },
-        |parts| parts.raft.follower_commit = |_, verified| verified,
+        |parts| parts.raft.follower_commit = |_leader_commit, last_new_entry| last_new_entry,
     ),
     (
         Ablation {
@@ -147,8 +147,8 @@ pub const TABLE: [Replacement<Parts>; 23] = [
         Ablation {
             name: "follower-reads",
             about: "A follower answers linearizable reads from the state that it has applied, without asking the leader. \
-                If the follower lags behind or is cut off, its clients read stale data. Bounded and session reads keep \
-                their checks.",
+                If the follower lags behind or is cut off, its clients read stale data. For reads with bounded staleness or \
+                session guarantees, it still checks that it is recent enough.",
             violates: &["linearizability", "session-guarantees"],
         },
         |parts| parts.service.follower_read = ReadPath::LocalState,
@@ -166,7 +166,7 @@ pub const TABLE: [Replacement<Parts>; 23] = [
         Ablation {
             name: "request-pipeline",
             about: "The leader sends a follower the next message only after the response to the previous one. The \
-                results are correct, but a distant majority acknowledges only one message per round trip, and the \
+                results are correct, but only one batch commits per round trip. If the followers are far away, the \
                 clients wait in a queue.",
             violates: &["service-level"],
         },
@@ -186,7 +186,7 @@ pub const TABLE: [Replacement<Parts>; 23] = [
         Ablation {
             name: "check-quorum",
             about: "A leader that is cut off from the majority goes on leading, and answers reads from its own state. \
-                Clients on its side read old data, and their writes wait.",
+                Clients on its side read old data, and their writes wait. Both CheckQuorum and ReadIndex are off.",
             violates: &["linearizability"],
         },
         |parts| {
@@ -201,7 +201,7 @@ pub const TABLE: [Replacement<Parts>; 23] = [
                 the vote and votes a second time. Then two nodes can lead the same generation.",
             violates: &["election-safety"],
         },
-        |parts| parts.raft.vote_writes = WritePolicy::Back,
+        |parts| parts.raft.vote_writes = WritePolicy::WriteBack,
     ),
     (
         Ablation {
@@ -215,8 +215,8 @@ pub const TABLE: [Replacement<Parts>; 23] = [
     (
         Ablation {
             name: "current-term-commit",
-            about: "A leader commits an entry of an older generation as soon as a majority has it. A leader with a newer log \
-                may still overwrite that entry: this is figure 8 of the Raft paper.",
+            about: "A leader commits an entry of an older generation as soon as a majority has it. A node whose last entry \
+                has a higher generation can still be elected and overwrite it: this is figure 8 of the Raft paper.",
             violates: &["leader-completeness", "state-machine-safety"],
         },
         |parts| parts.raft.commits = |_, _| true,
@@ -238,8 +238,8 @@ pub const TABLE: [Replacement<Parts>; 23] = [
     (
         Ablation {
             name: "no-op-on-election",
-            about: "A new leader serves reads before it has committed an entry of its own, so its commit index may be \
-                too low. Its predecessor may have acknowledged later writes, and these reads miss them.",
+            about: "A new leader serves reads before it has committed an entry of its own generation. Until then \
+                its commit index may lag, so the reads miss writes that its predecessor has acknowledged.",
             violates: &["linearizability"],
         },
         |parts| parts.raft.on_election = OnElection::AppendNothing,
@@ -270,7 +270,11 @@ pub const TABLE: [Replacement<Parts>; 23] = [
     ),
 ];
 
-const fn follow_every_leader(role: Role, _: Generation, _: Generation) -> GenerationCheck {
+const fn follow_any_leader_unless_leading(
+    role: Role,
+    _: Generation,
+    _: Generation,
+) -> GenerationCheck {
     match role {
         Role::Leader => GenerationCheck::Stale,
         _ => GenerationCheck::Current,

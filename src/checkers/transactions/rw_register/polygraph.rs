@@ -119,7 +119,7 @@ fn writes(registers: &RwRegister, table: &TransactionTable<'_>) -> Vec<Write> {
         .map(|transaction| transaction.status == Status::Committed)
         .collect();
     for &(version, _) in &registers.reads {
-        if let Some(writer) = table.possible_writer(version) {
+        if let Some(writer) = table.unaborted_writer(version) {
             took_effect[writer as usize] = true;
         }
     }

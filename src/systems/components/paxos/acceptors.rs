@@ -287,7 +287,7 @@ impl<C: Command> Acceptors<C> {
         Ok(())
     }
 
-    /// Writes cached data to disk, under `WritePolicy::Back`.
+    /// Writes cached data to disk, under `WritePolicy::WriteBack`.
     pub(super) fn flush(&mut self, machine: &mut Machine<'_>) -> DiskResult {
         self.storage.flush(&mut machine.disk())
     }

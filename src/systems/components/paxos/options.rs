@@ -48,7 +48,7 @@ impl Default for Rules {
         Self {
             phase_one: PhaseOne::Promises,
             on_accepted_value: OnAcceptedValue::Adopt,
-            promise_writes: WritePolicy::Through,
+            promise_writes: WritePolicy::WriteThrough,
             concurrency: Concurrency::Sequential,
         }
     }

@@ -19,7 +19,7 @@ const ENTRY: u8 = 1;
 
 /// The log of one node. Reads use the copy in memory; changes are also written to disk.
 ///
-/// Invariant: `durable <= last_index()`. Under `WritePolicy::Back`, entries through `durable` may exist only in the cache.
+/// Invariant: `durable <= last_index()`. Under `WritePolicy::WriteBack`, entries through `durable` may exist only in the cache.
 #[derive(Debug)]
 pub(crate) struct LogStore<C> {
     log: ReplicatedLog<Payload<C>>,
@@ -236,7 +236,7 @@ impl<C: Command> LogStore<C> {
         Ok(log)
     }
 
-    /// Writes cached data to disk, under `WritePolicy::Back`.
+    /// Writes cached data to disk, under `WritePolicy::WriteBack`.
     pub(crate) fn flush(&mut self, machine: &mut Machine<'_>) -> DiskResult {
         self.storage.flush(&mut machine.disk())
     }

@@ -125,9 +125,9 @@ impl Default for Rules {
             read_index: |commit, _| commit,
             election_timeout: random_timeout,
             reconfigure: |old, new| JointQuorum::joint(new, old.incoming.clone()),
-            log_writes: WritePolicy::Through,
+            log_writes: WritePolicy::WriteThrough,
             log_discards: DiscardRule::LowWaterMark,
-            vote_writes: WritePolicy::Through,
+            vote_writes: WritePolicy::WriteThrough,
         }
     }
 }

@@ -338,7 +338,7 @@ fn an_installed_snapshot_keeps_a_matching_log() {
 
 #[test]
 fn with_write_back_a_power_failure_loses_synced_records() {
-    let options = StorageOptions { log: WritePolicy::Back, ..StorageOptions::default() };
+    let options = StorageOptions { log: WritePolicy::WriteBack, ..StorageOptions::default() };
     let mut replica = Harness::with(options);
     replica.append_and_sync(1..=2);
     replica.machine.with(|disk| replica.storage.flush(disk)).expect("the disk works");
@@ -351,7 +351,8 @@ fn with_write_back_a_power_failure_loses_synced_records() {
 
 #[test]
 fn with_write_back_a_power_failure_loses_a_vote() {
-    let options = StorageOptions { hard_state: WritePolicy::Back, ..StorageOptions::default() };
+    let options =
+        StorageOptions { hard_state: WritePolicy::WriteBack, ..StorageOptions::default() };
     let mut replica = Harness::with(options);
     replica.vote(3);
     replica.machine.with(|disk| replica.storage.flush(disk)).expect("the disk works");
