@@ -56,7 +56,7 @@ fn parts(mistake: Mistake) -> Parts {
         }
         Mistake::ShrinksBeforeItIsAgreed => Parts {
             add_required: |required, proposed| {
-                *required = proposed.members().iter().copied().collect()
+                *required = proposed.members().iter().copied().collect();
             },
             ..sound
         },
