@@ -2,7 +2,8 @@
 //!
 //! Each of them is a local Unix socket (`AF_UNIX`), so the program reads, writes and polls it at full speed. elara has the other
 //! end, and sends the data over the simulated network as the segments of a [`Connection`]. Two programs on the same node are
-//! connected directly. Only system calls with an address or a socket option are emulated.
+//! connected directly. Only system calls with an address or a socket option are emulated. In this file, `copy` is elara's
+//! duplicate of the program's descriptor.
 
 use std::collections::VecDeque;
 use std::io::{self, Read};
@@ -38,8 +39,7 @@ static FILLER: [u8; 60_000] = [0; 60_000];
 /// If elara reads at least this many bytes from a socket, the program may have been blocked because the socket was full.
 const LARGE_READ: usize = 16 * 1024;
 
-/// A port at which a program listens, and whether only IPv6 addresses reach the listener. An IPv4 listener can then have
-/// the same port.
+/// A listening port, and whether it is IPv6-only. If it is, an IPv4 listener can use the same port.
 type Listener = (u16, bool);
 
 #[derive(Debug)]
@@ -64,16 +64,17 @@ pub(crate) struct Socket {
 pub(crate) struct Sockets {
     node: NodeId,
     nodes: u32,
-    /// The prefix of the socket names on this machine.
+    /// The prefix of this node's abstract Unix socket names. It is unique on the real machine.
     name: String,
     /// The local listener for connections to other nodes.
     hub: Option<UnixListener>,
     /// The program's sockets, by inode.
     open: SortedMap<u64, Socket>,
-    /// The number of sockets at which closed ones are removed.
+    /// When `open` reaches this size, closed sockets are removed from it.
     cleanup_at: usize,
     /// The connections that the program has not accepted yet.
     backlog: SortedMap<Listener, VecDeque<(Address, Option<ConnectionId>)>>,
+    /// For each TCP connection to another node, its state and elara's end of the Unix socket.
     links: SortedMap<ConnectionId, Link>,
     pub datagrams: Datagrams,
     next_port: u16,
@@ -113,7 +114,7 @@ impl Sockets {
         if self.open.len() >= self.cleanup_at {
             self.remove_closed();
         }
-        let number = inode_of(process, descriptor)?;
+        let inode = inode_of(process, descriptor)?;
         let socket = Socket {
             process: Rc::clone(process),
             descriptor,
@@ -125,11 +126,11 @@ impl Sockets {
             timeout: None,
             is_udp: false,
         };
-        self.open.insert(number, socket);
-        self.open.get_mut(&number)
+        self.open.insert(inode, socket);
+        self.open.get_mut(&inode)
     }
 
-    /// Removes closed sockets. The program does not stop when it closes one.
+    /// Removes closed sockets. elara does not intercept `close`, so it looks for the open ones in `/proc`.
     fn remove_closed(&mut self) {
         let mut open = SortedSet::new();
         let mut processes: Vec<Pid> = self.open.values().map(|socket| socket.process.id).collect();
@@ -140,11 +141,11 @@ impl Sockets {
                 std::fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten();
             for name in descriptors.flatten().filter_map(|entry| entry.path().read_link().ok()) {
                 let name = name.to_string_lossy();
-                let number = name.strip_prefix("socket:[").and_then(|it| it.strip_suffix(']'));
-                open.extend(number.and_then(|it| it.parse::<u64>().ok()));
+                let inode = name.strip_prefix("socket:[").and_then(|it| it.strip_suffix(']'));
+                open.extend(inode.and_then(|it| it.parse::<u64>().ok()));
             }
         }
-        self.open.retain(|number, _| open.contains(number));
+        self.open.retain(|inode, _| open.contains(inode));
         let used = self.open.values().filter(|socket| socket.is_udp);
         self.datagrams.close_all_but(&used.map(|socket| socket.local.port).collect());
         self.cleanup_at = 2 * self.open.len() + 16;
@@ -155,16 +156,16 @@ impl Sockets {
         if self.open.is_empty() {
             return None;
         }
-        let number = inode_of(process, descriptor as i32)?;
-        self.open.get_mut(&number).map(|socket| (number, socket))
+        let inode = inode_of(process, descriptor as i32)?;
+        self.open.get_mut(&inode).map(|socket| (inode, socket))
     }
 
     /// Binds a socket to an address. Port 0 means any port.
-    pub fn bind(&mut self, number: u64, copy: &OwnedFd, address: Address) -> Result<(), i32> {
+    pub fn bind(&mut self, inode: u64, copy: &OwnedFd, address: Address) -> Result<(), i32> {
         let wanted = (address.port != 0).then_some(address.port);
         loop {
             let port = wanted.unwrap_or_else(|| self.ephemeral_port());
-            let Socket { is_udp, only_ipv6, .. } = self.open[&number];
+            let Socket { is_udp, only_ipv6, .. } = self.open[&inode];
             let bound = if is_udp {
                 self.datagrams.open(&self.name, copy, port)
             } else {
@@ -174,7 +175,7 @@ impl Sockets {
             };
             match bound {
                 Ok(()) => {
-                    if let Some(socket) = self.open.get_mut(&number) {
+                    if let Some(socket) = self.open.get_mut(&inode) {
                         socket.local = Address { port, ..address };
                     }
                     if !is_udp {
@@ -194,17 +195,17 @@ impl Sockets {
         port
     }
 
-    /// Connects a socket. Returns whether it is connected already.
+    /// Connects a socket. Returns `true` if it has connected at once, and `false` if the connection is in progress.
     pub fn connect(
         &mut self,
-        number: u64,
+        inode: u64,
         copy: &OwnedFd,
         to: Address,
         random: &mut Stream,
     ) -> Result<bool, i32> {
         let own = Address::of(self.node, 0).ip;
         let is_here = to.is_local(self.node);
-        let port = match self.open[&number].local.port {
+        let port = match self.open[&inode].local.port {
             0 => self.ephemeral_port(),
             port => port,
         };
@@ -224,18 +225,18 @@ impl Sockets {
             let id = ConnectionId { opener: self.node, number: random.word() };
             let stream = self.connect_to_hub(copy).map_err(|_| libc::EADDRNOTAVAIL)?;
             let connection = Connection::open(id, to.port);
-            self.links.insert(id, Link::new(connection, node, Some(number), stream));
+            self.links.insert(id, Link::new(connection, node, Some(inode), stream));
         }
-        let socket = self.open.get_mut(&number).expect("its port was read above");
+        let socket = self.open.get_mut(&inode).expect("its port was read above");
         (socket.local, socket.peer) = (local, Some(to));
         Ok(is_here)
     }
 
     /// Connects a UDP socket; `false` if it is a TCP socket.
-    pub fn connect_datagrams(&mut self, number: u64, copy: &OwnedFd, to: Address) -> bool {
-        let Some(port) = self.datagram_port(number, copy) else { return false };
+    pub fn connect_datagrams(&mut self, inode: u64, copy: &OwnedFd, to: Address) -> bool {
+        let Some(port) = self.datagram_port(inode, copy) else { return false };
         self.datagrams.connect(port, to);
-        if let Some(socket) = self.open.get_mut(&number) {
+        if let Some(socket) = self.open.get_mut(&inode) {
             socket.local.ip = Address::of(self.node, 0).ip;
             socket.peer = Some(to);
         }
@@ -243,27 +244,27 @@ impl Sockets {
     }
 
     /// The port of a UDP socket. Binds it first, if necessary.
-    fn datagram_port(&mut self, number: u64, copy: &OwnedFd) -> Option<u16> {
-        let socket = self.open.get(&number).filter(|socket| socket.is_udp)?;
+    fn datagram_port(&mut self, inode: u64, copy: &OwnedFd) -> Option<u16> {
+        let socket = self.open.get(&inode).filter(|socket| socket.is_udp)?;
         if socket.local.port == 0 {
-            self.bind(number, copy, Address::ANY).ok()?;
+            self.bind(inode, copy, Address::ANY).ok()?;
         }
-        Some(self.open[&number].local.port)
+        Some(self.open[&inode].local.port)
     }
 
-    pub fn send_datagram(&mut self, number: u64, copy: &OwnedFd, to: Address, bytes: Vec<u8>) {
-        if let Some(port) = self.datagram_port(number, copy) {
+    pub fn send_datagram(&mut self, inode: u64, copy: &OwnedFd, to: Address, bytes: Vec<u8>) {
+        if let Some(port) = self.datagram_port(inode, copy) {
             self.datagrams.send(port, to, bytes);
         }
     }
 
     /// The sender of the datagram that the program is reading. With `is_peek`, the datagram is not removed.
-    pub fn sender(&mut self, number: u64, is_peek: bool) -> Option<Address> {
-        let port = self.open.get(&number)?.local.port;
+    pub fn sender(&mut self, inode: u64, is_peek: bool) -> Option<Address> {
+        let port = self.open.get(&inode)?.local.port;
         self.datagrams.sender(port, is_peek)
     }
 
-    /// Connects a socket of the program to elara, and fills it.
+    /// Connects a socket of the program to elara. [`FILLER`] keeps it from being writable.
     fn connect_to_hub(&mut self, copy: &OwnedFd) -> io::Result<UnixStream> {
         let name = format!("{}-hub", self.name);
         if self.hub.is_none() {
@@ -278,12 +279,12 @@ impl Sockets {
     }
 
     /// The result of a connection attempt: an error code or 0; `None` if it is pending.
-    pub fn outcome(&mut self, number: u64) -> Option<i32> {
+    pub fn outcome(&mut self, inode: u64) -> Option<i32> {
         let mut links = self.links.values();
-        if links.any(|link| link.socket == Some(number) && link.connection.is_opening()) {
+        if links.any(|link| link.socket == Some(inode) && link.connection.is_opening()) {
             return None;
         }
-        let socket = self.open.get_mut(&number)?;
+        let socket = self.open.get_mut(&inode)?;
         Some(std::mem::take(&mut socket.error))
     }
 
@@ -358,7 +359,7 @@ impl Sockets {
 
     /// Reports a reset connection to the program.
     fn reset(&mut self, link: &Link) {
-        let Some(socket) = link.socket.and_then(|number| self.open.get_mut(&number)) else {
+        let Some(socket) = link.socket.and_then(|inode| self.open.get_mut(&inode)) else {
             return;
         };
         let refused = link.connection.is_opening();

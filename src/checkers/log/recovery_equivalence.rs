@@ -4,16 +4,16 @@
 //! The checker compares three things at each `Recovered`:
 //!
 //! 1. Every entry that was durable before the stop is in the log, or a snapshot covers it.
-//! 2. Every other entry was once appended at that index, by any node. The only exceptions are entries beyond the end of the log
-//!    that the node had claimed before it stopped, if their generation is at least that of this log's last entry: power may fail
-//!    after a write reached the disk, and before the node claims it.
+//! 2. Every other entry was once appended at that index, by any node. There is one exception, because power may fail after a
+//!    write has reached the disk and before the node claims it. An unknown entry is allowed if it comes after the last entry that
+//!    the node claimed before it stopped, and if its generation is not lower than that entry's.
 //! 3. The state after the last applied index equals the state of every other node after the same index.
 //!
 //! It is also a violation if a node gives up recovering durable entries in the quiet phase and does not restart, unless its
 //! disk may have lost synced data.
 //!
-//! If a recovery is interrupted, the next complete one is compared with the log before the first: recovering twice must give the
-//! same result as recovering once. Source: Mohan et al., *ARIES*, 1992, section 1.1.
+//! If a recovery is interrupted, the next complete one is compared with the log as it was before the interrupted one: recovering
+//! twice must give the same result as recovering once. Source: Mohan et al., *ARIES*, 1992, section 1.1.
 
 use crate::checker_set::BuiltInChecker;
 use crate::claim::Claim;

@@ -1,4 +1,4 @@
-//! The boxes on the lanes: events of nodes, and the operations of clients with their results.
+//! The boxes on the lanes, the vertical lines of nodes and clients. They show events, and operations with their results.
 
 use crate::report::diagram::canvas::{Anchor, Canvas, width, wrapped};
 use crate::report::diagram::moments::Layout;
@@ -14,12 +14,12 @@ const PADDING: i32 = 6;
 
 /// The texts for the beginning and the end of an operation.
 fn label(operation: &SceneOperation) -> (String, String) {
-    let is_echo = |result: &str| {
+    let repeats_argument = |result: &str| {
         operation.asked.ends_with(&format!(" {result}"))
             && !operation.asked.starts_with(functions::INCREMENT)
     };
     let end = match (&*operation.outcome, &*operation.result) {
-        ("ok", result) if is_echo(result) => "ok".into(),
+        ("ok", result) if repeats_argument(result) => "ok".into(),
         ("ok", result) => format!("ok: {result}"),
         ("fail", reason) => format!("failed: {reason}"),
         ("", _) => String::new(),
@@ -60,7 +60,7 @@ fn implies(one: &str, other: &str) -> bool {
     let (verb, object) = one.split_once(' ').unwrap_or_default();
     let (other_verb, other_object) = other.split_once(' ').unwrap_or_default();
     let implied: &[&str] = match verb {
-        // "log ends at ...": the appends only replay the log after a restart.
+        // A node reports "log ends at ..." after a restart. Appends at that moment only replay its log.
         "log" => return other_verb == "appends",
         "accepts" => &["proposes"],
         "leads" => &["candidate"],

@@ -69,14 +69,14 @@ impl TxnKv {
                 self.end_commit_waits(ctx);
             }
             (Phase::Decide(_), CommandResult::Decided(None)) => {
-                // Either another node has aborted the transaction, or it has committed and finished it, and the decision is
-                // forgotten.
+                // Another node took over. It either aborted the transaction, or committed it and deleted the decision afterwards.
+                // So the outcome is unknown, and this abort only releases the locks that remain.
                 self.abort(id, Reply::Unknown("others have ended the transaction"), ctx);
             }
             (Phase::Finish(_), CommandResult::Done)
                 if transaction.record_response(group, Vec::new()) =>
             {
-                if transaction.wait_for_decider(group) {
+                if transaction.advance_to_decider(group) {
                     self.send_requests(id, ctx);
                 } else {
                     self.transactions.remove(&id);
@@ -96,6 +96,7 @@ impl TxnKv {
         let earliest = ctx.wall_clock().earliest;
         while let Some((id, at)) = self.commit_waits.pop_passed(earliest) {
             ctx.mark("txn.committed");
+            // The timestamp can still be in the future only if the commit wait is switched off.
             if at.time() > earliest
                 && let Some(transaction) = self.transactions.get(&id)
                 && let Some(step) = transaction.steps.values().flatten().next()

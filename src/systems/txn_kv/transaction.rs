@@ -4,8 +4,11 @@
 //! reads only:  Read --> answer
 //! otherwise:   Prepare --all say yes--> Decide --commit--> CommitWait --> answer, Finish
 //!                 |                       |
-//!                 +--a no, or a timeout---+--abort--> answer, Finish
+//!                 |                       +--abort--> answer, Finish
+//!                 +--a no, or a timeout--> answer, Finish
 //! ```
+//!
+//! After a timeout in `Decide` the outcome is unknown, so the coordinator neither commits nor aborts.
 //!
 //! An administrator's request to place partitions has only one phase, `Place`.
 
@@ -25,11 +28,12 @@ pub enum Phase {
     Read,
     /// The groups lock the keys, and vote.
     Prepare,
-    /// The first group logs the decision. The proposal is to commit at this time, or to abort.
+    /// The group with the lowest id logs the decision. `Some` proposes to commit with this timestamp, `None` to abort.
     Decide(Option<HybridTime>),
     /// The transaction is committed, but hidden until its timestamp has passed on every clock.
     CommitWait,
-    /// The groups apply the decision. The group that logged it is last, because the others may need it until then.
+    /// The groups apply the decision. After a commit, the group that logged the decision finishes last, because the others may
+    /// still look it up.
     Finish(Option<HybridTime>),
     /// The first group logs a new partition table.
     Place {
@@ -49,7 +53,7 @@ pub struct Transaction {
     pub steps: SortedMap<GroupId, Vec<TransactionStep>>,
     /// Its phase.
     pub phase: Phase,
-    /// The groups whose answers are missing in this phase.
+    /// The coordinator's side of two-phase commit: it knows the groups that have not yet responded in this phase.
     pub coordinator: Coordinator<GroupId>,
     /// The results so far.
     pub results: SortedMap<u64, Value>,
@@ -95,12 +99,11 @@ impl Transaction {
         self.coordinator = Coordinator::new(self.steps.keys().copied().skip(first).take(count));
     }
 
-    /// Call this when all groups of a `Finish` phase have responded, `finished` last. Returns whether the group with the decision
-    /// must still finish.
-    pub fn wait_for_decider(&mut self, finished: GroupId) -> bool {
+    /// Call this when all awaited groups have finished; `last` responded last. From now on, only the group that logged the
+    /// decision is awaited. Returns whether it must still finish.
+    pub fn advance_to_decider(&mut self, last: GroupId) -> bool {
         let decider = self.steps.keys().next().copied();
-        let is_decider_left =
-            matches!(self.phase, Phase::Finish(Some(_))) && decider != Some(finished);
+        let is_decider_left = matches!(self.phase, Phase::Finish(Some(_))) && decider != Some(last);
         self.coordinator = Coordinator::new(decider);
         is_decider_left
     }
