@@ -48,11 +48,11 @@ const DEFINITE_ERRORS: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 #[derive(Clone, PartialEq)]
 pub struct Message {
     /// The sender.
-    pub source: String,
+    pub(crate) source: String,
     /// The receiver.
-    pub destination: String,
+    pub(crate) destination: String,
     /// The content.
-    pub body: Json,
+    pub(crate) body: Json,
     /// The message as its sender wrote it. `body` has rounded the integers that do not fit 64 bits.
     line: String,
 }
@@ -214,12 +214,12 @@ pub fn decode_reply(message: &Message, nodes: u32) -> Option<(ReplyToken, Reply)
             Some(code) if DEFINITE_ERRORS.contains(&code) => Reply::Fail(text),
             _ => Reply::Unknown(text),
         }
-    } else if let Some(number) = echoed_number(body) {
-        Reply::ok(number)
+    } else if let Some(echo) = body.get("echo") {
+        Reply::ok(decode_echo(echo))
     } else if body.get("id").is_some_and(has_float) {
         Reply::ok(message.raw_field("id").map_or(Value::Nil, Value::from))
     } else {
-        let results = ["value", "messages", "txn", "id", "echo", "offset"];
+        let results = ["value", "messages", "txn", "id", "offset"];
         let result = results.into_iter().find_map(|name| body.get(name));
         // These results are maps by key, and elara requests a single key.
         let of_keys = ["msgs", "offsets"].into_iter().find_map(|name| body.get(name)?.as_object());
@@ -229,8 +229,10 @@ pub fn decode_reply(message: &Message, nodes: u32) -> Option<(ReplyToken, Reply)
     Some((ReplyToken { client: nodes.checked_add(client)?, attempt }, reply))
 }
 
-fn echoed_number(body: &Json) -> Option<i64> {
-    body["echo"].as_str()?.strip_prefix(ECHO_PREFIX)?.parse().ok()
+/// The number of the request that has this text. Anything else becomes text, so that it equals no request's number.
+fn decode_echo(echo: &Json) -> Value {
+    let number = echo.as_str().and_then(|text| text.strip_prefix(ECHO_PREFIX)?.parse().ok());
+    number.map_or_else(|| echo.to_string().as_str().into(), Value::Int)
 }
 
 /// Whether a value contains a floating-point number, which may be a rounded integer.
@@ -293,6 +295,15 @@ mod tests {
         let read = request_for(Operation::new(functions::READ, 0, Value::Nil));
         let read = encode_request(&read, Protocol::Plain, NodeId(1), 5);
         assert_eq!(read.body, json!({ "type": "read", "msg_id": 7 }));
+    }
+
+    #[test]
+    fn only_the_whole_text_is_an_echo() {
+        let reply = |echo: Json| {
+            reply_to(json!({ "type": "echo_ok", "in_reply_to": 6, "echo": echo })).map(|it| it.1)
+        };
+        assert_eq!(reply(json!("Please echo 35")), Some(Reply::ok(35)));
+        assert_ne!(reply(json!(35)), Some(Reply::ok(35)));
     }
 
     #[test]
