@@ -84,10 +84,13 @@ fn reply(run: &RunReport, replied: &Event) -> String {
 /// Converts the Rust names in a text to words: `ChangesAfter(0)` becomes `changes after (0)`.
 pub(super) fn split_camel_case(text: &str) -> String {
     let mut words = String::new();
+    let mut previous = ' ';
     for letter in text.chars() {
-        if (letter.is_uppercase() || letter == '(') && words.ends_with(char::is_alphanumeric) {
+        let begins_word = letter == '(' || letter.is_uppercase() && !previous.is_uppercase();
+        if begins_word && previous.is_alphanumeric() {
             words.push(' ');
         }
+        previous = letter;
         words.extend(letter.to_lowercase());
     }
     words
@@ -160,6 +163,7 @@ mod tests {
     fn rust_names_become_words() {
         assert_eq!(split_camel_case("PingTimeout"), "ping timeout");
         assert_eq!(split_camel_case("ChangesAfter(0)"), "changes after (0)");
+        assert_eq!(split_camel_case("BLE"), "ble");
     }
 
     #[test]
