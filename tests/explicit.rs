@@ -113,10 +113,11 @@ fn a_run_is_the_same_if_the_fates_of_its_messages_are_said_and_not_drawn() {
         let scenario = chancy(file);
         for seed in SEEDS {
             let drawn = traced(&scenario, seed);
-            let mut said = scenario.clone();
-            said.network = scenario.network.without_randomness(Duration::from_micros(700));
-            said.network.fates = fates_from_trace(&drawn.recording.trace, scenario.cluster.size());
-            let again = traced(&said, seed);
+            let mut explicit = scenario.clone();
+            explicit.network = scenario.network.without_randomness(Duration::from_micros(700));
+            explicit.network.fates =
+                fates_from_trace(&drawn.recording.trace, scenario.cluster.size());
+            let again = traced(&explicit, seed);
             let difference =
                 elara::trace::first_difference(&drawn.recording.trace, &again.recording.trace);
             assert_eq!(difference, None, "{file} seed {seed}");
@@ -143,15 +144,15 @@ fn the_seed_decides_about_messages_that_the_scenario_does_not_name() {
         }
     });
     assert!(10 < fates.len() && fates.len() < all / 10, "{} of {all}", fates.len());
-    let mut said = scenario.clone();
-    let link = &mut said.network.link;
+    let mut explicit = scenario.clone();
+    let link = &mut explicit.network.link;
     (link.loss, link.duplication) = (Probability::NEVER, Probability::NEVER);
     link.corruption = Probability::NEVER;
-    said.network.fates = fates;
-    let text = said.to_json();
-    let read = Scenario::parse("said.json", text.as_bytes(), &[]);
+    explicit.network.fates = fates;
+    let text = explicit.to_json();
+    let read = Scenario::parse("explicit.json", text.as_bytes(), &[]);
     let read = read.unwrap_or_else(|error| panic!("{error}"));
-    assert_eq!(read, said);
+    assert_eq!(read, explicit);
     let again = traced(&read, 5);
     assert_eq!(drawn.digest, again.digest);
     assert_ne!(traced(&scenario, 6).digest, drawn.digest);

@@ -197,12 +197,12 @@ impl Node for Sticky {
 #[test]
 fn a_panic_of_a_timer_or_of_a_node_that_goes_is_a_verdict() {
     let run = |nodes| Simulation::builder(|_| Sticky).nodes(nodes).duration(millis(50)).simulate();
-    let said = |outcome: &Outcome| {
+    let message = |outcome: &Outcome| {
         assert_eq!(outcome.violations.len(), 1, "the first panic says enough");
         outcome.violations[0].1.message.clone()
     };
-    assert!(said(&run(3)).starts_with("node#2 panicked: a fuse has no digest"));
-    assert!(said(&run(2)).starts_with("node#0 panicked: it stays"));
+    assert!(message(&run(3)).starts_with("node#2 panicked: a fuse has no digest"));
+    assert!(message(&run(2)).starts_with("node#0 panicked: it stays"));
 }
 
 /// Believes in seven nodes, however many there are: it sends to all of them, claims much about the last one, and sends clients

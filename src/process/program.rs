@@ -47,7 +47,7 @@ pub struct Program {
     partial_line: String,
     /// The bodies of `init` and `topology`, until the program has answered them.
     unanswered_setup: Vec<Json>,
-    /// Keeps requests from all nodes while this one is in its first setup.
+    /// Keeps this node's entry in [`SharedState::in_first_setup`] alive. A crash drops it too.
     first_setup: Option<Rc<NodeId>>,
     shared: Rc<RefCell<SharedState>>,
     /// The messages in flight to or from a service such as `lin-kv`, by number.

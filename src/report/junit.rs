@@ -40,9 +40,7 @@ pub fn render(reports: &[RunReport]) -> String {
 pub fn render_sweeps(sweeps: &[SweepReport]) -> String {
     let totals = |sweeps: &[SweepReport]| {
         let count = |tag| {
-            let sweep_problem =
-                sweeps.iter().filter(|sweep| sweep_problem(sweep).is_some_and(|it| it.0 == tag));
-            sweep_problem.count()
+            sweeps.iter().filter_map(sweep_problem).filter(|problem| problem.0 == tag).count()
         };
         let causes: usize = sweeps.iter().map(|sweep| sweep.causes.len()).sum();
         let unknown: usize = sweeps.iter().map(errors).sum();

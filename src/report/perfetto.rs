@@ -148,7 +148,7 @@ impl TraceWriter<'_> {
         }
         for downtime in &overview.downtimes {
             let (from, to) = (downtime.from.as_nanos(), downtime.to.as_nanos());
-            let args = json!({ "said": downtime.exit_reason });
+            let args = json!({ "reason": downtime.exit_reason });
             let slice = Slice { from, to, name: downtime.reason.into(), args };
             self.add_async(FIRST_NODE_PID + downtime.node.0, "absence", &slice);
         }

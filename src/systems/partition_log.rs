@@ -167,7 +167,7 @@ impl From<(GroupId, GroupTimer)> for Timer {
 pub struct Settings {
     /// The options of the partition, and of the Raft group for the metadata.
     pub options: EngineOptions,
-    /// How long a producer waits until it is told that the outcome is unknown.
+    /// The time after which a producer's request ends with an unknown outcome.
     pub request_deadline: Duration,
     /// The parts that an ablation may replace.
     pub parts: Parts,
