@@ -6,15 +6,18 @@
 use std::cell::Cell;
 use std::fmt;
 
-use crate::arch::{INTERRUPTED, Syscall, SyscallStop, sys};
+use crate::arch::{INTERRUPTED, SyscallStop, sys};
 use crate::connection::write_preview;
 use crate::guest::{Guest, ThreadId};
 use crate::kernel::digest::Digest;
+use crate::memory::Memory;
 use crate::node::context::Machine;
 use crate::node::note::{Note, NoteKind};
-use crate::process::Process;
 
 thread_local!(static IS_ENABLED: Cell<bool> = const { Cell::new(false) });
+
+/// The note about a program whose addresses are not the same in each run.
+const MOVED: &str = "starts in elara's process";
 
 /// Executes `run`. Meanwhile, the traces of programs on this thread get a note about each system call.
 pub fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
@@ -24,13 +27,20 @@ pub fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
     result
 }
 
-pub(crate) fn are_enabled() -> bool {
+/// Whether the runs on this thread get notes about system calls.
+#[must_use]
+pub fn are_enabled() -> bool {
     IS_ENABLED.get()
 }
 
 /// The reason why the system call in a note may return something else in each run; `None` if elara controls the result.
 #[must_use]
 pub fn why_it_differs(note: &str) -> Option<&'static str> {
+    if note == MOVED {
+        return Some(
+            "there its addresses differ in each run, and with them the order of some hash maps; run it without `in_process`",
+        );
+    }
     let call = note.strip_prefix("calls ")?;
     let (name, arguments) = call.split_once('(')?;
     Some(match name {
@@ -79,29 +89,58 @@ impl Guest {
         let is_restarted = thread.recorded_call.replace(site) == Some(site);
         if !is_restarted && call.number != sys::SYS_restart_syscall {
             let folder = self.folder.path.to_string_lossy();
-            let text = format_call(&thread.process, &call).replace(&*folder, ".");
-            let text = format!("calls {text} in thread {thread_id}");
-            machine.note(|| Note::from(text).kind(NoteKind::Routine));
+            let text = format_call(&*thread.process, (call.number, call.args));
+            note(&text.replace(&*folder, "."), thread_id, machine);
         }
     }
 }
 
-/// The name of a system call, and those of its arguments that are the same in identical runs: no addresses, no process ids.
-fn format_call(process: &Process, call: &Syscall) -> String {
-    let Syscall { number: call, args: [first, second, third, ..], .. } = *call;
+/// Notes that a program starts at other addresses in each run, if the run has notes about system calls.
+pub fn note_moved_addresses(machine: &mut Machine<'_>) {
+    if are_enabled() {
+        machine.note(|| Note::from(MOVED).kind(NoteKind::Routine));
+    }
+}
+
+/// Notes a system call if it writes something. A sandbox that controls the results of all calls needs no other notes.
+pub fn note_write(
+    memory: &impl Memory,
+    call: (i64, [u64; 6]),
+    thread: u64,
+    machine: &mut Machine<'_>,
+) {
+    if [sys::SYS_write, sys::SYS_pwrite64, sys::SYS_sendto, sys::SYS_writev].contains(&call.0) {
+        note(&format_call(memory, call), thread, machine);
+    }
+}
+
+fn note(call: &str, thread: ThreadId, machine: &mut Machine<'_>) {
+    machine.note(|| Note::from(format!("calls {call} in thread {thread}")).kind(NoteKind::Routine));
+}
+
+/// The name of the system call with this number.
+#[must_use]
+pub fn name_of(call: i64) -> String {
     let name = NAMES.iter().find(|(number, _)| *number == call);
-    let name = name.map_or_else(|| format!("number {call}"), |(_, name)| name[4..].to_owned());
+    name.map_or_else(|| format!("number {call}"), |(_, name)| name[4..].to_owned())
+}
+
+/// The name of a system call, and those of its arguments that are the same in identical runs: no addresses, no process ids.
+fn format_call(
+    memory: &impl Memory,
+    (call, [first, second, third, ..]): (i64, [u64; 6]),
+) -> String {
     let arguments = match call {
         sys::SYS_write | sys::SYS_pwrite64 | sys::SYS_sendto => {
-            format!("{first}, {}", Content(process.content(second, third as usize)))
+            format!("{first}, {}", Content(memory.content(second, third as usize)))
         }
-        sys::SYS_writev => format!("{first}, {}", Content(process.read_vectored(second, third))),
-        _ if WITH_PATH.contains(&call) => format!("{:?}", process.text(first)),
-        _ if WITH_FOLDER_AND_PATH.contains(&call) => format!("{:?}", process.text(second)),
+        sys::SYS_writev => format!("{first}, {}", Content(memory.read_vectored(second, third))),
+        _ if WITH_PATH.contains(&call) => format!("{:?}", memory.text(first)),
+        _ if WITH_FOLDER_AND_PATH.contains(&call) => format!("{:?}", memory.text(second)),
         _ if WITH_DESCRIPTOR.contains(&call) => first.to_string(),
         _ => String::new(),
     };
-    format!("{name}({arguments})")
+    format!("{}({arguments})", name_of(call))
 }
 
 /// The system calls whose first argument is the path of a file.
@@ -175,8 +214,8 @@ static NAMES: &[(i64, &str)] = names![
     SYS_read SYS_readlink SYS_readlinkat SYS_readv SYS_recvfrom SYS_recvmsg SYS_rename SYS_renameat SYS_renameat2 SYS_rmdir
     SYS_rseq SYS_rt_sigaction SYS_rt_sigprocmask SYS_rt_sigreturn SYS_rt_sigtimedwait SYS_sched_getaffinity SYS_sched_yield
     SYS_select SYS_sendmsg SYS_sendto SYS_set_robust_list SYS_set_tid_address SYS_setsockopt SYS_shutdown SYS_sigaltstack
-    SYS_socket SYS_socketpair SYS_stat SYS_statfs SYS_statx SYS_sync SYS_sysinfo SYS_tgkill SYS_time SYS_times SYS_truncate
-    SYS_uname SYS_unlink SYS_unlinkat SYS_vfork SYS_wait4 SYS_waitid SYS_write SYS_writev
+    SYS_socket SYS_socketpair SYS_stat SYS_statfs SYS_statx SYS_sync SYS_sysinfo SYS_tgkill SYS_time SYS_timerfd_create SYS_times
+    SYS_truncate SYS_uname SYS_unlink SYS_unlinkat SYS_vfork SYS_wait4 SYS_waitid SYS_write SYS_writev
 ];
 
 #[cfg(test)]

@@ -14,8 +14,10 @@ use crate::arch::{self, Syscall, sys};
 use crate::clock::{self, TIME_CALLS};
 use crate::file_calls::is_file_call;
 use crate::guest::{Guest, Thread, ThreadId, Wait};
+use crate::memory::Memory;
 use crate::node::context::Machine;
 use crate::process::Process;
+use crate::sandbox::{POLL_SLEEP, POLLS_MAX, random_bytes};
 use crate::socket_calls::SOCKET_CALLS;
 use crate::sync_calls::SYNC_CALLS;
 
@@ -26,11 +28,6 @@ pub(crate) enum Next {
     /// It is blocked.
     Wait,
 }
-
-/// The number of non-blocking polls without a result after which a thread is put to sleep, so that time advances.
-pub(crate) const POLLS_MAX: u32 = 30;
-
-const POLL_SLEEP: u64 = Duration::from_millis(10).as_nanos() as u64;
 
 /// The system calls that read from a descriptor, and may block.
 pub(crate) const READ_CALLS: [i64; 4] =
@@ -56,9 +53,6 @@ pub(crate) const UNSUPPORTED: [(i64, &str); 6] = [
     (sys::SYS_timerfd_create, "`timerfd_create`: use the timeout of `epoll_wait`"),
 ];
 
-/// The bits of a futex operation without its flags.
-const FUTEX_COMMAND: u64 = 0x7f;
-
 impl Guest {
     /// Emulates a system call, lets the kernel execute it, or blocks the thread.
     ///
@@ -81,12 +75,12 @@ impl Guest {
         }
         let result = match call.number {
             sys::SYS_getrandom => {
-                let bytes = random(machine, second.min(1 << 20) as usize);
+                let bytes = random_bytes(machine, second as usize);
                 thread.process.write(first, &bytes);
                 bytes.len() as i64
             }
             sys::SYS_read if is_random(&thread.process, first) => {
-                let bytes = random(machine, third.min(1 << 20) as usize);
+                let bytes = random_bytes(machine, third as usize);
                 thread.process.write(second, &bytes);
                 bytes.len() as i64
             }
@@ -218,19 +212,12 @@ impl Guest {
     fn futex(&mut self, thread_id: ThreadId, call: &Syscall) -> nix::Result<Next> {
         let [at, operation, value, timeout, ..] = call.args;
         let thread = &self.threads[&thread_id];
-        let command = (operation & FUTEX_COMMAND) as i32;
+        let command = operation as i32 & libc::FUTEX_CMD_MASK;
         let result = match command {
             libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET => {
                 if thread.process.word(at) == value as u32 {
-                    let span = thread.process.nanos(timeout);
-                    let until = match command {
-                        _ if timeout == 0 => u64::MAX,
-                        libc::FUTEX_WAIT => self.clock.now().saturating_add(span),
-                        _ if operation & libc::FUTEX_CLOCK_REALTIME as u64 != 0 => {
-                            self.clock.now() + span.saturating_sub(self.clock.wall() as u64)
-                        }
-                        _ => span.saturating_sub(self.clock.uptime_offset),
-                    };
+                    let timeout = (timeout != 0).then(|| thread.process.nanos(timeout));
+                    let until = self.clock.futex_deadline(operation, timeout);
                     return Ok(self.wait(thread_id, call, Wait::Futex(at, value as u32), until));
                 }
                 -i64::from(libc::EAGAIN)
@@ -310,7 +297,7 @@ impl Guest {
                         Err(_) => process.write(at, &libc::AT_IGNORE.to_le_bytes()),
                     }
                 }
-                libc::AT_RANDOM => process.write(process.long(at + 8), &random(machine, 16)),
+                libc::AT_RANDOM => process.write(process.long(at + 8), &random_bytes(machine, 16)),
                 _ => {}
             }
             at += 16;
@@ -399,13 +386,4 @@ pub(crate) fn report_nothing_ready(process: &Process, call: &Syscall) {
 fn is_random(process: &Process, descriptor: u64) -> bool {
     let file = process.descriptor(descriptor as i32).and_then(|copy| fstat(copy).ok());
     file.is_some_and(|file| [makedev(1, 8), makedev(1, 9)].contains(&file.st_rdev))
-}
-
-fn random(machine: &mut Machine<'_>, count: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(count + 8);
-    while bytes.len() < count {
-        bytes.extend(machine.random().word().to_le_bytes());
-    }
-    bytes.truncate(count);
-    bytes
 }

@@ -16,14 +16,16 @@ use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
 
 use crate::arch::{self, Syscall, sys};
-use crate::calls::{Next, POLLS_MAX};
+use crate::calls::Next;
 use crate::guest::{Guest, ThreadId, Wait};
 use crate::kernel::random::Stream;
+use crate::memory::Memory;
 use crate::node::context::Machine;
 use crate::process::Process;
+use crate::sandbox::POLLS_MAX;
 use crate::start::execute;
 
-/// The time that passes per clock read, in nanoseconds. [`arch::clock_gettime_code`] repeats it, and [`READS_MAX`].
+/// The time that passes per clock read, in nanoseconds. `arch::clock_gettime_code` repeats it, and [`READS_MAX`].
 const READ_TIME: u64 = 50;
 
 /// The number of clock reads without another system call after which a program is assumed to spin. Its clock reads then become
@@ -31,7 +33,7 @@ const READ_TIME: u64 = 50;
 const READS_MAX: u64 = 1_000;
 
 /// The time that passes per clock read of a spinning program, in nanoseconds.
-const SPIN_TIME: u64 = 1_000_000;
+pub const SPIN_TIME: u64 = 1_000_000;
 
 /// The size of the vDSO in memory. The page with the clock follows it.
 const VDSO_BYTES: usize = 8_192;
@@ -57,14 +59,37 @@ const UPTIME_OFFSET: (Duration, Duration) = (Duration::from_secs(1), Duration::f
 /// The maximum error of the wall clock at the start of a program, in addition to the one that the scenario sets.
 const ERROR_MAX: Duration = Duration::from_millis(1);
 
+/// The clocks in a program's memory, in nanoseconds.
+#[derive(Clone, Copy, Debug)]
+pub struct ClockPage {
+    reads: u64,
+    monotonic: u64,
+    wall: u64,
+}
+
+impl ClockPage {
+    /// Reads the clock with this id, as `arch::clock_gettime_code` does; `None` if the program must ask elara.
+    #[inline]
+    pub const fn read(&mut self, clock: i32) -> Option<u64> {
+        if self.reads >= READS_MAX || !matches!(clock, libc::CLOCK_MONOTONIC | libc::CLOCK_REALTIME)
+        {
+            return None;
+        }
+        self.reads += 1;
+        self.monotonic += READ_TIME;
+        self.wall += READ_TIME;
+        Some(if clock == libc::CLOCK_REALTIME { self.wall } else { self.monotonic })
+    }
+}
+
 /// The clocks of a program.
 ///
 /// They differ a little between the nodes, like real ones. Some languages derive their first random number from a clock, and
 /// nodes with the same random numbers may never elect a leader.
 #[derive(Debug)]
-pub(crate) struct Clock {
+pub struct Clock {
     /// The difference between the monotonic clock that the program reads and that of its node, in nanoseconds.
-    pub uptime_offset: u64,
+    uptime_offset: u64,
     /// The error of the wall clock, in nanoseconds.
     error: i64,
     /// The monotonic clock of the node, in nanoseconds: without `uptime_offset`.
@@ -80,6 +105,7 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
+    /// The clocks of a starting program.
     pub fn new(random: &mut Stream) -> Self {
         Self {
             uptime_offset: random.duration(UPTIME_OFFSET.0, UPTIME_OFFSET.1).as_nanos() as u64,
@@ -93,8 +119,11 @@ impl Clock {
     }
 
     /// The monotonic clock of the node, in nanoseconds: without `uptime_offset`.
+    #[inline]
     pub fn now(&mut self) -> u64 {
-        self.read_back();
+        if self.holder.is_some() {
+            self.read_back();
+        }
         self.now
     }
 
@@ -129,20 +158,64 @@ impl Clock {
         self.wall += passed as i64;
     }
 
+    /// Reads the clock with this id, such as `CLOCK_REALTIME`, in nanoseconds.
+    pub fn read(&mut self, clock: u64) -> u64 {
+        self.advance();
+        let is_wall = [libc::CLOCK_REALTIME, libc::CLOCK_REALTIME_COARSE].contains(&(clock as i32));
+        if is_wall { self.wall as u64 } else { self.now + self.uptime_offset }
+    }
+
+    /// The deadline for the arguments of `clock_nanosleep`, to compare with [`now`](Self::now).
+    pub fn sleep_deadline(&mut self, clock: u64, flags: u64, nanos: u64) -> u64 {
+        self.on_call();
+        let current = if flags & ABSOLUTE == 0 { 0 } else { self.read(clock) };
+        self.advance();
+        self.now.saturating_add(nanos.saturating_sub(current))
+    }
+
+    /// The deadline of a futex operation that waits, to compare with [`now`](Self::now); `u64::MAX` if it has no timeout.
+    pub fn futex_deadline(&mut self, operation: u64, timeout: Option<u64>) -> u64 {
+        let Some(nanos) = timeout else { return u64::MAX };
+        if operation as i32 & libc::FUTEX_CMD_MASK == libc::FUTEX_WAIT {
+            self.now().saturating_add(nanos)
+        } else if operation as i32 & libc::FUTEX_CLOCK_REALTIME != 0 {
+            self.now().saturating_add(nanos.saturating_sub(self.wall as u64))
+        } else {
+            nanos.saturating_sub(self.uptime_offset)
+        }
+    }
+
+    /// The page for a program that is about to run.
+    #[inline]
+    #[must_use]
+    pub const fn page(&self) -> ClockPage {
+        ClockPage {
+            reads: self.reads,
+            monotonic: self.now + self.uptime_offset,
+            wall: self.wall as u64,
+        }
+    }
+
+    /// Takes the time from the page of a program that has run.
+    #[inline]
+    pub const fn set(&mut self, ClockPage { reads, monotonic, wall }: ClockPage) {
+        (self.reads, self.now, self.wall) = (reads, monotonic - self.uptime_offset, wall as i64);
+    }
+
     /// Writes the time to the page of a process that is about to run.
-    pub fn write_to(&mut self, process: &Rc<Process>) {
+    pub(crate) fn write_to(&mut self, process: &Rc<Process>) {
         let page = process.clock_page.get();
         if page == 0 || self.holder.as_ref().is_some_and(|holder| Rc::ptr_eq(holder, process)) {
             return;
         }
         self.read_back();
-        let numbers = [self.reads, self.now + self.uptime_offset, self.wall as u64];
-        process.write(page, &numbers.map(u64::to_le_bytes).concat());
+        let ClockPage { reads, monotonic, wall } = self.page();
+        process.write(page, [reads, monotonic, wall].map(u64::to_le_bytes).as_flattened());
         self.holder = Some(Rc::clone(process));
     }
 
     /// The running process has loaded another program, so its page is gone.
-    pub fn on_exec(&mut self) {
+    pub(crate) fn on_exec(&mut self) {
         self.holder = None;
     }
 
@@ -153,8 +226,7 @@ impl Clock {
             let long = |at: usize| u64::from_le_bytes(numbers[at..at + 8].try_into().expect("8"));
             // If the process has ended, its page reads as zeros, and the old values stay.
             if long(8) >= self.uptime_offset {
-                (self.reads, self.now, self.wall) =
-                    (long(0), long(8) - self.uptime_offset, long(16) as i64);
+                self.set(ClockPage { reads: long(0), monotonic: long(8), wall: long(16) });
             }
         }
     }
@@ -167,12 +239,12 @@ impl Guest {
         let [first, second, third, ..] = call.args;
         let result = match call.number {
             sys::SYS_clock_gettime => {
-                process.write(second, &timespec(self.read_clock(first), 1));
+                process.write(second, &timespec(self.clock.read(first), 1));
                 0
             }
             sys::SYS_gettimeofday => {
                 process
-                    .write(first, &timespec(self.read_clock(libc::CLOCK_REALTIME as u64), 1_000));
+                    .write(first, &timespec(self.clock.read(libc::CLOCK_REALTIME as u64), 1_000));
                 0
             }
             sys::SYS_time => self.clock.wall() / 1_000_000_000,
@@ -186,22 +258,13 @@ impl Guest {
                 return Ok(self.wait(thread_id, call, Wait::Time, until));
             }
             kind => {
-                self.clock.on_call();
-                let is_absolute = kind == sys::SYS_clock_nanosleep && second & ABSOLUTE != 0;
-                let current = if is_absolute { self.read_clock(first) } else { 0 };
-                self.clock.advance();
-                let span = process.nanos(if kind == sys::SYS_nanosleep { first } else { third });
-                let until = self.clock.now().saturating_add(span.saturating_sub(current));
+                let (flags, at) =
+                    if kind == sys::SYS_nanosleep { (0, first) } else { (second, third) };
+                let until = self.clock.sleep_deadline(first, flags, process.nanos(at));
                 return Ok(self.wait(thread_id, call, Wait::Time, until));
             }
         };
         self.finish(thread_id, call, result)
-    }
-
-    fn read_clock(&mut self, clock: u64) -> u64 {
-        self.clock.advance();
-        let is_wall = [libc::CLOCK_REALTIME, libc::CLOCK_REALTIME_COARSE].contains(&(clock as i32));
-        if is_wall { self.clock.wall() as u64 } else { self.clock.now() + self.clock.uptime_offset }
     }
 }
 
@@ -274,7 +337,8 @@ fn clock_gettime_offset(image: &[u8]) -> Option<usize> {
 }
 
 /// Encodes a `timespec`, or a `timeval` with a unit of 1,000 ns.
-fn timespec(nanos: u64, unit: u64) -> [u8; 16] {
+#[must_use]
+pub fn timespec(nanos: u64, unit: u64) -> [u8; 16] {
     let [seconds, rest] =
         [nanos / 1_000_000_000, nanos % 1_000_000_000 / unit].map(u64::to_le_bytes);
     let mut bytes = [0; 16];

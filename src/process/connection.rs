@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::fmt::{self, Write};
 use std::time::Duration;
 
+use crate::address::EPHEMERAL;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::LocalTime;
@@ -27,6 +28,14 @@ pub struct ConnectionId {
     pub opener: NodeId,
     /// A random number.
     pub number: u64,
+}
+
+impl ConnectionId {
+    /// The port of the opener, as the other end sees it.
+    #[must_use]
+    pub fn port(self) -> u16 {
+        EPHEMERAL.start + (self.number % EPHEMERAL.len() as u64) as u16
+    }
 }
 
 /// The content of a segment.
@@ -212,12 +221,16 @@ impl Connection {
         let count = room.min(buffered - start);
         let from = self.sent;
         let is_last = self.end == Some(from + count as u64);
+        // If the window is full, its update may get lost. The timeout then asks for it again.
+        if buffered > 0 {
+            self.retransmit_at.get_or_insert(now + self.timeout);
+        }
         let content = match self.opening {
             Some(_) if !self.must_send => return None,
             Some(port) => SegmentContent::Open(port),
             None if count == 0 && !is_last && !self.must_send => return None,
             None => {
-                let bytes = self.unacknowledged.range(start..start + count).copied().collect();
+                let bytes = self.unacknowledged.make_contiguous()[start..start + count].to_vec();
                 self.sent += count as u64 + u64::from(is_last);
                 SegmentContent::Data { from, bytes, is_last }
             }
@@ -248,9 +261,14 @@ impl Connection {
         if let SegmentContent::Data { from, bytes, is_last } = segment.content
             && from + bytes.len() as u64 + u64::from(is_last) > self.received
         {
+            // The usual case needs no copy.
+            if from == self.received && !is_last && self.out_of_order.is_empty() {
+                self.received += bytes.len() as u64;
+                return bytes;
+            }
             self.out_of_order.insert(from, (bytes, is_last));
         }
-        self.take_ordered()
+        if self.out_of_order.is_empty() { Vec::new() } else { self.take_ordered() }
     }
 
     fn take_ordered(&mut self) -> Vec<u8> {
@@ -358,6 +376,21 @@ mod tests {
             assert_eq!(pair.arrived[0], written[1], "seed {seed}");
             assert!(pair.ends.iter().all(Connection::is_finished), "seed {seed}: {:?}", pair.ends);
         }
+    }
+
+    #[test]
+    fn a_lost_window_update_only_delays_the_writer() {
+        let (mut pair, mut random) = (TestConnection::new(), Stream::new(1, Purpose::Node, 0, 0));
+        let (now, [writer, reader]) = (pair.now, &mut pair.ends);
+        writer.receive(reader.next(now).expect("it accepts"), now);
+        writer.write(&vec![1; WINDOW as usize]);
+        let unread = reader.receive(writer.next(now).expect("it sends"), now);
+        writer.receive(reader.next(now).expect("it acknowledges"), now);
+        writer.write(&[2]);
+        reader.on_read(unread.len());
+        reader.next(now).expect("it updates the window, which is lost");
+        (0..1_000).for_each(|_| pair.step(&mut random, 0));
+        assert_eq!(pair.arrived[1], [2]);
     }
 
     #[test]

@@ -17,9 +17,11 @@ use crate::connection::write_preview;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 
-const DNS_PORT: u16 = 53;
+/// The port at which elara answers DNS queries, at any address.
+pub const DNS_PORT: u16 = 53;
 
-const SIZE_MAX: usize = 65_507;
+/// The maximum size of a datagram, in bytes.
+pub const DATAGRAM_MAX: usize = 65_507;
 
 /// A datagram to another node.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -138,7 +140,7 @@ impl Datagrams {
 
     /// Collects the datagrams for other nodes. Also returns whether the program has received one.
     pub fn take_output(&mut self) -> (Vec<(NodeId, Datagram)>, bool) {
-        let mut bytes = vec![0; if self.open.is_empty() { 0 } else { SIZE_MAX }];
+        let mut bytes = vec![0; if self.open.is_empty() { 0 } else { DATAGRAM_MAX }];
         let mut sent = Vec::new();
         for (&from, port) in &self.open {
             while let Ok(count) = port.end.recv(&mut bytes) {
@@ -156,7 +158,8 @@ impl Datagrams {
 /// Answers a DNS query for an address. The name of a node may have a domain.
 ///
 /// Source: RFC 1035, section 4.
-fn answer_query(query: &[u8], nodes: u32) -> Option<Vec<u8>> {
+#[must_use]
+pub fn answer_query(query: &[u8], nodes: u32) -> Option<Vec<u8>> {
     const HEADER: usize = 12;
     const TYPE_A: u16 = 1;
     const NO_SUCH_NAME: u8 = 3;

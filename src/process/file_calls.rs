@@ -13,6 +13,7 @@ use crate::calls::Next;
 use crate::folder::{Change, FileNumber};
 use crate::guest::{Guest, ThreadId};
 use crate::kernel::digest::Digest;
+use crate::memory::Memory;
 use crate::node::context::Machine;
 use crate::process::Process;
 use crate::start::WRITE_FLAGS;
@@ -328,7 +329,7 @@ impl Guest {
                 return Ok(self.fail(thread_id, call, error));
             }
             written = (end - offset) as i64;
-            self.disk_error_at = Some(self.clock.now());
+            self.disk_errors.on_error(self.clock.now(), error);
             self.finish(thread_id, call, written)?;
         }
         if open_flags & libc::O_DSYNC != 0 || call_flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0 {

@@ -17,17 +17,24 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::stat::fstat;
 use nix::unistd::Pid;
 
+use crate::address::Address;
 use crate::arch::Syscall;
 use crate::call_notes;
 use crate::calls::{EMULATED_AFTER_WAIT, READ_CALLS, is_ready, is_writable, report_nothing_ready};
 use crate::clock::Clock;
 use crate::command_line::quoted;
+use crate::datagrams::Datagram;
 use crate::folder::Folder;
+use crate::kernel::ids::NodeId;
 use crate::kernel::random::Stream;
 use crate::kernel::sorted::SortedMap;
+use crate::kernel::time::LocalTime;
+use crate::memory::Memory;
 use crate::node::context::Machine;
-use crate::node::disk::DiskTicket;
+use crate::node::disk::{DiskResult, DiskTicket};
 use crate::process::Process;
+use crate::program::ProgramMessage;
+use crate::sandbox::{self, DiskErrors, Pause, Sandbox, Step};
 use crate::sockets::Sockets;
 use crate::start::start;
 
@@ -90,8 +97,7 @@ pub(crate) struct Guest {
     pub clock: Clock,
     pub folder: Folder,
     pub sockets: Sockets,
-    /// The time of the last disk error, until the program has recovered from it.
-    pub disk_error_at: Option<u64>,
+    pub disk_errors: DiskErrors,
     /// The last unsupported call in this step, with advice. It may be the reason why the program ends.
     pub refused_call: Option<&'static str>,
     /// The zombies (ended child processes whose parent has not waited for them), as pairs of parent and child.
@@ -127,15 +133,6 @@ fn with_absolute_paths(command: &str) -> String {
     command.split(' ').map(full).collect::<Vec<_>>().join(" ")
 }
 
-/// The reason why [`Guest::run`] returned.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pause {
-    /// A thread is about to sync, and the program's output must be sent first.
-    Sync,
-    /// All threads are blocked. Contains the time until the earliest deadline, if there is one.
-    Idle(Option<Duration>),
-}
-
 impl Guest {
     /// Starts a program, stopped before its first instruction.
     pub fn start(
@@ -151,17 +148,9 @@ impl Guest {
         shell
             .env_clear()
             .envs(std::env::vars_os().filter(|(name, _)| name == "PATH"))
-            // Apart from `PATH`, the environment is always the same. It makes language runtimes deterministic.
-            .envs([
-                // `elara-claims` does nothing without it, and `elara-tokio` sets it to the name of a service.
-                ("ELARA_NODE", ""),
-                ("HOME", "/nowhere"),
-                ("LANG", "C.UTF-8"),
-                ("GOMAXPROCS", "1"),
-                ("GODEBUG", "asyncpreemptoff=1"),
-                ("PYTHONHASHSEED", "0"),
-                ("PYTHONDONTWRITEBYTECODE", "1"),
-            ])
+            // `elara-claims` does nothing without it, and `elara-tokio` sets it to the name of a service.
+            .env("ELARA_NODE", "")
+            .envs(sandbox::ENVIRONMENT)
             .current_dir(&folder.path)
             .stdin(reader)
             .stdout(Stdio::from(output.try_clone()?))
@@ -170,7 +159,7 @@ impl Guest {
         let process = Rc::new(Process::of(id, id, 0).ok_or(io::ErrorKind::NotFound)?);
         let mut guest = Self {
             id,
-            virtual_pid: (300 + random.word() % 32_000) as i64,
+            virtual_pid: sandbox::process_id(random),
             threads: SortedMap::new(),
             last_thread_id: 0,
             queue: Vec::new(),
@@ -178,7 +167,7 @@ impl Guest {
             clock: Clock::new(random),
             folder,
             sockets,
-            disk_error_at: None,
+            disk_errors: DiskErrors::default(),
             refused_call: None,
             ended_children: Vec::new(),
             input: File::from(OwnedFd::from(writer)),
@@ -208,11 +197,6 @@ impl Guest {
         self.queue.push(self.last_thread_id);
     }
 
-    pub fn write(&mut self, line: &str) {
-        self.pending_input.extend(line.bytes().chain([b'\n']));
-        self.write_input();
-    }
-
     /// Writes as much input as fits into the pipe. Errors are ignored: the program may have closed it.
     fn write_input(&mut self) {
         while !self.pending_input.is_empty()
@@ -227,7 +211,7 @@ impl Guest {
     }
 
     /// Takes the text that the program has written to its standard output and standard error.
-    pub fn take_output(&mut self) -> [String; 2] {
+    fn take_output(&mut self) -> [String; 2] {
         [&mut self.output, &mut self.errors].map(|file| {
             let mut bytes = Vec::new();
             if !has_content(file) {
@@ -236,12 +220,12 @@ impl Guest {
             // The program appends, so the shared file position does not matter.
             let _ = file.seek(SeekFrom::Start(0)).and_then(|_| file.read_to_end(&mut bytes));
             let _ = file.set_len(0);
-            String::from_utf8_lossy(&bytes).into_owned()
+            sandbox::text_of(bytes)
         })
     }
 
     /// Runs the program until all threads are blocked, or until its output must be sent.
-    pub fn run(&mut self, machine: &mut Machine<'_>) -> Pause {
+    fn run_threads(&mut self, machine: &mut Machine<'_>) -> Pause {
         self.clock.update(machine);
         self.clock.on_call();
         while self.end.is_none() {
@@ -319,5 +303,47 @@ impl Guest {
             let _ = self.finish(thread_id, &call, result);
         }
         self.queue.push(thread_id);
+    }
+}
+
+impl Sandbox for Guest {
+    fn write(&mut self, line: &str) {
+        self.pending_input.extend(line.bytes().chain([b'\n']));
+        self.write_input();
+    }
+
+    fn run(&mut self, machine: &mut Machine<'_>) -> Step {
+        let (pause, [output, errors]) = (self.run_threads(machine), self.take_output());
+        Step { pause, output, errors, end: self.end.take(), refused_call: self.refused_call.take() }
+    }
+
+    fn receive(&mut self, from: NodeId, message: ProgramMessage, now: LocalTime) -> bool {
+        match message {
+            ProgramMessage::Segment(segment) => self.sockets.receive(from, segment, now),
+            ProgramMessage::Datagram(Datagram { from: port, to, bytes }) => {
+                self.sockets.datagrams.deliver(to, Address::of(from, port), &bytes)
+            }
+            ProgramMessage::Line(_) => false,
+        }
+    }
+
+    fn send(&mut self, now: LocalTime, send: &mut dyn FnMut(NodeId, ProgramMessage)) -> bool {
+        let (messages, may_continue) = self.sockets.take_output(now);
+        for (to, message) in messages {
+            send(to, message);
+        }
+        may_continue
+    }
+
+    fn retransmit_at(&self) -> Option<LocalTime> {
+        self.sockets.retransmit_at()
+    }
+
+    fn on_synced(&mut self, ticket: DiskTicket, synced: DiskResult) {
+        self.end_sync(ticket, synced);
+    }
+
+    fn has_disk_error(&self) -> bool {
+        self.disk_errors.is_recent()
     }
 }

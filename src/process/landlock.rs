@@ -8,6 +8,7 @@ use nix::libc;
 use nix::unistd::Pid;
 
 use crate::arch::sys;
+use crate::memory::Memory;
 use crate::process::Process;
 use crate::start::execute;
 

@@ -5,7 +5,8 @@
 //! shrunk.
 //!
 //! - [`workloads`]: the requests that a program gets. Each workload is a system with its own checkers.
-//! - [`protocol`]: the messages. [`program`]: the node.
+//! - [`protocol`]: the messages. [`operations`]: those of services on tokio.
+//! - [`program`]: the node. [`sandbox`]: its interface to the code that runs the program.
 //! - [`services`]: the key-value stores and the timestamp oracle that programs can use.
 //! - `guest`, `threads`, `calls`, `start` and `process` run the program under `ptrace`. It stops only at some system calls, such
 //!   as those that may block, change a file, return random bytes or use an address. Everything else runs at full speed,
@@ -21,12 +22,12 @@
 use elara_checkers as checkers;
 use elara_core::{claim, command_line, history, kernel, node, system, trace};
 
-mod address;
+pub mod address;
 mod arch;
 pub mod call_notes;
 mod calls;
 mod claims;
-mod clock;
+pub mod clock;
 pub mod connection;
 pub mod datagrams;
 mod file_calls;
@@ -35,9 +36,12 @@ mod guest;
 pub mod workload_checkers;
 mod landlock;
 mod link;
+pub mod memory;
+pub mod operations;
 mod process;
 pub mod program;
 pub mod protocol;
+pub mod sandbox;
 pub mod services;
 mod socket_calls;
 mod sockets;

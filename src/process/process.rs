@@ -11,10 +11,7 @@ use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-/// The maximum number of bytes that one system call reads or writes. A program may ask for more, such as -1 bytes.
-const TRANSFER_MAX: usize = 0x7fff_f000;
-/// The maximum number of buffers in one system call.
-const PARTS_MAX: u64 = libc::UIO_MAXIOV as u64;
+use crate::memory::Memory;
 
 #[derive(Debug)]
 pub(crate) struct Process {
@@ -70,63 +67,18 @@ impl Process {
         let directory = if is_current { current() } else { self.name_of(directory) };
         directory.join(self.text(name))
     }
+}
 
-    /// Reads bytes at an address; zeros if the memory is not mapped.
-    pub fn bytes<const COUNT: usize>(&self, at: u64) -> [u8; COUNT] {
-        let mut bytes = [0; COUNT];
-        let from = [RemoteIoVec { base: at as usize, len: COUNT }];
-        // If this fails, the system call that contains the address fails too.
-        let _ = process_vm_readv(self.id, &mut [IoSliceMut::new(&mut bytes)], &from);
-        bytes
+impl Memory for Process {
+    fn read(&self, at: u64, buffer: &mut [u8]) -> usize {
+        let from = [RemoteIoVec { base: at as usize, len: buffer.len() }];
+        process_vm_readv(self.id, &mut [IoSliceMut::new(buffer)], &from).unwrap_or(0)
     }
 
-    /// Reads `length` bytes at an address, or fewer if the memory is not mapped.
-    pub fn content(&self, at: u64, length: usize) -> Vec<u8> {
-        let length = length.min(TRANSFER_MAX);
-        let mut bytes = vec![0; length];
-        let from = [RemoteIoVec { base: at as usize, len: length }];
-        let read = process_vm_readv(self.id, &mut [IoSliceMut::new(&mut bytes)], &from);
-        bytes.truncate(read.unwrap_or(0));
-        bytes
-    }
-
-    /// Writes to its memory. Does nothing if the memory is not mapped.
-    pub fn write(&self, at: u64, bytes: &[u8]) {
+    fn write(&self, at: u64, bytes: &[u8]) {
         if at != 0 && !bytes.is_empty() {
             let to = [RemoteIoVec { base: at as usize, len: bytes.len() }];
             let _ = process_vm_writev(self.id, &[IoSlice::new(bytes)], &to);
         }
-    }
-
-    pub fn long(&self, at: u64) -> u64 {
-        u64::from_le_bytes(self.bytes(at))
-    }
-
-    pub fn word(&self, at: u64) -> u32 {
-        u32::from_le_bytes(self.bytes(at))
-    }
-
-    /// Reads a `timespec`, in nanoseconds.
-    pub fn nanos(&self, at: u64) -> u64 {
-        self.long(at).saturating_mul(1_000_000_000).saturating_add(self.long(at + 8))
-    }
-
-    /// Reads a `timeval`, in nanoseconds.
-    pub fn timeval(&self, at: u64) -> u64 {
-        let micros = self.long(at).saturating_mul(1_000_000).saturating_add(self.long(at + 8));
-        micros.saturating_mul(1_000)
-    }
-
-    /// Reads the buffers of an array of `iovec`.
-    pub fn read_vectored(&self, at: u64, count: u64) -> Vec<u8> {
-        let parts = (0..count.min(PARTS_MAX)).map(|index| at + 16 * index);
-        parts.flat_map(|at| self.content(self.long(at), self.long(at + 8) as usize)).collect()
-    }
-
-    /// Reads a path that ends with a zero.
-    pub fn text(&self, at: u64) -> String {
-        let bytes = self.content(at, libc::PATH_MAX as usize);
-        let text = bytes.split(|&byte| byte == 0).next().unwrap_or_default();
-        String::from_utf8_lossy(text).into_owned()
     }
 }

@@ -7,22 +7,21 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 
-use crate::address::Address;
 use crate::claims::{self, Report};
 use crate::connection::{Segment, SegmentContent};
 use crate::datagrams::Datagram;
-use crate::folder::Folder;
-use crate::guest::{Guest, Pause};
 use crate::kernel::ids::NodeId;
 use crate::kernel::names::interned;
 use crate::kernel::sorted::SortedMap;
+use crate::kernel::time::LocalTime;
 use crate::node::context::Context;
 use crate::node::disk::{DiskResult, DiskTicket};
 use crate::node::note::{Note, NoteKind};
 use crate::node::{self, Node, Reply, Request};
+use crate::operations;
 use crate::protocol::{self, ELARA, Message, Protocol, SETUP_CLIENT};
+use crate::sandbox::{self, Pause, Sandbox, StartError, Starter, Step};
 use crate::services::Services;
-use crate::sockets::Sockets;
 
 /// The prefix of the stop reason if a program has ended. [`Exit`](crate::workload_checkers::Exit) checks it.
 pub(crate) const ENDED: &str = "the program ended: ";
@@ -37,14 +36,13 @@ pub struct SharedState {
 }
 
 /// A node whose code is a program.
-#[derive(Debug)]
 pub struct Program {
-    command: String,
+    start: Starter,
     protocol: Protocol,
-    /// Whether the program has written its first message.
-    has_written: bool,
-    guest: Option<Guest>,
+    guest: Option<Box<dyn Sandbox>>,
     partial_line: String,
+    /// The deadline of [`Timer::Retransmit`].
+    retransmit_at: Option<LocalTime>,
     /// The bodies of `init` and `topology`, until the program has answered them.
     unanswered_setup: Vec<Json>,
     /// Keeps this node's entry in [`SharedState::in_first_setup`] alive. A crash drops it too.
@@ -122,12 +120,16 @@ impl Program {
     /// A node that runs `command`.
     #[must_use]
     pub fn new(command: String, protocol: Protocol, shared: Rc<RefCell<SharedState>>) -> Self {
+        Self::with(sandbox::traced(command), protocol, shared)
+    }
+
+    fn with(start: Starter, protocol: Protocol, shared: Rc<RefCell<SharedState>>) -> Self {
         Self {
-            command,
+            start,
             protocol,
-            has_written: false,
             guest: None,
             partial_line: String::new(),
+            retransmit_at: None,
             unanswered_setup: Vec::new(),
             first_setup: None,
             shared,
@@ -136,22 +138,20 @@ impl Program {
         }
     }
 
-    /// A node that runs `command` as a service: it may write log lines to its output, and gets the operations of clients
+    /// A node that runs a service: it may write log lines to its output, and gets the operations of clients
     /// unchanged.
     #[must_use]
-    pub fn service(command: String) -> Self {
-        Self::new(command, Protocol::Service, Rc::default())
+    pub fn service(start: Starter) -> Self {
+        Self::with(start, Protocol::Service, Rc::default())
     }
 
-    /// Delivers a message, if there is one, runs the program, and handles its output.
-    fn step(&mut self, message: Option<&Message>, ctx: &mut Context<'_, Self>) {
-        if let (Some(guest), Some(message)) = (&mut self.guest, message) {
-            guest.write(message.line());
+    /// Delivers a line, if there is one, runs the program, and handles its output.
+    fn step(&mut self, line: Option<&str>, ctx: &mut Context<'_, Self>) {
+        if let (Some(guest), Some(line)) = (&mut self.guest, line) {
+            guest.write(line);
         }
         while let Some(guest) = &mut self.guest {
-            let pause = guest.run(ctx.machine());
-            let ([output, errors], end) = (guest.take_output(), guest.end.take());
-            let refused_call = guest.refused_call.take();
+            let Step { pause, output, errors, end, refused_call } = guest.run(ctx.machine());
             let may_continue = self.send_network_output(ctx);
             for line in errors.lines() {
                 ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine));
@@ -163,15 +163,15 @@ impl Program {
                 return self.fail(&reason, ctx);
             }
             if let Some(end) = end {
-                // In most languages, the last line contains the error.
-                let last: String =
-                    errors.lines().last().unwrap_or_default().chars().take(120).collect();
-                let mut reason = if last.is_empty() { end } else { format!("{end} ({last})") };
+                let mut reason = match error_message(&errors) {
+                    Some(line) => format!("{end} ({})", line.chars().take(120).collect::<String>()),
+                    None => end,
+                };
                 if let Some(call) = refused_call {
                     reason = format!("{reason}; elara had refused {call}");
                 }
                 // To exit is a correct reaction to a failed write or sync.
-                if self.guest.take().is_some_and(|guest| guest.disk_error_at.is_some()) {
+                if self.guest.take().is_some_and(|guest| guest.has_disk_error()) {
                     return ctx.stop(interned(&format!("after a disk error, {reason}")));
                 }
                 return self.fail(&reason, ctx);
@@ -196,46 +196,50 @@ impl Program {
     fn send_network_output(&mut self, ctx: &mut Context<'_, Self>) -> bool {
         let Some(guest) = &mut self.guest else { return false };
         let now = ctx.now();
-        let (messages, may_continue) = guest.sockets.take_output(now);
-        for (to, message) in messages {
-            ctx.send(to, message);
-        }
-        match guest.sockets.retransmit_at() {
-            Some(at) => ctx.set_timer(Timer::Retransmit, at.since(now)),
-            None => ctx.cancel_timer(Timer::Retransmit),
+        let may_continue = guest.send(now, &mut |to, message| ctx.send(to, message));
+        let at = guest.retransmit_at();
+        if std::mem::replace(&mut self.retransmit_at, at) != at {
+            match at {
+                Some(at) => ctx.set_timer(Timer::Retransmit, at.since(now)),
+                None => ctx.cancel_timer(Timer::Retransmit),
+            }
         }
         may_continue
     }
 
     fn handle_output(&mut self, output: &str, ctx: &mut Context<'_, Self>) -> Result<(), String> {
-        self.partial_line += output;
-        while let Some((line, rest)) = self.partial_line.split_once('\n') {
-            match Message::parse(line) {
-                Ok(message) => {
-                    self.partial_line = rest.to_owned();
-                    self.has_written = true;
-                    if message.destination != ELARA {
-                        self.handle_message(message, ctx);
-                        continue;
-                    }
-                    match claims::report(&message.body)? {
-                        Some(Report::Claim(claim)) => ctx.claim(claim),
-                        Some(Report::Mark(name)) => ctx.mark(name),
-                        None => {}
-                    }
-                }
-                // A test harness writes some lines before the first message, and `elara-claims` an empty one before each claim.
-                Err(_) if self.protocol == Protocol::Service || line.is_empty() => {
-                    if self.has_written && !line.is_empty() {
-                        ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine));
-                    }
-                    self.partial_line = rest.to_owned();
-                }
-                Err(error) => {
-                    return Err(format!(
-                        "it wrote a line that is not a message ({error}); write other text to standard error: {line}"
-                    ));
-                }
+        let Some((lines, rest)) = output.rsplit_once('\n') else {
+            self.partial_line += output;
+            return Ok(());
+        };
+        let lines = std::mem::replace(&mut self.partial_line, rest.to_owned()) + lines;
+        // `elara-claims` and `elara-tokio` write an empty line before each of their own.
+        let mut lines = lines.split('\n').filter(|line| !line.is_empty());
+        lines.try_for_each(|line| self.handle_line(line, ctx))
+    }
+
+    fn handle_line(&mut self, line: &str, ctx: &mut Context<'_, Self>) -> Result<(), String> {
+        let is_service = self.protocol == Protocol::Service;
+        if is_service && let Some((token, reply)) = operations::decode_reply(line) {
+            ctx.reply(token, reply);
+            return Ok(());
+        }
+        match Message::parse(line) {
+            Ok(message) if message.destination == ELARA => match claims::report(&message.body)? {
+                Some(Report::Claim(claim)) => ctx.claim(claim),
+                Some(Report::Mark(name)) => ctx.mark(name),
+                None => {}
+            },
+            Ok(message) => self.handle_message(message, ctx),
+            // The lines before the setup are those of the test harness.
+            Err(_) if is_service && !self.unanswered_setup.is_empty() => {}
+            Err(_) if is_service => {
+                ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine));
+            }
+            Err(error) => {
+                return Err(format!(
+                    "it wrote a line that is not a message ({error}); write other text to standard error: {line}"
+                ));
             }
         }
         Ok(())
@@ -269,7 +273,7 @@ impl Program {
         let Some(message) = self.in_flight.remove(&number) else { return };
         let node = ctx.id();
         if message.destination == protocol::node_name(node) {
-            return self.step(Some(&message), ctx);
+            return self.step(Some(message.line()), ctx);
         }
         let Message { source, destination, body, .. } = message;
         let response =
@@ -290,25 +294,28 @@ impl Program {
     }
 }
 
+/// The line with the error in the last output of a program: the last one that is not part of a stack trace or of general advice.
+fn error_message(errors: &str) -> Option<&str> {
+    // The stack traces of Go are not indented.
+    let is_from_go = |line: &&str| line.starts_with("panic: ") || line.starts_with("fatal error: ");
+    let is_message = |line: &&str| {
+        let is_general = ["note: ", "Node.js v"].iter().any(|start| line.starts_with(start));
+        !is_general && !line.starts_with(char::is_whitespace) && line.contains(char::is_alphabetic)
+    };
+    errors.lines().find(is_from_go).or_else(|| errors.lines().rfind(is_message))
+}
+
 impl Node for Program {
     type Message = ProgramMessage;
     type Timer = Timer;
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        let folder = match Folder::new(ctx.machine()) {
-            Ok(folder) => folder,
-            // This is a failure of the disk, not of the program.
-            Err(error) => return ctx.stop(interned(&format!("its files cannot be read: {error}"))),
-        };
-        if self.command.is_empty() {
-            return self.fail("no command was given; set `system.options.program`", ctx);
-        }
-        let sockets = Sockets::new(ctx.id(), ctx.cluster_size() as u32);
-        match Guest::start(&self.command, folder, sockets, ctx.random()) {
+        match (self.start)(ctx.machine()) {
             Ok(guest) => self.guest = Some(guest),
-            Err(error) => {
-                return self.fail(&format!("`{}` did not start: {error}", self.command), ctx);
+            Err(StartError::Disk(error)) => {
+                return ctx.stop(interned(&format!("its files cannot be read: {error}")));
             }
+            Err(StartError::Program(reason)) => return self.fail(&reason, ctx),
         }
         let (node, nodes) = (ctx.id(), ctx.nodes().collect::<Vec<NodeId>>());
         let mut setup = vec![protocol::init(node, &nodes)];
@@ -323,19 +330,14 @@ impl Node for Program {
         // Both are written at once, so that no message of another node arrives between them.
         for body in setup {
             let message = Message::new(SETUP_CLIENT.to_owned(), protocol::node_name(node), body);
-            self.step(Some(&message), ctx);
+            self.step(Some(message.line()), ctx);
         }
     }
 
     fn on_message(&mut self, from: NodeId, message: ProgramMessage, ctx: &mut Context<'_, Self>) {
         let is_visible = match (message, &mut self.guest) {
-            (ProgramMessage::Line(message), _) => return self.step(Some(&message), ctx),
-            (ProgramMessage::Segment(segment), Some(guest)) => {
-                guest.sockets.receive(from, segment, ctx.now())
-            }
-            (ProgramMessage::Datagram(Datagram { from: port, to, bytes }), Some(guest)) => {
-                guest.sockets.datagrams.deliver(to, Address::of(from, port), &bytes)
-            }
+            (ProgramMessage::Line(message), _) => return self.step(Some(message.line()), ctx),
+            (message, Some(guest)) => guest.receive(from, message, ctx.now()),
             (_, None) => return,
         };
         if is_visible || self.send_network_output(ctx) {
@@ -347,6 +349,7 @@ impl Node for Program {
         match timer {
             Timer::Wake => self.step(None, ctx),
             Timer::Retransmit => {
+                self.retransmit_at = None;
                 self.send_network_output(ctx);
             }
             Timer::Arrival(number) => self.on_arrival(number, ctx),
@@ -370,12 +373,35 @@ impl Node for Program {
             let reason = interned(&format!("the program of {node} is not set up yet"));
             return ctx.reply(request.token, Reply::Refused(reason));
         }
-        let nodes = ctx.cluster_size() as u32;
-        self.step(Some(&protocol::encode_request(&request, self.protocol, ctx.id(), nodes)), ctx);
+        if self.protocol == Protocol::Service {
+            return self.step(Some(&operations::encode_request(&request)), ctx);
+        }
+        let message =
+            protocol::encode_request(&request, self.protocol, ctx.id(), ctx.cluster_size() as u32);
+        self.step(Some(message.line()), ctx);
     }
 
     fn waits_for(&self) -> String {
         let kind = self.unanswered_setup.first().and_then(|request| request["type"].as_str());
         kind.map(|kind| format!("its program to answer `{kind}`")).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_error_is_found_among_stack_traces() {
+        for errors in [
+            "starting\nTraceback (most recent call last):\n  File \"node.py\", line 1\nKeyError: boom\n",
+            "thread 'main' panicked at main.rs:1:1:\nboom\nnote: run with `RUST_BACKTRACE=1`\n",
+            "Error: boom\n    at main (node.js:1:1) {\n  code: 7\n}\n\nNode.js v20.20.2\n",
+            "panic: boom\n\ngoroutine 1 [running]:\nmain.main()\n\t/node.go:1 +0x25\n",
+            "Exception in thread \"main\" java.lang.Error: boom\n\tat Node.main(Node.java:1)\n",
+        ] {
+            assert!(error_message(errors).is_some_and(|line| line.ends_with("boom")), "{errors}");
+        }
+        assert_eq!(error_message("\n"), None);
     }
 }

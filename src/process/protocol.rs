@@ -33,7 +33,7 @@ pub enum Protocol {
     Broadcast,
     /// A `read` has a key.
     KeyValue,
-    /// For services on tokio: requests contain the client's operation, and the output may have lines that are not messages.
+    /// For services on tokio: requests and replies are [`operations`](crate::operations), and the output may have other lines.
     Service,
 }
 
@@ -188,9 +188,6 @@ pub fn encode_request(request: &Request, protocol: Protocol, node: NodeId, nodes
     };
     let is_read = function == functions::READ;
     body["msg_id"] = json!(request.token.attempt * 2 + u64::from(is_read));
-    if protocol == Protocol::Service {
-        body["operation"] = json!(request.operation);
-    }
     let source = format!("c{}", request.token.client - nodes);
     Message::new(source, node_name(node), body)
 }
@@ -207,9 +204,6 @@ pub fn decode_reply(message: &Message, nodes: u32) -> Option<(ReplyToken, Reply)
         match body["code"].as_u64() {
             // The value of a missing key is nil.
             Some(KEY_DOES_NOT_EXIST) if is_read => Reply::ok(Value::Nil),
-            Some(TEMPORARILY_UNAVAILABLE) if body.get("leader").is_some() => {
-                Reply::NotLeader(body["leader"].as_u64().map(|node| NodeId(node as u32)))
-            }
             Some(TEMPORARILY_UNAVAILABLE) => Reply::Refused(text),
             Some(code) if DEFINITE_ERRORS.contains(&code) => Reply::Fail(text),
             _ => Reply::Unknown(text),

@@ -4,10 +4,11 @@ use std::rc::Rc;
 
 use nix::libc;
 
-use crate::address::{Address, Family};
+use crate::address::{Address, Family, write_address};
 use crate::arch::{Syscall, sys};
 use crate::calls::{Next, is_ready};
 use crate::guest::{Guest, ThreadId, Wait};
+use crate::memory::Memory;
 use crate::node::context::Machine;
 use crate::process::Process;
 
@@ -51,7 +52,7 @@ impl Guest {
         let result = match call.number {
             sys::SYS_bind | sys::SYS_listen => {
                 let address = match call.number {
-                    sys::SYS_bind => Address::read(&process, second),
+                    sys::SYS_bind => Address::read(&*process, second),
                     // A program may listen without binding an address first.
                     _ => (state.local.port == 0).then_some(Address::ANY),
                 };
@@ -70,10 +71,14 @@ impl Guest {
             }
             sys::SYS_connect => return self.connect(thread_id, call, socket, machine),
             sys::SYS_getsockname => {
-                write_address(&process, &state.local.bytes(state.family), second, third)
+                write_address(&*process, &state.local.bytes(state.family), second, third);
+                0
             }
             sys::SYS_getpeername => match state.peer {
-                Some(peer) => write_address(&process, &peer.bytes(state.family), second, third),
+                Some(peer) => {
+                    write_address(&*process, &peer.bytes(state.family), second, third);
+                    0
+                }
                 None => -i64::from(libc::ENOTCONN),
             },
             sys::SYS_setsockopt => {
@@ -144,7 +149,7 @@ impl Guest {
             && let Some(peer) = self.sockets.accepted(&process, accepted as i32, listening)
             && address != 0
         {
-            write_address(&process, &peer, address, length);
+            write_address(&*process, &peer, address, length);
         }
         Ok(Next::Continue)
     }
@@ -158,7 +163,7 @@ impl Guest {
     ) -> nix::Result<Next> {
         let process = Rc::clone(&self.threads[&thread_id].process);
         let descriptor = call.args[0];
-        let Some(to) = Address::read(&process, call.args[1]) else {
+        let Some(to) = Address::read(&*process, call.args[1]) else {
             return self.finish(thread_id, call, -i64::from(libc::EAFNOSUPPORT));
         };
         let copy = process.descriptor(descriptor as i32).ok_or(nix::Error::EBADF)?;
@@ -194,7 +199,7 @@ impl Guest {
         let (address, length_at) =
             if is_message { (process.long(second), second + 8) } else { (address, length_at) };
         if [sys::SYS_sendto, sys::SYS_sendmsg].contains(&(call.number)) {
-            let Some(to) = Address::read(&process, address).filter(|_| address != 0) else {
+            let Some(to) = Address::read(&*process, address).filter(|_| address != 0) else {
                 return Ok(None);
             };
             let bytes = if is_message {
@@ -217,7 +222,7 @@ impl Guest {
             && address != 0
         {
             process.write(length_at, &room.to_le_bytes());
-            write_address(&process, &sender.bytes(family), address, length_at);
+            write_address(&*process, &sender.bytes(family), address, length_at);
         }
         Ok(Some(Next::Continue))
     }
@@ -239,12 +244,4 @@ impl Guest {
         }
         Ok(Next::Continue)
     }
-}
-
-/// Writes an address to the program's buffer, as far as it fits.
-fn write_address(process: &Process, address: &[u8], at: u64, length_at: u64) -> i64 {
-    let room = (process.word(length_at) as usize).min(address.len());
-    process.write(at, &address[..room]);
-    process.write(length_at, &(address.len() as u32).to_le_bytes());
-    0
 }

@@ -19,7 +19,7 @@ use nix::sys::stat::fstat;
 use nix::unistd::Pid;
 use rustix::net::SocketAddrUnix;
 
-use crate::address::{Address, Family};
+use crate::address::{Address, EphemeralPorts, Family};
 use crate::connection::{Connection, ConnectionId, Segment, SegmentContent};
 use crate::datagrams::Datagrams;
 use crate::kernel::ids::NodeId;
@@ -29,8 +29,6 @@ use crate::kernel::time::LocalTime;
 use crate::link::Link;
 use crate::process::Process;
 use crate::program::ProgramMessage;
-
-const EPHEMERAL: std::ops::Range<u16> = 49_152..65_535;
 
 /// A socket must not be writable before it is connected. So it is filled with these bytes, which elara removes when the other end
 /// has responded.
@@ -77,7 +75,7 @@ pub(crate) struct Sockets {
     /// For each TCP connection to another node, its state and elara's end of the Unix socket.
     links: SortedMap<ConnectionId, Link>,
     pub datagrams: Datagrams,
-    next_port: u16,
+    ephemeral: EphemeralPorts,
     /// Resets for unknown connections.
     resets: Vec<(NodeId, Segment)>,
 }
@@ -96,7 +94,7 @@ impl Sockets {
             backlog: SortedMap::new(),
             links: SortedMap::new(),
             datagrams: Datagrams::new(node, nodes),
-            next_port: EPHEMERAL.start,
+            ephemeral: EphemeralPorts::default(),
             resets: Vec::new(),
         }
     }
@@ -164,7 +162,7 @@ impl Sockets {
     pub fn bind(&mut self, inode: u64, copy: &OwnedFd, address: Address) -> Result<(), i32> {
         let wanted = (address.port != 0).then_some(address.port);
         loop {
-            let port = wanted.unwrap_or_else(|| self.ephemeral_port());
+            let port = wanted.unwrap_or_else(|| self.ephemeral.take());
             let Socket { is_udp, only_ipv6, .. } = self.open[&inode];
             let bound = if is_udp {
                 self.datagrams.open(&self.name, copy, port)
@@ -189,12 +187,6 @@ impl Sockets {
         }
     }
 
-    const fn ephemeral_port(&mut self) -> u16 {
-        let port = self.next_port;
-        self.next_port = if port + 1 == EPHEMERAL.end { EPHEMERAL.start } else { port + 1 };
-        port
-    }
-
     /// Connects a socket. Returns `true` if it has connected at once, and `false` if the connection is in progress.
     pub fn connect(
         &mut self,
@@ -206,7 +198,7 @@ impl Sockets {
         let own = Address::of(self.node, 0).ip;
         let is_here = to.is_local(self.node);
         let port = match self.open[&inode].local.port {
-            0 => self.ephemeral_port(),
+            0 => self.ephemeral.take(),
             port => port,
         };
         let local = Address { ip: if is_here { to.ip } else { own }, port };
@@ -350,8 +342,7 @@ impl Sockets {
             self.resets.push((from, Segment::reset(id)));
             return false;
         };
-        let peer_port = EPHEMERAL.start + (id.number % EPHEMERAL.len() as u64) as u16;
-        let peer = (Address::of(from, peer_port), Some(id));
+        let peer = (Address::of(from, id.port()), Some(id));
         self.backlog.entry(listener).or_default().push_back(peer);
         self.links.insert(id, Link::new(Connection::accepted(id), from, None, stream));
         true

@@ -23,6 +23,7 @@ use crate::calls::{READ_CALLS, UNSUPPORTED};
 use crate::clock::TIME_CALLS;
 use crate::file_calls::{FILE_CALLS, STREAM_WRITES};
 use crate::landlock;
+use crate::memory::Memory;
 use crate::process::Process;
 use crate::socket_calls::SOCKET_CALLS;
 use crate::sync_calls::SYNC_CALLS;

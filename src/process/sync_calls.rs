@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::time::Duration;
 
 use nix::libc;
 
@@ -18,12 +17,6 @@ use crate::process::Process;
 /// `sync_file_range` is not among them: it flushes neither metadata nor the cache of the device.
 pub(crate) const SYNC_CALLS: [i64; 5] =
     [sys::SYS_fsync, sys::SYS_fdatasync, sys::SYS_sync, sys::SYS_syncfs, sys::SYS_msync];
-
-/// The minimum duration of a call that fails. Without it, a program that retries at once would never see the end of the fault.
-const ERROR_TIME: u64 = Duration::from_millis(1).as_nanos() as u64;
-
-/// A program has recovered from a disk error if it syncs a file at least this long after it.
-const RECOVERED_AFTER: u64 = Duration::from_secs(1).as_nanos() as u64;
 
 impl Guest {
     /// Emulates a sync. That of a file blocks one thread; that of a directory or of the whole disk blocks the node.
@@ -81,7 +74,7 @@ impl Guest {
     }
 
     /// Ends the call of the thread that waits for this sync.
-    pub fn on_synced(&mut self, ticket: DiskTicket, synced: DiskResult) {
+    pub fn end_sync(&mut self, ticket: DiskTicket, synced: DiskResult) {
         let waiting = self.threads.iter().find_map(|(&thread_id, thread)| match thread.wait {
             Wait::Sync(awaited, result) if awaited == ticket => {
                 Some((thread_id, thread.call?, result))
@@ -92,18 +85,15 @@ impl Guest {
         if let Err(error) = synced {
             self.fail(thread_id, &call, error);
         } else {
-            let now = self.clock.now();
-            self.disk_error_at.take_if(|at| *at + RECOVERED_AFTER <= now);
+            self.disk_errors.on_sync(self.clock.now());
             self.release(thread_id, Some(result));
         }
     }
 
     /// Reports a fault of the disk to a thread.
     pub fn fail(&mut self, thread_id: ThreadId, call: &Syscall, error: DiskError) -> Next {
-        let now = self.clock.now();
-        self.disk_error_at = Some(now);
-        let code = if error == DiskError::Full { libc::ENOSPC } else { libc::EIO };
-        self.wait(thread_id, call, Wait::Error(code), now + ERROR_TIME)
+        let (until, code) = self.disk_errors.on_error(self.clock.now(), error);
+        self.wait(thread_id, call, Wait::Error(code), until)
     }
 }
 

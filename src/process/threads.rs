@@ -13,11 +13,8 @@ use crate::calls::Next;
 use crate::guest::{Guest, ThreadId, Wait};
 use crate::node::context::Machine;
 use crate::process::Process;
+use crate::sandbox::CALLS_PER_TURN;
 use crate::watchdog::WatchdogGuard;
-
-/// The number of system calls after which another thread runs. Otherwise a thread that spins until another one is done would
-/// never end.
-const CALLS_PER_TURN: u32 = 100;
 
 /// Waits only for the programs that the current thread of elara traces. Other threads of elara run other clusters.
 const TRACED_HERE: WaitPidFlag = WaitPidFlag::__WALL.union(WaitPidFlag::__WNOTHREAD);
@@ -83,7 +80,7 @@ impl Guest {
                     return;
                 }
                 Ok(WaitStatus::Stopped(_, other)) => signal = Some(other),
-                Ok(ended) => self.remove(thread_id, &exit_reason(ended)),
+                Ok(ended) => self.on_exit(thread_id, ended),
                 Err(_) => self.remove(thread_id, "it was killed"),
             }
         }
@@ -116,7 +113,7 @@ impl Guest {
                 WaitStatus::Exited(..) | WaitStatus::Signaled(..) => {
                     let ended = self.threads.iter().find(|(_, other)| other.tid == id);
                     if let Some((&ended, _)) = ended {
-                        self.remove(ended, &exit_reason(status));
+                        self.on_exit(ended, status);
                     }
                 }
                 _ => self.early_threads.push(id),
@@ -156,6 +153,17 @@ impl Guest {
         if let Some((&parent, _)) = lent {
             self.release(parent, None);
         }
+    }
+
+    /// Handles the end of a thread. A signal ends its whole process, whichever thread reports it.
+    fn on_exit(&mut self, thread_id: ThreadId, status: WaitStatus) {
+        let why = exit_reason(status);
+        if matches!(status, WaitStatus::Signaled(..))
+            && self.threads.get(&thread_id).is_some_and(|it| it.process.id == self.id)
+        {
+            self.end.get_or_insert_with(|| why.clone());
+        }
+        self.remove(thread_id, &why);
     }
 
     /// Removes an ended thread. The program ends with its first process.

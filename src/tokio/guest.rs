@@ -8,7 +8,9 @@ use std::process::exit;
 use std::rc::Rc;
 
 use elara::history::{Operation, Value};
+use elara::kernel::names::interned;
 use elara::node::Reply;
+use elara::process::operations;
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::net::unix::pipe::Receiver;
@@ -69,7 +71,7 @@ impl<T: IntoReply, E: Display> IntoReply for Result<T, E> {
     fn reply(self) -> Reply {
         match self {
             Ok(answer) => answer.reply(),
-            Err(error) => Reply::Unknown(Box::leak(error.to_string().into_boxed_str())),
+            Err(error) => Reply::Unknown(interned(&error.to_string())),
         }
     }
 }
@@ -79,6 +81,8 @@ pub(crate) fn run<T: Debug, A: IntoReply + 'static>(
     serve: impl AsyncFnOnce(Node) -> T,
     client: impl AsyncFn(Node, Operation) -> A + 'static,
 ) -> ! {
+    #[cfg(target_arch = "x86_64")]
+    crate::in_process::install_shortcuts();
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime starts");
     LocalSet::new().block_on(&runtime, async {
         let input = io::stdin().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd);
@@ -114,28 +118,10 @@ async fn execute_operations<A: IntoReply + 'static>(
     client: Rc<impl AsyncFn(Node, Operation) -> A + 'static>,
 ) {
     while let Ok(Some(line)) = lines.next_line().await {
-        let mut request: Json = serde_json::from_str(&line).unwrap_or_default();
-        let operation = request["body"]["operation"].take();
-        let Ok(operation) = serde_json::from_value(operation) else { continue };
+        let Some((token, operation)) = operations::decode_request(&line) else { continue };
         let client = Rc::clone(&client);
         tokio::task::spawn_local(async move {
-            let mut body = match client(node, operation).await.reply() {
-                Reply::Ok { value, .. } => json!({ "type": "ok", "value": value }),
-                Reply::Unknown(why) => json!({ "type": "error", "code": 13, "text": why }),
-                Reply::Fail(why) => json!({ "type": "error", "code": 22, "text": why }),
-                Reply::Refused(why) => json!({ "type": "error", "code": 11, "text": why }),
-                Reply::SessionExpired => {
-                    json!({ "type": "error", "code": 11, "text": "no session" })
-                }
-                Reply::NotLeader(leader) => {
-                    let leader = leader.map(|node| node.0);
-                    json!({ "type": "error", "code": 11, "text": "not the leader", "leader": leader })
-                }
-            };
-            body["in_reply_to"] = request["body"]["msg_id"].take();
-            let answer = json!({ "src": request["dest"], "dest": request["src"], "body": body });
-            // The service may have written a part of a line.
-            let line = format!("\n{answer}\n");
+            let line = operations::encode_reply(token, client(node, operation).await.reply());
             let mut output = io::stdout().lock();
             let written = output.write_all(line.as_bytes()).and_then(|()| output.flush());
             written.expect("elara reads the output");

@@ -39,7 +39,11 @@ compile_error!(
 #[cfg(target_env = "gnu")]
 mod calls;
 mod guest;
+#[cfg(target_arch = "x86_64")]
+mod in_process;
 mod service;
+#[cfg(test)]
+mod tests;
 
 pub use elara::history::{Operation, Value};
 pub use elara::kernel::ids::NodeId;

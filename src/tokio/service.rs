@@ -3,6 +3,7 @@
 use std::env;
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
+use std::rc::Rc;
 use std::thread;
 
 use elara::checkers::Checker;
@@ -11,6 +12,7 @@ use elara::explore::testing::expect_ok_on;
 use elara::history::Operation;
 use elara::node::host::{Host, Nodes};
 use elara::process::program::Program;
+use elara::process::sandbox::{self, Starter};
 use elara::process::workload_checkers::Exit;
 use elara::run::systems::System;
 use elara::scenario::Scenario;
@@ -18,6 +20,8 @@ use elara::system::{Assumption, Description, SystemConfig};
 use serde_json::{Value as Json, json};
 
 use crate::guest::{self, IntoReply, Node};
+#[cfg(target_arch = "x86_64")]
+use crate::in_process::VirtualProcess;
 
 /// The environment variable of a process that is to become a node; its value is the name of the service.
 const NODE: &str = "ELARA_NODE";
@@ -68,27 +72,27 @@ impl<T: Debug, S: AsyncFnOnce(Node) -> T> Service<S> {
         Cluster {
             description,
             functions,
-            command: command(description.name),
+            arguments: arguments(),
+            is_in_process: false,
             nodes: 3,
             set: Vec::new(),
         }
     }
 }
 
-/// The command that starts this program again, as a node.
-fn command(service: &str) -> String {
+/// The path and the arguments with which this program comes here again.
+fn arguments() -> Vec<String> {
     let program = env::current_exe().expect("a running program has a path");
-    let mut words = vec![format!("{NODE}={}", quoted(service)), quoted(&program.to_string_lossy())];
+    let mut words = vec![program.to_string_lossy().into_owned()];
     match thread::current().name() {
         // The harness names its threads after their tests.
         Some(test) if test != "main" => {
-            let only = ["--exact", "--nocapture", "--include-ignored", "--test-threads=1"];
-            words.push(quoted(test));
+            let only = [test, "--exact", "--nocapture", "--include-ignored", "--test-threads=1"];
             words.extend(only.map(str::to_owned));
         }
-        _ => words.extend(env::args().skip(1).map(|word| quoted(&word))),
+        _ => words.extend(env::args().skip(1)),
     }
-    words.join(" ")
+    words
 }
 
 /// A service on the nodes of a cluster, with its clients. It is a [`System`], so a program with `elara::cli::main` has the whole
@@ -97,7 +101,8 @@ fn command(service: &str) -> String {
 pub struct Cluster {
     description: &'static Description,
     functions: &'static [&'static str],
-    command: String,
+    arguments: Vec<String>,
+    pub(crate) is_in_process: bool,
     nodes: u32,
     set: Vec<String>,
 }
@@ -107,6 +112,30 @@ impl Cluster {
     #[must_use]
     pub fn nodes(self, nodes: u32) -> Self {
         Self { nodes, ..self }
+    }
+
+    /// Runs the nodes inside the test's process, which is many times faster than tracing a process for each of them.
+    ///
+    /// Each node still has its own statics, heap and threads, and a crash still leaves only its disk. But it cannot start other
+    /// programs, map its files or use Unix sockets with a name; the report names such a call. Its addresses differ in each run, so
+    /// a service that iterates over a map of `hashbrown` or `ahash` is reported as not deterministic.
+    ///
+    /// A seed gives another run than without it. On arm64 it has no effect.
+    #[must_use]
+    pub fn in_process(self) -> Self {
+        Self { is_in_process: true, ..self }
+    }
+
+    fn starter(&self) -> Starter {
+        let (arguments, name) = (self.arguments.clone(), self.description.name);
+        #[cfg(target_arch = "x86_64")]
+        if self.is_in_process {
+            return Rc::new(move |machine| {
+                Ok(Box::new(VirtualProcess::start(&arguments, format!("{NODE}={name}"), machine)?))
+            });
+        }
+        let words: Vec<String> = arguments.iter().map(|word| quoted(word)).collect();
+        sandbox::traced(format!("{NODE}={} {}", quoted(name), words.join(" ")))
     }
 
     /// Changes the scenario, as `--set` does on the command line: `duration=20s`, or `nemesis="swarm"`.
@@ -174,8 +203,8 @@ impl System for Cluster {
     }
 
     fn host(&self, _: SystemConfig) -> Box<dyn Host> {
-        let command = self.command.clone();
-        Box::new(Nodes::new(move |_| Program::service(command.clone())))
+        let start = self.starter();
+        Box::new(Nodes::new(move |_| Program::service(Rc::clone(&start))))
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

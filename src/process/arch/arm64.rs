@@ -8,6 +8,7 @@ use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid;
 
 use crate::arch::{Syscall, SyscallStop};
+use crate::memory::Memory;
 use crate::process::Process;
 
 /// The numbers of system calls.

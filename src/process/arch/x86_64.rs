@@ -6,6 +6,7 @@ use nix::sys::ptrace;
 use nix::unistd::Pid;
 
 use crate::arch::{INTERRUPTED, Syscall, SyscallStop};
+use crate::memory::Memory;
 use crate::process::Process;
 
 /// The architecture as a seccomp filter sees it (`AUDIT_ARCH_X86_64`).
