@@ -20,6 +20,7 @@ use crate::process::Process;
 use crate::sandbox::{POLL_SLEEP, POLLS_MAX, random_bytes};
 use crate::socket_calls::SOCKET_CALLS;
 use crate::sync_calls::SYNC_CALLS;
+use crate::timer_calls::TIMER_CALLS;
 
 /// The state of a thread after a system call.
 pub(crate) enum Next {
@@ -44,13 +45,12 @@ pub(crate) const EMULATED_AFTER_WAIT: [i64; 4] =
     [sys::SYS_recvfrom, sys::SYS_recvmsg, sys::SYS_accept, sys::SYS_accept4];
 
 /// The system calls that fail with `ENOSYS`, with advice. Most programs then use an alternative.
-pub(crate) const UNSUPPORTED: [(i64, &str); 6] = [
+pub(crate) const UNSUPPORTED: [(i64, &str); 5] = [
     (sys::SYS_io_setup, "`io_setup`: use `pwrite` and `fsync`"),
     (sys::SYS_io_uring_setup, "`io_uring_setup`: use `epoll`, `pwrite` and `fsync`"),
     (sys::SYS_openat2, "`openat2`: use `openat`"),
     (sys::SYS_setitimer, "`setitimer`: use a thread that sleeps"),
     (sys::SYS_timer_create, "`timer_create`: use a thread that sleeps"),
-    (sys::SYS_timerfd_create, "`timerfd_create`: use the timeout of `epoll_wait`"),
 ];
 
 impl Guest {
@@ -107,6 +107,7 @@ impl Guest {
             kind if SYNC_CALLS.contains(&kind) => {
                 return self.sync_call(thread_id, call, has_waited, machine);
             }
+            kind if TIMER_CALLS.contains(&kind) => return self.timer_call(thread_id, call),
             kind if is_file_call(kind) => return self.file_call(thread_id, call, machine),
             sys::SYS_exit_group if thread.process.id == self.id => {
                 self.end = Some(format!("it exited with code {}", first as i32));

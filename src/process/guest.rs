@@ -37,6 +37,7 @@ use crate::program::ProgramMessage;
 use crate::sandbox::{self, DiskErrors, Pause, Sandbox, Step};
 use crate::sockets::Sockets;
 use crate::start::start;
+use crate::timer_calls::DescriptorTimer;
 
 /// The event that a thread waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,6 +96,7 @@ pub(crate) struct Guest {
     /// Threads that stopped before their parent reported their creation.
     pub early_threads: Vec<Pid>,
     pub clock: Clock,
+    pub timers: Vec<DescriptorTimer>,
     pub folder: Folder,
     pub sockets: Sockets,
     pub disk_errors: DiskErrors,
@@ -165,6 +167,7 @@ impl Guest {
             queue: Vec::new(),
             early_threads: Vec::new(),
             clock: Clock::new(random),
+            timers: Vec::new(),
             folder,
             sockets,
             disk_errors: DiskErrors::default(),
@@ -250,7 +253,8 @@ impl Guest {
         }
         // After an error, the changes stay pending.
         let _ = self.folder.save(machine);
-        let until = self.threads.values().map(|thread| thread.until).min();
+        let timers = self.timers.iter().filter_map(DescriptorTimer::wakes_at);
+        let until = self.threads.values().map(|thread| thread.until).chain(timers).min();
         let until = until.filter(|&until| until != u64::MAX && self.end.is_none());
         let wait = |until: u64| until.saturating_sub(machine.now().as_nanos()).max(1);
         Pause::Idle(until.map(|until| Duration::from_nanos(wait(until))))
@@ -259,6 +263,7 @@ impl Guest {
     /// Unblocks the threads whose event has occurred.
     fn wake(&mut self) {
         let now = self.clock.now();
+        self.timers.iter_mut().for_each(|timer| timer.expire(now));
         let thread_ids: Vec<ThreadId> = self.threads.keys().copied().collect();
         for thread_id in thread_ids {
             let thread = &self.threads[&thread_id];

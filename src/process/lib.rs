@@ -48,6 +48,7 @@ mod sockets;
 mod start;
 mod sync_calls;
 mod threads;
+mod timer_calls;
 mod watchdog;
 pub mod workloads;
 

@@ -27,6 +27,7 @@ use crate::memory::Memory;
 use crate::process::Process;
 use crate::socket_calls::SOCKET_CALLS;
 use crate::sync_calls::SYNC_CALLS;
+use crate::timer_calls::TIMER_CALLS;
 
 /// The system calls at which the program stops, besides those for reads, files, syncs, time and sockets: those that block, return
 /// random bytes or facts about the machine, or reach other processes.
@@ -228,6 +229,7 @@ fn filter() -> Vec<u8> {
         &FILE_CALLS,
         &SYNC_CALLS,
         &TIME_CALLS,
+        &TIMER_CALLS,
         &SOCKET_CALLS,
         &unsupported,
     ]

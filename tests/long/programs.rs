@@ -234,6 +234,12 @@ fn the_clocks_of_two_nodes_never_agree_exactly() {
 }
 
 #[test]
+fn a_timer_descriptor_expires_in_virtual_time() {
+    let Some(report) = run("python3 tests/programs/timers.py", "echo", &[]) else { return };
+    assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
+}
+
+#[test]
 fn datagrams_reach_a_node_by_its_name() {
     let Some(report) = run("python3 tests/programs/names.py", "echo", &[ALWAYS_CUT]) else {
         return;

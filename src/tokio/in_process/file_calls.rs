@@ -95,7 +95,9 @@ impl VirtualProcess {
             }
             libc::SYS_flock => self.lock(thread),
             libc::SYS_fstat => Ok(self.status_of(first)?.write_to(&self.memory, second)),
-            libc::SYS_newfstatat if fourth as i32 & libc::AT_EMPTY_PATH != 0 && self.memory.bytes(second) == [0] => {
+            libc::SYS_newfstatat
+                if fourth as i32 & libc::AT_EMPTY_PATH != 0 && self.memory.bytes(second) == [0] =>
+            {
                 Ok(self.status_of(first)?.write_to(&self.memory, third))
             }
             libc::SYS_newfstatat => {
