@@ -187,11 +187,15 @@ fn nothing_banned_is_used_where_runs_must_repeat() {
 }
 
 #[test]
-fn only_the_file_that_replaces_functions_of_the_c_library_has_unsafe_code() {
+fn only_four_files_of_elara_tokio_have_unsafe_code() {
     let has_unsafe_code = |(_, text): &(PathBuf, String)| text.contains("unsafe_code");
     let files: Vec<PathBuf> =
         product().into_iter().filter(has_unsafe_code).map(|(path, _)| path).collect();
-    assert!(files.len() == 1 && files[0].ends_with("src/tokio/calls.rs"), "{files:?}");
+    let allowed =
+        ["calls", "in_process/address_space", "in_process/shortcuts", "in_process/switch"];
+    let is_allowed =
+        |path: &PathBuf| allowed.iter().any(|name| is_in(path, &format!("tokio/{name}")));
+    assert!(files.iter().all(is_allowed), "{files:?}");
 }
 
 #[test]

@@ -15,7 +15,7 @@ use crate::memory::Memory;
 const FIRST_NODE: u32 = u32::from_be_bytes([10, 0, 0, 1]);
 
 /// The ports that elara chooses for sockets.
-pub(crate) const EPHEMERAL: Range<u16> = 49_152..65_535;
+const EPHEMERAL: Range<u16> = 49_152..65_535;
 
 /// Gives out the ephemeral ports in turn.
 #[derive(Debug, Default)]

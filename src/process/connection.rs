@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 use std::fmt::{self, Write};
 use std::time::Duration;
 
-use crate::address::EPHEMERAL;
 use crate::kernel::ids::NodeId;
+use crate::kernel::random::Stream;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::LocalTime;
 
@@ -26,15 +26,20 @@ const RETRANSMIT_AFTER: (Duration, Duration) = (Duration::from_millis(200), Dura
 pub struct ConnectionId {
     /// The node that opened the connection.
     pub opener: NodeId,
-    /// A random number.
+    /// A random number, with the port of the opener in its last 16 bits.
     pub number: u64,
 }
 
 impl ConnectionId {
-    /// The port of the opener, as the other end sees it.
+    /// The id of a new connection from this port.
+    pub fn new(opener: NodeId, port: u16, random: &mut Stream) -> Self {
+        Self { opener, number: random.word() << 16 | u64::from(port) }
+    }
+
+    /// The port of the opener.
     #[must_use]
-    pub fn port(self) -> u16 {
-        EPHEMERAL.start + (self.number % EPHEMERAL.len() as u64) as u16
+    pub const fn port(self) -> u16 {
+        self.number as u16
     }
 }
 
@@ -69,13 +74,23 @@ pub struct Segment {
     pub read: u64,
     /// Whether the receiver must acknowledge this segment.
     pub needs_ack: bool,
+    /// The time at which the connection was accepted, if the sender knows it. Like the initial sequence number of TCP, it
+    /// distinguishes the connection from one that a late duplicate of its request opens.
+    pub accepted_at: Option<LocalTime>,
 }
 
 impl Segment {
     /// The response to a segment of an unknown connection.
     #[must_use]
     pub const fn reset(id: ConnectionId) -> Self {
-        Self { id, content: SegmentContent::Reset, received: 0, read: 0, needs_ack: false }
+        Self {
+            id,
+            content: SegmentContent::Reset,
+            received: 0,
+            read: 0,
+            needs_ack: false,
+            accepted_at: None,
+        }
     }
 }
 
@@ -107,10 +122,14 @@ pub(crate) fn write_preview(bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Re
 ///
 /// Sequence numbers count the bytes of one direction, and its end counts as one more.
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Connection {
     id: ConnectionId,
     /// The requested port, until the other end has responded.
     opening: Option<u16>,
+    /// Whether it has accepted a request, and the other end has not confirmed that yet.
+    is_half_open: bool,
+    accepted_at: Option<LocalTime>,
     unacknowledged: VecDeque<u8>,
     /// The sequence number of the first unacknowledged byte.
     acknowledged: u64,
@@ -138,15 +157,28 @@ impl Connection {
     /// The end that opens a connection to `port`.
     #[must_use]
     pub fn open(id: ConnectionId, port: u16) -> Self {
-        Self { opening: Some(port), needs_ack: true, ..Self::accepted(id) }
+        Self {
+            opening: Some(port),
+            needs_ack: true,
+            accepted_at: None,
+            ..Self::accepted(id, LocalTime::ZERO)
+        }
+    }
+
+    /// The end that accepts a connection, and repeats that until the other end confirms it (the three-way handshake).
+    #[must_use]
+    pub fn half_open(id: ConnectionId, now: LocalTime) -> Self {
+        Self { is_half_open: true, needs_ack: true, ..Self::accepted(id, now) }
     }
 
     /// The end that accepts a connection. It sends an acknowledgement.
     #[must_use]
-    pub fn accepted(id: ConnectionId) -> Self {
+    pub fn accepted(id: ConnectionId, now: LocalTime) -> Self {
         Self {
             id,
             opening: None,
+            is_half_open: false,
+            accepted_at: Some(now),
             unacknowledged: VecDeque::new(),
             acknowledged: 0,
             sent: 0,
@@ -240,14 +272,32 @@ impl Connection {
         if needs_ack {
             self.retransmit_at.get_or_insert(now + self.timeout);
         }
-        Some(Segment { id: self.id, content, received: self.received, read: self.read, needs_ack })
+        Some(Segment {
+            id: self.id,
+            content,
+            received: self.received,
+            read: self.read,
+            needs_ack,
+            accepted_at: self.accepted_at,
+        })
     }
 
-    /// Handles a segment. Returns the bytes that are now in order.
+    /// Whether a segment ends the connection: it is a reset, or it shows that one of the two ends was opened by a duplicate.
+    #[must_use]
+    pub fn is_reset_by(&self, segment: &Segment) -> bool {
+        let times = self.accepted_at.zip(segment.accepted_at);
+        matches!(segment.content, SegmentContent::Reset)
+            || times.is_some_and(|(own, other)| own != other)
+    }
+
+    /// Handles a segment that does not [reset](Self::is_reset_by) the connection. Returns the bytes that are now in order.
     pub fn receive(&mut self, segment: Segment, now: LocalTime) -> Vec<u8> {
+        self.accepted_at = self.accepted_at.or(segment.accepted_at);
         self.must_send |= segment.needs_ack;
         self.peer_read = self.peer_read.max(segment.read);
-        if segment.received > self.acknowledged || self.opening.take().is_some() {
+        let is_request = matches!(segment.content, SegmentContent::Open(_));
+        let is_confirmed = !is_request && std::mem::take(&mut self.is_half_open);
+        if segment.received > self.acknowledged || self.opening.take().is_some() || is_confirmed {
             let last_byte = segment.received.min(self.end.unwrap_or(u64::MAX));
             self.unacknowledged.drain(..last_byte.saturating_sub(self.acknowledged) as usize);
             self.acknowledged = segment.received.max(self.acknowledged);
@@ -312,7 +362,7 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kernel::random::{Purpose, Stream};
+    use crate::kernel::random::Purpose;
 
     const ID: ConnectionId = ConnectionId { opener: NodeId(0), number: 7 };
 
@@ -326,7 +376,7 @@ mod tests {
 
     impl TestConnection {
         fn new() -> Self {
-            let ends = [Connection::open(ID, 80), Connection::accepted(ID)];
+            let ends = [Connection::open(ID, 80), Connection::half_open(ID, LocalTime::ZERO)];
             let (in_flight, arrived) = (Vec::new(), [Vec::new(), Vec::new()]);
             Self { ends, in_flight, arrived, now: LocalTime::ZERO }
         }
@@ -391,6 +441,16 @@ mod tests {
         reader.next(now).expect("it updates the window, which is lost");
         (0..1_000).for_each(|_| pair.step(&mut random, 0));
         assert_eq!(pair.arrived[1], [2]);
+    }
+
+    #[test]
+    fn a_duplicate_of_the_request_does_not_deliver_the_data_again() {
+        let TestConnection { ends: [mut client, mut server], now, .. } = TestConnection::new();
+        client.receive(server.next(now).expect("it accepts"), now);
+        client.write(b"once");
+        let data = client.next(now).expect("it sends");
+        assert!(!server.is_reset_by(&data));
+        assert!(Connection::half_open(ID, now + Duration::from_millis(1)).is_reset_by(&data));
     }
 
     #[test]

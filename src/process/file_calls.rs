@@ -318,7 +318,9 @@ impl Guest {
         } else {
             copy.stream_position().map_err(|_| nix::Error::EBADF)? - written as u64
         };
-        if let Err((error, length)) = self.folder.write(machine, file, offset, &bytes) {
+        let saved = self.folder.write(machine, file, offset, &bytes);
+        self.clock.update(machine);
+        if let Err((error, length)) = saved {
             // The real file must not be longer than the simulated one. If that has grown, this is a short write.
             let end = if length > length_before { length } else { offset };
             let position = if has_position { SeekFrom::Current(0) } else { SeekFrom::Start(end) };

@@ -9,7 +9,7 @@ const PARTS_MAX: u64 = libc::UIO_MAXIOV as u64;
 /// A divisor of every page size, in bytes.
 const PAGE: u64 = 4_096;
 
-/// The memory of a program. An invalid address is no error here: the system call that contains it fails, or has no effect.
+/// The memory of a program. An address that the program cannot have is no error here: its system call fails, or has no effect.
 pub trait Memory {
     /// Reads bytes at an address. Returns their number, which is smaller if the address is invalid.
     fn read(&self, at: u64, buffer: &mut [u8]) -> usize;

@@ -56,8 +56,8 @@ pub struct Program {
 /// A message between two programs.
 #[derive(Clone, PartialEq, Hash)]
 pub enum ProgramMessage {
-    /// A line of the program's output.
-    Line(Message),
+    /// A line of the program's output. It is boxed, because segments are much smaller.
+    Line(Box<Message>),
     /// A TCP segment.
     Segment(Segment),
     /// A UDP datagram.
@@ -250,7 +250,7 @@ impl Program {
         if message.destination == SETUP_CLIENT {
             self.on_setup_reply(&message);
         } else if let Some(node) = protocol::node_of(&message.destination) {
-            ctx.send(node, ProgramMessage::Line(message));
+            ctx.send(node, ProgramMessage::Line(Box::new(message)));
         } else if let Some((token, reply)) =
             protocol::decode_reply(&message, ctx.cluster_size() as u32)
         {

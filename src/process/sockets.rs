@@ -214,7 +214,7 @@ impl Sockets {
             self.backlog.entry(listener).or_default().push_back((local, None));
         } else {
             let node = to.node().filter(|node| node.0 < self.nodes).ok_or(libc::ENETUNREACH)?;
-            let id = ConnectionId { opener: self.node, number: random.word() };
+            let id = ConnectionId::new(self.node, port, random);
             let stream = self.connect_to_hub(copy).map_err(|_| libc::EADDRNOTAVAIL)?;
             let connection = Connection::open(id, to.port);
             self.links.insert(id, Link::new(connection, node, Some(inode), stream));
@@ -304,7 +304,7 @@ impl Sockets {
         let id = segment.id;
         let Some(link) = self.links.get_mut(&id) else {
             return match segment.content {
-                SegmentContent::Open(port) => self.open(from, id, port),
+                SegmentContent::Open(port) => self.open(from, id, port, now),
                 SegmentContent::Reset => false,
                 SegmentContent::Data { .. } => {
                     self.resets.push((from, Segment::reset(id)));
@@ -312,7 +312,7 @@ impl Sockets {
                 }
             };
         };
-        if segment.content == SegmentContent::Reset {
+        if link.connection.is_reset_by(&segment) {
             if let Some(link) = self.links.remove(&id) {
                 self.reset(&link);
             }
@@ -334,7 +334,7 @@ impl Sockets {
     }
 
     /// Handles a connection request of another node.
-    fn open(&mut self, from: NodeId, id: ConnectionId, port: u16) -> bool {
+    fn open(&mut self, from: NodeId, id: ConnectionId, port: u16, now: LocalTime) -> bool {
         let listener = (port, false);
         let name = SocketAddr::from_abstract_name(self.name_of(listener));
         let stream = name.and_then(|name| UnixStream::connect_addr(&name));
@@ -344,7 +344,7 @@ impl Sockets {
         };
         let peer = (Address::of(from, id.port()), Some(id));
         self.backlog.entry(listener).or_default().push_back(peer);
-        self.links.insert(id, Link::new(Connection::accepted(id), from, None, stream));
+        self.links.insert(id, Link::new(Connection::accepted(id, now), from, None, stream));
         true
     }
 

@@ -65,7 +65,8 @@ impl DescriptorTimer {
         // The real clock began about 20,000 days ago.
         let count = (count + u64::from_le_bytes(unread)).min(10_000) as i64;
         if arm(&copy, clock_gettime(ClockId::Realtime).tv_sec - (count - 1) * DAY - 1) {
-            is_readable(&copy, PollTimeout::NONE);
+            // A signal may interrupt the wait.
+            while !is_readable(&copy, PollTimeout::NONE) {}
         }
     }
 }
@@ -93,7 +94,7 @@ impl Guest {
             let descriptor @ 0.. = self.execute_as(thread_id, call, real)? as i32 else {
                 return Ok(Next::Continue);
             };
-            self.timers.retain(|timer| !has(timer, descriptor));
+            self.timers.retain(|timer| !has(timer, descriptor) && timer.copy().is_some());
             self.timers.push(DescriptorTimer {
                 process,
                 descriptor,

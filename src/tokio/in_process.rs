@@ -4,14 +4,14 @@
 //! its operating system: the copy's threads are coroutines, its sockets are buffers, and its files are on the simulated disk. A
 //! crash unmaps the copy, so no destructor runs and nothing survives.
 //!
-//! A system call of the copy reaches elara in one of two ways. A seccomp filter turns every `syscall` instruction of the copy into
-//! a signal, so nothing reaches the real kernel. That takes microseconds, so the most frequent functions of its C library jump to
-//! elara directly.
+//! A system call of the copy reaches elara in one of two ways. A seccomp filter turns every `syscall` instruction of the copy
+//! into a signal, so nothing reaches the real kernel. That takes microseconds, so the most frequent functions of its C library
+//! jump to elara directly.
 //!
 //! - `address_space`, `switch` and `shortcuts` have the unsafe code: memory, coroutines and signals, and the direct jumps.
 //! - `loader` maps the program. `process` schedules its threads, and `calls` emulates the calls about threads, time and memory.
-//! - `descriptors`, `sockets` and `files` are the objects behind descriptors. `io_calls`, `socket_calls` and `file_calls` emulate
-//!   the calls that use them.
+//! - `descriptors`, `sockets`, `network` and `files` are the objects behind descriptors. `io_calls`, `socket_calls`, `file_calls`
+//!   and `path_calls` emulate the calls that use them.
 
 mod address_space;
 mod calls;
@@ -20,6 +20,8 @@ mod file_calls;
 mod files;
 mod io_calls;
 mod loader;
+mod network;
+mod path_calls;
 mod process;
 mod shortcuts;
 mod socket_calls;

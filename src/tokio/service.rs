@@ -116,9 +116,10 @@ impl Cluster {
 
     /// Runs the nodes inside the test's process, which is many times faster than tracing a process for each of them.
     ///
-    /// Each node still has its own statics, heap and threads, and a crash still leaves only its disk. But it cannot start other
-    /// programs, map its files or use Unix sockets with a name; the report names such a call. Its addresses differ in each run, so
-    /// a service that iterates over a map of `hashbrown` or `ahash` is reported as not deterministic.
+    /// Each node still has its own statics, heap and threads, and a crash still leaves only its disk. But a node cannot start
+    /// programs, map its files or listen at a Unix socket; the report names such a call. Its addresses differ in each run, and it
+    /// reads the processor's real time counter. So a run cannot be repeated if it depends on the order of a map of `hashbrown` or
+    /// `ahash`, or on the clock of `quanta`.
     ///
     /// A seed gives another run than without it. On arm64 it has no effect.
     #[must_use]

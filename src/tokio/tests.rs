@@ -14,7 +14,8 @@ use std::future::pending;
 use std::hint::black_box;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::os::unix::net::UnixStream;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -118,9 +119,11 @@ fn a_writer_waits_for_a_slow_reader_and_can_close_one_direction() {
 #[test]
 fn sockets_have_addresses_and_errors() {
     let check = async |node: Node| {
-        let stream = connection(node).await?;
+        let mut stream = connection(node).await?;
         let addresses = [stream.local_addr()?.ip(), stream.peer_addr()?.ip()];
         assert!(addresses[0] == node.address() && addresses[1] != node.address());
+        stream.write_u16(stream.local_addr()?.port()).await?;
+        assert_eq!(stream.read_u16().await?, stream.peer_addr()?.port());
         for address in ["n1:81", "n2:81", "localhost:81"] {
             assert_eq!(kind(TcpStream::connect(address).await), Some(ErrorKind::ConnectionRefused));
         }
@@ -150,6 +153,49 @@ fn a_restarted_peer_resets_the_connection() {
         Ok(())
     };
     expect_done(cluster(check).set(r#"faults=[{"at":"1s","crash":"n1","restart":"0.1s"}]"#), 1);
+}
+
+#[test]
+fn a_response_is_sent_though_the_request_is_not_read_to_its_end() {
+    let check = async |node: Node| {
+        let mut stream = connection(node).await?;
+        if node.index == 0 {
+            stream.read_u8().await?;
+            return stream.write_u8(7).await;
+        }
+        stream.write_all(b"too long").await?;
+        assert_eq!(stream.read_u8().await?, 7);
+        Ok(())
+    };
+    expect_done(cluster(check).set("network.ordered=true"), 2);
+}
+
+#[test]
+fn duplicated_and_late_segments_deliver_each_request_once() {
+    let check = async |node: Node| {
+        if node.index == 1 {
+            sleep(50 * MILLISECOND).await;
+            for number in 0..200 {
+                let mut stream = TcpStream::connect("n1:80").await?;
+                stream.write_u8(number).await?;
+                assert_eq!(stream.read_u8().await?, number);
+            }
+            return Ok(());
+        }
+        let listener = TcpListener::bind("0.0.0.0:80").await?;
+        tokio::spawn(async move {
+            let mut next = 0;
+            while let Ok((mut stream, _)) = listener.accept().await {
+                if let Ok(Ok(number)) = timeout(300 * MILLISECOND, stream.read_u8()).await {
+                    assert_eq!(number, std::mem::replace(&mut next, number + 1));
+                    assert!(stream.write_u8(number).await.is_ok());
+                }
+            }
+        });
+        Ok(())
+    };
+    let network = r#"network={"delay":{"exponential":"5ms"},"duplication":0.9}"#;
+    expect_done(cluster(check).set(network).set("duration=20s"), 2);
 }
 
 #[test]
@@ -185,6 +231,13 @@ fn blocking_sockets_block_one_thread() {
         stream.set_read_timeout(Some(200 * MILLISECOND))?;
         assert_eq!(kind(stream.read(&mut [0])), Some(ErrorKind::WouldBlock));
         assert_eq!(io::read_to_string(stream)?, "late");
+
+        let (reader, _writer) = UnixStream::pair()?;
+        let copy = reader.try_clone()?;
+        let blocked = thread::spawn(move || io::read_to_string(copy));
+        thread::sleep(MILLISECOND);
+        reader.shutdown(std::net::Shutdown::Read)?;
+        assert_eq!(blocked.join().expect("it does not panic")?, "");
         server.join().expect("it does not panic")
     };
     expect_done(cluster(check), 2);
@@ -220,6 +273,8 @@ fn files_behave_as_on_linux() {
         assert_eq!(kind(fs::create_dir("c")), Some(ErrorKind::AlreadyExists));
         assert_eq!(kind(fs::remove_dir("c")), Some(ErrorKind::DirectoryNotEmpty));
         assert_eq!(kind(fs::remove_file("c")), Some(ErrorKind::IsADirectory));
+        assert_eq!(kind(fs::rename("c/copy", "c/b")), Some(ErrorKind::IsADirectory));
+        assert_eq!(kind(fs::rename("c/b", "c")), Some(ErrorKind::DirectoryNotEmpty));
         assert!(File::open("c/copy")?.write(b"x").is_err());
 
         // A removed file lives as long as it is open.
@@ -266,13 +321,18 @@ fn only_synced_files_survive_a_power_failure() {
         assert_eq!(STARTS.fetch_add(1, Ordering::Relaxed), 0, "each start has its own statics");
         if fs::exists("synced")? {
             assert!(fs::read("synced")? == b"1" && fs::read("unsynced")? != b"2");
-            assert!(!fs::exists("unnamed")?);
+            assert!(!fs::exists("unnamed")? && fs::exists("new/named")?);
             return Ok(());
         }
         fs::write("synced", "1")?;
         fs::write("unsynced", "2")?;
         File::open("synced")?.sync_data()?;
+        fs::create_dir("old")?;
+        let renamed = File::open("old")?;
+        fs::rename("old", "new")?;
         File::open(".")?.sync_all()?;
+        File::create("new/named")?;
+        renamed.sync_all()?;
         File::create("unnamed")?.sync_all()?;
         pending().await
     };
@@ -306,6 +366,26 @@ fn all_clocks_are_virtual() {
         Ok(())
     };
     expect_done(cluster(check), 2);
+}
+
+#[test]
+fn threads_that_poll_in_a_loop_let_time_pass() {
+    let check = async |_| {
+        static IS_OVER: AtomicBool = AtomicBool::new(false);
+        let poll = || {
+            let (mut empty, _other) = UnixStream::pair()?;
+            empty.set_nonblocking(true)?;
+            while !IS_OVER.load(Ordering::Relaxed) && empty.read(&mut [0]).is_err() {
+                UnixStream::pair()?;
+            }
+            io::Result::Ok(())
+        };
+        let threads = [thread::spawn(poll), thread::spawn(poll)];
+        sleep(50 * MILLISECOND).await;
+        IS_OVER.store(true, Ordering::Relaxed);
+        threads.into_iter().try_for_each(|thread| thread.join().expect("it does not panic"))
+    };
+    expect_done(cluster(check).nodes(1), 1);
 }
 
 #[test]

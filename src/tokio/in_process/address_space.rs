@@ -1,7 +1,7 @@
 //! The memory of a node: a range of addresses in elara's process.
 //!
-//! Each start of a node gets the next range, and never the same as the last time. Runs in parallel cannot have the same addresses.
-//! So a program that depends on its addresses must differ in *every* repeated run, where elara's check of determinism finds it.
+//! Runs in parallel cannot have the same addresses. So each start of a node gets the next range, even in a single run: then
+//! elara's check of determinism can find a program that depends on its addresses.
 
 #![allow(unsafe_code, reason = "it maps memory, and reads and writes that of a node")]
 
@@ -52,7 +52,9 @@ impl AddressSpace {
                 return Ok(space);
             }
         }
-        Err(io::Error::other("there is no room for its memory; check `ulimit -v`"))
+        Err(io::Error::other(
+            "no addresses are free; check `ulimit -v`, and run fewer than 1,024 nodes at once",
+        ))
     }
 
     fn contains(&self, at: u64, length: u64) -> bool {

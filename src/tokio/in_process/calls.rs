@@ -5,7 +5,7 @@ use elara::node::context::Machine;
 use elara::process::call_notes::name_of;
 use elara::process::clock::{SPIN_TIME, timespec};
 use elara::process::memory::Memory;
-use elara::process::sandbox::{self, POLLS_MAX};
+use elara::process::sandbox::{self, POLL_SLEEP};
 use libc::{EINVAL, ENOSYS};
 
 use super::descriptors::Object;
@@ -13,11 +13,8 @@ use super::loader::STACK_SIZE;
 use super::process::{Awaited, Blocked, CallResult, GreenThread, NoResult, VirtualProcess};
 use super::switch::{Call, Coroutine};
 
-/// The calls that succeed without an effect. A node gets no signals, and has one processor.
-const IGNORED: [i64; 13] = [
-    libc::SYS_rt_sigaction,
-    libc::SYS_rt_sigprocmask,
-    libc::SYS_sigaltstack,
+/// The calls that succeed without an effect.
+const IGNORED: [i64; 10] = [
     libc::SYS_set_robust_list,
     libc::SYS_prctl,
     libc::SYS_sched_setaffinity,
@@ -57,10 +54,10 @@ impl VirtualProcess {
         let [first, second, third, ..] = thread.call.args;
         match thread.call.number {
             libc::SYS_clock_gettime => {
-                self.memory.write(second, &timespec(self.clock.read(first), 1))
+                self.memory.write(second, &timespec(self.clock.read(first), 1));
             }
             libc::SYS_gettimeofday => {
-                self.memory.write(first, &timespec(self.clock.read(0), 1_000))
+                self.memory.write(first, &timespec(self.clock.read(0), 1_000));
             }
             libc::SYS_clock_getres => self.memory.write(second, &timespec(1, 1)),
             libc::SYS_time => {
@@ -71,8 +68,7 @@ impl VirtualProcess {
             libc::SYS_sched_yield => {
                 self.clock.advance();
                 // A thread that yields in a loop may be waiting for I/O. It sleeps now and then, so that time passes.
-                thread.polls += 1;
-                let sleep = if thread.polls.is_multiple_of(POLLS_MAX) { SPIN_TIME } else { 0 };
+                let sleep = if thread.must_sleep() { SPIN_TIME } else { 0 };
                 return Err(sleep_until(self.clock.now() + sleep, 0));
             }
             libc::SYS_nanosleep => {
@@ -101,7 +97,6 @@ impl VirtualProcess {
     ) -> CallResult {
         let Call { number, args: [first, second, third, fourth, ..], .. } = thread.call;
         match number {
-            libc::SYS_futex => return self.futex(&thread.call),
             libc::SYS_clone if first & libc::CLONE_THREAD as u64 != 0 => {
                 return Ok(self.start_thread(&thread.call));
             }
@@ -109,6 +104,9 @@ impl VirtualProcess {
             libc::SYS_exit => {
                 self.memory.write(thread.exit_futex, &[0; 4]);
                 self.wake_futex(thread.exit_futex, 1);
+                if let Some((at, length)) = thread.unmapped_stack {
+                    self.memory.unmap(at, length)?;
+                }
                 return Err(NoResult::Blocks(Blocked::on(Awaited::Exit)));
             }
             libc::SYS_exit_group => {
@@ -119,6 +117,10 @@ impl VirtualProcess {
             {
                 return self.exit("SIGABRT ended it".to_owned());
             }
+            // A node gets no signals. The old action and the old mask are always the default ones.
+            libc::SYS_rt_sigaction => self.memory.write(third, &[0; 32]),
+            libc::SYS_rt_sigprocmask => self.memory.write(third, &[0; 8]),
+            libc::SYS_sigaltstack => self.memory.write(second, &[0; 24]),
             libc::SYS_getpid => return Ok(self.id),
             libc::SYS_gettid => return Ok(thread.id),
             libc::SYS_set_tid_address => {
@@ -135,13 +137,17 @@ impl VirtualProcess {
                 return Ok(bytes.len() as i64);
             }
             libc::SYS_mmap => return self.map(&thread.call),
-            // With musl, an ending thread unmaps its own stack, which it needs for its last system call.
-            libc::SYS_munmap if thread.coroutine.stack().wrapping_sub(first) < second => {}
+            // musl does this when a thread ends.
+            libc::SYS_munmap if thread.coroutine.stack().wrapping_sub(first) < second => {
+                thread.unmapped_stack = Some((first, second));
+            }
             libc::SYS_munmap => self.memory.unmap(first, second)?,
             libc::SYS_mprotect => self.memory.protect(first, second, third as i32)?,
             libc::SYS_madvise if third as i32 == libc::MADV_DONTNEED => {
                 self.memory.discard(first, second)?;
             }
+            // Later advice has effects that a program relies on, such as guard pages.
+            libc::SYS_madvise if third as i32 > libc::MADV_DODUMP => return Err(EINVAL.into()),
             libc::SYS_madvise => {}
             libc::SYS_sched_getaffinity => {
                 self.memory.write(third, &1_u64.to_le_bytes());
@@ -163,6 +169,9 @@ impl VirtualProcess {
             }
             _ if IGNORED.contains(&number) => {}
             _ if ABSENT.contains(&number) => return Err(ENOSYS.into()),
+            _ if thread.must_sleep() => {
+                return Err(sleep_until(self.clock.now() + POLL_SLEEP, -i64::from(ENOSYS)));
+            }
             _ => return Err(self.refuse(&format!("`{}`", name_of(number)), ENOSYS)),
         }
         Ok(0)
@@ -193,11 +202,11 @@ impl VirtualProcess {
         if has(libc::CLONE_CHILD_CLEARTID) {
             thread.exit_futex = child_id_at;
         }
-        self.runnable.push(thread);
+        self.runnable.push(Box::new(thread));
         self.last_thread_id
     }
 
-    fn futex(&mut self, call: &Call) -> CallResult {
+    pub(super) fn futex(&mut self, call: &Call) -> CallResult {
         let [at, operation, value, timeout, ..] = call.args;
         match operation as i32 & libc::FUTEX_CMD_MASK {
             libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET if self.memory.word(at) != value as u32 => {
@@ -221,8 +230,10 @@ impl VirtualProcess {
         let waiting =
             self.blocked.extract_if(.., |(_, blocked)| blocked.awaited == Awaited::Futex(at));
         let before = self.runnable.len();
-        let woken =
-            waiting.take(count as usize).map(|(thread, _)| GreenThread { result: 0, ..thread });
+        let woken = waiting.take(count as usize).map(|(mut thread, _)| {
+            thread.result = 0;
+            thread
+        });
         self.runnable.extend(woken);
         (self.runnable.len() - before) as i64
     }

@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::ops::{Index, IndexMut};
+use std::path::PathBuf;
 
 use libc::{EBADF, EPOLLERR, EPOLLHUP, EPOLLIN, EPOLLOUT};
 use slab::Slab;
@@ -23,8 +24,8 @@ const INPUT: OpenKey = 0;
 pub enum Object {
     /// A socket or a pipe.
     Socket(VirtualSocket),
-    /// An `epoll` instance, with the descriptions that may be ready.
-    Epoll(VecDeque<OpenKey>),
+    /// An `epoll` instance, with the interests that may be ready: their description and descriptor.
+    Epoll(VecDeque<(OpenKey, u32)>),
     /// An `eventfd`.
     Counter(u64),
     /// The standard output (0) or the standard error (1).
@@ -41,6 +42,8 @@ pub enum Object {
 #[derive(Debug)]
 struct Interest {
     epoll: OpenKey,
+    /// The descriptor that was added. Each duplicate can have its own interest.
+    descriptor: u32,
     events: i32,
     /// The program's own value, which each event repeats.
     data: u64,
@@ -68,6 +71,10 @@ impl OpenDescription {
             Object::Counter(0) | Object::Output(_) => EPOLLOUT,
             _ => EPOLLIN | EPOLLOUT,
         }
+    }
+
+    fn interest(&self, epoll: OpenKey, descriptor: u32) -> Option<usize> {
+        self.interests.iter().position(|it| it.epoll == epoll && it.descriptor == descriptor)
     }
 
     pub const fn is_blocking(&self) -> bool {
@@ -133,7 +140,7 @@ impl Descriptors {
     pub fn remove(&mut self, key: OpenKey) -> Object {
         let OpenDescription { object, interests, .. } = self.open.remove(key);
         for interest in interests.iter().filter(|interest| interest.is_queued) {
-            self.queue(interest.epoll).retain(|&queued| queued != key);
+            self.queue(interest.epoll).retain(|queued| queued.0 != key);
         }
         if let Object::Epoll(_) = object {
             for (_, open) in &mut self.open {
@@ -166,7 +173,15 @@ impl Descriptors {
         })
     }
 
-    fn queue(&mut self, epoll: OpenKey) -> &mut VecDeque<OpenKey> {
+    /// The paths of the open directories.
+    pub fn directories(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        self.open.iter_mut().filter_map(|(_, open)| match &mut open.object {
+            Object::Directory(directory) => Some(&mut directory.path),
+            _ => None,
+        })
+    }
+
+    fn queue(&mut self, epoll: OpenKey) -> &mut VecDeque<(OpenKey, u32)> {
         let Object::Epoll(queue) = &mut self[epoll].object else { panic!("{epoll} is no epoll") };
         queue
     }
@@ -177,8 +192,8 @@ impl Descriptors {
         for index in 0..self[key].interests.len() {
             let interest = &mut self[key].interests[index];
             if !std::mem::replace(&mut interest.is_queued, true) {
-                let epoll = interest.epoll;
-                self.queue(epoll).push_back(key);
+                let Interest { epoll, descriptor, .. } = *interest;
+                self.queue(epoll).push_back((key, descriptor));
                 self.notify(epoll);
             }
         }
@@ -195,23 +210,31 @@ impl Descriptors {
         &mut self,
         epoll: OpenKey,
         operation: i32,
-        key: OpenKey,
+        descriptor: u32,
         (events, data): (i32, u64),
     ) -> Result<(), i32> {
-        let index = self[key].interests.iter().position(|interest| interest.epoll == epoll);
+        let key =
+            Some(self.key(descriptor.into())?).filter(|&key| key != epoll).ok_or(libc::EINVAL)?;
+        let index = self[key].interest(epoll, descriptor);
         match (operation, index) {
             (libc::EPOLL_CTL_ADD, Some(_)) => return Err(libc::EEXIST),
             (libc::EPOLL_CTL_ADD, None) => {}
             (_, None) => return Err(libc::ENOENT),
             (_, Some(index)) => {
                 if self[key].interests.remove(index).is_queued {
-                    self.queue(epoll).retain(|&queued| queued != key);
+                    self.queue(epoll).retain(|&queued| queued != (key, descriptor));
                 }
             }
         }
         if operation != libc::EPOLL_CTL_DEL {
             let events = events | EPOLLERR | EPOLLHUP;
-            self[key].interests.push(Interest { epoll, events, data, is_queued: false });
+            self[key].interests.push(Interest {
+                epoll,
+                descriptor,
+                events,
+                data,
+                is_queued: false,
+            });
             if self[key].events() & events != 0 {
                 self.notify(key);
             }
@@ -231,10 +254,11 @@ impl Descriptors {
             if count == count_max {
                 break;
             }
-            let key = self.queue(epoll).pop_front().expect("it has this length");
+            let (key, descriptor) = self.queue(epoll).pop_front().expect("it has this length");
             let ready = self[key].events();
-            let interest = self[key].interests.iter_mut().find(|interest| interest.epoll == epoll);
-            let interest = interest.expect("a deleted interest leaves the queue");
+            let index =
+                self[key].interest(epoll, descriptor).expect("a deleted interest leaves the queue");
+            let interest = &mut self[key].interests[index];
             let events = ready & interest.events;
             // A level-triggered interest is reported until the description is no longer ready.
             interest.is_queued =
@@ -247,7 +271,7 @@ impl Descriptors {
                 }
             }
             if interest.is_queued {
-                self.queue(epoll).push_back(key);
+                self.queue(epoll).push_back((key, descriptor));
             }
         }
         count

@@ -1,6 +1,6 @@
 //! The files of a node in elara's process. They are on the simulated disk; only their names and lengths are cached here.
 //!
-//! The node sees the disk as the folder [`FOLDER`]. It can also read the files of the real machine, except those that describe it.
+//! The node sees the disk as the folder [`FOLDER`]. It can also read real files, except those that describe the real machine.
 
 use std::cell::Cell;
 use std::io;
@@ -23,7 +23,7 @@ pub struct Inode {
 }
 
 impl Inode {
-    /// Drops a reference. After the last one, the disk can reuse the space of a removed file.
+    /// Drops a reference. The last one closes the file.
     pub fn release(self: Rc<Self>, machine: &mut Machine<'_>) {
         if let Some(inode) = Rc::into_inner(self) {
             machine.disk().close(inode.handle);
@@ -39,7 +39,7 @@ impl Inode {
     /// Writes into the cache of the disk.
     ///
     /// # Errors
-    /// The disk's error, and the number of bytes that the file has gained from this write.
+    /// The disk's error, and the number of bytes that were written. That is known only if the file has grown, and 0 otherwise.
     pub fn write(
         &self,
         machine: &mut Machine<'_>,
@@ -50,7 +50,8 @@ impl Inode {
         if let Err(error) = disk.write(self.handle, offset, bytes) {
             let length = disk.len(self.handle).unwrap_or(before);
             self.length.set(length);
-            return Err((error, if length > before { length.saturating_sub(offset) } else { 0 }));
+            let written = if length > before { length.saturating_sub(offset) } else { 0 };
+            return Err((error, written.min(bytes.len() as u64)));
         }
         self.length.set(before.max(offset + bytes.len() as u64));
         Ok(())
@@ -169,15 +170,14 @@ impl Files {
         Ok(())
     }
 
+    /// The two names must differ.
     pub fn rename(&mut self, machine: &mut Machine<'_>, from: &str, to: &str) -> DiskResult {
         machine.disk().rename(from, to)?;
-        if from != to {
-            self.forget(machine, to);
-            let moved = self.entries.keys().filter(|name| Path::new(name).starts_with(from));
-            for name in moved.cloned().collect::<Vec<_>>() {
-                let entry = self.entries.remove(&name).expect("it was just found");
-                self.entries.insert(format!("{to}{}", &name[from.len()..]), entry);
-            }
+        self.forget(machine, to);
+        let moved = self.entries.keys().filter(|name| Path::new(name).starts_with(from));
+        for name in moved.cloned().collect::<Vec<_>>() {
+            let entry = self.entries.remove(&name).expect("it was just found");
+            self.entries.insert(format!("{to}{}", &name[from.len()..]), entry);
         }
         Ok(())
     }

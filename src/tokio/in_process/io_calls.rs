@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use elara::node::context::Machine;
 use elara::process::address::{Address, write_address};
 use elara::process::memory::Memory;
-use elara::process::sandbox::{self, POLL_SLEEP, POLLS_MAX};
+use elara::process::sandbox::{self, POLL_SLEEP};
 use libc::{EAGAIN, EBADF, EINVAL, O_NONBLOCK};
 
 use super::descriptors::{Object, OpenKey};
@@ -17,6 +17,12 @@ use super::switch::Call;
 
 /// The size of an `epoll_event`: the events in 4 bytes, and the program's data in 8.
 const EVENT_SIZE: u64 = 12;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    Read,
+    Write,
+}
 
 /// The arguments of any call that reads or writes.
 struct Transfer {
@@ -100,7 +106,7 @@ impl VirtualProcess {
             libc::SYS_epoll_ctl => {
                 let interest =
                     (self.memory.word(fourth) as i32, self.memory.long(fourth.wrapping_add(4)));
-                open.control(open.epoll(first)?, second as i32, open.key(third)?, interest)?;
+                open.control(open.epoll(first)?, second as i32, third as u32, interest)?;
                 Ok(0)
             }
             libc::SYS_epoll_create1 => Ok(open.add(Object::Epoll([].into()), libc::O_RDWR)),
@@ -144,23 +150,32 @@ impl VirtualProcess {
                 Ok(0)
             }
             libc::SYS_ioctl => Err(libc::ENOTTY.into()),
-            _ => self.file_call(thread, machine),
+            libc::SYS_futex => self.futex(&thread.call),
+            _ => {
+                let result = self.file_call(thread, machine);
+                // The disk may have taken time.
+                self.clock.update(machine);
+                result
+            }
         }
     }
 
-    /// Blocks a thread until a descriptor changes, for at most `timeout` nanoseconds. The call then returns `result`.
+    /// Blocks a thread until a descriptor changes, for at most `timeout` nanoseconds. After a change, the call is repeated;
+    /// at the timeout, it returns `result`.
     pub(super) fn wait_for_descriptor(
         &mut self,
         thread: &mut GreenThread,
         timeout: Option<u64>,
         result: i64,
     ) -> CallResult {
-        thread.polls = if timeout == Some(0) { thread.polls + 1 } else { 0 };
         let timeout = match timeout {
             // A program may poll without blocking. If it polls in a loop, time must advance.
-            Some(0) if !thread.polls.is_multiple_of(POLLS_MAX) => return Ok(result),
+            Some(0) if !thread.must_sleep() => return Ok(result),
             Some(0) => POLL_SLEEP,
-            timeout => timeout.unwrap_or(u64::MAX),
+            timeout => {
+                thread.polls = 0;
+                timeout.unwrap_or(u64::MAX)
+            }
         };
         let awaited = Awaited::Descriptor(self.descriptors.changes);
         let until = self.clock.now().saturating_add(timeout);
@@ -172,12 +187,14 @@ impl VirtualProcess {
         &mut self,
         thread: &mut GreenThread,
         key: OpenKey,
+        direction: Direction,
         flags: i32,
     ) -> CallResult {
         let open = &self.descriptors[key];
         let timeout = match &open.object {
             _ if !open.is_blocking() || flags & libc::MSG_DONTWAIT != 0 => Some(0),
-            Object::Socket(socket) => socket.timeout,
+            Object::Socket(socket) if direction == Direction::Read => socket.read_timeout,
+            Object::Socket(socket) => socket.write_timeout,
             _ => None,
         };
         self.wait_for_descriptor(thread, timeout, -i64::from(EAGAIN))
@@ -196,7 +213,14 @@ impl VirtualProcess {
             Object::Socket(socket) => {
                 let (family, is_peek) = (socket.family, transfer.flags & libc::MSG_PEEK != 0);
                 let sender = match self.network.read(open, key, (count, is_peek), buffer) {
-                    Err(EAGAIN) => return self.wait_for_transfer(thread, key, transfer.flags),
+                    Err(EAGAIN) => {
+                        return self.wait_for_transfer(
+                            thread,
+                            key,
+                            Direction::Read,
+                            transfer.flags,
+                        );
+                    }
                     sender => sender?,
                 };
                 if let (Some(sender), Some(family), (at @ 1.., length_at)) =
@@ -209,12 +233,12 @@ impl VirtualProcess {
                     self.memory.write(thread.call.args[1] + 40, &[0; 12]);
                 }
             }
-            Object::Counter(0) => return self.wait_for_transfer(thread, key, 0),
+            Object::Counter(0) => return self.wait_for_transfer(thread, key, Direction::Read, 0),
             Object::Counter(counter) => buffer.extend(std::mem::take(counter).to_le_bytes()),
             Object::File(file) => {
-                if let Err(error) = file.read(machine, transfer.offset, count, buffer) {
-                    return Err(self.fail(error));
-                }
+                let read = file.read(machine, transfer.offset, count, buffer);
+                self.clock.update(machine);
+                read.map_err(|error| self.fail(error))?;
             }
             Object::RealFile(file) => {
                 buffer.resize(count, 0);
@@ -260,7 +284,14 @@ impl VirtualProcess {
                     .filter(|&at| at != 0)
                     .and_then(|at| Address::read(&self.memory, at));
                 match self.network.write(open, key, to, buffer) {
-                    Err(EAGAIN) => return self.wait_for_transfer(thread, key, transfer.flags),
+                    Err(EAGAIN) => {
+                        return self.wait_for_transfer(
+                            thread,
+                            key,
+                            Direction::Write,
+                            transfer.flags,
+                        );
+                    }
                     written => written?,
                 }
             }
@@ -351,7 +382,7 @@ impl VirtualProcess {
             }
             libc::F_GETFL => return Ok(i64::from(open[key].flags)),
             libc::F_SETFL => {
-                open[key].flags = open[key].flags & !CHANGEABLE | argument as i32 & CHANGEABLE
+                open[key].flags = open[key].flags & !CHANGEABLE | argument as i32 & CHANGEABLE;
             }
             // These locks exclude only other processes, and there are none.
             libc::F_GETLK => self.memory.write(argument, &(libc::F_UNLCK as i16).to_le_bytes()),

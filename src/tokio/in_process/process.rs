@@ -13,13 +13,15 @@ use elara::node::disk::{DiskResult, DiskTicket};
 use elara::process::call_notes;
 use elara::process::clock::Clock;
 use elara::process::program::ProgramMessage;
-use elara::process::sandbox::{self, CALLS_PER_TURN, DiskErrors, Pause, Sandbox, StartError, Step};
+use elara::process::sandbox::{
+    self, CALLS_PER_TURN, DiskErrors, POLLS_MAX, Pause, Sandbox, StartError, Step,
+};
 
 use super::address_space::AddressSpace;
 use super::descriptors::Descriptors;
 use super::files::Files;
 use super::loader::load;
-use super::sockets::Network;
+use super::network::Network;
 use super::switch::{Call, Coroutine, prepare_thread};
 
 /// Keeps glibc from reserving 128 MB for each thread, and from returning memory, which takes a system call.
@@ -61,7 +63,7 @@ impl Blocked {
 }
 
 /// The reason why a system call has no result now.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub enum NoResult {
     /// It fails with this error number.
     Error(i32),
@@ -91,12 +93,29 @@ pub struct GreenThread {
     pub polls: u32,
     /// The address of the futex on which another thread waits for its end.
     pub exit_futex: u64,
+    /// The address and the length of its stack, if it has unmapped that. It needs the stack until it ends.
+    pub unmapped_stack: Option<(u64, u64)>,
 }
 
 impl GreenThread {
+    /// Counts a call without a result. Returns whether the thread makes such calls in a loop, and must sleep so that time passes.
+    pub const fn must_sleep(&mut self) -> bool {
+        self.polls += 1;
+        self.polls.is_multiple_of(POLLS_MAX)
+    }
+
     pub fn new(id: i64, coroutine: Coroutine) -> Self {
         let call = Call::default();
-        Self { id, coroutine, call, result: 0, has_waited: false, polls: 0, exit_futex: 0 }
+        Self {
+            id,
+            coroutine,
+            call,
+            result: 0,
+            has_waited: false,
+            polls: 0,
+            exit_futex: 0,
+            unmapped_stack: None,
+        }
     }
 }
 
@@ -107,9 +126,10 @@ pub struct VirtualProcess {
     pub(super) last_thread_id: i64,
     pub(super) memory: AddressSpace,
     pub(super) clock: Clock,
-    pub(super) runnable: Vec<GreenThread>,
+    #[allow(clippy::vec_box, reason = "threads move between the two lists at each step")]
+    pub(super) runnable: Vec<Box<GreenThread>>,
     /// The blocked threads, in the order in which they blocked.
-    pub(super) blocked: Vec<(GreenThread, Blocked)>,
+    pub(super) blocked: Vec<(Box<GreenThread>, Blocked)>,
     pub(super) descriptors: Descriptors,
     pub(super) network: Network,
     pub(super) files: Files,
@@ -147,7 +167,7 @@ impl VirtualProcess {
             last_thread_id: id,
             memory,
             clock: Clock::new(machine.random()),
-            runnable: vec![GreenThread::new(id, coroutine)],
+            runnable: vec![Box::new(GreenThread::new(id, coroutine))],
             blocked: Vec::new(),
             descriptors: Descriptors::with_standard_streams(),
             network: Network::new(machine.id(), machine.cluster_size() as u32),
@@ -163,8 +183,8 @@ impl VirtualProcess {
 
     /// Runs threads until all are blocked, or until the output must be sent.
     fn run_threads(&mut self, machine: &mut Machine<'_>) -> Pause {
-        let is_syncing = |it: &(GreenThread, Blocked)| it.1.awaited == Awaited::AllBlocked;
-        // The last step has ended for this thread.
+        let is_syncing = |it: &(Box<GreenThread>, Blocked)| it.1.awaited == Awaited::AllBlocked;
+        // The previous step has ended so that this thread can sync.
         if let Some(index) = self.blocked.iter().position(is_syncing) {
             let (mut thread, _) = self.blocked.remove(index);
             thread.has_waited = true;
@@ -189,7 +209,7 @@ impl VirtualProcess {
     }
 
     /// Runs a thread until it blocks or ends, or until its turn is over.
-    fn run_thread(&mut self, mut thread: GreenThread, machine: &mut Machine<'_>) {
+    fn run_thread(&mut self, mut thread: Box<GreenThread>, machine: &mut Machine<'_>) {
         for _ in 0..CALLS_PER_TURN {
             match thread.coroutine.resume(&mut self.memory, &mut self.clock, thread.result) {
                 Ok(call) => thread.call = call,
@@ -210,7 +230,7 @@ impl VirtualProcess {
     }
 
     /// Makes a thread runnable or blocks it, after a system call.
-    pub(super) fn finish(&mut self, mut thread: GreenThread, result: CallResult) {
+    pub(super) fn finish(&mut self, mut thread: Box<GreenThread>, result: CallResult) {
         thread.result = match result {
             Ok(result) => result,
             Err(NoResult::Error(error)) => -i64::from(error),
@@ -231,6 +251,8 @@ impl VirtualProcess {
             let Some(index) = self.blocked.iter().position(is_due) else { return };
             let (mut thread, blocked) = self.blocked.remove(index);
             let result = if has_changed(blocked.awaited) {
+                // A repeated poll does not count again, or it would end the sleep of a thread that polls in a loop.
+                thread.polls = thread.polls.saturating_sub(1);
                 match self.system_call(&mut thread, machine) {
                     Err(NoResult::Blocks(again)) => {
                         Err(NoResult::Blocks(Blocked { until: blocked.until, ..again }))

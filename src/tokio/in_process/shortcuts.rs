@@ -1,7 +1,7 @@
 //! Direct jumps from a node's C library to elara.
 //!
 //! A system call of a node normally raises a signal, which takes a few microseconds. The node overwrites the start of its most
-//! frequent functions with a jump to [`shortcut`], which takes a fiftieth of that. Only speed depends on this file.
+//! frequent functions with a jump to [`shortcut`], which takes a fiftieth of that. The results are the same.
 
 #![allow(unsafe_code, reason = "it changes the code of the node's own copy of the C library")]
 
@@ -50,12 +50,13 @@ pub fn install_shortcuts() {
         writev: libc::SYS_writev, 3;
     ];
     for (function, target) in shortcuts.into_iter().filter(|it| REGION.contains(&it.0)) {
-        // `movabs rax, target; jmp rax`
-        let jump = [&[0x48, 0xb8][..], &target.to_le_bytes(), &[0xff, 0xe0]].concat();
+        let Ok(distance) = i32::try_from(target as i64 - function as i64 - 5) else { continue };
+        // `jmp target`, in 5 bytes
+        let jump = [&[0xe9][..], &distance.to_le_bytes()].concat();
         let page = function / PAGE * PAGE;
         let length = (function - page) as usize + jump.len();
-        // SAFETY: the function belongs to this node alone. It is longer than the jump, because it makes a system call and sets
-        // `errno`, and its replacement takes the same registers.
+        // SAFETY: the function belongs to this node alone. It calls or jumps to other code, so it is not shorter than the jump.
+        // Its replacement takes the same registers.
         unsafe {
             if libc::mprotect(page as _, length, READ_WRITE | libc::PROT_EXEC) == 0 {
                 ptr::copy_nonoverlapping(jump.as_ptr(), function as *mut u8, jump.len());

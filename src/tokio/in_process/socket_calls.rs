@@ -8,6 +8,7 @@ use elara::process::memory::Memory;
 use libc::{EAFNOSUPPORT, EINVAL, O_NONBLOCK, O_RDWR};
 
 use super::descriptors::{Object, OpenKey};
+use super::io_calls::Direction;
 use super::process::{CallResult, GreenThread, VirtualProcess};
 use super::sockets::{OtherEnd, SocketState, VirtualSocket};
 use super::switch::Call;
@@ -77,8 +78,11 @@ impl VirtualProcess {
                 }
                 _ => return Err(EINVAL.into()),
             },
-            libc::SYS_shutdown if second as i32 == libc::SHUT_RD => {}
-            libc::SYS_shutdown => self.network.shut_down(open, key)?,
+            libc::SYS_shutdown => self.network.shut_down(open, key, second as i32)?,
+            libc::SYS_getpeername if matches!(&socket.state, SocketState::Stream(it) if self.network.is_connecting(it)) =>
+            {
+                return Err(libc::ENOTCONN.into());
+            }
             libc::SYS_getsockname | libc::SYS_getpeername => {
                 let address =
                     if number == libc::SYS_getsockname { Some(socket.local) } else { socket.peer };
@@ -117,7 +121,12 @@ impl VirtualProcess {
                 return Ok(0);
             }
         }
-        open.socket(key).take_error()?;
+        let socket = open.socket(key);
+        if socket.stream().other == OtherEnd::Closed {
+            // The program may try again with the same socket.
+            (socket.state, socket.peer) = (SocketState::Unconnected, None);
+            return Err(socket.take_error().err().unwrap_or(libc::ECONNABORTED).into());
+        }
         if !self.network.is_connecting(open.socket(key).stream()) {
             Ok(0)
         } else if open[key].is_blocking() {
@@ -134,7 +143,7 @@ impl VirtualProcess {
             return Err(EINVAL.into());
         };
         let Some(key) = backlog.pop_front() else {
-            return self.wait_for_transfer(thread, listener, 0);
+            return self.wait_for_transfer(thread, listener, Direction::Read, 0);
         };
         thread.polls = 0;
         if number == libc::SYS_accept4 {
@@ -150,13 +159,13 @@ impl VirtualProcess {
 /// Most options are accepted and ignored.
 fn set_option(memory: &impl Memory, socket: &mut VirtualSocket, call: &Call) {
     let [_, level, option, value_at, ..] = call.args;
+    let timeout = || Some(memory.timeval(value_at)).filter(|&span| span > 0);
     match (level as i32, option as i32) {
         (libc::IPPROTO_IPV6, libc::IPV6_V6ONLY) if socket.local.port == 0 => {
-            socket.only_ipv6 = memory.word(value_at) != 0
+            socket.only_ipv6 = memory.word(value_at) != 0;
         }
-        (libc::SOL_SOCKET, libc::SO_RCVTIMEO) => {
-            socket.timeout = Some(memory.timeval(value_at)).filter(|&span| span > 0);
-        }
+        (libc::SOL_SOCKET, libc::SO_RCVTIMEO) => socket.read_timeout = timeout(),
+        (libc::SOL_SOCKET, libc::SO_SNDTIMEO) => socket.write_timeout = timeout(),
         _ => {}
     }
 }

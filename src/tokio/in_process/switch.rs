@@ -1,7 +1,7 @@
 //! Passes control between elara and the threads of a node.
 //!
-//! A thread of a node is a coroutine: a stack, and a thread pointer (the register `fs`) for its thread-local variables. It runs on
-//! elara's thread until it makes a system call, crashes, or is caught in an endless loop.
+//! A thread of a node is a coroutine: a stack, and a thread pointer (the register `fs`) for its thread-local variables. It runs
+//! on elara's thread until it makes a system call, crashes, or is caught in an endless loop.
 //!
 //! The signal handlers here run with the thread pointer of the node, so they must not use thread-local variables or allocate.
 
@@ -33,6 +33,9 @@ const SIGNALS: [(c_int, &str); 7] = [
     (libc::SIGFPE, "SIGFPE"),
     (libc::SIGTRAP, "SIGTRAP"),
 ];
+
+/// The flag that reverses string instructions. A node may end while it is set.
+const DIRECTION_FLAG: i64 = 0x400;
 
 /// The actions that these signals had before.
 static PREVIOUS: OnceLock<[libc::sigaction; SIGNALS.len()]> = OnceLock::new();
@@ -74,7 +77,10 @@ pub struct Coroutine(u64);
 impl Coroutine {
     /// A thread that starts at `entry` with this stack pointer. musl passes the function of a new thread in `r9`.
     pub fn new(memory: &AddressSpace, entry: u64, stack: u64, r9: u64) -> Self {
-        let frame = [0, start as *const () as u64, r9, entry];
+        // SAFETY: this call has no pointer. It returns elara's thread pointer, which a signal handler needs until the thread has
+        // its own.
+        let thread_pointer = unsafe { libc::pthread_self() } as u64;
+        let frame = [thread_pointer, start as *const () as u64, r9, entry];
         let top = stack - size_of_val(&frame) as u64;
         memory.write(top, frame.map(u64::to_le_bytes).as_flattened());
         Self(top)
@@ -89,7 +95,8 @@ impl Coroutine {
         self.0
     }
 
-    /// Returns `result` from the thread's last system call, and runs it until the next one. [`prepare_thread`] must have succeeded.
+    /// Returns `result` from the thread's last system call, and runs it until the next one. [`prepare_thread`] must have
+    /// succeeded.
     ///
     /// # Errors
     /// The reason why the node has ended. None of its threads may be resumed after that.
@@ -220,7 +227,7 @@ fn check(result: impl Into<i64>) -> io::Result<()> {
 /// Returns the previous action.
 fn install_handler(signal: c_int) -> libc::sigaction {
     // A thread stays in the handler while its call blocks, so that handler uses the thread's stack, and blocks no signal. The
-    // other handlers use the alternate stack, because the thread's own may have overflowed.
+    // other handlers use the alternate stack that Rust gives each thread, because the thread's own may have overflowed.
     let flags = if signal == libc::SIGSYS { libc::SA_NODEFER } else { libc::SA_ONSTACK };
     // SAFETY: zeros are a valid action, and the handler has the type that `SA_SIGINFO` demands.
     unsafe {
@@ -267,7 +274,7 @@ fn start_timer() -> io::Result<ProcessorTimer> {
     unsafe {
         let (mut event, mut timer): (libc::sigevent, _) = (mem::zeroed(), ptr::null_mut());
         (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, libc::SIGXCPU);
-        event.sigev_notify_thread_id = libc::gettid();
+        event.sigev_notify_thread_id = libc::syscall(libc::SYS_gettid) as i32;
         check(libc::timer_create(libc::CLOCK_THREAD_CPUTIME_ID, &raw mut event, &raw mut timer))?;
         let timer = ProcessorTimer(timer);
         check(libc::timer_settime(timer.0, 0, &raw const every_second, ptr::null_mut()))?;
@@ -300,6 +307,7 @@ unsafe extern "C" fn on_signal(signal: c_int, info: *mut siginfo_t, context: *mu
             registers[REG_RIP as usize] = enter as *const () as i64;
             registers[REG_RSI as usize] = (*header).host_stack as i64;
             registers[REG_RDX as usize] = index as i64;
+            registers[libc::REG_EFL as usize] &= !DIRECTION_FLAG;
         }
     }
 }
