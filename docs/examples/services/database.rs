@@ -73,7 +73,7 @@ fn cluster(durability: Durability) -> elara_tokio::Cluster {
 
 #[test]
 fn committed_transactions_survive() {
-    cluster(Durability::Immediate).expect_ok(1..=4);
+    cluster(Durability::Immediate).in_process().expect_ok(1..=4);
 }
 
 /// Power fails at the first disk operation of a transaction, in the next run at the second one, and so on.
@@ -82,6 +82,7 @@ fn power_may_fail_at_any_disk_operation() {
     for operation in 1..=20 {
         let when = format!(r#""at": "0.2s", "upon": {{ "disk-operation": {operation} }}"#);
         cluster(Durability::Immediate)
+            .in_process()
             .nodes(1)
             .set("nemesis=[]")
             .set(format!(r#"faults=[{{ {when}, "power-failure": "n1", "restart": "0.1s" }}]"#))
@@ -99,5 +100,5 @@ fn its_runs_can_be_repeated() {
 #[test]
 #[should_panic(expected = "that it had not synced")]
 fn without_durability_they_are_lost() {
-    cluster(Durability::None).expect_ok(1..=4);
+    cluster(Durability::None).in_process().expect_ok(1..=4);
 }
