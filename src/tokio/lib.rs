@@ -28,6 +28,8 @@
 //! service and its clients until the process ends. The process is traced as any [program](elara::process), so its time is
 //! virtual, its folder is the node's disk, and its connections go over the simulated network. A crash kills it, so nothing
 //! survives but the disk.
+//!
+//! [`Cluster::in_process`] runs the nodes inside the test's process instead, which is many times faster.
 
 #[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
 compile_error!(
