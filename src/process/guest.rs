@@ -256,7 +256,7 @@ impl Guest {
         let timers = self.timers.iter().filter_map(DescriptorTimer::wakes_at);
         let until = self.threads.values().map(|thread| thread.until).chain(timers).min();
         let until = until.filter(|&until| until != u64::MAX && self.end.is_none());
-        let wait = |until: u64| until.saturating_sub(machine.now().as_nanos()).max(1);
+        let wait = |until: u64| until.saturating_sub(machine.now().as_nanos());
         Pause::Idle(until.map(|until| Duration::from_nanos(wait(until))))
     }
 

@@ -113,6 +113,10 @@ pub enum Timer {
     Arrival(u64),
 }
 
+/// The shortest delay of a timer. On a fast clock, a timer may fire a nanosecond early. If it were set again for that nanosecond,
+/// which is none in true time, it would fire for ever.
+const DELAY_MIN: Duration = Duration::from_micros(1);
+
 /// The minimum and maximum delay of a message to or from a service.
 const SERVICE_DELAY: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(5));
 
@@ -179,7 +183,9 @@ impl Program {
             match pause {
                 Pause::Sync => {}
                 Pause::Idle(_) if may_continue => {}
-                Pause::Idle(Some(after)) => return ctx.set_timer(Timer::Wake, after),
+                Pause::Idle(Some(after)) => {
+                    return ctx.set_timer(Timer::Wake, after.max(DELAY_MIN));
+                }
                 Pause::Idle(None) => return ctx.cancel_timer(Timer::Wake),
             }
         }
@@ -200,7 +206,7 @@ impl Program {
         let at = guest.retransmit_at();
         if std::mem::replace(&mut self.retransmit_at, at) != at {
             match at {
-                Some(at) => ctx.set_timer(Timer::Retransmit, at.since(now)),
+                Some(at) => ctx.set_timer(Timer::Retransmit, at.since(now).max(DELAY_MIN)),
                 None => ctx.cancel_timer(Timer::Retransmit),
             }
         }

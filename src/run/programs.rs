@@ -135,6 +135,8 @@ pub fn scenario(program: &str, workload: &str, nodes: u32) -> Result<Value, Stri
             // One node can receive but not send, so its acknowledgements are lost.
             { "partition": { "one-way": { "from": "any", "to": "all" } }, "every": "5s", "for": "1s" },
         ],
+        // As in Maelstrom, all nodes recover in the end. A swarm would leave some of them down.
+        "tail": "all",
         "duration": "20s",
         "quiet": "12s",
     }))

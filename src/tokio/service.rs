@@ -102,6 +102,10 @@ pub struct Cluster {
     description: &'static Description,
     functions: &'static [&'static str],
     arguments: Vec<String>,
+    #[cfg_attr(
+        not(target_arch = "x86_64"),
+        allow(dead_code, reason = "all nodes are traced there")
+    )]
     pub(crate) is_in_process: bool,
     nodes: u32,
     set: Vec<String>,
@@ -175,6 +179,8 @@ impl Cluster {
                 "think": { "exponential": "50ms" },
             },
             "nemesis": nemesis,
+            // A swarm would leave some nodes down for ever, and not every service is replicated.
+            "tail": "all",
             "duration": "10s",
             "quiet": "8s",
         });

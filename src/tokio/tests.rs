@@ -369,6 +369,21 @@ fn all_clocks_are_virtual() {
 }
 
 #[test]
+fn timers_fire_on_a_fast_clock() {
+    let check = async |node: Node| {
+        if node.index == 1 {
+            return pending().await;
+        }
+        (0..100).for_each(|_| thread::sleep(MILLISECOND));
+        // The other node is down, so the request is retransmitted.
+        assert!(timeout(3_000 * MILLISECOND, TcpStream::connect("n2:80")).await.is_err());
+        Ok(())
+    };
+    let faults = r#"faults=[{"at":"0s","clock":{"nodes":"n1","drift-ppm":70001}},{"at":"0s","power-failure":"n2"}]"#;
+    expect_done(cluster(check).set(faults), 1);
+}
+
+#[test]
 fn threads_that_poll_in_a_loop_let_time_pass() {
     let check = async |_| {
         static IS_OVER: AtomicBool = AtomicBool::new(false);

@@ -154,7 +154,7 @@ impl VirtualProcess {
                 return Ok(8);
             }
             libc::SYS_prlimit64 => {
-                let limit = match second as u32 {
+                let limit = match second as _ {
                     libc::RLIMIT_STACK => STACK_SIZE,
                     libc::RLIMIT_NOFILE => 1 << 16,
                     _ => u64::MAX,

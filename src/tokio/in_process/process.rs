@@ -204,7 +204,7 @@ impl VirtualProcess {
             self.run_thread(thread, machine);
         }
         let until = self.blocked.iter().map(|(_, blocked)| blocked.until).min();
-        let wait = |until: u64| until.saturating_sub(machine.now().as_nanos()).max(1);
+        let wait = |until: u64| until.saturating_sub(machine.now().as_nanos());
         Pause::Idle(until.filter(|&until| until != u64::MAX).map(wait).map(Duration::from_nanos))
     }
 
