@@ -6,7 +6,7 @@ mod repeated;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Cursor, Write};
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -78,7 +78,8 @@ struct Store {
 impl Store {
     fn open(syncs: bool) -> io::Result<Self> {
         let mut state = State::default();
-        let text = fs::read_to_string("journal").unwrap_or_default();
+        let journal = File::options().create(true).read(true).append(true).open("journal")?;
+        let text = io::read_to_string(&journal)?;
         let mut whole = 0;
         for line in text.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
             // A power failure interrupted the write of this line or a later one. No other node relies on them.
@@ -89,7 +90,6 @@ impl Store {
         if whole < text.len() {
             elara_claims::mark("journal.torn");
         }
-        let journal = File::options().create(true).append(true).open("journal")?;
         journal.set_len(whole as u64)?;
         File::open(".")?.sync_all()?;
         let (state, journal) = (Arc::new(Mutex::new(state)), Arc::new(Mutex::new(journal)));
@@ -324,15 +324,18 @@ async fn serve(node: Node, syncs: bool) -> io::Result<()> {
         // openraft rejects this if the node has already received messages from others.
         let _ = raft.initialize((0..).zip(members).collect::<BTreeMap<u64, _>>()).await;
     }
-    tokio::spawn(claim_roles(raft.clone()));
-    let listener = TcpListener::bind("[::]:7000").await?;
-    loop {
-        let (stream, _) = listener.accept().await?;
-        tokio::spawn(answer(BufReader::new(stream), raft.clone(), store.clone()));
-    }
+    let (listener, server) = (TcpListener::bind("[::]:7000").await?, raft.clone());
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(answer(BufReader::new(stream), server.clone(), store.clone()));
+        }
+    });
+    claim_roles(raft).await;
+    // openraft stops after an error of the disk. The node must exit then, so that it is started again.
+    Err(io::Error::other("openraft has stopped"))
 }
 
-/// Claims each change of this node's role, for elara's checkers.
+/// Claims each change of this node's role, for elara's checkers, until openraft stops.
 async fn claim_roles(raft: Raft<Types>) {
     let (mut metrics, mut last) = (raft.metrics(), None);
     while let Ok(now) = metrics.wait_for(|now| last != Some((now.state, now.current_term))).await {

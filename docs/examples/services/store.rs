@@ -15,7 +15,8 @@ pub struct Store {
 
 impl Store {
     pub async fn open(syncs: bool) -> io::Result<Self> {
-        let text = fs::read_to_string("log").await.unwrap_or_default();
+        let log = File::options().create(true).append(true).open("log").await?;
+        let text = fs::read_to_string("log").await?;
         // A power failure may have interrupted the last lines. Parts that did not reach the disk contain zeros.
         let whole = |line: &&str| line.ends_with('\n') && !line.contains('\0');
         let lines: Vec<&str> = text.split_inclusive('\n').take_while(whole).collect();
@@ -23,7 +24,6 @@ impl Store {
         let pairs = lines.iter().filter_map(|line| line.trim_end().split_once(' '));
         let values = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
 
-        let log = File::options().create(true).append(true).open("log").await?;
         log.set_len(length as u64).await?;
         // The name of a new file must be durable too.
         File::open(".").await?.sync_all().await?;
