@@ -195,7 +195,7 @@ fn only_four_files_of_elara_tokio_have_unsafe_code() {
         ["calls", "in_process/address_space", "in_process/shortcuts", "in_process/switch"];
     let is_allowed =
         |path: &PathBuf| allowed.iter().any(|name| is_in(path, &format!("tokio/{name}")));
-    assert!(files.iter().all(is_allowed), "{files:?}");
+    assert!(files.len() == allowed.len() && files.iter().all(is_allowed), "{files:?}");
 }
 
 #[test]

@@ -73,6 +73,7 @@ fn cluster(durability: Durability) -> elara_tokio::Cluster {
 
 #[test]
 fn committed_transactions_survive() {
+    cluster(Durability::Immediate).expect_ok(1..=4);
     cluster(Durability::Immediate).in_process().expect_ok(1..=4);
 }
 
@@ -81,14 +82,14 @@ fn committed_transactions_survive() {
 fn power_may_fail_at_any_disk_operation() {
     for operation in 1..=20 {
         let when = format!(r#""at": "0.2s", "upon": {{ "disk-operation": {operation} }}"#);
-        cluster(Durability::Immediate)
-            .in_process()
+        let cluster = cluster(Durability::Immediate)
             .nodes(1)
             .set("nemesis=[]")
             .set(format!(r#"faults=[{{ {when}, "power-failure": "n1", "restart": "0.1s" }}]"#))
             .set("duration=1s")
-            .set("quiet=0.2s")
-            .expect_ok(operation..=operation);
+            .set("quiet=0.2s");
+        cluster.expect_ok(operation..=operation);
+        cluster.in_process().expect_ok(operation..=operation);
     }
 }
 
@@ -100,5 +101,11 @@ fn its_runs_can_be_repeated() {
 #[test]
 #[should_panic(expected = "that it had not synced")]
 fn without_durability_they_are_lost() {
+    cluster(Durability::None).expect_ok(1..=4);
+}
+
+#[test]
+#[should_panic(expected = "that it had not synced")]
+fn without_durability_they_are_lost_in_process() {
     cluster(Durability::None).in_process().expect_ok(1..=4);
 }
