@@ -9,7 +9,6 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::fd::OwnedFd;
 use std::process::{Command, Stdio};
 use std::rc::Rc;
-use std::time::Duration;
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
@@ -254,10 +253,8 @@ impl Guest {
         // After an error, the changes stay pending.
         let _ = self.folder.save(machine);
         let timers = self.timers.iter().filter_map(DescriptorTimer::wakes_at);
-        let until = self.threads.values().map(|thread| thread.until).chain(timers).min();
-        let until = until.filter(|&until| until != u64::MAX && self.end.is_none());
-        let wait = |until: u64| until.saturating_sub(machine.now().as_nanos());
-        Pause::Idle(until.map(|until| Duration::from_nanos(wait(until))))
+        let deadlines = self.threads.values().map(|thread| thread.until).chain(timers);
+        Pause::until_first(deadlines, machine.now())
     }
 
     /// Unblocks the threads whose event has occurred.

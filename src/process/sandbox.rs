@@ -103,6 +103,16 @@ pub enum Pause {
     Idle(Option<Duration>),
 }
 
+impl Pause {
+    /// The pause of a program whose threads are all blocked. Their deadlines are on the node's clock; `u64::MAX` means none.
+    pub fn until_first(deadlines: impl Iterator<Item = u64>, now: LocalTime) -> Self {
+        let first = deadlines.min().filter(|&deadline| deadline != u64::MAX);
+        Self::Idle(
+            first.map(|deadline| Duration::from_nanos(deadline.saturating_sub(now.as_nanos()))),
+        )
+    }
+}
+
 /// The time of a program's last disk error, until it has recovered. Times are those of [`Clock::now`](crate::clock::Clock::now).
 #[derive(Debug, Default)]
 pub struct DiskErrors(Option<u64>);

@@ -2,14 +2,16 @@
 
 use std::fmt::{Debug, Display};
 use std::io::{self, Write};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::process::exit;
 use std::rc::Rc;
 
 use elara::history::{Operation, Value};
+use elara::kernel::ids::NodeId;
 use elara::kernel::names::interned;
 use elara::node::Reply;
+use elara::process::address::Address;
 use elara::process::operations;
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
@@ -39,7 +41,7 @@ impl Node {
     }
 
     fn address_of(index: u32) -> IpAddr {
-        Ipv4Addr::from_bits(Ipv4Addr::new(10, 0, 0, 1).to_bits() + index).into()
+        Address::of(NodeId(index), 0).ip.to_canonical()
     }
 }
 

@@ -5,6 +5,7 @@ use elara::node::context::Machine;
 use elara::process::call_notes::name_of;
 use elara::process::clock::{SPIN_TIME, timespec};
 use elara::process::memory::Memory;
+use elara::process::protocol::node_name;
 use elara::process::sandbox::{self, POLL_SLEEP};
 use libc::{EINVAL, ENOSYS};
 
@@ -146,7 +147,7 @@ impl VirtualProcess {
             libc::SYS_madvise if third as i32 == libc::MADV_DONTNEED => {
                 self.memory.discard(first, second)?;
             }
-            // Later advice has effects that a program relies on, such as guard pages.
+            // Newer kinds of advice have effects that a program relies on, such as guard pages, so they must not be ignored.
             libc::SYS_madvise if third as i32 > libc::MADV_DODUMP => return Err(EINVAL.into()),
             libc::SYS_madvise => {}
             libc::SYS_sched_getaffinity => {
@@ -162,7 +163,7 @@ impl VirtualProcess {
                 self.memory.write(fourth, [limit.to_le_bytes(); 2].as_flattened());
             }
             libc::SYS_uname => {
-                let host = format!("n{}", machine.id().0 + 1);
+                let host = node_name(machine.id());
                 for (index, field) in (0..).zip(["Linux", &host, "6.1.0", "elara", "x86_64", ""]) {
                     self.memory.write(first + 65 * index, format!("{field}\0").as_bytes());
                 }

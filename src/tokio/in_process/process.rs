@@ -4,7 +4,6 @@
 //! decides which one runs next. When all threads are blocked, the step is over.
 
 use std::mem;
-use std::time::Duration;
 
 use elara::kernel::ids::NodeId;
 use elara::kernel::time::LocalTime;
@@ -24,7 +23,8 @@ use super::loader::load;
 use super::network::Network;
 use super::switch::{Call, Coroutine, prepare_thread};
 
-/// Keeps glibc from reserving 128 MB for each thread, and from returning memory, which takes a system call.
+/// Keeps glibc from reserving 128 MB for each thread, and from system calls that map and return memory. The last two
+/// options make small allocations cheaper.
 const MALLOC_OPTIONS: &str = "GLIBC_TUNABLES=glibc.malloc.arena_max=1:glibc.malloc.trim_threshold=0x40000000:\
     glibc.malloc.mmap_threshold=0x2000000:glibc.malloc.tcache_count=64:glibc.malloc.mxfast=0";
 
@@ -203,9 +203,7 @@ impl VirtualProcess {
             let thread = self.runnable.remove(next as usize);
             self.run_thread(thread, machine);
         }
-        let until = self.blocked.iter().map(|(_, blocked)| blocked.until).min();
-        let wait = |until: u64| until.saturating_sub(machine.now().as_nanos());
-        Pause::Idle(until.filter(|&until| until != u64::MAX).map(wait).map(Duration::from_nanos))
+        Pause::until_first(self.blocked.iter().map(|(_, blocked)| blocked.until), machine.now())
     }
 
     /// Runs a thread until it blocks or ends, or until its turn is over.
