@@ -117,6 +117,7 @@ fn new_job<'a>(
         failures_max: arguments.max_failures,
         remembered: seed_file.as_ref().map_or(Ok(SortedSet::new()), SeedFile::seeds)?,
         command: program.run_command(name, &arguments.without, &arguments.set),
+        repeats_first: false,
     };
     // Processes a single event, to report an invalid setup before any scenario is swept.
     let one_event = RunOptions {

@@ -45,6 +45,8 @@ pub struct SweepOptions {
     pub remembered: SortedSet<u64>,
     /// The command that runs the scenario. ` --seed N` is added for each failure. Empty if there is none.
     pub command: String,
+    /// Whether the first seed of the range is run twice too, so that even a short sweep checks determinism.
+    pub repeats_first: bool,
 }
 
 /// Callbacks during a sweep.
@@ -180,7 +182,8 @@ fn run_queued(
     if !options.command.is_empty() {
         first.replay = format!("{} --seed {seed}", options.command);
     }
-    let second = if is_run_twice(seed) {
+    let is_first = seed == options.seeds.from;
+    let second = if is_run_twice(seed) || options.repeats_first && is_first {
         let second = run(false)?;
         if second.digest == first.digest {
             SecondRun::Identical

@@ -104,7 +104,12 @@ fn sweep_seeds(
     let (from, to) = seeds.into_inner();
     assert!(from <= to, "the range of seeds is empty, so the test would run nothing");
     let scenario = Scenario { expect: Expectation::Ok, ..scenario.clone() };
-    let options = SweepOptions { seeds: Seeds { from, to }, command, ..SweepOptions::default() };
+    let options = SweepOptions {
+        seeds: Seeds { from, to },
+        command,
+        repeats_first: true,
+        ..SweepOptions::default()
+    };
     let report = sweep(system, &scenario, &options);
     report.unwrap_or_else(|error| panic!("cannot run {}: {error}", scenario.name))
 }
