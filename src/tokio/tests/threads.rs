@@ -1,0 +1,104 @@
+//! Clocks, threads, random numbers, and the end of a service.
+
+use super::*;
+
+#[test]
+fn all_clocks_are_virtual() {
+    let check = async |_| {
+        let (start, wall) = (Instant::now(), SystemTime::now());
+        thread::sleep(1_000 * MILLISECOND);
+        sleep(1_000 * MILLISECOND).await;
+        let lock = Mutex::new(());
+        drop(Condvar::new().wait_timeout(lock.lock().expect("it is new"), 1_000 * MILLISECOND));
+        // A thread that waits for the clock in a loop lets time pass.
+        while start.elapsed() < 4_000 * MILLISECOND {}
+        for passed in [start.elapsed(), wall.elapsed().expect("the clock has no fault")] {
+            assert!((4_000..4_010).contains(&passed.as_millis()), "{passed:?}");
+        }
+        Ok(())
+    };
+    expect_done(cluster(check), 2);
+}
+
+#[test]
+fn timers_fire_on_a_fast_clock() {
+    let check = async |node: Node| {
+        if node.index == 1 {
+            return pending().await;
+        }
+        (0..100).for_each(|_| thread::sleep(MILLISECOND));
+        // The other node is down, so the request is retransmitted.
+        assert!(timeout(3_000 * MILLISECOND, TcpStream::connect("n2:80")).await.is_err());
+        Ok(())
+    };
+    let faults = r#"faults=[{"at":"0s","clock":{"nodes":"n1","drift-ppm":70001}},{"at":"0s","power-failure":"n2"}]"#;
+    expect_done(cluster(check).set(faults), 1);
+}
+
+#[test]
+fn threads_that_poll_in_a_loop_let_time_pass() {
+    let check = async |_| {
+        static IS_OVER: AtomicBool = AtomicBool::new(false);
+        let poll = || {
+            let (mut empty, _other) = UnixStream::pair()?;
+            empty.set_nonblocking(true)?;
+            while !IS_OVER.load(Ordering::Relaxed) && empty.read(&mut [0]).is_err() {
+                UnixStream::pair()?;
+            }
+            io::Result::Ok(())
+        };
+        let threads = [thread::spawn(poll), thread::spawn(poll)];
+        sleep(50 * MILLISECOND).await;
+        IS_OVER.store(true, Ordering::Relaxed);
+        threads.into_iter().try_for_each(|thread| thread.join().expect("it does not panic"))
+    };
+    expect_done(cluster(check).nodes(1), 1);
+}
+
+#[test]
+fn the_seed_decides_the_order_of_threads_and_hash_maps() {
+    let check = async |_| {
+        let order = Arc::new(Mutex::new(Vec::new()));
+        let shared = Arc::clone(&order);
+        let threads = tokio::task::spawn_blocking(move || {
+            let runtime =
+                tokio::runtime::Builder::new_multi_thread().worker_threads(3).enable_all().build();
+            let runtime = runtime.expect("it starts");
+            let push = |number: u32| shared.lock().expect("no thread panics").push(number);
+            thread::scope(|scope| {
+                for number in 0..6 {
+                    let task = runtime.spawn(async move { sleep(MILLISECOND).await });
+                    let (runtime, push) = (&runtime, &push);
+                    scope.spawn(move || runtime.block_on(task).map(|()| push(number)));
+                }
+            });
+        });
+        threads.await?;
+        elara_claims::mark(&format!("threads {:?}", order.lock().expect("no thread panics")));
+        elara_claims::mark(&format!("set {:?}", (0..20).collect::<HashSet<u32>>()));
+        Ok(())
+    };
+    let cluster = cluster(check).nodes(1);
+    expect_done(cluster.clone(), 1);
+    for cluster in both_ways(cluster) {
+        let marks = (1..=3).flat_map(|seed| run(&cluster, seed).coverage.into_keys());
+        let marks: HashSet<String> = marks.collect();
+        for kind in ["threads", "set"] {
+            assert!(marks.iter().filter(|mark| mark.starts_with(kind)).count() > 1, "{marks:?}");
+        }
+    }
+}
+
+#[test]
+fn a_panic_is_reported_with_its_message() {
+    for cluster in both_ways(cluster(async |_| panic!("the log is damaged"))) {
+        expect_end(&cluster, "the log is damaged");
+    }
+}
+
+#[test]
+fn an_abort_ends_only_the_node() {
+    for cluster in both_ways(cluster(async |_| std::process::abort())) {
+        expect_end(&cluster, "SIGABRT ended it");
+    }
+}
