@@ -11,6 +11,7 @@
 //! - `guest`, `threads`, `calls`, `start` and `process` run the program under `ptrace`. It stops only at some system calls, such
 //!   as those that may block, change a file, return random bytes or use an address. Everything else runs at full speed,
 //!   including clock reads (`clock`). `arch` has the parts that differ between x86-64 and arm64.
+//!   [`memory`] reads the arguments of a call, and `timer_calls` emulates `timerfd`.
 //! - `folder`, `file_calls` and `sync_calls` repeat each change of the program's files on elara's disk.
 //!   `landlock` protects all other files.
 //! - [`call_notes`]: names the system call at which two runs differ.

@@ -125,7 +125,7 @@ impl Cluster {
     /// reads the processor's real time counter. So a run cannot be repeated if it depends on the order of a map of `hashbrown` or
     /// `ahash`, or on the clock of `quanta`.
     ///
-    /// A seed gives another run than without it. On arm64 it has no effect.
+    /// The same seed gives different runs with and without it. On arm64 it has no effect.
     #[must_use]
     pub fn in_process(self) -> Self {
         Self { is_in_process: true, ..self }
