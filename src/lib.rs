@@ -22,7 +22,7 @@
 //! - [`patterns`] are the parts that [`systems`] are built from. Everything else knows a system only by its description
 //!   ([`system`]).
 //! - [`run`](mod@run) runs a scenario once and returns a report. [`explore`] runs many seeds, and shrinks the failures.
-//! - [`story`] explains what led to a violation.
+//! - [`words`] gives each event its sentence and its label. [`story`] explains what led to a violation.
 //! - [`report`] renders the results; [`cli`] is the command line.
 //!
 //! # A node of your own
@@ -34,7 +34,7 @@
 #[doc(inline)]
 pub use elara_checkers as checkers;
 #[doc(inline)]
-pub use elara_core::{claim, command_line, history, kernel, node, system, trace};
+pub use elara_core::{claim, command_line, history, kernel, node, system, trace, words};
 #[doc(inline)]
 pub use elara_patterns as patterns;
 #[cfg(has_ptrace)]

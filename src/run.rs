@@ -143,10 +143,11 @@ pub(crate) fn run_valid(
 }
 
 fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOptions {
-    let recording = match (options.keep_trace, options.keep_history) {
-        (true, _) => RecordingLevel::Trace,
-        (false, true) => RecordingLevel::History,
-        (false, false) => RecordingLevel::Digest,
+    let recording = match options {
+        RunOptions { keep_trace: true, .. } => RecordingLevel::Trace,
+        RunOptions { keep_events: true, .. } => RecordingLevel::Events,
+        RunOptions { keep_history: true, .. } => RecordingLevel::History,
+        _ => RecordingLevel::Digest,
     };
     SimulationOptions {
         seed: options.seed.unwrap_or(scenario.seed),

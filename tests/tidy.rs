@@ -18,16 +18,20 @@ const IMPORTS: &[(&str, &str)] = &[
     ("core/node", "kernel claim history"),
     ("core/system", "kernel"),
     ("core/trace", "kernel claim history node"),
+    ("core/words", "kernel claim history node trace"),
     ("simulation/world", "kernel node system trace"),
     ("simulation/client", "kernel history node system trace world"),
     ("scenario", "kernel history world client checkers patterns system systems"),
     (
         "run",
-        "kernel claim history node trace world client checkers process simulation system systems scenario",
+        "kernel claim history node trace words world client checkers process simulation system systems scenario",
     ),
-    ("story", "kernel claim history trace world scenario run"),
-    ("explore", "kernel history trace world client checkers system systems scenario run story"),
-    ("report", "kernel run story explore"),
+    ("story", "kernel claim history trace words world scenario run"),
+    (
+        "explore",
+        "kernel history trace words world client checkers system systems scenario run story",
+    ),
+    ("report", "kernel words run story explore"),
 ];
 
 /// Those that may import whatever their crate can.

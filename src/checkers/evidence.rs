@@ -3,16 +3,18 @@
 
 use std::fmt;
 
+use crate::claim::Claim;
 use crate::kernel::ids::{ClientId, NodeId, RequestId};
 use crate::kernel::time::Instant;
-use crate::trace::{Event, Moment};
+use crate::trace::{Event, Fact, Moment};
+use crate::words::Words;
 
 /// A violated property, found by a checker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Violation {
     /// When it became visible.
     pub at: Instant,
-    /// The problem, in a sentence that names nodes, indices and values.
+    /// The problem, in a sentence that names nodes, indices and values. It may have references ([`Words::resolve`]).
     pub message: String,
     /// The facts that prove it, in order.
     pub evidence: Vec<Evidence>,
@@ -29,8 +31,8 @@ impl Violation {
         Self { at: at.into(), message: message.into(), ..Self::default() }
     }
 
-    /// Adds a fact. Pass the event itself, or [`Evidence::new`] with the [`Moment`] of an earlier event, so that reports can show
-    /// the event.
+    /// Adds a fact. Pass the event itself, or [`Evidence::claimed`] or [`Evidence::new`] with the [`Moment`] of an earlier event,
+    /// so that reports can show the event.
     #[must_use]
     pub fn because(mut self, fact: impl Into<Evidence>) -> Self {
         self.evidence.push(fact.into());
@@ -87,17 +89,20 @@ impl From<ClientId> for Actor {
     }
 }
 
-impl fmt::Display for Actor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Node(node) => node.fmt(f),
-            Self::Client(client) => client.fmt(f),
-        }
-    }
+/// The content of a piece of evidence.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Observation {
+    /// The fact of an event. It gets its words when it is shown, like any other event.
+    Fact(Fact),
+    /// The node waits for this, as it describes it at the end of the run.
+    Waits(String),
+    /// The checker's own words about a state or about several events: a clause such as `has a log that ends at index 3` if there
+    /// is an actor, otherwise a sentence.
+    Remark(String),
 }
 
 /// A fact that proves a violation.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Evidence {
     /// When it happened, if at a single moment.
     pub at: Option<Instant>,
@@ -107,28 +112,28 @@ pub struct Evidence {
     pub actor: Option<Actor>,
     /// The request of the operation involved, if there is one.
     pub request: Option<RequestId>,
-    /// The fact: a clause such as `leads generation 3` if `actor` is known, otherwise a sentence.
-    pub text: String,
+    /// The fact.
+    pub observation: Observation,
 }
 
 impl Evidence {
-    /// An action of a node or client at the moment of an event.
+    /// The claim that a node made at this moment.
+    #[must_use]
+    pub fn claimed(moment: Moment, node: NodeId, claim: impl Into<Claim>) -> Self {
+        let observation = Observation::Fact(Fact::Claimed(claim.into()));
+        Self { observation, ..Self::new(moment, node, "") }
+    }
+
+    /// A remark about a node or client at the moment of an event.
     #[must_use]
     pub fn new(moment: Moment, actor: impl Into<Actor>, text: impl fmt::Display) -> Self {
         Self { event: Some(moment.event), ..Self::at(moment.at, actor, text) }
     }
 
-    /// The fact without its time.
-    #[must_use]
-    pub fn clause(&self) -> String {
-        self.actor.map_or_else(|| self.text.clone(), |actor| format!("{actor} {}", self.text))
-    }
-
-    /// An action of a node or client that has no event.
+    /// A remark about a node or client that has no event.
     #[must_use]
     pub fn at(at: Instant, actor: impl Into<Actor>, text: impl fmt::Display) -> Self {
-        let (actor, text) = (Some(actor.into()), text.to_string());
-        Self { at: Some(at), actor, text, ..Self::default() }
+        Self { at: Some(at), actor: Some(actor.into()), ..text.to_string().into() }
     }
 
     /// Adds the request of the operation involved.
@@ -137,31 +142,54 @@ impl Evidence {
         self.request = Some(request);
         self
     }
+
+    /// The fact without its time and its actor.
+    #[must_use]
+    pub fn clause(&self, words: &Words<'_>) -> String {
+        match &self.observation {
+            Observation::Fact(fact) => words.predicate(fact).clause,
+            Observation::Waits(what) => format!("waits for {}", words.resolve(what)),
+            Observation::Remark(text) => words.resolve(text),
+        }
+    }
+
+    /// The fact with its time and its actor.
+    #[must_use]
+    pub fn line(&self, words: &Words<'_>) -> String {
+        let actor = self.actor.map(|actor| match actor {
+            Actor::Node(node) => words.node(node),
+            Actor::Client(client) => words.client(client),
+        });
+        let parts = [self.at.map(|at| at.to_string()), actor, Some(self.clause(words))];
+        parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
+    }
 }
 
 impl fmt::Display for Evidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(at) = self.at {
-            write!(f, "{at} ")?;
-        }
-        f.write_str(&self.clause())
+        f.write_str(&self.line(&Words::default()))
+    }
+}
+
+impl From<Observation> for Evidence {
+    fn from(observation: Observation) -> Self {
+        Self { at: None, event: None, actor: None, request: None, observation }
     }
 }
 
 impl From<String> for Evidence {
     fn from(text: String) -> Self {
-        Self { text, ..Self::default() }
+        Observation::Remark(text).into()
     }
 }
 
 impl From<&Event> for Evidence {
     fn from(event: &Event) -> Self {
-        Self {
-            at: Some(event.at),
-            event: Some(event.number),
-            actor: event.node.map(Actor::Node),
-            text: event.sentence(),
-            request: None,
-        }
+        let (actor, request) = match &event.fact {
+            Fact::History(history) => (Some(history.client.into()), Some(history.request)),
+            _ => (event.node.map(Actor::Node), None),
+        };
+        let observation = Observation::Fact(event.fact.clone());
+        Self { at: Some(event.at), event: Some(event.number), actor, request, observation }
     }
 }

@@ -6,7 +6,7 @@
 //! The run is *unknown* if all checkers are vacuous, or if a required one is: one that the system's description lists under
 //! `promises`, one that the scenario asks for, or a custom one.
 
-use elara_core::{claim, history, kernel, trace};
+use elara_core::{claim, history, kernel, trace, words};
 
 mod checker_set;
 pub mod delivery;
@@ -30,7 +30,7 @@ pub mod transactions;
 pub mod versions;
 
 pub use checker_set::Checkers;
-pub use evidence::{Actor, Evidence, Violation};
+pub use evidence::{Actor, Evidence, Observation, Violation};
 pub use options::{Bounds, CheckerOptions, PartitionedMinority, ScenarioKey, ServiceLevel};
 pub use quiet_period::QuietPeriod;
 pub use registry::{CheckerEntry, PANIC, PropertyKind, Severity, checkers};

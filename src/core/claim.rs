@@ -16,8 +16,6 @@ pub mod membership;
 pub mod ownership;
 pub mod versioning;
 
-use std::fmt;
-
 use crate::claim::agreement::Agreement;
 use crate::claim::delivery::Delivery;
 use crate::claim::membership::Membership;
@@ -185,6 +183,24 @@ pub enum Claim {
     Delivery(Delivery),
 }
 
+impl Claim {
+    /// The digest of the log entry, or of the value of consensus, that the claim is about.
+    #[must_use]
+    pub const fn entry(&self) -> Option<u64> {
+        match *self {
+            Self::Append { digest, .. }
+            | Self::Apply { digest, .. }
+            | Self::Shown { digest, .. }
+            | Self::Agreement(
+                Agreement::Proposed { value: digest, .. }
+                | Agreement::Accepted { value: digest, .. }
+                | Agreement::Chosen { value: digest, .. },
+            ) => Some(digest),
+            _ => None,
+        }
+    }
+}
+
 macro_rules! impl_from_protocol_claims {
     ($($name:ident),*) => {
         $(impl From<$name> for Claim {
@@ -207,62 +223,5 @@ impl From<(&'static str, u64)> for Claim {
 impl From<(&'static str, u64, u64)> for Claim {
     fn from((name, a, b): (&'static str, u64, u64)) -> Self {
         Self::Custom { name, a, b: Some(b) }
-    }
-}
-
-impl fmt::Display for Claim {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Self::Role { generation, role, reason } => {
-                write!(f, "is {} in {generation}", format!("{role:?}").to_lowercase())?;
-                reason.map_or(Ok(()), |reason| write!(f, ": {reason}"))
-            }
-            Self::Vote { generation, candidate } => {
-                write!(f, "votes for {candidate} in {generation}")
-            }
-            Self::Append { index, generation, digest } => {
-                write!(f, "appends {index} of {generation} ({digest:016x})")
-            }
-            Self::Truncate { from } => write!(f, "truncates its log from {from} on"),
-            Self::Durable { index } => write!(f, "has its log durable through {index}"),
-            Self::Snapshot { index, generation, .. } => {
-                write!(f, "has a snapshot through {index} of {generation}")
-            }
-            Self::Commit { index } => write!(f, "knows {index} to be committed"),
-            Self::Apply { index, digest, request } => {
-                write!(f, "applies {index} ({digest:016x})")?;
-                request.map_or(Ok(()), |request| write!(f, " for request {request}"))
-            }
-            Self::Recovering => write!(f, "starts to read its disk"),
-            Self::Recovered { last, applied, .. } => {
-                write!(f, "recovered its log through {last} and its state through {applied}")
-            }
-            Self::LeaseHeld { resource, token } => {
-                write!(f, "holds the lease on {resource} with token {token}")
-            }
-            Self::LeaseEnded { resource, token } => {
-                write!(f, "gave up the lease on {resource} with token {token}")
-            }
-            Self::Custom { name, a, b: None } => write!(f, "claims {name} {a}"),
-            Self::Custom { name, a, b: Some(b) } => write!(f, "claims {name} {a}, {b}"),
-            Self::Shown { index, digest, mark } => {
-                write!(f, "shows {index} ({digest:016x}) as committed; high-water mark: {mark}")
-            }
-            Self::TokenAccepted { resource, token, holder } => {
-                write!(f, "accepts a write of holder {holder} to {resource} under token {token}")
-            }
-            Self::Holds { object, digest } => {
-                write!(f, "holds version {digest:016x} of object {object}")
-            }
-            Self::Stamped { stamp, .. } => write!(f, "issues timestamp {stamp}"),
-            Self::Gauge { resource, value, cap } => {
-                write!(f, "uses {value} of {resource}; the limit is {cap}")
-            }
-            Self::Agreement(claim) => claim.fmt(f),
-            Self::Versioning(claim) => claim.fmt(f),
-            Self::Membership(claim) => claim.fmt(f),
-            Self::Ownership(claim) => claim.fmt(f),
-            Self::Delivery(claim) => claim.fmt(f),
-        }
     }
 }

@@ -7,3 +7,4 @@ pub mod history;
 pub mod node;
 pub mod system;
 pub mod trace;
+pub mod words;

@@ -4,6 +4,7 @@
 //! are plain data; they are only formatted if a trace is kept.
 
 pub mod excerpt;
+pub mod index;
 mod interest;
 
 use std::fmt;
@@ -294,43 +295,12 @@ impl Event {
         Moment { at: self.at, event: self.number }
     }
 
-    /// The fact as a clause about its node, with the group if the node has several parts.
-    #[must_use]
-    pub fn sentence(&self) -> String {
-        match self.group {
-            GroupId(0) => self.fact.to_string(),
-            group => format!("({group}) {}", self.fact),
-        }
-    }
-
     /// The claim, and the node that made it, if the fact is a claim.
     #[must_use]
     pub const fn claim(&self) -> Option<(NodeId, &Claim)> {
         match (&self.fact, self.node) {
             (Fact::Claimed(claim), Some(node)) => Some((node, claim)),
             _ => None,
-        }
-    }
-}
-
-impl fmt::Display for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "#{} {} ", self.number, self.at)?;
-        if let Some(node) = self.node {
-            write!(f, "{node} ")?;
-        }
-        f.write_str(&self.sentence())
-    }
-}
-
-impl fmt::Display for Fact {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Claimed(claim) => write!(f, "{claim}"),
-            Self::History(event) => write!(f, "{event}"),
-            Self::Note(note) => write!(f, "{note}"),
-            Self::Marked(mark) => write!(f, "reached {mark}"),
-            other => write!(f, "{other:?}"),
         }
     }
 }

@@ -135,7 +135,7 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
                 NoteKind::Knows(node) => Some(("knows-of", json!(run.overview.name(node)))),
                 _ => None,
             };
-            let text = json!(run.with_names(&note.to_string()));
+            let text = json!(run.with_names(&event.fact.to_string()));
             known_node.into_iter().chain([("text", text)]).collect()
         }
         Fact::Paused

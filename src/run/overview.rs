@@ -5,7 +5,7 @@ use crate::kernel::sorted::SortedMap;
 use std::mem::take;
 use std::time::Duration;
 
-use crate::checkers::{Evidence, registry};
+use crate::checkers::{Evidence, Observation, registry};
 use crate::kernel::time::nanos;
 use crate::run::assumptions::{broken_by, excuses};
 use crate::run::report::{
@@ -127,6 +127,7 @@ fn violations(
     broken: Option<&BrokenAssumption>,
 ) -> Vec<ViolationReport> {
     let is_excused = |checker: &str, at| broken.is_some_and(|broken| excuses(broken, checker, at));
+    let words = overview.words();
     let to_report = |(checker, violation): &(&str, crate::checkers::Violation)| {
         let mut found = violation.clone();
         if *checker == PROGRESS {
@@ -135,8 +136,8 @@ fn violations(
         ViolationReport {
             checker: (*checker).to_owned(),
             at_ns: found.at.as_nanos(),
-            message: overview.with_names(&found.message),
-            evidence: found.facts().iter().map(|fact| overview.with_names(fact)).collect(),
+            message: words.resolve(&found.message),
+            evidence: found.evidence.iter().map(|fact| fact.line(&words)).collect(),
             excused: is_excused(checker, found.at),
             found,
         }
@@ -156,21 +157,19 @@ fn waiting_evidence<'a>(
         let downtime =
             overview.downtimes.iter().find(|downtime| downtime.node == node && downtime.to == end);
         let waits = outcome.waiting.iter().find(|(it, _)| *it == node);
-        let text = match (downtime, waits) {
+        let observation = match (downtime, waits) {
             (Some(downtime), _) => {
                 let reason = if downtime.exit_reason.is_empty() {
                     downtime.reason
                 } else {
                     downtime.exit_reason
                 };
-                format!("is still down ({reason})")
+                Observation::Remark(format!("is still down ({reason})"))
             }
-            (None, Some((_, text))) if !text.is_empty() => {
-                format!("waits for {text}")
-            }
-            (None, _) => "does not report what it waits for".to_owned(),
+            (None, Some((_, text))) if !text.is_empty() => Observation::Waits(text.clone()),
+            (None, _) => Observation::Remark("does not report what it waits for".into()),
         };
-        Evidence { actor: Some(node.into()), text, ..Evidence::default() }
+        Evidence { actor: Some(node.into()), ..observation.into() }
     })
 }
 

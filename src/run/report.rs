@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-pub use crate::checkers::{Actor, Evidence, Severity, Violation};
+pub use crate::checkers::{Actor, Evidence, Observation, Severity, Violation};
 pub use crate::claim::{Claim, Role};
 pub use crate::history::{HistoryEvent, Phase, Value, functions};
 use crate::kernel::ids::{ClientId, NodeId};
@@ -22,6 +22,7 @@ pub use crate::simulation::outcome::{
     Downtime, FaultSpan, HeldBackFault, LeaderSpan, OperationCounts, RunPhase, TimelineStep,
 };
 pub use crate::trace::{Endpoint, Event, Fact, LossReason, Stop, first_difference};
+pub use crate::words::Words;
 use crate::world::cluster::Cluster;
 pub use crate::world::disk::DiskStatistics;
 
@@ -254,6 +255,13 @@ impl RunReport {
         })
     }
 
+    /// The words for the events of this run, and the index of its trace. This takes a pass over the trace, so do it once.
+    #[must_use]
+    pub fn words(&self) -> Words<'_> {
+        let RunRecording { trace, texts, .. } = &self.recording;
+        self.overview.words().with_trace(trace, texts)
+    }
+
     /// The node or client at which an event happened, if any. The loss of a message happens at its sender.
     #[must_use]
     pub fn endpoint_of(&self, event: &Event) -> Option<Endpoint> {
@@ -282,23 +290,16 @@ impl RunReport {
 }
 
 impl Overview {
+    /// The words for the nodes and clients of this run, without its trace.
+    #[must_use]
+    pub fn words(&self) -> Words<'_> {
+        Words::of_cluster(&self.cluster.names, self.clients.len())
+    }
+
     /// Replaces each `node#0` in a text by the node's name. Unknown numbers stay.
     #[must_use]
     pub fn with_names(&self, text: &str) -> String {
-        let mut parts = text.split("node#");
-        let mut replaced = parts.next().unwrap_or_default().to_owned();
-        for part in parts {
-            let digits = part.bytes().take_while(u8::is_ascii_digit).count();
-            let index = part[..digits].parse::<usize>().ok();
-            if let Some(name) = index.and_then(|index| self.cluster.names.get(index)) {
-                replaced.push_str(name);
-                replaced.push_str(&part[digits..]);
-            } else {
-                replaced.push_str("node#");
-                replaced.push_str(part);
-            }
-        }
-        replaced
+        self.words().resolve(text)
     }
 
     /// The endpoint of a client: clients are numbered after the nodes.
@@ -309,33 +310,13 @@ impl Overview {
 
     /// The name of an endpoint: a node's name, `c0`, `c1` ..., or `administrator`.
     #[must_use]
-    pub fn endpoint_name(&self, Endpoint(index): Endpoint) -> String {
-        let index = index as usize;
-        match self.cluster.names.get(index) {
-            Some(name) => name.clone(),
-            None if index - self.cluster.size() == self.clients.len() => "administrator".into(),
-            None => format!("c{}", index - self.cluster.size()),
-        }
+    pub fn endpoint_name(&self, endpoint: Endpoint) -> String {
+        self.words().endpoint(endpoint)
     }
 
     /// The name of a node.
     #[must_use]
     pub fn name(&self, node: NodeId) -> String {
-        self.with_names(&node.to_string())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn node_numbers_become_names() {
-        let names = vec!["e1".into(), "w1".into()];
-        let cluster = Cluster { names, regions: Vec::new() };
-        let overview = Overview { cluster, ..Overview::default() };
-        let text = "node#1 and node#0 differ; node#10, node# and enode stay";
-        let expected = "w1 and e1 differ; node#10, node# and enode stay";
-        assert_eq!(overview.with_names(text), expected);
+        self.words().node(node)
     }
 }

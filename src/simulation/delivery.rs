@@ -7,6 +7,7 @@ use crate::kernel::ids::NodeId;
 use crate::node::host::{Host, Input, MessageHandle, MessageKey};
 use crate::node::{Reply, ReplyToken, Request};
 use crate::observe::Observer;
+use crate::options::RecordingLevel;
 use crate::panics::run_node_code;
 use crate::trace::excerpt::TraceText;
 use crate::trace::{Endpoint, Fact, LossReason};
@@ -268,14 +269,14 @@ impl Simulation {
         });
     }
 
-    /// Attaches a text from node code to the last trace event, if a trace is kept.
+    /// Attaches a text from node code to the last trace event, if such texts are kept.
     #[inline]
     pub(super) fn describe(
         &mut self,
         node: NodeId,
         write: impl FnOnce(&dyn Host, &mut TraceText) -> fmt::Result,
     ) {
-        if self.observer.trace.is_kept() {
+        if self.observer.recording == RecordingLevel::Trace {
             let mut text = TraceText::default();
             // The write fails when the excerpt is full.
             let _ = run_node_code(node, || write(&*self.host, &mut text));

@@ -191,7 +191,7 @@ impl Simulation {
             machines,
             clients: clients.into_iter().map(ClientSlot::new).collect(),
             effects: Effects {
-                tracing: options.recording == RecordingLevel::Trace,
+                tracing: options.recording >= RecordingLevel::Events,
                 ..Effects::default()
             },
             client_actions: Vec::new(),

@@ -36,7 +36,7 @@ pub(super) struct Observer {
     stop_at: Option<String>,
     /// Whether the checker `stop_at` has found a violation, which ends the run.
     pub stopped: bool,
-    recording: RecordingLevel,
+    pub recording: RecordingLevel,
     /// The index of each client's group in the workload.
     client_groups: Vec<usize>,
     invoked_at: Vec<Instant>,
@@ -46,7 +46,7 @@ pub(super) struct Observer {
 impl Observer {
     pub fn new(options: &SimulationOptions, checkers: Checkers) -> Self {
         let summary = Interest::CLAIMS.and(Interest::HISTORY).and(Interest::FAULTS);
-        let is_traced = options.recording == RecordingLevel::Trace;
+        let is_traced = options.recording >= RecordingLevel::Events;
         let wanted = if is_traced { Interest::ALL } else { summary };
         let client_groups: Vec<usize> = options.workload.groups().collect();
         let total = options.duration + options.quiet;

@@ -82,7 +82,9 @@ pub enum RecordingLevel {
     Digest,
     /// Also the history.
     History,
-    /// Also every event.
+    /// Also every event, which is enough to explain a violation.
+    Events,
+    /// Also the nodes' descriptions of their messages and timers. Writing them takes longer than the rest of the run.
     Trace,
 }
 

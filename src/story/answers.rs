@@ -222,7 +222,7 @@ impl<'a> ServedAnswer<'a> {
             ));
         }
         let notes = meanwhile().filter_map(|event| match &event.fact {
-            Fact::Note(note) => Some(self.run.with_names(&note.to_string())),
+            Fact::Note(note) => Some(self.run.with_names(&note.text)),
             _ => None,
         });
         let notes: Vec<String> = notes.collect();

@@ -265,7 +265,7 @@ impl DecisionAudit<'_> {
         match leader_log.get(&index) {
             Some((_, appended)) if *appended > sent => return None,
             Some((other, _)) if *other != entry => {
-                return Some(format!("{leader}, which sent it, has {:016x} there", other.1));
+                return Some(format!("{leader}, which sent it, has {:#018x} there", other.1));
             }
             None => {
                 let position = leader_log.iter().find(|(_, (other, _))| *other == entry)?.0;
@@ -277,7 +277,7 @@ impl DecisionAudit<'_> {
         let ((own_previous, _), (leader_previous, appended)) =
             (own_log.get(&previous)?, leader_log.get(&previous)?);
         let describe =
-            |(generation, digest): &LoggedEntry| format!("{digest:016x} of {generation}");
+            |(generation, digest): &LoggedEntry| format!("{digest:#018x} of {generation}");
         (own_previous != leader_previous && *appended < sent).then(|| {
             format!(
                 "the entry before it is {} here, and {} at {leader}",
@@ -307,9 +307,9 @@ impl DecisionAudit<'_> {
             });
         let (voter, other) = accepted.next()?;
         Some(if voter == node {
-            format!("it had accepted {other:016x} there itself")
+            format!("it had accepted {other:#018x} there itself")
         } else {
-            format!("{voter}, which promised to follow it, had accepted {other:016x} there")
+            format!("{voter}, which promised to follow it, had accepted {other:#018x} there")
         })
     }
 

@@ -187,7 +187,7 @@ impl Elections<'_> {
                 }
                 format!(": message {kind} from {from} has a newer generation")
             }
-            (Some(reason), _) => format!(": {reason}"),
+            (Some(reason), _) => format!(": {}", self.run.overview.words().role_reason(reason)),
             (None, _) => String::new(),
         };
         let text = self

@@ -52,11 +52,11 @@ pub(super) fn proof(
     });
     let waiting: Vec<NodeId> = facts
         .clone()
-        .filter(|(fact, _)| fact.text.starts_with(WAITS_PREFIX))
+        .filter(|(fact, _)| fact.clause(&names.words).starts_with(WAITS_PREFIX))
         .map(|(_, node)| node)
         .collect();
     let step = |(fact, node): (&Evidence, NodeId)| {
-        let text = names.substitute(&format!("{node} {}", fact.text));
+        let text = names.substitute(&format!("{node} {}", fact.clause(&names.words)));
         let step = StoryStep::new(fact.at.unwrap_or(end), text, fact.event);
         // Waiting for a node that is itself waiting is a deadlock, unless that node leads.
         match waits_for(fact).filter(|other| waiting.contains(other) && !leads(*other)) {
@@ -70,7 +70,8 @@ pub(super) fn proof(
 
 /// The node that another one waits for, if the evidence names it.
 fn waits_for(fact: &Evidence) -> Option<NodeId> {
-    let name = fact.text.strip_prefix(WAITS_PREFIX)?.strip_prefix("node#")?;
+    let text = fact.clause(&crate::words::Words::default());
+    let name = text.strip_prefix(WAITS_PREFIX)?.strip_prefix("node#")?;
     let digits = name.split(|c: char| !c.is_ascii_digit()).next()?;
     digits.parse().ok().map(NodeId)
 }

@@ -1,7 +1,6 @@
 //! Replaces ids by names: `c0's write of 5 to key 0` says more than `request s1.1` or `599ddc03bc0230e4`.
 
 use crate::kernel::sorted::SortedMap;
-use std::cell::RefCell;
 
 use crate::claim::agreement::Agreement;
 use crate::claim::{Claim, Role};
@@ -22,8 +21,7 @@ pub(super) struct Names<'a> {
     digests: SortedMap<String, String>,
     /// The requests that reached a node, by the event of their delivery.
     arrivals: SortedMap<u64, RequestId>,
-    /// Other digests get letters, in the order in which they appear.
-    letters: RefCell<Vec<String>>,
+    pub words: crate::words::Words<'a>,
 }
 
 impl<'a> Names<'a> {
@@ -38,7 +36,7 @@ impl<'a> Names<'a> {
             requests: requests.collect(),
             digests: SortedMap::new(),
             arrivals: run.recording.trace.iter().filter_map(arrival).collect(),
-            letters: RefCell::default(),
+            words: run.words(),
         };
         names.name_sessions();
         // An applied entry names its request, so those come first. The others are named by their cause, which is less exact:
@@ -129,52 +127,10 @@ impl<'a> Names<'a> {
         self.requests.get(&request).cloned().unwrap_or_else(|| format!("request {request}"))
     }
 
-    /// The letter for a digest. Equal digests have the same letter.
-    fn letter(&self, digest: &str) -> String {
-        let mut letters = self.letters.borrow_mut();
-        let index = letters.iter().position(|known| known == digest).unwrap_or_else(|| {
-            letters.push(digest.to_owned());
-            letters.len() - 1
-        });
-        ('A'..='Z').nth(index).map_or_else(|| digest.to_owned(), String::from)
-    }
-
     /// Replaces the ids in a text by names.
     pub fn substitute(&self, text: &str) -> String {
-        let mut words: Vec<String> = Vec::new();
-        for word in self.run.with_names(text).split(' ') {
-            let id = word.trim_matches(|c: char| !c.is_alphanumeric());
-            let name = self.digests.get(id).or_else(|| self.requests.get(id));
-            if self.requests.contains_key(id) && words.last().is_some_and(|it| it == "request") {
-                words.pop();
-                // "applies index 4 (c0's write) for c0's write" would say it twice.
-                if let ([.., entry, last], Some(name)) = (&words[..], name)
-                    && last == "for"
-                    && word == id
-                    && entry.contains(name)
-                {
-                    words.pop();
-                    continue;
-                }
-            }
-            words.push(match name {
-                Some(name) => word.replace(id, name),
-                None if is_digest(id) => word.replace(id, &self.letter(id)),
-                None if is_long_number(id) => word.replace(id, &format!("{}…", &id[..4])),
-                None => word.to_owned(),
-            });
-        }
-        words.join(" ")
+        self.words.resolve(text)
     }
-}
-
-/// Long numbers are random ids, so a few digits are enough to tell them apart.
-fn is_long_number(word: &str) -> bool {
-    word.len() >= 16 && word.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-fn is_digest(word: &str) -> bool {
-    word.len() == 16 && word.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// A request that reached a node, by the event of its delivery.

@@ -49,7 +49,7 @@ impl BuiltInChecker for BoundedResources {
         if value > cap {
             let message = format!("{node} uses {value} of {resource}; the limit is {cap}");
             let growth = values.iter().map(|&(at, value)| {
-                Evidence::new(at, node, format_args!("uses {value} of {resource}"))
+                Evidence::claimed(at, node, Claim::Gauge { resource, value, cap })
             });
             return Err(Violation::new(event.at, message).because_all(growth).because(event));
         }
@@ -68,7 +68,9 @@ impl BuiltInChecker for BoundedResources {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Observation;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
+    use crate::trace::Fact;
 
     const NAME: &str = "bounded-resources";
 
@@ -100,10 +102,10 @@ mod tests {
         let Verdict::Violation(violation) = grows.uses(0, "queue", 12).check(NAME) else {
             panic!("it is a violation")
         };
-        let facts = violation.evidence.iter();
-        let values: Vec<&str> = facts.filter_map(|it| it.text.strip_prefix("uses ")).collect();
-        let last = "12 of queue; the limit is 10";
-        assert_eq!(values, ["3 of queue", "4 of queue", "5 of queue", "6 of queue", last]);
+        let gauge = |value| Claim::Gauge { resource: "queue", value, cap: 10 };
+        let expected = [3, 4, 5, 6, 12].map(|value| Observation::Fact(Fact::Claimed(gauge(value))));
+        let facts: Vec<_> = violation.evidence.into_iter().map(|it| it.observation).collect();
+        assert_eq!(facts, expected);
     }
 
     #[test]

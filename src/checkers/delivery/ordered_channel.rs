@@ -98,7 +98,11 @@ impl Channel {
                 let message = format!(
                     "frame {sequence} of epoch {epoch} on channel {channel} arrives with different content than was sent"
                 );
-                let sent = Evidence::new(at, node, format_args!("sends it as {digest:016x}"));
+                let sent = Evidence::claimed(
+                    at,
+                    node,
+                    Delivery::FrameSent(ChannelFrame { digest, ..frame }),
+                );
                 Err(violation(message).because(sent))
             }
             None if self.evicted_through.is_some_and(|position| (epoch, sequence) <= position) => {

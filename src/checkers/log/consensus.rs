@@ -50,7 +50,7 @@ struct Instance {
 impl Instance {
     fn proposals(&self, id: u64) -> impl Iterator<Item = Evidence> {
         self.proposed.iter().map(move |(value, &(node, at))| {
-            Evidence::new(at, node, format_args!("proposes {value:016x} for instance {id}"))
+            Evidence::claimed(at, node, Agreement::Proposed { instance: id, value: *value })
         })
     }
 }
@@ -65,7 +65,7 @@ struct LearnedValue {
 impl LearnedValue {
     fn evidence(self, id: u64) -> Evidence {
         let Self { value, node, at } = self;
-        Evidence::new(at, node, format_args!("learns {value:016x} for instance {id}"))
+        Evidence::claimed(at, node, Agreement::Chosen { instance: id, value })
     }
 }
 
@@ -86,7 +86,7 @@ impl Consensus {
         let instance = self.instances.entry(id);
         if !instance.proposed.contains_key(&value) && !has_evicted {
             let message =
-                format!("{value:016x} is chosen for instance {id}, but no node has proposed it");
+                format!("{value:#018x} is chosen for instance {id}, but no node has proposed it");
             let violation = Violation::new(at, message).because_all(instance.proposals(id));
             return Err(violation.because(new.evidence(id)));
         }
@@ -96,7 +96,7 @@ impl Consensus {
         if earlier.value == value {
             return Ok(());
         }
-        let values = format!("for instance {id}: {:016x} and {value:016x}", earlier.value);
+        let values = format!("for instance {id}: {:#018x} and {value:#018x}", earlier.value);
         let message = if earlier.node == node {
             format!("{node} learns two values {values}")
         } else {

@@ -127,7 +127,7 @@ impl Durability {
                 entry.index
             );
             (last < entry.index).then(|| {
-                Violation::new(end, message).because(entry.evidence()).about(request)
+                Violation::new(end, message).because(entry.evidence(request)).about(request)
             })
         })
     }
@@ -177,11 +177,9 @@ impl BuiltInChecker for Durability {
         for LostWrite { acknowledged, request, record, reason } in
             lost.iter().take(EVIDENCE_WRITES_MAX)
         {
-            violation = violation.because_all(record.entries.iter().map(AppliedEntry::evidence));
-            let text = format_args!(
-                "gets the acknowledgement of {} (request {request}), but {reason}",
-                record.operation
-            );
+            violation =
+                violation.because_all(record.entries.iter().map(|entry| entry.evidence(*request)));
+            let text = format_args!("gets the acknowledgement of request {request}, but {reason}");
             let acknowledgement = Evidence::at(*acknowledged, record.client, text).about(*request);
             violation = violation.because(acknowledgement);
         }

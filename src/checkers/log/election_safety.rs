@@ -71,10 +71,9 @@ impl BuiltInChecker for ElectionSafety {
                 let (leader, since) = *election.leader.get_or_insert((node, event.moment()));
                 if leader != node {
                     let message = format!("{leader} and {node} both lead {generation}");
-                    let leads =
-                        |at, node| Evidence::new(at, node, format_args!("leads {generation}"));
+                    let claim = Claim::Role { generation, role: Role::Leader, reason: None };
                     let violation = Violation::new(event.at, message)
-                        .because_both(leads(since, leader), leads(event.moment(), node));
+                        .because_both(Evidence::claimed(since, leader, claim), event);
                     return Err(violation.because_all(vote_evidence(&election.votes, generation)));
                 }
             }
@@ -95,8 +94,11 @@ fn vote_evidence(votes: &[Vote], generation: Generation) -> impl Iterator<Item =
     };
     let has_double = votes.iter().any(is_double);
     votes.iter().filter(move |vote| !has_double || is_double(vote)).map(move |vote| {
-        let text = format_args!("votes for {} in {generation}", vote.candidate);
-        Evidence::new(vote.at, vote.voter, text)
+        Evidence::claimed(
+            vote.at,
+            vote.voter,
+            Claim::Vote { generation, candidate: vote.candidate },
+        )
     })
 }
 

@@ -45,7 +45,7 @@ impl CommittedEntry {
     fn evidence(&self, index: LogIndex) -> Evidence {
         let Self { entry: LogEntry { generation, digest }, leader, leader_generation, at } = *self;
         let text = format_args!(
-            "commits {index} of {generation} ({digest:016x}) as leader of {leader_generation}"
+            "commits {index} of {generation} ({digest:#018x}) as leader of {leader_generation}"
         );
         Evidence::new(at, leader, text)
     }
@@ -113,7 +113,7 @@ impl LeaderCompleteness {
                 return Ok(());
             }
             let message = format!(
-                "{leader} commits another entry at {index} ({}, {:016x}) than was committed before",
+                "{leader} commits another entry at {index} ({}, {:#018x}) than was committed before",
                 entry.generation, entry.digest
             );
             let found = log_evidence(at, leader, index, log);
@@ -139,7 +139,7 @@ impl LeaderCompleteness {
 fn log_evidence(now: Moment, node: NodeId, index: LogIndex, log: &ReplicatedLog) -> Evidence {
     let claimed = &log.node(node).log;
     let text = match claimed.get(index) {
-        Some(entry) => format!("has {} ({:016x}) at {index}", entry.generation, entry.digest),
+        Some(entry) => format!("has {} ({:#018x}) at {index}", entry.generation, entry.digest),
         None => format!("has a log that ends at {}", claimed.last()),
     };
     Evidence::new(now, node, text)

@@ -43,8 +43,11 @@ struct FirstAppend {
 impl FirstAppend {
     fn evidence(&self, index: LogIndex) -> Evidence {
         let Self { entry: LogEntry { generation, digest }, node, at, .. } = self;
-        let text = format_args!("appends {index} of {generation} ({digest:016x})");
-        Evidence::new(*at, *node, text)
+        Evidence::claimed(
+            *at,
+            *node,
+            Claim::Append { index, generation: *generation, digest: *digest },
+        )
     }
 }
 
@@ -88,7 +91,7 @@ impl LogMatching {
             Some((first, a, b)) => {
                 let has = |append: &FirstAppend, LogEntry { generation, digest }| {
                     let text =
-                        format_args!("has an entry of {generation} ({digest:016x}) at {first}");
+                        format_args!("has an entry of {generation} ({digest:#018x}) at {first}");
                     Evidence::new(append.at, append.node, text)
                 };
                 violation.because_both(has(earlier, a), has(&new, b))

@@ -37,14 +37,15 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 struct ShownEntry {
     index: LogIndex,
     digest: u64,
+    mark: LogIndex,
     node: NodeId,
     at: Moment,
 }
 
 impl ShownEntry {
     fn evidence(&self) -> Evidence {
-        let text = format_args!("shows {} ({:016x}) as committed", self.index, self.digest);
-        Evidence::new(self.at, self.node, text)
+        let Self { index, digest, mark, node, at } = *self;
+        Evidence::claimed(at, node, Claim::Shown { index, digest, mark })
     }
 }
 
@@ -104,9 +105,11 @@ impl NoDirtyRead {
 impl BuiltInChecker for NoDirtyRead {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         match event.claim() {
-            Some((node, &Claim::Shown { index, digest, mark })) => {
-                self.on_shown(ShownEntry { index, digest, node, at: event.moment() }, mark, run)
-            }
+            Some((node, &Claim::Shown { index, digest, mark })) => self.on_shown(
+                ShownEntry { index, digest, mark, node, at: event.moment() },
+                mark,
+                run,
+            ),
             _ => Ok(()),
         }
     }

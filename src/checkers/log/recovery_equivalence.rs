@@ -95,7 +95,7 @@ fn different_state(
     let (expected, other, at) = (first.digest, first.node, first.at);
     let message = format!("{node} recovered another state after {applied} than {other} had");
     let text = format_args!(
-        "has the state {expected:016x} after {applied}; that of {node} is now {state:016x}"
+        "has the state {expected:#018x} after {applied}; that of {node} is now {state:#018x}"
     );
     Some((message, Evidence::new(at, other, text)))
 }
@@ -134,7 +134,7 @@ fn is_replaced_by_snapshot(before: &ClaimedLog, found: &ClaimedLog) -> bool {
 }
 
 fn describe(entry: &LogEntry) -> String {
-    format!("an entry of {} ({:016x})", entry.generation, entry.digest)
+    format!("an entry of {} ({:#018x})", entry.generation, entry.digest)
 }
 
 fn wrong_end(node: NodeId, found: &ClaimedLog, last: LogIndex) -> Problem {

@@ -86,7 +86,11 @@ impl BuiltInChecker for Stability {
             "{leader} is deposed as leader of {newest}, though the leader should stay the same after a partition"
         );
         Err(Violation::new(event.at, message)
-            .because(Evidence::new(since, leader, format_args!("leads {newest}")))
+            .because(Evidence::claimed(
+                since,
+                leader,
+                Claim::Role { generation: newest, role: Role::Leader, reason: None },
+            ))
             .because(event))
     }
 

@@ -49,8 +49,8 @@ impl BuiltInChecker for StateMachineSafety {
                 let (first_node, at) = (first.node, first.at);
                 let message =
                     format!("{first_node} and {node} applied different entries at {index}");
-                let text = format_args!("applies {index} ({:016x})", first.digest);
-                let first = Evidence::new(at, first_node, text);
+                let applied = Claim::Apply { index, digest: first.digest, request: first.request };
+                let first = Evidence::claimed(at, first_node, applied);
                 Err(Violation::new(event.at, message).because_both(first, event))
             }
             Claim::Snapshot { index, state, .. }
@@ -66,7 +66,7 @@ impl BuiltInChecker for StateMachineSafety {
                     format!("{first_node} and {node} are in different states after {index}")
                 };
                 let state_of = |at, node, state: u64| {
-                    let text = format_args!("has the state {state:016x} after {index}");
+                    let text = format_args!("has the state {state:#018x} after {index}");
                     Evidence::new(at, node, text)
                 };
                 let other = state_of(at, first_node, first.digest);

@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use crate::checker_set::BuiltInChecker;
-use crate::claim::membership::Opinion;
+use crate::claim::membership::{Membership, Opinion};
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
@@ -66,7 +66,7 @@ impl FailureDetectorAccuracy {
             format!("{watcher} suspects {watched}, which lives, for longer than {:?}", self.within);
         Err(Violation::new(now, message)
             .because(format!("{live} both nodes are live from here on"))
-            .because(Evidence::new(held.since, watcher, format_args!("suspects {watched}"))))
+            .because(suspicion(held.since, watcher, watched)))
     }
 
     fn count_mistake(&mut self, pair: Pair, now: Moment) -> Result<(), Violation> {
@@ -88,8 +88,7 @@ impl FailureDetectorAccuracy {
             mistakes.len(),
             self.mistakes_per_minute
         );
-        let suspects =
-            |at: &Moment| Evidence::new(*at, watcher, format_args!("suspects {watched}"));
+        let suspects = |at: &Moment| suspicion(*at, watcher, watched);
         Err(Violation::new(at, message).because_all(mistakes.iter().map(suspects)))
     }
 
@@ -101,6 +100,10 @@ impl FailureDetectorAccuracy {
             .filter(|((watcher, watched), _)| *watcher == node || *watched == node);
         affected.try_for_each(|(pair, held)| self.check_duration(pair, held, at))
     }
+}
+
+fn suspicion(at: Moment, watcher: NodeId, watched: NodeId) -> Evidence {
+    Evidence::claimed(at, watcher, Membership::Thinks { of: watched, opinion: Opinion::Suspects })
 }
 
 impl BuiltInChecker for FailureDetectorAccuracy {

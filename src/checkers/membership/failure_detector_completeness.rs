@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use crate::checker_set::BuiltInChecker;
-use crate::claim::membership::Opinion;
+use crate::claim::membership::{Membership, Opinion};
 use crate::kernel::time::Instant;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
@@ -65,12 +65,8 @@ impl FailureDetectorCompleteness {
             Violation::new(at, message).because(Evidence::at(stopped, watched, "stops"));
         match self.opinions.get(pair) {
             Some(HeldOpinion { opinion, since }) => {
-                let verb = match opinion {
-                    Opinion::Trusts => "trusts",
-                    Opinion::Suspects => "suspects",
-                    Opinion::Ignores => "no longer watches",
-                };
-                violation.because(Evidence::new(since, watcher, format_args!("{verb} {watched}")))
+                let thinks = Membership::Thinks { of: watched, opinion };
+                violation.because(Evidence::claimed(since, watcher, thinks))
             }
             None => violation,
         }

@@ -63,11 +63,14 @@ impl LeaderAgreement {
             *self.views.or_insert_with(view, || (leader, node, at));
         if first_leader != leader {
             let message = format!(
-                "in view {view:016x} {first_node} names {first_leader} leader, and {node} names {leader}"
+                "in view {view:#018x} {first_node} names {first_leader} leader, and {node} names {leader}"
             );
             let violation = Violation::new(at, message);
-            let text = format_args!("names {first_leader} leader of view {view:016x}");
-            let named = Evidence::new(since, first_node, text);
+            let named = Evidence::claimed(
+                since,
+                first_node,
+                Membership::Viewed { view, leader: first_leader },
+            );
             return Err(violation.because_both(named, event));
         }
         let previous = self.leaders.get(&node).filter(|previous| previous.leader == leader);

@@ -63,11 +63,12 @@ impl MappingStability {
         if first == partition {
             return Ok(());
         }
-        let message =
-            format!("key {key} is mapped to partition {first} and to partition {partition}");
+        let message = format!(
+            "the key with hash {key:#018x} is mapped to partition {first} and to partition {partition}"
+        );
         let violation = Violation::new(event.at, message);
-        let text = format_args!("maps key {key} to partition {first}");
-        Err(violation.because_both(Evidence::new(at, first_node, text), event))
+        let mapped = Ownership::Mapped { key, partition: first };
+        Err(violation.because_both(Evidence::claimed(at, first_node, mapped), event))
     }
 
     fn on_placed(

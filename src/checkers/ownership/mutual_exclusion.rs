@@ -42,10 +42,9 @@ struct AcceptedWrite {
 }
 
 impl AcceptedWrite {
-    fn evidence(&self) -> Evidence {
-        let Self { token, holder, node, at } = self;
-        let text = format_args!("accepts a write of holder {holder} under token {token}");
-        Evidence::new(*at, *node, text)
+    fn evidence(&self, resource: u64) -> Evidence {
+        let Self { token, holder, node, at } = *self;
+        Evidence::claimed(at, node, Claim::TokenAccepted { resource, token, holder })
     }
 }
 
@@ -73,7 +72,8 @@ impl MutualExclusion {
         } else {
             return Ok(());
         };
-        Err(Violation::new(write.at, message).because_both(last.evidence(), write.evidence()))
+        Err(Violation::new(write.at, message)
+            .because_both(last.evidence(resource), write.evidence(resource)))
     }
 
     fn on_lease_held(
@@ -89,7 +89,7 @@ impl MutualExclusion {
         }
         let message =
             format!("{holder} and {node} both hold the lease on {resource} under token {token}");
-        let holds = |at, node| Evidence::new(at, node, format_args!("holds token {token}"));
+        let holds = |at, node| Evidence::claimed(at, node, Claim::LeaseHeld { resource, token });
         Err(Violation::new(at, message).because_both(holds(since, holder), holds(at, node)))
     }
 }

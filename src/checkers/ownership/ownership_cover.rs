@@ -44,7 +44,7 @@ struct OwnedRange {
 impl OwnedRange {
     fn evidence(&self) -> Evidence {
         let Self { range, epoch, node, at } = self;
-        Evidence::new(*at, *node, format_args!("owns keys {range} in {epoch}"))
+        Evidence::claimed(*at, *node, Ownership::Owns { range: *range, epoch: *epoch })
     }
 
     /// The parts of this range outside `removed`: none, one or two.
@@ -127,8 +127,8 @@ impl OwnershipCover {
             "{node} accepts a write to key {key} in {epoch} after {last_node} did in {last_epoch}"
         );
         let violation = Violation::new(event.at, message);
-        let text = format_args!("accepts a write to key {key} in {last_epoch}");
-        Err(violation.because_both(Evidence::new(at, last_node, text), event))
+        let accepted = Ownership::WriteAccepted { key, epoch: last_epoch };
+        Err(violation.because_both(Evidence::claimed(at, last_node, accepted), event))
     }
 
     /// The violation if a key has two live owners, or none.

@@ -56,11 +56,12 @@ struct TwoPhaseTransaction {
 
 impl TwoPhaseTransaction {
     /// Adds the votes as evidence.
-    fn add_votes(&self, violation: Violation) -> Violation {
+    fn add_votes(&self, id: u64, violation: Violation) -> Violation {
         self.votes.iter().fold(violation, |violation, (participant, vote)| {
             let Claimed { value, node, at } = vote;
-            let text = format_args!("votes {value:?} for participant {participant}");
-            violation.because(Evidence::new(*at, *node, text))
+            let voted =
+                Agreement::Voted { transaction: id, participant: *participant, vote: *value };
+            violation.because(Evidence::claimed(*at, *node, voted))
         })
     }
 
@@ -102,12 +103,11 @@ impl AtomicCommitment {
             transaction.decisions.iter().find(|(_, claim)| claim.value == Decision::Commit);
         if let (CommitVote::No, Some((decider, claim))) = (vote.value, committed) {
             let message = format!(
-                "participant {participant} votes No on transaction {id}, which is committed"
+                "participant {participant} votes No on transaction {id:#018x}, which is committed"
             );
             let violation = Violation::new(vote.at, message);
-            return Err(
-                transaction.add_votes(violation.because(decision_evidence(*decider, claim)))
-            );
+            return Err(transaction
+                .add_votes(id, violation.because(decision_evidence(id, *decider, claim))));
         }
         Ok(())
     }
@@ -125,37 +125,39 @@ impl AtomicCommitment {
             transaction.decisions.get(&decider).filter(|previous| previous.value != claim.value)
         {
             let message =
-                format!("participant {decider} reverses its decision on transaction {id}");
+                format!("participant {decider} reverses its decision on transaction {id:#018x}");
             return Err(Violation::new(claim.at, message).because_both(
-                decision_evidence(decider, previous),
-                decision_evidence(decider, &claim),
+                decision_evidence(id, decider, previous),
+                decision_evidence(id, decider, &claim),
             ));
         }
         let other = transaction.decisions.iter().find(|(_, other)| other.value != claim.value);
         if let Some((participant, other)) = other {
-            let message =
-                format!("transaction {id} is decided {:?} and {:?}", other.value, claim.value);
+            let message = format!(
+                "transaction {id:#018x} is decided {:?} and {:?}",
+                other.value, claim.value
+            );
             return Err(Violation::new(claim.at, message).because_both(
-                decision_evidence(*participant, other),
-                decision_evidence(decider, &claim),
+                decision_evidence(id, *participant, other),
+                decision_evidence(id, decider, &claim),
             ));
         }
         transaction.decisions.insert(decider, claim);
         match claim.value {
             Decision::Commit => {
                 let Some(reason) = transaction.reason_against_commit() else { return Ok(()) };
-                let message = format!("transaction {id} is committed although {reason}");
-                let violation =
-                    Violation::new(claim.at, message).because(decision_evidence(decider, &claim));
-                Err(transaction.add_votes(violation))
+                let message = format!("transaction {id:#018x} is committed although {reason}");
+                let violation = Violation::new(claim.at, message)
+                    .because(decision_evidence(id, decider, &claim));
+                Err(transaction.add_votes(id, violation))
             }
             Decision::Abort if run.is_fault_free && transaction.all_voted_yes() => {
                 let message = format!(
-                    "transaction {id} is aborted although all voted Yes and nothing failed"
+                    "transaction {id:#018x} is aborted although all voted Yes and nothing failed"
                 );
-                let violation =
-                    Violation::new(claim.at, message).because(decision_evidence(decider, &claim));
-                Err(transaction.add_votes(violation))
+                let violation = Violation::new(claim.at, message)
+                    .because(decision_evidence(id, decider, &claim));
+                Err(transaction.add_votes(id, violation))
             }
             Decision::Abort => Ok(()),
         }
@@ -171,26 +173,26 @@ impl AtomicCommitment {
                     run.had_time_to_settle(voter.max(coordinator).max(vote.at.at), end)
                 })
         };
-        self.transactions.iter().find_map(|(id, transaction)| {
+        self.transactions.iter().find_map(|(&id, transaction)| {
             let undecided = transaction.votes.iter().find(|(participant, vote)| {
                 let coordinator = transaction.coordinator.unwrap_or(vote.node);
                 is_overdue(vote, coordinator) && !transaction.decisions.contains_key(participant)
             });
             let (participant, _) = undecided?;
             let message = format!(
-                "participant {participant} has not decided transaction {id} within {settle:?} after the faults"
+                "participant {participant} has not decided transaction {id:#018x} within {settle:?} after the faults"
             );
-            let violation = transaction.add_votes(Violation::new(end, message));
+            let violation = transaction.add_votes(id, Violation::new(end, message));
             Some(transaction.decisions.iter().fold(violation, |violation, (decider, claim)| {
-                violation.because(decision_evidence(*decider, claim))
+                violation.because(decision_evidence(id, *decider, claim))
             }))
         })
     }
 }
 
-fn decision_evidence(decider: u64, claim: &Claimed<Decision>) -> Evidence {
-    let text = format_args!("decides {:?} for participant {decider}", claim.value);
-    Evidence::new(claim.at, claim.node, text)
+fn decision_evidence(transaction: u64, participant: u64, claim: &Claimed<Decision>) -> Evidence {
+    let decided = Agreement::Decided { transaction, participant, decision: claim.value };
+    Evidence::claimed(claim.at, claim.node, decided)
 }
 
 impl BuiltInChecker for AtomicCommitment {

@@ -82,10 +82,12 @@ impl ClockCondition {
             return Ok(());
         }
         let (object, dot) = version;
-        let message =
-            format!("requests {first} and {request} both write version {dot} of object {object}");
+        let message = format!(
+            "request {first} and request {request} both write version {dot} of object {object}"
+        );
         let violation = Violation::new(event.at, message);
-        let written = Evidence::new(at, first_node, format_args!("writes it for request {first}"));
+        let written =
+            Evidence::claimed(at, first_node, Versioning::Wrote { object, dot, request: first });
         Err(violation.because_both(written, event).about(first).about(request))
     }
 
@@ -106,8 +108,8 @@ impl ClockCondition {
         let mut violation = Violation::new(event.at, message);
         for dot in [dot, by] {
             if let Some(&(request, node, at)) = self.written.get(&(object, dot)) {
-                let text = format_args!("writes {dot} for request {request}");
-                violation = violation.because(Evidence::new(at, node, text)).about(request);
+                let wrote = Versioning::Wrote { object, dot, request };
+                violation = violation.because(Evidence::claimed(at, node, wrote)).about(request);
             }
         }
         Err(violation.because(event))

@@ -92,7 +92,7 @@ impl ReplicatedObject {
         ));
         let replicas = self.replicas.iter().take(EVIDENCE_REPLICAS_MAX);
         violation.because_all(replicas.map(|(&node, &(digest, at))| {
-            Evidence::new(at, node, format_args!("holds {digest:016x}"))
+            Evidence::new(at, node, format_args!("holds {digest:#018x}"))
         }))
     }
 }

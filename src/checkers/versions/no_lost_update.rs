@@ -182,8 +182,8 @@ impl NoLostUpdate {
         let lost = due.find(|write| !covers(write.dot));
         let Some(AcknowledgedWrite { dot, request: writer, at, .. }) = lost else { return Ok(()) };
         let message = format!(
-            "the acknowledged write of request {writer} to object {object} is lost: request {request} finds neither \
-             version {dot} nor one whose writer knew it"
+            "request {writer} was acknowledged, and is lost: request {request} finds neither \
+             version {dot} of object {object} nor one whose writer knew it"
         );
         Err(Violation::new(event.at, message)
             .because(client_evidence(

@@ -1,8 +1,6 @@
 //! Claims about agreement: on the outcome of a transaction (two-phase commit and similar protocols), and on the value of a
 //! consensus instance (Paxos and similar protocols).
 
-use std::fmt;
-
 use crate::kernel::ids::Generation;
 
 /// A participant's vote on a transaction.
@@ -79,38 +77,4 @@ pub enum Agreement {
         /// The last instance that the snapshot includes.
         through: u64,
     },
-}
-
-impl fmt::Display for Agreement {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Self::Began { transaction, participants } => {
-                let ending = if participants == 1 { "" } else { "s" };
-                write!(
-                    f,
-                    "asks {participants} participant{ending} to vote on transaction {transaction}"
-                )
-            }
-            Self::Voted { transaction, participant, vote } => {
-                let vote = format!("{vote:?}").to_lowercase();
-                write!(f, "votes {vote} on transaction {transaction} for participant {participant}")
-            }
-            Self::Decided { transaction, participant, decision } => {
-                let decision = format!("{decision:?}").to_lowercase();
-                write!(f, "{decision}s transaction {transaction} for participant {participant}")
-            }
-            Self::Proposed { instance, value } => {
-                write!(f, "proposes {value:016x} for instance {instance}")
-            }
-            Self::Accepted { instance, generation, value } => {
-                write!(f, "accepts {value:016x} of {generation} for instance {instance}")
-            }
-            Self::Chosen { instance, value } => {
-                write!(f, "learns that {value:016x} is chosen for instance {instance}")
-            }
-            Self::CaughtUp { through } => {
-                write!(f, "installs a snapshot of the state after instance {through}")
-            }
-        }
-    }
 }

@@ -1,7 +1,5 @@
 //! Claims about ordered delivery: frames on a channel, and notifications of watchers.
 
-use std::fmt;
-
 /// One frame of an ordered channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ChannelFrame {
@@ -13,13 +11,6 @@ pub struct ChannelFrame {
     pub sequence: u64,
     /// The digest of its content.
     pub digest: u64,
-}
-
-impl fmt::Display for ChannelFrame {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { channel, epoch, sequence, digest } = self;
-        write!(f, "frame {sequence} ({digest:016x}) of epoch {epoch} on channel {channel}")
-    }
 }
 
 /// A claim about deliveries.
@@ -60,23 +51,4 @@ pub enum Delivery {
         /// The watcher.
         watcher: u64,
     },
-}
-
-impl fmt::Display for Delivery {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Self::FrameSent(frame) => write!(f, "sends {frame}"),
-            Self::FrameDelivered(frame) => write!(f, "takes {frame}"),
-            Self::Changed { object, revision } => {
-                write!(f, "changes object {object} at revision {revision}")
-            }
-            Self::Watches { watcher, object, from } => {
-                write!(f, "watches object {object} from revision {from} on, as watcher {watcher}")
-            }
-            Self::Notified { watcher, object, revision } => {
-                write!(f, "acts on revision {revision} of object {object}, as watcher {watcher}")
-            }
-            Self::WatchEnded { watcher } => write!(f, "ends watch {watcher}"),
-        }
-    }
 }

@@ -1,7 +1,5 @@
 //! Claims about other nodes: who is alive, and who leads a view of the members.
 
-use std::fmt;
-
 use crate::kernel::ids::NodeId;
 
 /// The opinion of a failure detector about a node.
@@ -42,17 +40,4 @@ pub enum Membership {
     /// The node watches all other nodes from now on, and trusts them. It replaces a `Thinks` for each node, which saves a million
     /// claims in a cluster of a thousand nodes. Claimed at the start of the node, before any `Thinks`.
     WatchesAll,
-}
-
-impl fmt::Display for Membership {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Self::Thinks { of, opinion: Opinion::Trusts } => write!(f, "trusts {of}"),
-            Self::Thinks { of, opinion: Opinion::Suspects } => write!(f, "suspects {of}"),
-            Self::Thinks { of, opinion: Opinion::Ignores } => write!(f, "no longer watches {of}"),
-            Self::Viewed { view, leader } => write!(f, "names {leader} leader of view {view:016x}"),
-            Self::Left { member } => write!(f, "removes {member} from its view"),
-            Self::WatchesAll => f.write_str("watches all others, and trusts them"),
-        }
-    }
 }

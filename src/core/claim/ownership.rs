@@ -77,21 +77,3 @@ pub enum Ownership {
         epoch: Generation,
     },
 }
-
-impl fmt::Display for Ownership {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Self::Owns { range, epoch } => write!(f, "owns keys {range} in {epoch}"),
-            Self::Disowns { range } => write!(f, "gives up keys {range}"),
-            Self::WriteAccepted { key, epoch } => {
-                write!(f, "accepts a write to key {key} in {epoch}")
-            }
-            Self::Mapped { key, partition } => {
-                write!(f, "maps the key with hash {key:016x} to partition {partition}")
-            }
-            Self::Placed { partition, on, epoch } => {
-                write!(f, "places partition {partition} on {on} in {epoch}")
-            }
-        }
-    }
-}

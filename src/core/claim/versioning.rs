@@ -101,28 +101,6 @@ pub enum Versioning {
     },
 }
 
-impl fmt::Display for Versioning {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Self::Wrote { object, dot, request } => {
-                write!(f, "writes version {dot} of object {object} for request {request}")
-            }
-            Self::Supersedes { object, newer, older } => {
-                write!(f, "supersedes version {older} of object {object} with {newer}")
-            }
-            Self::Discarded { object, dot, by } => {
-                write!(f, "drops version {dot} of object {object}, because {by} is newer")
-            }
-            Self::Answered { object, request, siblings } => {
-                write!(f, "answers request {request} with {siblings} versions of object {object}")
-            }
-            Self::Returned { request, dot } => {
-                write!(f, "returns version {dot} to request {request}")
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

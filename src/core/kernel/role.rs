@@ -1,7 +1,5 @@
 //! The role of a node in the pattern *Leader and Followers*, and the reasons for its changes. Checkers and reports use both.
 
-use std::fmt;
-
 use crate::kernel::ids::NodeId;
 
 /// A node's role in its generation.
@@ -38,22 +36,4 @@ pub enum RoleEvent {
     PromisesLost,
     /// The others committed an entry that readmits the node: it may vote again.
     Readmitted,
-}
-
-impl fmt::Display for RoleEvent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::HeardLeader(leader) => write!(f, "it heard from the leader {leader}"),
-            Self::TimedOut => f.write_str("it heard from no leader for an election timeout"),
-            Self::ElectionStarted => f.write_str("it started an election"),
-            Self::ElectionWon => f.write_str("it won the election"),
-            Self::NewerGeneration => f.write_str("it saw a newer generation"),
-            Self::QuorumLost => f.write_str("it heard from no majority for an election timeout"),
-            Self::Removed => f.write_str("the new configuration leaves it out"),
-            Self::PromisesLost => {
-                f.write_str("its disk may have lost a vote or acknowledged entries")
-            }
-            Self::Readmitted => f.write_str("the others readmitted it"),
-        }
-    }
 }

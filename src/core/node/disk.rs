@@ -61,6 +61,14 @@ pub enum DiskError {
 /// The result of an operation that uses the disk.
 pub type DiskResult<T = ()> = Result<T, DiskError>;
 
+impl DiskError {
+    /// Whether the disk failed. The other errors are answers of a sound disk, such as that a file does not exist.
+    #[must_use]
+    pub const fn is_fault(self) -> bool {
+        !matches!(self, Self::NotFound | Self::Exists | Self::WrongKind)
+    }
+}
+
 impl fmt::Display for DiskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

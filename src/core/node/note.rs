@@ -1,7 +1,5 @@
 //! Notes of nodes about their decisions, for readers of a trace or of a story (the explanation of a violation).
 
-use std::fmt;
-
 use crate::history::Value;
 use crate::kernel::ids::NodeId;
 
@@ -76,15 +74,5 @@ impl From<String> for Note {
 impl From<&str> for Note {
     fn from(text: &str) -> Self {
         text.to_owned().into()
-    }
-}
-
-impl fmt::Display for Note {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)?;
-        if !self.contradicted_by.is_empty() {
-            write!(f, ", though {}", self.contradicted_by)?;
-        }
-        Ok(())
     }
 }

@@ -69,7 +69,7 @@ pub(super) fn sentence(
         Fact::LeftCutOff { .. } => "stays cut off in the quiet phase".into(),
         Fact::PhaseBegan(phase) => return ("the".into(), format!("{phase} phase begins")),
         Fact::History(history) => operation(history),
-        Fact::Note(note) => run.with_names(&note.to_string()),
+        Fact::Note(_) => run.with_names(&event.fact.to_string()),
     };
     (subject, clause)
 }

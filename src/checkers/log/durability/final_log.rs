@@ -1,7 +1,8 @@
 //! The final log, as far as the nodes' claims show it.
 
 use crate::Evidence;
-use crate::kernel::ids::{GroupId, LogIndex, NodeId};
+use crate::claim::Claim;
+use crate::kernel::ids::{GroupId, LogIndex, NodeId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::log::logs::{FirstClaim, ReplicatedLog};
 use crate::trace::Moment;
@@ -18,9 +19,9 @@ pub(super) struct AppliedEntry {
 }
 
 impl AppliedEntry {
-    pub fn evidence(&self) -> Evidence {
-        let text = format_args!("applies {} ({:016x})", self.index, self.digest);
-        Evidence::new(self.at, self.node, text)
+    pub fn evidence(&self, request: RequestId) -> Evidence {
+        let Self { index, digest, node, at, .. } = *self;
+        Evidence::claimed(at, node, Claim::Apply { index, digest, request: Some(request) })
     }
 }
 
@@ -121,7 +122,7 @@ impl<'a> FinalLog<'a> {
         let in_log = log.get(index).map(|entry| entry.digest);
         match in_log.or_else(|| self.contested.digest_applied_by(node, entry)) {
             Some(found) if found != digest => {
-                EntryFate::Lost(format!("{node} has another entry at {index} ({found:016x})"))
+                EntryFate::Lost(format!("{node} has another entry at {index} ({found:#018x})"))
             }
             _ => EntryFate::Survives,
         }

@@ -1,0 +1,222 @@
+//! The sentence and the label of each kind of event.
+
+use crate::history::{HistoryEvent, Phase};
+use crate::node::disk::{DiskAction, DiskError};
+use crate::node::note::NoteKind;
+use crate::trace::{Event, Fact, LossReason, Stop};
+use crate::words::{Sentence, Words, operations};
+
+impl Words<'_> {
+    /// An event as a sentence.
+    #[must_use]
+    pub fn sentence(&self, event: &Event) -> Sentence {
+        let actor = match (&event.fact, event.node) {
+            (Fact::History(history), _) => self.client(history.client),
+            (Fact::Claimed(_), Some(node)) if event.group.0 != 0 => self.replica(node, event.group),
+            _ => self.endpoint_of(event).map(|it| self.endpoint(it)).unwrap_or_default(),
+        };
+        let description = |number| Some(rust_name(self.descriptions?.get(&number)?));
+        let mut sentence = self.predicate(&event.fact);
+        sentence.subject = match &event.fact {
+            Fact::Lost { to, kind, .. } => {
+                format!("message {kind} from {actor} to {}", self.endpoint(*to))
+            }
+            Fact::TimerFired { .. } => match description(event.number) {
+                Some(name) if !name.is_empty() => format!("{actor}'s {name} timer"),
+                _ => format!("{actor}'s timer"),
+            },
+            Fact::FaultBegan { kind, .. } | Fact::FaultEnded { kind, .. } => {
+                format!("the fault {kind}")
+            }
+            Fact::PhaseBegan(phase) => format!("the {phase} phase"),
+            _ => actor,
+        };
+        sentence
+    }
+
+    /// A fact as a sentence without a subject.
+    #[must_use]
+    pub fn predicate(&self, fact: &Fact) -> Sentence {
+        let mut detail = String::new();
+        let clause = match fact {
+            Fact::Started { incarnation: 1 } => "starts".into(),
+            Fact::Started { .. } => "restarts".into(),
+            Fact::Stopped(Stop::Crash) => "crashes".into(),
+            Fact::Stopped(Stop::PowerFailure) => "loses power".into(),
+            Fact::Stopped(Stop::Exit(reason)) => format!("stops itself: {reason}"),
+            Fact::Paused => "is paused".into(),
+            Fact::Resumed => "resumes".into(),
+            Fact::Wiped => "gets an empty disk".into(),
+            Fact::DiskSuspect => "has a disk that may lose data from now on".into(),
+            Fact::Sent { to, kind, .. } => {
+                format!("sends message {kind} to {}", self.endpoint(*to))
+            }
+            Fact::Delivered { from, kind, .. } => {
+                format!("receives message {kind} from {}", self.endpoint(*from))
+            }
+            Fact::Lost { reason, .. } => {
+                detail = loss_reason(*reason).unwrap_or_default().into();
+                "is lost".into()
+            }
+            Fact::Held { to, .. } => {
+                format!("has a message to {} that waits on a stalled link", self.endpoint(*to))
+            }
+            Fact::Misaddressed { to, kind, .. } => {
+                format!("sends message {kind} to node number {}, which does not exist", to.0)
+            }
+            Fact::LinkDown { peer } => {
+                format!("notices that its connection to {} is broken", self.node(*peer))
+            }
+            Fact::TimerFired { .. } => "fires".into(),
+            Fact::Requested(request) => format!("begins to handle {}", self.request(*request)),
+            Fact::Replied { to, .. } => format!("answers {}", self.endpoint(*to)),
+            Fact::Disk { action, bytes, error } => disk(*action, *bytes, *error),
+            Fact::DiskLost { was_reported_durable: true, .. } => {
+                "loses data that its disk had reported as synced".into()
+            }
+            Fact::DiskLost { lost, torn, .. } => match lost + torn {
+                0 => "loses no sector".into(),
+                1 => "loses 1 sector that it had not synced".into(),
+                sectors => format!("loses {sectors} sectors that it had not synced"),
+            },
+            Fact::Claimed(claim) => {
+                detail = self.claim_detail(claim);
+                self.claim(claim)
+            }
+            Fact::Marked(mark) => format!("reaches the mark {mark}"),
+            Fact::FaultBegan { .. } | Fact::PhaseBegan(_) => "begins".into(),
+            Fact::FaultEnded { .. } => "ends".into(),
+            Fact::LeftCutOff { .. } => "stays cut off in the quiet phase".into(),
+            Fact::History(history) => {
+                detail = history.reason.into();
+                self.operation_event(history)
+            }
+            Fact::Note(note) if note.contradicted_by.is_empty() => self.resolve(&note.text),
+            Fact::Note(note) => {
+                self.resolve(&format!("{}, though {}", note.text, note.contradicted_by))
+            }
+        };
+        Sentence { subject: String::new(), clause, detail }
+    }
+
+    fn operation_event(&self, history: &HistoryEvent) -> String {
+        // In a successful completion, the result has replaced the argument.
+        let invoked = self.index.operation(history.request).map(|it| &it.invoked.operation);
+        let noun = operations::noun(invoked.unwrap_or(&history.operation));
+        match (history.phase, invoked) {
+            (Phase::Invoke, _) => operations::clause(&history.operation),
+            (Phase::Ok, None) => format!("gets the answer {}", history.operation),
+            (Phase::Ok, Some(invoked)) => match operations::answer(invoked, &history.operation) {
+                Some(answer) => format!("gets the answer to its {noun}: {answer}"),
+                None => format!("gets the acknowledgement of its {noun}"),
+            },
+            (Phase::Fail, _) => format!("learns that its {noun} has failed"),
+            (Phase::Info, _) => format!("does not learn whether its {noun} took effect"),
+        }
+    }
+
+    /// An event in two or three words, for the box of its node in a picture; `None` if a picture does not need it.
+    #[must_use]
+    pub fn label(&self, event: &Event) -> Option<String> {
+        Some(match &event.fact {
+            Fact::Claimed(claim) => return self.claim_label(event.node, claim),
+            Fact::Note(note) if matches!(note.kind, NoteKind::Knows(_)) => self.resolve(&note.text),
+            Fact::Stopped(Stop::Exit(_)) => "exits".into(),
+            Fact::Started { incarnation: 2.. }
+            | Fact::Stopped(_)
+            | Fact::Paused
+            | Fact::Resumed => self.predicate(&event.fact).clause,
+            Fact::Wiped => "disk is emptied".into(),
+            Fact::DiskSuspect => "disk may lose data".into(),
+            Fact::DiskLost { was_reported_durable: true, .. } => "synced data is lost".into(),
+            Fact::DiskLost { lost, torn, .. } if lost + torn > 0 => "unsynced data is lost".into(),
+            Fact::Disk { action, error: Some(error), .. } if error.is_fault() => {
+                format!("cannot {}", disk_verb(*action))
+            }
+            _ => return None,
+        })
+    }
+}
+
+/// Why a message was lost, as a sentence; `None` if it was lost by chance.
+#[must_use]
+pub const fn loss_reason(reason: LossReason) -> Option<&'static str> {
+    Some(match reason {
+        LossReason::Loss => return None,
+        LossReason::Cut => "the link is cut",
+        LossReason::CutInFlight => "the link was cut on the way",
+        LossReason::QueueFull => "the link's queue is full",
+        LossReason::Damaged => "it was damaged on the way",
+        LossReason::ReceiverDown => "the receiver is down",
+        LossReason::MailboxFull => "the receiver's buffer is full",
+        LossReason::Aimed => "a fault was aimed at it",
+    })
+}
+
+const fn disk_verb(action: DiskAction) -> &'static str {
+    match action {
+        DiskAction::Open => "open a file",
+        DiskAction::Read => "read its disk",
+        DiskAction::Write => "write to its disk",
+        DiskAction::SetLength => "change the length of a file",
+        DiskAction::Sync | DiskAction::SyncDirectory => "sync its disk",
+        DiskAction::Directory => "use a directory",
+        DiskAction::Rename => "rename a file",
+        DiskAction::Remove => "remove a file",
+    }
+}
+
+fn disk(action: DiskAction, bytes: u64, error: Option<DiskError>) -> String {
+    if let Some(error) = error {
+        return format!("cannot {}: {error}", disk_verb(action));
+    }
+    match action {
+        DiskAction::Open => "opens a file".into(),
+        DiskAction::Read => format!("reads {bytes} bytes from its disk"),
+        DiskAction::Write => format!("writes {bytes} bytes to its disk"),
+        DiskAction::SetLength => "changes the length of a file".into(),
+        DiskAction::Sync => "syncs a file".into(),
+        DiskAction::SyncDirectory => "syncs a directory".into(),
+        DiskAction::Directory => "lists or creates a directory".into(),
+        DiskAction::Rename => "renames a file".into(),
+        DiskAction::Remove => "removes a file".into(),
+    }
+}
+
+/// The innermost name in the `Debug` text of a node's value, in plain words: `Engine(PingTimeout)` becomes `ping timeout`. Such a
+/// text is the only name that a node's timer has.
+#[must_use]
+pub fn rust_name(text: &str) -> String {
+    let is_name = |letter: &char| letter.is_alphanumeric() || *letter == '_';
+    let mut name = text;
+    while let Some((outer, inner)) = name.split_once('(')
+        && outer.chars().all(|letter| is_name(&letter))
+        && inner.starts_with(char::is_alphabetic)
+    {
+        name = inner;
+    }
+    let (mut words, mut previous) = (String::new(), 'A');
+    for letter in name.chars().take_while(is_name) {
+        if letter.is_uppercase() && !previous.is_uppercase() {
+            words.push(' ');
+        }
+        previous = letter;
+        words.extend(letter.to_lowercase());
+    }
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timers_have_the_name_inside_their_wrappers() {
+        assert_eq!(rust_name("Engine(Election)"), "election");
+        assert_eq!(rust_name("PingTimeout"), "ping timeout");
+        assert_eq!(rust_name("Part(Retry { after: Some(Three) })"), "retry");
+        assert_eq!(rust_name("Flush(3)"), "flush");
+        assert_eq!(rust_name("BLE"), "ble");
+        assert_eq!(rust_name("()"), "");
+    }
+}
