@@ -14,6 +14,7 @@ mod determinism;
 mod disk_conformance;
 mod docs;
 mod examples;
+mod explanations;
 mod explicit;
 mod faults;
 mod first_runs;

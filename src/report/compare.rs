@@ -10,7 +10,7 @@ use serde::Serialize;
 
 pub use crate::report::compare::divergence::Divergence;
 use crate::run::report::{RunReport, RunVerdict};
-use crate::story::{StepSeverity, Story};
+use crate::story::{StepSeverity, Story, StoryStep};
 
 /// One of two runs that are compared. It must have its trace.
 #[derive(Clone, Copy, Debug)]
@@ -113,7 +113,10 @@ fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
         let (own, other) = (runs[side], runs[1 - side]);
         let steps = own.story.steps.iter().map(move |step| {
             let is_root_cause = step.severity == StepSeverity::RootCause;
-            let is_shared = !is_root_cause && step.happens_in(other.run, own.run);
+            // If the other story says something else about the same event, each has its own column.
+            let is_rival = |it: &StoryStep| (it.at, &it.subject) == (step.at, &step.subject);
+            let is_shared =
+                !other.story.steps.iter().any(is_rival) && step.happens_in(other.run, own.run);
             ComparedStep {
                 at_ns: step.at.as_nanos(),
                 text: step.sentence(),
@@ -125,10 +128,13 @@ fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
     };
     let (mut steps, mut second) = (of(0), of(1));
     for step in &mut steps {
-        let same = |other: &ComparedStep| (other.at_ns, &other.text) == (step.at_ns, &step.text);
+        let same = |other: &ComparedStep| {
+            (other.at_ns, &other.text, other.is_root_cause)
+                == (step.at_ns, &step.text, step.is_root_cause)
+        };
         if let Some(index) = second.iter().position(same) {
             step.run = Side::Both;
-            step.is_root_cause |= second.remove(index).is_root_cause;
+            second.remove(index);
         }
     }
     steps.extend(second);
@@ -140,7 +146,6 @@ fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
 mod tests {
     use super::*;
     use crate::kernel::time::Instant;
-    use crate::story::StoryStep;
 
     #[test]
     fn a_step_that_both_runs_have_is_there_once() {

@@ -1,264 +1,356 @@
 //! Explains why an answer to a client was stale or slow, or why it came before the write was durable.
 
-use crate::kernel::sorted::SortedSet;
-
 use crate::claim::agreement::Agreement;
 use crate::claim::ownership::Ownership;
 use crate::claim::{Claim, Role};
-use crate::history::HistoryEvent;
-use crate::kernel::ids::{Generation, GroupId, LogIndex, NodeId, RequestId};
-use crate::kernel::time::Instant;
-use crate::run::report::{Endpoint, Event, Fact, FaultSpan, Note, RunReport};
-use crate::story::causes::is_sync;
-use crate::story::names::noun;
-use crate::story::words::join_list;
-use crate::story::{StepSeverity, format_time};
+use crate::kernel::ids::{Generation, LogIndex, NodeId, RequestId};
+use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::run::report::{Event, Fact, Note, Stop};
+use crate::story::inquiry::{Inquiry, is_sync};
+use crate::story::{StepSeverity, StoryStep, format_time};
+use crate::trace::Interest;
+use crate::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
+use crate::words::join_list;
 use crate::world::fault::Fault;
 
 /// The syncs during a request are mentioned if there are at least this many, and at least one per appended entry.
 const SYNCS_MIN: usize = 5;
 
+/// The log entry of a request, and a claim that shows it.
+#[derive(Clone, Copy)]
+pub(super) struct RequestEntry<'a> {
+    pub event: &'a Event,
+    pub index: LogIndex,
+    pub digest: u64,
+}
+
+impl<'a> RequestEntry<'a> {
+    /// The entry that a claim puts into a log, or applies. In Paxos, a node has an entry in its log once it has accepted it.
+    const fn of(event: &'a Event) -> Option<Self> {
+        match event.fact {
+            Fact::Claimed(
+                Claim::Append { index, digest, .. } | Claim::Apply { index, digest, .. },
+            ) => Some(Self { event, index, digest }),
+            Fact::Claimed(Claim::Agreement(Agreement::Accepted { instance, value, .. })) => {
+                Some(Self { event, index: LogIndex(instance), digest: value })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The entry in which a request was executed, or else the one that a node created for it.
+pub(super) fn log_entry_of<'a>(
+    index: &TraceIndex<'a>,
+    request: RequestId,
+) -> Option<RequestEntry<'a>> {
+    let is_own = |entry: &RequestEntry<'_>| {
+        index.origin_of(entry.digest) == Some(EntryOrigin::Request(request))
+    };
+    index.applications(request).into_iter().find_map(RequestEntry::of).or_else(|| {
+        let effects = index.arrivals(request).into_iter().rev().flat_map(|it| index.handler_of(it));
+        effects.filter_map(RequestEntry::of).find(is_own)
+    })
+}
+
 /// An answer that a node sent to a client.
 pub(super) struct ServedAnswer<'a> {
-    run: &'a RunReport,
+    inquiry: &'a Inquiry<'a>,
+    operation: &'a TracedOperation<'a>,
     node: NodeId,
-    /// The trace before the answer was sent.
-    before: &'a [Event],
+    /// The event in which the node sent it.
+    sent: &'a Event,
 }
 
 impl<'a> ServedAnswer<'a> {
     /// The answer that ended an operation, if a node sent one.
-    pub fn find(run: &'a RunReport, ended: &Event) -> Option<Self> {
-        let sent = run.recording.event(run.recording.event(ended.cause)?.cause)?;
-        let Fact::Sent { from: Endpoint(from), .. } = sent.fact else { return None };
-        let node = NodeId(from);
-        let is_node = node.index() < run.overview.cluster.size();
-        is_node.then(|| Self { run, node, before: run.recording.events_before(sent.number) })
+    pub fn find(inquiry: &'a Inquiry<'a>, operation: &'a TracedOperation<'a>) -> Option<Self> {
+        let (arrival, ..) = inquiry.causing_message(operation.end?.0)?;
+        let sent = inquiry.index.event(arrival.cause)?;
+        Some(Self { inquiry, operation, node: sent.node?, sent })
     }
 
-    /// The claims of the node in this group before its answer, the latest one first.
-    fn claims(&self, group: GroupId) -> impl Iterator<Item = &'a Claim> {
-        let events = self.before.iter().rev().filter(move |event| event.group == group);
-        let claims = events.filter_map(Event::claim);
-        claims.filter(|(node, _)| *node == self.node).map(|(_, claim)| claim)
+    pub const fn node(&self) -> NodeId {
+        self.node
     }
 
-    /// Whether the node has not heard from a majority of the voters since `since`. Always `false` in a run with a
-    /// reconfiguration, because the voters are then unknown.
-    fn lacks_quorum_since(&self, since: Instant) -> bool {
-        let voters = &self.run.overview.voters;
-        let is_reconfiguration = |it: &FaultSpan| matches!(it.fault, Fault::Reconfigure { .. });
-        if self.run.overview.faults.iter().any(is_reconfiguration) {
+    pub const fn sent(&self) -> &'a Event {
+        self.sent
+    }
+
+    /// The events of the node between the invocation and the answer.
+    fn meanwhile(&self) -> impl Iterator<Item = &'a Event> + Clone {
+        let later = self.inquiry.index.after(self.operation.begin.number).iter();
+        later.take_while(|it| it.number < self.sent.number).filter(|it| it.node == Some(self.node))
+    }
+
+    /// Whether the node has not heard from a majority of the voters since the invocation. Always `false` in a run with a
+    /// reconfiguration or with several groups, because the voters are then unknown.
+    fn lacks_quorum(&self) -> bool {
+        let overview = &self.inquiry.run.overview;
+        if self.inquiry.index.has_groups()
+            || overview.faults.iter().any(|it| matches!(it.fault, Fault::Reconfigure { .. }))
+        {
             return false;
         }
-        let senders = self.before.iter().rev().take_while(|event| event.at >= since);
-        let senders = senders.filter_map(|event| match event.fact {
-            Fact::Delivered { from: Endpoint(from), .. } if event.node == Some(self.node) => {
-                Some(NodeId(from))
-            }
+        let senders = self.meanwhile().filter_map(|event| match event.fact {
+            Fact::Delivered { from, .. } => Some(NodeId(from.0)),
             _ => None,
         });
         let senders: SortedSet<NodeId> = senders.chain([self.node]).collect();
-        2 * voters.iter().filter(|voter| senders.contains(voter)).count() <= voters.len()
+        2 * overview.voters.iter().filter(|voter| senders.contains(voter)).count()
+            <= overview.voters.len()
     }
 
-    /// Explains why the node did not know this write when it answered. The severity is `Major` for a deposed leader. It is
-    /// `Minor` for a node that only lagged, because the root cause may be earlier.
-    pub fn why_stale(
-        &self,
-        write: &HistoryEvent,
-        invoked_at: Instant,
-    ) -> Option<(String, StepSeverity)> {
-        let (group, index, _) = log_entry_of(self.run, write.request)?;
-        let applied = self.claims(group).find_map(|claim| match claim {
-            Claim::Apply { index, .. } | Claim::Recovered { applied: index, .. } => Some(*index),
-            _ => None,
-        });
-        let applied = applied.unwrap_or(LogIndex(0));
-        if index <= applied {
+    /// Explains why the node did not know this write when it answered, if the trace shows that.
+    pub fn explain_stale(&self, write: &TracedOperation<'_>, step: &mut StoryStep) {
+        if self.explain_lag(write, step).is_some() {
+            return;
+        }
+        let Some((event, note)) = self.last_note() else { return };
+        let words = self.inquiry.words;
+        step.text = format!("{}: it {}", step.text, words.resolve(&note.text));
+        // The last event is the completion of the operation.
+        step.events.insert(1, event.number);
+        let own = (!note.contradicted_by.is_empty()).then(|| words.resolve(&note.contradicted_by));
+        let owner = note.partition.and_then(|partition| self.other_owner(partition, step));
+        let facts: Vec<String> = own.into_iter().chain(owner).collect();
+        if !facts.is_empty() {
+            step.contradict(facts.join(", and "), []);
+            step.severity = StepSeverity::Major;
+        }
+    }
+
+    /// Explains a stale answer of a node that had not applied the write; `None` if it had.
+    fn explain_lag(&self, write: &TracedOperation<'_>, step: &mut StoryStep) -> Option<()> {
+        let (inquiry, request) = (self.inquiry, write.invoked.request);
+        let entry = log_entry_of(inquiry.index, request)?;
+        let classes = Interest::ELECTIONS.and(Interest::APPLIED).and(Interest::ENTRIES);
+        let claims = inquiry.index.select(classes, self.sent.number);
+        let in_group = || claims.iter().rev().copied().filter(|it| it.group == entry.event.group);
+        let own = || in_group().filter(|it| it.node == Some(self.node));
+        // A node may apply entries before a snapshot of its own is done, so only one from another node moves it on.
+        let (mut applied, mut ground) = (LogIndex(0), own().next()?);
+        for event in own() {
+            match event.fact {
+                Fact::Claimed(Claim::Snapshot { index, .. }) if index > applied => {
+                    (applied, ground) = (index, event)
+                }
+                Fact::Claimed(
+                    Claim::Apply { index, .. } | Claim::Recovered { applied: index, .. },
+                ) => {
+                    (applied, ground) =
+                        if index > applied { (index, event) } else { (applied, ground) };
+                    break;
+                }
+                _ => {}
+            }
+        }
+        if entry.index <= applied {
             return None;
         }
-        let role = self.claims(group).find_map(|claim| match claim {
-            Claim::Role { generation, role, .. } => Some((*generation, *role)),
+        let leadership = |event: &'a Event| match event.fact {
+            Fact::Claimed(Claim::Role { generation, role, .. }) => {
+                Some((role == Role::Leader).then_some((event, generation)))
+            }
             _ => None,
-        });
-        let deposed = role.filter(|(_, role)| *role == Role::Leader).and_then(|(led, _)| {
-            let events = self.before.iter().rev().filter(|event| event.group == group);
-            let newer = events.filter_map(Event::claim).find_map(|(node, claim)| match claim {
-                Claim::Role { generation, role: Role::Leader, .. } if *generation > led => Some((node, *generation)),
-                _ => None,
-            });
-            let (node, generation) = newer?;
-            let (name, other) = (self.run.overview.name(self.node), self.run.overview.name(node));
-            let alone = if self.lacks_quorum_since(invoked_at) {
+        };
+        if let Some(Some((elected, led))) = own().find_map(leadership)
+            && let Some((newer, generation)) =
+                in_group().filter_map(leadership).flatten().find(|(_, it)| *it > led)
+        {
+            let (name, other) = (inquiry.words.node(self.node), inquiry.words.node(newer.node?));
+            let alone = if self.lacks_quorum() {
                 ": it answers without hearing from a majority"
             } else {
                 ""
             };
-            Some(format!(
-                "{other} leads {generation} by now, and {name} still believes that it leads {led}{alone}"
-            ))
-        });
-        let (client, noun) = (write.client, noun(&write.operation));
-        let behind = format!(
-            "it has applied its log through {applied} only, and {client}'s {noun} is at {index}"
+            let fact = format!(
+                "{other} has won {generation} by now, and {name} still believes that it leads {led}{alone}"
+            );
+            step.contradict(fact, [elected.number, newer.number]);
+            step.severity = StepSeverity::Major;
+            return Some(());
+        }
+        let write = inquiry.words.request(request);
+        let fact = format!(
+            "it has applied its log through {applied} only, and {write} is at {}",
+            entry.index
         );
-        Some(deposed.map_or((behind, StepSeverity::Minor), |text| (text, StepSeverity::Major)))
+        step.contradict(fact, [ground.number, entry.event.number]);
+        // If the write is lost, the answer is only a result of that. If other entries follow it, the node only lags.
+        let is_replaced =
+            inquiry.index.select(Interest::APPLIED, u64::MAX).into_iter().any(|event| {
+                let is_other =
+                    |it: RequestEntry<'_>| it.index == entry.index && it.digest != entry.digest;
+                event.group == entry.event.group && RequestEntry::of(event).is_some_and(is_other)
+            });
+        step.severity = if is_replaced { StepSeverity::None } else { StepSeverity::Minor };
+        Some(())
     }
 
     /// Explains an early acknowledgement: a majority of the replicas had not yet appended the write, or not yet synced it.
-    pub fn why_premature(&self, write: RequestId) -> Option<String> {
-        let (group, index, digest) = log_entry_of(self.run, write)?;
-        // In Paxos, a node has an entry in its log once it has accepted it.
-        let logged_entry = |event: &Event| match event.claim().filter(|_| event.group == group)? {
-            (node, Claim::Append { index, digest, .. }) => Some((node, *index, *digest)),
-            (node, Claim::Agreement(Agreement::Accepted { instance, value, .. })) => {
-                Some((node, LogIndex(*instance), *value))
-            }
-            _ => None,
-        };
-        let node_with_log = |event: &Event| match event.claim() {
-            Some((node, Claim::Recovered { .. })) if event.group == group => Some(node),
-            _ => logged_entry(event).map(|(node, ..)| node),
-        };
-        let replicas: SortedSet<NodeId> =
-            self.run.recording.trace.iter().filter_map(node_with_log).collect();
-        let (mut logged, mut synced) = (SortedSet::new(), SortedSet::new());
-        for event in self.before {
-            if let Some((node, ..)) =
-                logged_entry(event).filter(|entry| (entry.1, entry.2) == (index, digest))
-            {
-                logged.insert(node);
-            }
-            if let Some(node) = event.node.filter(|node| is_sync(event) && logged.contains(node)) {
-                synced.insert(node);
+    pub fn explain_premature(&self, step: &mut StoryStep) {
+        let (index, words) = (self.inquiry.index, self.inquiry.words);
+        let Some(entry) = log_entry_of(index, self.operation.invoked.request) else { return };
+        let group = entry.event.group;
+        let mut logged: SortedMap<NodeId, u64> = SortedMap::new();
+        for event in index
+            .claims_about(entry.digest)
+            .into_iter()
+            .take_while(|it| it.number < self.sent.number)
+        {
+            let is_logged = RequestEntry::of(event).is_some_and(|it| it.index == entry.index)
+                && !matches!(event.fact, Fact::Claimed(Claim::Apply { .. }));
+            if let Some(node) = event.node.filter(|_| is_logged && event.group == group) {
+                logged.entry(node).or_insert(event.number);
             }
         }
-        let names = |nodes: &SortedSet<NodeId>| {
-            join_list(nodes.iter().map(|&node| self.run.overview.name(node)).collect())
+        let replicas = index.replicas(group);
+        if replicas == 0 {
+            return; // the nodes do not claim their logs
+        }
+        step.grounds.extend(logged.values().copied().chain([entry.event.number, self.sent.number]));
+        let mut synced: Vec<NodeId> = Vec::new();
+        for (&node, &appended) in &logged {
+            let mut later =
+                index.after(appended).iter().take_while(|it| it.number < self.sent.number);
+            // That sync may have been one of another file.
+            if later.any(|it| it.node == Some(node) && is_sync(it)) {
+                match self.returns_without(node, entry) {
+                    Some(recovery) => step.grounds.push(recovery),
+                    None => synced.push(node),
+                }
+            }
+        }
+        let names = |nodes: Vec<NodeId>| {
+            join_list(nodes.into_iter().map(|node| words.node(node)).collect())
         };
-        let is_minority = |nodes: &SortedSet<NodeId>| 2 * nodes.len() <= replicas.len();
-        let problem = if logged.is_empty() {
+        let fact = if logged.is_empty() {
             "nobody had it in the log by then".into()
-        } else if is_minority(&logged) {
-            format!("only {} had it in the log by then", names(&logged))
+        } else if 2 * logged.len() <= replicas {
+            format!("only {} had it in the log by then", names(logged.into_keys().collect()))
         } else if synced.is_empty() {
             "no disk had synced it by then".into()
-        } else if is_minority(&synced) {
-            format!("only {} had synced it by then", names(&synced))
+        } else if 2 * synced.len() <= replicas {
+            format!("at most {} had synced it by then", names(synced))
         } else {
-            return None;
+            return;
         };
-        Some(problem)
+        step.contradict(fact, []);
+        step.severity = StepSeverity::Major;
     }
 
-    /// The last note (log message) that the node wrote while it handled this request, with its event number.
-    pub fn last_note(&self, request: RequestId) -> Option<(u64, &'a Note)> {
-        let is_arrival = |it: &&Event| {
-            it.node == Some(self.node)
-                && matches!(it.fact, Fact::Requested(other) if other == request)
-        };
-        let arrived = self.before.iter().rev().find(is_arrival)?;
-        let since = self.before.partition_point(|event| event.number < arrived.number);
-        let is_same_handler = |it: &&Event| (it.node, it.cause) == (arrived.node, arrived.cause);
-        self.before[since..].iter().rev().filter(is_same_handler).find_map(|event| {
-            match &event.fact {
-                Fact::Note(note) => Some((event.number, &**note)),
-                _ => None,
+    /// The event in which a node comes back without an entry, although it had not removed it and its disk is sound. So it had never
+    /// synced that entry.
+    fn returns_without(&self, node: NodeId, entry: RequestEntry<'_>) -> Option<u64> {
+        let index = self.inquiry.index;
+        let events = index.select(Interest::ENTRIES.and(Interest::FAULTS), self.inquiry.last);
+        let mut has_lost = false;
+        for event in events.into_iter().filter(|it| it.node == Some(node)) {
+            let is_later = event.number > self.sent.number && event.group == entry.event.group;
+            match event.fact {
+                Fact::Wiped | Fact::DiskSuspect => return None,
+                Fact::Stopped(Stop::PowerFailure) if event.number > self.sent.number => {
+                    let loss =
+                        self.inquiry.disk_failures.iter().find(|it| it.cause == event.number)?;
+                    has_lost = matches!(loss.fact, Fact::DiskLost { was_reported_durable: false, lost, torn, .. } if lost + torn > 0);
+                }
+                Fact::Claimed(Claim::Truncate { from }) if is_later && from <= entry.index => {
+                    return None;
+                }
+                Fact::Claimed(Claim::Recovered { last, .. }) if is_later => {
+                    // A node that loses older entries too has another problem than a missing sync.
+                    let is_short = last < entry.index
+                        && (last.0 > 0 || entry.index.0 == 1)
+                        && !index.has_promises();
+                    return (has_lost && is_short).then_some(event.number);
+                }
+                _ => {}
             }
+        }
+        None
+    }
+
+    /// The last note that the node wrote while it handled the request.
+    fn last_note(&self) -> Option<(&'a Event, &'a Note)> {
+        let index = self.inquiry.index;
+        let mut arrivals = index.arrivals(self.operation.invoked.request).into_iter();
+        let arrival =
+            arrivals.rfind(|it| it.node == Some(self.node) && it.number < self.sent.number)?;
+        index.handler_of(arrival).into_iter().rev().find_map(|event| match &event.fact {
+            Fact::Note(note) if event.number < self.sent.number => Some((event, &**note)),
+            _ => None,
         })
     }
 
     /// Another node that owned this partition while this node believed that it was the owner, as a clause.
-    pub fn other_owner(&self, partition: u64) -> Option<String> {
-        let mut since = None;
-        // The owners, each with the epoch and the time in which it owned the partition.
-        let mut owners: Vec<(NodeId, Generation, Instant, Option<Instant>)> = Vec::new();
-        for event in self.before {
-            match event.claim() {
-                Some((node, Claim::Ownership(Ownership::Owns { range, epoch })))
+    fn other_owner(&self, partition: u64, step: &mut StoryStep) -> Option<String> {
+        // The claims of the owners, each with its epoch and with its end.
+        let mut owners: Vec<(&Event, Generation, Option<&Event>)> = Vec::new();
+        for event in self.inquiry.index.select(Interest::PROTOCOL_CLAIMS, self.sent.number) {
+            match event.fact {
+                Fact::Claimed(Claim::Ownership(Ownership::Owns { range, epoch }))
                     if range.contains(partition) =>
                 {
-                    if node == self.node {
-                        since = Some((*epoch, event.at));
-                    }
-                    owners.push((node, *epoch, event.at, None));
+                    owners.push((event, epoch, None));
                 }
-                Some((node, Claim::Ownership(Ownership::Disowns { range })))
+                Fact::Claimed(Claim::Ownership(Ownership::Disowns { range }))
                     if range.contains(partition) =>
                 {
-                    let mut latest_first = owners.iter_mut().rev();
-                    if let Some((.., until)) = latest_first.find(|(owner, ..)| *owner == node) {
-                        *until = Some(event.at);
+                    if let Some((.., until)) =
+                        owners.iter_mut().rfind(|(from, ..)| from.node == event.node)
+                    {
+                        until.get_or_insert(event);
                     }
                 }
                 _ => {}
             }
         }
-        let (own_epoch, since) = since?;
-        let (node, _, from, until) = owners.into_iter().rev().find(|(node, epoch, _, until)| {
-            *node != self.node && *epoch >= own_epoch && until.is_none_or(|until| until > since)
+        let (own, own_epoch, _) =
+            *owners.iter().rfind(|(from, ..)| from.node == Some(self.node))?;
+        let (from, _, until) = owners.into_iter().rfind(|(from, epoch, until)| {
+            from.node != own.node
+                && *epoch >= own_epoch
+                && until.is_none_or(|until| until.at > own.at)
         })?;
-        let (name, from) = (self.run.overview.name(node), format_time(from));
+        step.grounds.extend(until.into_iter().chain([own, from]).map(|event| event.number));
+        let (name, since) = (self.inquiry.words.node(from.node?), format_time(from.at));
         Some(match until {
             Some(until) => {
-                format!("{name} owned its partition from {from} to {}", format_time(until))
+                format!("{name} owned its partition from {since} to {}", format_time(until.at))
             }
-            None => format!("{name} has owned its partition since {from}"),
+            None => format!("{name} took over its partition at {since}"),
         })
     }
 
     /// Describes the work that kept the node busy since the client sent its request.
-    pub fn why_slow(&self, since: Instant) -> Option<String> {
-        let meanwhile = || {
-            self.before.iter().filter(|event| event.at >= since && event.node == Some(self.node))
-        };
-        let syncs = meanwhile().filter(|event| is_sync(event)).count();
-        let is_append = |event: &&Event| matches!(event.fact, Fact::Claimed(Claim::Append { .. }));
-        let entries = meanwhile().filter(is_append).count();
-        if syncs >= SYNCS_MIN.max(entries) {
-            return Some(format!(
-                "meanwhile it synced its disk {syncs} times, though one sync could have served many entries"
-            ));
+    pub fn explain_slow(&self, step: &mut StoryStep) {
+        let syncs: Vec<u64> =
+            self.meanwhile().filter(|it| is_sync(it)).map(|it| it.number).collect();
+        let entries = self
+            .meanwhile()
+            .filter(|it| matches!(it.fact, Fact::Claimed(Claim::Append { .. })))
+            .count();
+        if entries > 0 && syncs.len() >= SYNCS_MIN.max(entries) {
+            step.text =
+                format!("{}: meanwhile it synced its disk {} times", step.text, syncs.len());
+            step.contradict("one sync could have served many entries".into(), syncs);
+            step.severity = StepSeverity::Minor;
+            return;
         }
-        let notes = meanwhile().filter_map(|event| match &event.fact {
-            Fact::Note(note) => Some(self.run.with_names(&note.text)),
-            _ => None,
-        });
-        let notes: Vec<String> = notes.collect();
-        let first = notes.first()?;
-        let more = if notes.len() > 1 {
-            format!(" (and {} more)", notes.len() - 1)
-        } else {
-            String::new()
-        };
-        Some(format!("meanwhile it {first}{more}"))
+        let mut notes = self.meanwhile().filter(|event| matches!(event.fact, Fact::Note(_)));
+        if let Some(first) = notes.next() {
+            let more = match notes.count() {
+                0 => String::new(),
+                count => format!(" (and {count} more)"),
+            };
+            step.text = format!(
+                "{}: meanwhile it {}{more}",
+                step.text,
+                self.inquiry.words.sentence(first).clause
+            );
+            step.grounds.push(first.number);
+        }
     }
-}
-
-/// The group, the index and the digest of the entry with this request.
-pub(super) fn log_entry_of(
-    run: &RunReport,
-    request: RequestId,
-) -> Option<(GroupId, LogIndex, u64)> {
-    let applied = run.recording.trace.iter().find_map(|event| match event.fact {
-        Fact::Claimed(Claim::Apply { index, digest, request: Some(other) }) if other == request => {
-            Some((event.group, index, digest))
-        }
-        _ => None,
-    });
-    applied.or_else(|| {
-        let is_arrival =
-            |it: &&Event| matches!(it.fact, Fact::Requested(other) if other == request);
-        run.recording.trace.iter().filter(is_arrival).find_map(|arrived| {
-            run.recording.events_from(arrived.number).iter().find_map(|event| match event.fact {
-                Fact::Claimed(Claim::Append { index, digest, .. })
-                    if event.cause == arrived.cause =>
-                {
-                    Some((event.group, index, digest))
-                }
-                _ => None,
-            })
-        })
-    })
 }

@@ -2,12 +2,14 @@
 
 use crate::claim::Claim;
 use crate::claim::membership::Membership;
+use crate::kernel::ids::RequestId;
 use crate::kernel::sorted::SortedSet;
 use crate::kernel::time::Instant;
-use crate::run::report::{Event, Fact, NoteKind, RunReport, Severity, ViolationReport};
+use crate::run::report::{Event, Fact, NoteKind, RunReport};
 use crate::scenario::Scenario;
-use crate::story::causes::causing_message;
-use crate::story::{STEPS_MAX, StepSeverity, Story, StoryStep};
+use crate::story::inquiry::Inquiry;
+use crate::story::{STEPS_MAX, StepSeverity, Story, StoryStep, describe_ablations};
+use crate::trace::Interest;
 
 /// The stories of two runs, each of which must have its trace. If only one of them has a violation, the story of the other one
 /// shows how the same operations ended there.
@@ -21,7 +23,8 @@ pub fn side_by_side(runs: [(&Scenario, &RunReport); 2]) -> [Story; 2] {
 }
 
 impl StoryStep {
-    /// Whether all events of this step, which is from `origin`, also happen in `other` at the same time.
+    /// Whether this step, which is from `origin`, is true of `other` too: all its events and its grounds happen there at the same
+    /// time, and it is no mistake.
     #[must_use]
     pub fn happens_in(&self, other: &RunReport, origin: &RunReport) -> bool {
         let happens = |number: &u64| {
@@ -29,9 +32,17 @@ impl StoryStep {
             let trace = &other.recording.trace;
             let simultaneous = trace[trace.partition_point(|it| it.at < event.at)..].iter();
             let mut simultaneous = simultaneous.take_while(|it| it.at == event.at);
-            simultaneous.any(|it| (it.node, &it.fact) == (event.node, &event.fact))
+            simultaneous
+                .any(|it| (it.node, it.group, &it.fact) == (event.node, event.group, &event.fact))
         };
-        !self.events.is_empty() && self.events.iter().all(happens)
+        // A statement about the rest of a run is true of another one only if that ends in the same way.
+        let is_about_the_end =
+            origin.recording.trace.last().is_some_and(|it| self.grounds.contains(&it.number));
+        !self.events.is_empty()
+            && self.contradicted_by.is_empty()
+            && self.severity == StepSeverity::None
+            && (!is_about_the_end || origin.digest == other.digest)
+            && self.events.iter().chain(&self.grounds).all(happens)
     }
 }
 
@@ -41,74 +52,83 @@ fn story_without_violation(
     (scenario, run): (&Scenario, &RunReport),
     failed: Option<(&RunReport, &Story)>,
 ) -> Story {
-    let mut subject = ViolationReport { at_ns: run.virtual_ns, ..ViolationReport::default() };
-    let mut events = Vec::new();
-    if let Some((other, story)) = failed
-        && let Some(found) = other.violations.iter().find(|found| found.checker == story.checker)
-    {
+    let words = run.words();
+    let (mut end, mut events) = (Instant::from_nanos(run.virtual_ns), Vec::new());
+    let mut requests: Vec<RequestId> = Vec::new();
+    if let Some((other, story)) = failed {
         let numbers = story.steps.iter().flat_map(|step| &step.events);
         events.extend(numbers.filter_map(|number| other.recording.event(*number)));
-        let is_shown = |request| {
-            events
-                .iter()
-                .any(|event| matches!(&event.fact, Fact::History(it) if it.request == request))
-        };
-        let ends = run.recording.history.iter().filter(|event| is_shown(event.request));
-        let last = ends.map(|event| event.at.as_nanos()).max().unwrap_or(found.at_ns);
-        // A service level is checked at the end of the run, long after the operation that is shown.
-        let end = if found.checker == "service-level" { last } else { last.max(found.at_ns) };
-        subject.at_ns = end.min(run.virtual_ns);
-        subject.found.requests.clone_from(&found.found.requests);
-        if found.severity() <= Severity::WrongAnswer {
-            subject.checker.clone_from(&found.checker);
+        // After the runs have diverged, the same request may be another operation.
+        let same = events.iter().filter_map(|event| {
+            let Fact::History(history) = &event.fact else { return None };
+            words.index().operation(history.request).filter(|it| {
+                (it.invoked.client, &it.invoked.operation) == (history.client, &history.operation)
+            })
+        });
+        let mut last = None;
+        for operation in same {
+            last = last.max(Some(operation.ended().unwrap_or(operation.invoked).at));
+            requests.push(operation.invoked.request);
         }
+        requests.dedup();
+        // A service level is checked at the end of the run, long after the operation that is shown.
+        let earliest = if story.checker == "service-level" { Instant::ZERO } else { story.at };
+        end = end.min(last.unwrap_or(story.at).max(earliest));
     }
-    subject.found.at = Instant::from_nanos(subject.at_ns);
-    let mut story = Story::of(scenario, run, &subject);
+    let mut inquiry = Inquiry::of_requests(run, &words, &requests, end);
+    inquiry.named =
+        requests.iter().filter_map(|request| words.index().operation(*request)).collect();
+    let (mut steps, omitted) = inquiry.steps(scenario);
     // This run passed, so no step was a mistake.
-    for step in &mut story.steps {
+    for step in &mut steps {
         step.severity = StepSeverity::None;
         step.contradicted_by.clear();
     }
     if let Some((other, _)) = failed {
         // The other story left these steps out, so they would look like a difference.
         let is_selected = |step: &StoryStep| events.iter().any(|event| event.at == step.at);
-        story.steps.retain(|step| is_selected(step) || !step.happens_in(other, run));
+        steps.retain(|step| is_selected(step) || !step.happens_in(other, run));
     }
-    story.steps.extend(counterparts(run, &events));
-    story.steps.sort_by_key(|step| step.at);
-    let at = story.steps.last().map_or(story.at, |last| last.at.max(story.at));
-    Story { at, off: story.off, steps: story.steps, omitted: story.omitted, ..Story::default() }
+    steps.extend(counterparts(&inquiry, &events));
+    steps.sort_by_key(|step| step.at);
+    let at = steps.last().map_or(end, |last| last.at.max(end));
+    Story { at, off: describe_ablations(scenario, run), steps, omitted, ..Story::default() }
 }
 
 /// The steps of this run that correspond to events of the failed run: how nodes learn of the same announcement, and which
 /// leaders the same node chooses.
-fn counterparts(run: &RunReport, failed: &[&Event]) -> Vec<StoryStep> {
+fn counterparts<'a>(inquiry: &'a Inquiry<'a>, failed: &[&Event]) -> Vec<StoryStep> {
     let viewed_leader = |event: &Event| match event.claim()? {
         (node, Claim::Membership(Membership::Viewed { leader, .. })) => Some((node, *leader)),
         _ => None,
     };
-    let chooser = failed.iter().find_map(|event| Some(viewed_leader(event)?.0));
-    let (mut informed, mut last_leader) = (SortedSet::new(), None);
-    let steps = run.recording.trace.iter().filter_map(|event| {
-        let node = event.node?;
-        let text = if let Fact::Note(note) = &event.fact
-            && let NoteKind::Knows(source) = note.kind
-            && failed.iter().any(|other| other.fact == event.fact)
-            && informed.insert(node)
-        {
-            if node == source {
-                format!("{node} announces that {}", note.text)
-            } else {
-                let (from, _) = causing_message(run, event)?;
-                format!("{node} learns it from {}", run.overview.endpoint_name(from))
-            }
+    let mut steps = Vec::new();
+    if let Some((chooser, _)) = failed.iter().find_map(|event| viewed_leader(event)) {
+        let mut last_leader = None;
+        let choices =
+            inquiry.index.select(Interest::PROTOCOL_CLAIMS, u64::MAX).into_iter().filter(|event| {
+                viewed_leader(event).is_some_and(|(node, leader)| {
+                    node == chooser && last_leader.replace(leader) != Some(leader)
+                })
+            });
+        steps.extend(choices.take(STEPS_MAX).map(|event| inquiry.draft(event).tell()));
+    }
+    let mut informed = SortedSet::new();
+    let announcements = inquiry.index.notes().iter().filter_map(|&event| {
+        let (Fact::Note(note), Some(node)) = (&event.fact, event.node) else { return None };
+        let NoteKind::Knows(source) = note.kind else { return None };
+        (failed.iter().any(|other| other.fact == event.fact) && informed.insert(node))
+            .then_some(())?;
+        let mut step = inquiry.draft(event).tell();
+        if node == source {
+            step.text = format!("announces that {}", step.text);
         } else {
-            let (_, leader) = viewed_leader(event).filter(|_| Some(node) == chooser)?;
-            (last_leader.replace(leader) != Some(leader))
-                .then(|| format!("{node} names {leader} leader"))?
-        };
-        Some(StoryStep::new(event.at, run.with_names(&text), [event.number]))
+            let (arrival, from, _) = inquiry.causing_message(event)?;
+            step.text = format!("learns it from {}", inquiry.words.endpoint(from));
+            step.grounds.push(arrival.number);
+        }
+        Some(step)
     });
-    steps.take(STEPS_MAX).collect()
+    steps.extend(announcements.take(STEPS_MAX));
+    steps
 }

@@ -1,352 +1,331 @@
-//! Finds wrong decisions, such as a vote for a log that is less up to date, or the application of an entry that is not committed.
+//! Finds wrong decisions about elections and logs, such as a vote for a log that lacks a committed entry.
 //!
-//! The trace has the claims of all nodes before each decision, so the rules of elections and logs are checked again here.
-//! Checkers find that a rule was broken; this finds the decision that was wrong.
-
-use crate::kernel::sorted::{SortedMap, SortedSet};
+//! The trace has the claims of all nodes before each decision, so the rules are checked again here. Checkers find that a rule was
+//! broken; this finds the decision that was wrong. Not every design follows Raft's rules, so a decision that only Raft forbids is
+//! a mistake only if it did harm.
 
 use crate::claim::agreement::Agreement;
 use crate::claim::{Claim, Role};
-use crate::kernel::ids::{Generation, GroupId, LogIndex, NodeId, RequestId};
-use crate::kernel::time::Instant;
-use crate::run::report::{Endpoint, Event, Fact, RunReport};
-use crate::story::causes::{ReplicaId, causing_message, is_sync, uses_promises};
-use crate::story::names::Names;
-use crate::story::{StepSeverity, StoryStep};
+use crate::kernel::ids::{Generation, LogIndex, NodeId};
+use crate::run::report::{Event, Fact};
+use crate::story::inquiry::{Draft, Inquiry, ReplicaId, is_sync};
+use crate::story::logs::{Entry, Logs};
+use crate::story::subject::Subject;
+use crate::story::{StepSeverity, clients};
+use crate::trace::Interest;
+use crate::words::Words;
 
-/// The generation and the digest of an entry.
-type LoggedEntry = (Generation, u64);
-
-/// Why an entry must not be applied. Only the first node that applies it makes a major mistake.
-const NOT_COMMITTED: &str = "it is not committed yet";
-
-/// The claims of a replica so far.
-#[derive(Default)]
-struct Replica {
-    /// The entries, each with the number of the event that appended it.
-    log: SortedMap<LogIndex, (LoggedEntry, u64)>,
-    /// The last generation and the last index that its snapshot covers.
-    snapshot: (Generation, LogIndex),
-    leader_generation: Option<Generation>,
-    is_recovering: bool,
-    /// The entry in which each request was executed.
-    executed: SortedMap<RequestId, LogIndex>,
-    /// The last promise, and the proposer that got it.
-    promise: Option<(Generation, NodeId)>,
-    /// For each instance, the event and the value that was accepted.
-    accepted: SortedMap<u64, (u64, u64)>,
-}
-
-impl Replica {
-    /// The generation and the index of its last entry, which voters compare.
-    fn last(&self) -> (Generation, LogIndex) {
-        let last = self.log.last_key_value();
-        let last = last.map(|(index, ((generation, _), _))| (*generation, *index));
-        last.unwrap_or_default().max(self.snapshot)
-    }
-}
-
-/// Replays the claims of a run, and checks each decision against the earlier ones.
-struct DecisionAudit<'a> {
-    run: &'a RunReport,
-    /// The evidence of the violation.
-    proof: &'a [StoryStep],
-    replicas: SortedMap<ReplicaId, Replica>,
-    /// For each voter, the candidate that got its vote (in Paxos, its promise), and the event.
-    votes: SortedMap<(GroupId, Generation, NodeId), (NodeId, u64)>,
-    /// The last entry that a leader reported as committed.
-    committed: SortedMap<GroupId, LogIndex>,
-    has_commits: bool,
-}
-
-/// The wrong decisions before a violation, each with the fact that should have prevented it.
-pub(super) fn steps(
-    run: &RunReport,
-    end: Instant,
-    names: &Names<'_>,
-    proof: &[StoryStep],
-) -> Vec<StoryStep> {
-    let is_commit = |event: &Event| matches!(event.fact, Fact::Claimed(Claim::Commit { .. }));
-    let mut audit = DecisionAudit {
-        run,
-        proof,
-        replicas: SortedMap::new(),
-        votes: SortedMap::new(),
-        committed: SortedMap::new(),
-        has_commits: run.recording.trace.iter().any(is_commit),
-    };
-    let mut steps = Vec::new();
-    // The replicas whose logs differ from their leader's. Their further mistakes only follow from that, and are skipped.
-    let mut diverged: SortedSet<ReplicaId> = SortedSet::new();
-    for event in run.recording.events_until(end) {
-        let Some((node, claim)) = event.claim() else { continue };
-        let id = (node, event.group);
-        let broken_rule = audit.broken_rule(id, event, claim);
-        if broken_rule.is_none() && matches!(claim, Claim::Append { .. }) {
-            diverged.remove(&id);
+/// Checks a claim against the state before it, and adds a step if it is a mistake.
+pub(super) fn check<'a>(
+    inquiry: &'a Inquiry<'a>,
+    logs: &mut Logs,
+    event: &'a Event,
+    drafts: &mut Vec<Draft<'a>>,
+) {
+    let Some((node, claim)) = event.claim() else { return };
+    let (id, decision) = ((node, event.group), Decision { inquiry, logs, event });
+    match *claim {
+        Claim::Vote { generation, candidate } => match logs.votes.get(&(id.1, generation, node)) {
+            Some(&(earlier, vote)) if earlier != candidate => {
+                let fact = move |words: &Words<'_>| {
+                    format!("it had voted for {} in the same one", words.node(earlier))
+                };
+                decision.breaks_promise(vote, inquiry.mistake(event, vec![vote], fact), drafts);
+            }
+            _ => drafts.extend(decision.vote(id, generation, candidate)),
+        },
+        Claim::Append { index, generation, digest } => {
+            let entry = Entry { index, generation, digest, event: event.number };
+            let mistake = decision.append(id, entry);
+            let had_diverged =
+                std::mem::replace(&mut logs.replica_mut(id).has_diverged, mistake.is_some());
+            drafts.extend(mistake.filter(|_| !had_diverged));
         }
-        if let Some((broken_rule, mut severity)) = broken_rule {
-            if broken_rule == NOT_COMMITTED
-                && steps.iter().any(|step: &StoryStep| step.contradicted_by == NOT_COMMITTED)
-            {
-                severity = StepSeverity::Minor;
+        Claim::Agreement(Agreement::Accepted { generation, .. }) => {
+            let promise = logs.replica(id).and_then(|replica| replica.promise);
+            if let Some((promised, to, vote)) = promise.filter(|(it, ..)| generation < *it) {
+                let fact = move |words: &Words<'_>| {
+                    format!(
+                        "it had promised {} to accept nothing older than {promised}",
+                        words.node(to)
+                    )
+                };
+                decision.breaks_promise(vote, inquiry.mistake(event, vec![vote], fact), drafts);
             }
-            let is_about_log =
-                matches!(claim, Claim::Append { .. } | Claim::Apply { .. } | Claim::Commit { .. });
-            if is_about_log && diverged.contains(&id) {
-                audit.record(id, event, claim);
-                continue;
-            }
-            if matches!(claim, Claim::Append { .. }) {
-                diverged.insert(id);
-            }
-            if let Some(lost) = audit.lost_promise(id, event, claim) {
-                severity = StepSeverity::Minor;
-                if !steps.contains(&lost) {
-                    steps.push(lost);
-                }
-            }
-            // The evidence describes the event in the words of the violated rule.
-            let text = proof.iter().find(|fact| fact.has_event(event.number));
-            let text = text.map(|fact| fact.text.clone());
-            let text = text.unwrap_or_else(|| names.substitute(&format!("{node} {claim}")));
-            let step = StoryStep::new(event.at, text, [event.number])
-                .contradicted_by(names.substitute(&broken_rule));
-            steps.push(step.with_severity(severity));
         }
-        audit.record(id, event, claim);
+        Claim::Agreement(Agreement::Proposed { instance, value }) => {
+            drafts.extend(decision.proposal(id, instance, value));
+        }
+        _ => {}
     }
-    steps
 }
 
-impl DecisionAudit<'_> {
-    fn replica(&self, id: ReplicaId) -> Option<&Replica> {
-        self.replicas.get(&id)
-    }
+/// A claim, and the state before it.
+struct Decision<'a, 'b> {
+    inquiry: &'a Inquiry<'a>,
+    logs: &'b Logs,
+    event: &'a Event,
+}
 
-    /// The fact that should have prevented a claim, as a clause.
-    fn broken_rule(
-        &self,
-        id: ReplicaId,
-        event: &Event,
-        claim: &Claim,
-    ) -> Option<(String, StepSeverity)> {
-        let replica = self.replica(id)?;
-        let broken_rule = match *claim {
-            Claim::Vote { generation, candidate } => self.check_vote(id, generation, candidate),
-            Claim::Append { index, generation, digest }
-                if !replica.is_recovering && replica.leader_generation.is_none() =>
-            {
-                self.check_append(id, event, index, (generation, digest))
-            }
-            Claim::Commit { index } => {
-                let ((generation, _), _) = replica.log.get(&index)?;
-                // The rule (figure 8 in the Raft paper) only applies to systems that elect leaders by their logs.
-                let has_votes = self.votes.keys().any(|(group, ..)| *group == id.1);
-                let is_older = has_votes
-                    && replica
-                        .leader_generation
-                        .is_some_and(|leader_generation| *generation < leader_generation);
-                is_older.then(|| {
-                    "a later leader may still replace an entry of an older generation".into()
-                })
-            }
-            Claim::Apply { index, request, .. } => self.check_apply(id, event, index, request),
-            Claim::Agreement(Agreement::Accepted { generation, .. }) => {
-                let (promised, to) =
-                    replica.promise.filter(|(promised, _)| generation < *promised)?;
-                Some(format!("it had promised {to} to accept nothing older than {promised}"))
-            }
-            // Minor, because the proposer may not have known of the accepted value.
-            Claim::Agreement(Agreement::Proposed { instance, value }) => {
-                return Some((self.check_proposal(id, instance, value)?, StepSeverity::Minor));
-            }
-            _ => None,
+impl<'a> Decision<'a, '_> {
+    /// Adds the step of a node that breaks its earlier vote or promise. If it had sent that vote before it was on disk, and then
+    /// lost it in a power failure, sending it was the mistake.
+    fn breaks_promise(&self, vote: u64, mistake: Draft<'a>, drafts: &mut Vec<Draft<'a>>) {
+        let (inquiry, node) = (self.inquiry, self.event.node);
+        let later = inquiry.index.after(vote).iter().take_while(|it| it.number < self.event.number);
+        let is_loss = |event: &&Event| matches!(event.fact, Fact::DiskLost { .. });
+        let next = later.filter(|it| it.node == node).find(|it| is_sync(it) || is_loss(it));
+        let is_honest = |loss: &&Event| matches!(loss.fact, Fact::DiskLost { was_reported_durable: false, lost, torn, .. } if lost + torn > 0);
+        let Some((vote, loss)) = inquiry.index.event(vote).zip(next.filter(is_honest)) else {
+            return drafts.push(mistake);
         };
-        Some((broken_rule?, StepSeverity::Major))
-    }
-
-    /// The earlier vote or promise that a decision breaks, if the node sent it before it was on disk, and then lost it in a power
-    /// failure. Sending it was the mistake.
-    fn lost_promise(
-        &self,
-        (node, group): ReplicaId,
-        event: &Event,
-        claim: &Claim,
-    ) -> Option<StoryStep> {
-        let generation = match claim {
-            Claim::Vote { generation, .. } => *generation,
-            Claim::Agreement(Agreement::Accepted { .. }) => self.replica((node, group))?.promise?.0,
-            _ => return None,
-        };
-        let (to, vote) = *self.votes.get(&(group, generation, node))?;
-        let mut later = self
-            .run
-            .recording
-            .events_from(vote + 1)
-            .iter()
-            .take_while(|other| other.number < event.number);
-        let is_lost = later.find_map(|other| match other.fact {
-            _ if other.node != Some(node) => None,
-            _ if is_sync(other) => Some(false),
-            Fact::DiskLost { .. } => Some(true),
-            _ => None,
-        });
-        let vote = self.run.recording.event(vote).filter(|_| is_lost == Some(true))?;
-        let action = if uses_promises(self.run) {
-            format!("promises {to} to accept nothing older than {generation}")
-        } else {
-            format!("votes for {to} in {generation}")
-        };
-        let text = self.run.with_names(&format!("{node} {action}"));
-        let step = StoryStep::new(vote.at, text, [vote.number]);
-        Some(step.contradicted_by("its disk has not synced that yet"))
-    }
-
-    fn check_apply(
-        &self,
-        id: ReplicaId,
-        event: &Event,
-        index: LogIndex,
-        request: Option<RequestId>,
-    ) -> Option<String> {
-        let replica = self.replica(id)?;
-        let earlier = request.and_then(|request| replica.executed.get(&request));
-        if let Some(earlier) = earlier.filter(|earlier| **earlier != index) {
-            return Some(format!("it had executed the same request at {earlier}"));
+        if !drafts.iter().rev().take(RECENT_STEPS).any(|draft| draft.step.has_event(vote.number)) {
+            let fact = |_: &Words<'_>| "its disk has not synced that yet".to_owned();
+            drafts.push(inquiry.mistake(vote, vec![loss.number, self.event.number], fact));
         }
-        // If no node reports commits, it is unknown whether an entry is committed.
-        let is_committed =
-            !self.has_commits || self.committed.get(&id.1).is_some_and(|last| index <= *last);
-        let is_proof = self.proof.iter().any(|fact| fact.has_event(event.number));
-        (is_proof && !is_committed).then(|| NOT_COMMITTED.into())
+        drafts.push(mistake.with_severity(StepSeverity::None));
     }
 
-    fn check_vote(
+    /// A vote must not make a leader of a candidate whose log is behind the voter's.
+    fn vote(
         &self,
         (node, group): ReplicaId,
         generation: Generation,
         candidate: NodeId,
-    ) -> Option<String> {
-        if let Some((earlier, _)) = self.votes.get(&(group, generation, node))
-            && *earlier != candidate
-        {
-            return Some(format!("it had voted for {earlier} in the same one"));
-        }
+    ) -> Option<Draft<'a>> {
         // A candidate that is recovering from a restart has not claimed its whole log yet.
-        let candidate_replica =
-            self.replica((candidate, group)).filter(|replica| !replica.is_recovering)?;
-        let (own_last, candidate_last) =
-            (self.replica((node, group))?.last(), candidate_replica.last());
-        (candidate_last < own_last).then(|| {
-            let describe =
-                |(generation, index): (Generation, LogIndex)| format!("{index} of {generation}");
-            format!(
-                "{candidate}'s log ends at {}, and its own at {}",
-                describe(candidate_last),
-                describe(own_last)
-            )
-        })
+        let theirs = self.logs.replica((candidate, group)).filter(|it| !it.is_recovering)?;
+        let own = self.logs.replica((node, group))?;
+        let (own_last, their_last) = (own.last()?, theirs.last());
+        let position = |entry: Entry| (entry.generation, entry.index);
+        let mut leaders = self.inquiry.run.overview.leaders.iter();
+        if their_last.map(position) >= Some(position(own_last))
+            || !leaders
+                .any(|it| (it.node, it.group, it.generation) == (candidate, group, generation))
+        {
+            return None;
+        }
+        let is_missing = |entry: &&Entry| match theirs.entry(entry.index) {
+            Some(other) => !other.is_same_as(entry),
+            None => their_last.is_none_or(|last| last.index < entry.index),
+        };
+        let is_applied = |entry: &Entry| {
+            self.inquiry.index.claims_about(entry.digest).iter().any(|event| {
+                matches!(event.fact, Fact::Claimed(Claim::Apply { index, .. }) if index == entry.index)
+                    && event.group == group
+            })
+        };
+        // A snapshot has only committed entries.
+        let does_harm = own.log.iter().rev().take_while(is_missing).last().is_none_or(is_applied);
+        let grounds = their_last.into_iter().chain([own_last]).map(|entry| entry.event).collect();
+        let fact = move |words: &Words<'_>| {
+            let ends = |it: Entry| format!("at {} of {}", it.index, it.generation);
+            let theirs =
+                their_last.map_or_else(|| "is empty".into(), |it| format!("ends {}", ends(it)));
+            format!("{}'s log {theirs}, and its own ends {}", words.node(candidate), ends(own_last))
+        };
+        let severity = if does_harm { StepSeverity::Major } else { StepSeverity::Minor };
+        Some(self.inquiry.mistake(self.event, grounds, fact).with_severity(severity))
     }
 
     /// An entry that a follower appends must match the log that the leader had when it sent the entry.
-    fn check_append(
-        &self,
-        id: ReplicaId,
-        event: &Event,
-        index: LogIndex,
-        entry: LoggedEntry,
-    ) -> Option<String> {
-        let (Endpoint(from), _) = causing_message(self.run, event)?;
-        let leader = NodeId(from);
-        let leader_log = &self.replica((leader, id.1)).filter(|_| leader != id.0)?.log;
-        let own_log = &self.replica(id)?.log;
-        let sent = self.run.recording.event(event.cause)?.cause;
-        match leader_log.get(&index) {
-            Some((_, appended)) if *appended > sent => return None,
-            Some((other, _)) if *other != entry => {
-                return Some(format!("{leader}, which sent it, has {:#018x} there", other.1));
-            }
-            None => {
-                let position = leader_log.iter().find(|(_, (other, _))| *other == entry)?.0;
-                return Some(format!("{leader}, which sent it, has it at {position}"));
+    fn append(&self, id: ReplicaId, entry: Entry) -> Option<Draft<'a>> {
+        let own =
+            self.logs.replica(id).filter(|it| !it.is_recovering && it.leadership.is_none())?;
+        let (arrival, from, _) = self.inquiry.causing_message(self.event)?;
+        let (leader, sent) = (NodeId(from.0), arrival.cause);
+        // The sender's log is the one from which it sent only if it has led since.
+        let has_led = |(since, _): (u64, Generation)| since < sent;
+        let theirs =
+            self.logs.replica((leader, id.1)).filter(|it| it.leadership.is_some_and(has_led))?;
+        let mistake = |grounds: &[&Entry], fact: Box<dyn FnOnce(&Words<'_>, String) -> String>| {
+            let grounds = grounds.iter().map(|entry| entry.event).collect();
+            Some(
+                self.inquiry
+                    .mistake(self.event, grounds, move |words| fact(words, words.node(leader))),
+            )
+        };
+        match theirs.entry(entry.index).filter(|other| other.event < sent) {
+            Some(&other) if !other.is_same_as(&entry) => {
+                return mistake(
+                    &[&other],
+                    Box::new(move |words, leader| {
+                        format!(
+                            "{leader}, which sent it, has {} there",
+                            words.content(other.digest)
+                        )
+                    }),
+                );
             }
             Some(_) => {}
+            None => {
+                let mut recent = theirs.log.iter().rev().take(RECENT_ENTRIES);
+                let other = *recent.find(|other| other.is_same_as(&entry) && other.event < sent)?;
+                // The sender may claim an entry only after it has sent it, and two entries may have the same content.
+                theirs.entry(entry.index).is_none_or(|it| !it.is_same_as(&entry)).then_some(())?;
+                return mistake(
+                    &[&other],
+                    Box::new(move |_, leader| {
+                        format!("{leader}, which sent it, has it at {}", other.index)
+                    }),
+                );
+            }
         }
-        let previous = index.previous();
-        let ((own_previous, _), (leader_previous, appended)) =
-            (own_log.get(&previous)?, leader_log.get(&previous)?);
-        let describe =
-            |(generation, digest): &LoggedEntry| format!("{digest:#018x} of {generation}");
-        (own_previous != leader_previous && *appended < sent).then(|| {
-            format!(
-                "the entry before it is {} here, and {} at {leader}",
-                describe(own_previous),
-                describe(leader_previous)
-            )
-        })
+        let previous = entry.index.previous();
+        let (own, theirs) = (*own.entry(previous)?, *theirs.entry(previous)?);
+        if own.is_same_as(&theirs) {
+            return None;
+        }
+        mistake(
+            &[&own, &theirs],
+            Box::new(move |words, leader| {
+                let describe =
+                    |it: Entry| format!("{} of {}", words.content(it.digest), it.generation);
+                format!(
+                    "the entry before it is {} here, and {} at {leader}",
+                    describe(own),
+                    describe(theirs)
+                )
+            }),
+        )
     }
 
-    /// A proposer must adopt the values that its followers had accepted before their promise.
-    fn check_proposal(
-        &self,
-        (node, group): ReplicaId,
-        instance: u64,
-        value: u64,
-    ) -> Option<String> {
-        let promises = self.votes.iter().filter(|((vote_group, _, _), (candidate, _))| {
-            (*vote_group, *candidate) == (group, node)
+    /// A proposer must adopt a value that its followers had accepted before their promise.
+    fn proposal(&self, (node, group): ReplicaId, instance: u64, value: u64) -> Option<Draft<'a>> {
+        let (_, generation) = self.logs.replica((node, group))?.leadership?;
+        let all = (group, generation, NodeId(0))..=(group, generation, NodeId(u32::MAX));
+        let promises = self.logs.votes.range(all).filter(|(_, (candidate, _))| *candidate == node);
+        let accepted = promises.filter_map(|((.., voter), (_, promise))| {
+            let (event, value) = *self.logs.replica((*voter, group))?.accepted.get(&instance)?;
+            (event < *promise).then_some((event, value, *voter, *promise))
         });
-        let latest = promises.clone().map(|((_, generation, _), _)| *generation).max()?;
-        let mut accepted = promises
-            .filter(|((_, generation, _), _)| *generation == latest)
-            .filter_map(|((_, _, voter), (_, event))| {
-                let (accepted_in, other) =
-                    self.replica((*voter, group))?.accepted.get(&instance)?;
-                (accepted_in < event && *other != value).then_some((*voter, *other))
-            });
-        let (voter, other) = accepted.next()?;
-        Some(if voter == node {
-            format!("it had accepted {other:#018x} there itself")
-        } else {
-            format!("{voter}, which promised to follow it, had accepted {other:#018x} there")
-        })
+        let accepted: Vec<_> = accepted.collect();
+        // If they had accepted several values, it adopts one of them.
+        if accepted.iter().any(|(_, other, ..)| *other == value) {
+            return None;
+        }
+        let &(event, other, voter, promise) = accepted.iter().max_by_key(|it| it.2 == node)?;
+        let fact = move |words: &Words<'_>| match words.content(other) {
+            other if voter == node => format!("it had accepted {other} there itself"),
+            other => format!(
+                "{}, which promised to follow it, had accepted {other} there",
+                words.node(voter)
+            ),
+        };
+        // Minor, because the proposer may not have been told of the accepted value.
+        Some(
+            self.inquiry
+                .mistake(self.event, vec![event, promise], fact)
+                .with_severity(StepSeverity::Minor),
+        )
     }
+}
 
-    fn record(&mut self, id: ReplicaId, event: &Event, claim: &Claim) {
-        let replica = self.replicas.entry(id).or_default();
-        match *claim {
-            Claim::Role { generation, role, .. } => {
-                replica.leader_generation = (role == Role::Leader).then_some(generation);
+/// How many of the latest steps are searched for a vote that has a step already.
+const RECENT_STEPS: usize = 100;
+/// How many of the last entries of a leader are searched for one that a follower has appended in the wrong place.
+const RECENT_ENTRIES: usize = 1_000;
+
+/// The wrong commits and executions of the entries and requests that the violations are about.
+pub(super) fn about_subjects<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
+    let mut drafts = repeated_executions(inquiry);
+    let evidence =
+        inquiry.first_broken.into_iter().chain(inquiry.violation).flat_map(|it| &it.found.evidence);
+    let mut is_blamed = false;
+    for event in evidence.filter_map(|fact| inquiry.index.event(fact.event?)) {
+        match event.fact {
+            Fact::Claimed(Claim::Commit { index }) => {
+                drafts.extend(early_commit(inquiry, event, index))
             }
-            Claim::Vote { generation, candidate } => {
-                let (node, group) = id;
-                self.votes.insert((group, generation, node), (candidate, event.number));
-                replica.promise = replica.promise.max(Some((generation, candidate)));
-            }
-            Claim::Recovering => {
-                let promise = replica.promise;
-                let accepted = std::mem::take(&mut replica.accepted);
-                *replica = Replica { is_recovering: true, promise, accepted, ..Replica::default() };
-            }
-            Claim::Recovered { .. } => replica.is_recovering = false,
-            Claim::Append { index, generation, digest } => {
-                replica.log.insert(index, ((generation, digest), event.number));
-            }
-            Claim::Truncate { from } => drop(replica.log.split_off(&from)),
-            Claim::Snapshot { index, generation, .. } => replica.snapshot = (generation, index),
-            // Only the claims of leaders count, because a follower may report too much as committed.
-            Claim::Commit { index } if replica.leader_generation.is_some() => {
-                let committed = self.committed.entry(id.1).or_default();
-                *committed = index.max(*committed);
-            }
-            Claim::Apply { index, request: Some(request), .. } => {
-                replica.executed.insert(request, index);
-            }
-            Claim::Agreement(Agreement::Accepted { instance, value, .. }) => {
-                replica.accepted.insert(instance, (event.number, value));
+            // Other nodes only follow the first one.
+            Fact::Claimed(Claim::Apply { index, .. } | Claim::Shown { index, .. })
+                if !is_blamed =>
+            {
+                is_blamed = true;
+                drafts.extend(uncommitted(inquiry, event, index));
             }
             _ => {}
         }
     }
+    drafts
+}
+
+/// The second execution of each request on the keys of the violations.
+fn repeated_executions<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
+    let position = |event: &Event| match event.fact {
+        Fact::Claimed(Claim::Apply { index, .. }) => index,
+        _ => LogIndex(0),
+    };
+    let repeated =
+        inquiry.index.repeated_executions().into_iter().filter(|(request, _, second)| {
+            let keys =
+                inquiry.index.operation(*request).map(|it| clients::keys(&it.invoked.operation));
+            inquiry.may_be_cause(second)
+                && keys.is_some_and(|keys| keys.iter().any(|key| inquiry.keys.contains(key)))
+        });
+    let steps = repeated.map(|(_, first, second)| {
+        let fact =
+            move |_: &Words<'_>| format!("it had executed the same request at {}", position(first));
+        inquiry.mistake(second, vec![first.number], fact)
+    });
+    steps.collect()
+}
+
+/// A node must not execute an entry, or show it to a reader, before some node counts it as committed.
+pub(super) fn uncommitted<'a>(
+    inquiry: &'a Inquiry<'a>,
+    event: &'a Event,
+    index: LogIndex,
+) -> Option<Draft<'a>> {
+    let commits = inquiry.index.select(Interest::COMMITS, u64::MAX).into_iter();
+    let mut commits = commits.filter_map(|other| match other.fact {
+        Fact::Claimed(Claim::Commit { index }) if other.group == event.group => {
+            Some((other, index))
+        }
+        _ => None,
+    });
+    // If no node reports commits, it is unknown whether an entry is committed. A handler may report them last.
+    commits.clone().next()?;
+    // A node that never had this entry has committed another one.
+    let claims = inquiry.index.claims_about(event.claim()?.1.entry()?);
+    let has_entry = |node| claims.iter().any(|it| it.node == node && it.group == event.group);
+    let commit = commits
+        .find(|(commit, committed)| index <= *committed && has_entry(commit.node))
+        .map(|(commit, _)| commit);
+    let is_late = commit.is_none_or(|it| {
+        it.number > event.number && (it.node, it.cause) != (event.node, event.cause)
+    });
+    let grounds = vec![commit.map_or(inquiry.final_event(), |commit| commit.number)];
+    is_late.then(|| inquiry.mistake(event, grounds, |_| "it is not committed yet".into()))
+}
+
+/// A leader must not commit by counting the copies of an entry of an older generation (figure 8 in the Raft paper).
+fn early_commit<'a>(
+    inquiry: &'a Inquiry<'a>,
+    event: &'a Event,
+    index: LogIndex,
+) -> Option<Draft<'a>> {
+    let claims = inquiry.index.select(Interest::ELECTIONS.and(Interest::ENTRIES), event.number);
+    let mut own = claims.iter().rev().filter(|it| (it.node, it.group) == (event.node, event.group));
+    let (elected, led) = own.clone().find_map(|other| match other.fact {
+        Fact::Claimed(Claim::Role { generation, role, .. }) => {
+            Some((role == Role::Leader).then_some((other.number, generation)))
+        }
+        _ => None,
+    })??;
+    let (appended, generation) = own.find_map(|other| match other.fact {
+        Fact::Claimed(Claim::Append { index: at, generation, .. }) if at == index => {
+            Some((other.number, generation))
+        }
+        _ => None,
+    })?;
+    let has_votes = claims
+        .iter()
+        .any(|it| it.group == event.group && matches!(it.fact, Fact::Claimed(Claim::Vote { .. })));
+    let is_subject = inquiry.subjects.contain(Subject::Entries(event.group, LogIndex(0), index));
+    let fact = move |_: &Words<'_>| {
+        format!("it leads {led}, and a later leader may still replace this entry of {generation}")
+    };
+    (has_votes && is_subject && generation < led)
+        .then(|| inquiry.mistake(event, vec![elected, appended], fact))
 }

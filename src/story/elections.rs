@@ -1,69 +1,66 @@
-//! Elections, and leaders that step down, with their reasons, as sentences.
+//! Elections, and leaders that step down, with their reasons.
 
-use crate::kernel::sorted::SortedMap;
+use std::mem::take;
 
 use crate::claim::{Claim, Role, RoleEvent};
 use crate::kernel::ids::{Generation, GroupId, NodeId};
-use crate::kernel::time::Instant;
-use crate::run::report::{Event, Fact, FaultSpan, NoteKind, RunReport, Severity};
-use crate::story::causes::{ReplicaId, causing_message, leader_before, silence, uses_promises};
-use crate::story::words::join_list;
+use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::run::report::{Event, Fact, FaultSpan, NoteKind, Severity};
+use crate::story::inquiry::{Draft, Inquiry, ReplicaId};
 use crate::story::{StepSeverity, StoryStep};
+use crate::trace::Interest;
+use crate::words::join_list;
 use crate::world::fault::Fault;
 
+/// This many split votes in a row are no bad luck any more.
+const SPLIT_VOTES_MIN: usize = 3;
+
 /// The elections that a node has started since it last had a leader, or was one.
-struct Candidacy {
-    started_at: Instant,
-    /// Why the node started, as a relative clause; empty if that is unknown.
-    motive: String,
+struct Candidacy<'a> {
+    elections: Vec<&'a Event>,
+    /// The generation of the last one.
     generation: Generation,
-    events: Vec<u64>,
+    /// The last leader of the group before the first one, if that was another node.
+    old_leader: Option<NodeId>,
     /// Whether a leader stepped down because of one of them, although no other node had voted in it.
     is_disruptive: bool,
 }
 
 struct Elections<'a> {
-    /// Split votes are normal, but they may be the reason if clients get no answer.
-    split_vote_severity: StepSeverity,
-    run: &'a RunReport,
-    steps: Vec<(ReplicaId, StoryStep)>,
-    leader_generations: SortedMap<ReplicaId, Generation>,
-    candidacies: SortedMap<ReplicaId, Candidacy>,
-    /// The voters of each candidate.
-    votes: SortedMap<(GroupId, Generation, NodeId), Vec<NodeId>>,
-    /// The members, as each node's last note describes them.
-    members: SortedMap<NodeId, String>,
-    /// Whether nodes belong to several groups, each with a log and a leader of its own.
-    has_groups: bool,
-    /// Whether nodes give promises instead of votes, as in Paxos.
-    has_promises: bool,
+    inquiry: &'a Inquiry<'a>,
+    drafts: Vec<(ReplicaId, Draft<'a>)>,
+    /// The generation of each leader, and the event in which it was elected.
+    leaders: SortedMap<ReplicaId, (Generation, u64)>,
+    last_leaders: SortedMap<GroupId, NodeId>,
+    candidacies: SortedMap<ReplicaId, Candidacy<'a>>,
+    /// The votes for each candidate.
+    votes: SortedMap<(GroupId, Generation, NodeId), Vec<&'a Event>>,
+    /// The nodes that take part in the elections of each group at any time of the run.
+    members: SortedSet<(GroupId, NodeId)>,
 }
 
 /// A step for each election that was won, for those that failed, and for each leader that stepped down.
-pub(super) fn steps(run: &RunReport, end: Instant, severity: Severity) -> Vec<StoryStep> {
-    let split_vote_severity =
-        if severity == Severity::NoAnswer { StepSeverity::Minor } else { StepSeverity::None };
+pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
+    let events = inquiry.index.select(Interest::ELECTIONS.and(Interest::FAULTS), u64::MAX);
     let mut elections = Elections {
-        split_vote_severity,
-        run,
-        steps: Vec::new(),
-        leader_generations: SortedMap::new(),
+        inquiry,
+        drafts: Vec::new(),
+        leaders: SortedMap::new(),
+        last_leaders: SortedMap::new(),
         candidacies: SortedMap::new(),
         votes: SortedMap::new(),
-        members: SortedMap::new(),
-        has_groups: run.recording.trace.iter().any(|event| event.group != GroupId(0)),
-        has_promises: uses_promises(run),
+        members: events.iter().filter_map(|it| Some((it.group, it.claim()?.0))).collect(),
     };
-    for event in run.recording.events_until(end) {
+    for &event in events.iter().take_while(|event| event.number <= inquiry.last) {
         let Some(node) = event.node else { continue };
         let replica = (node, event.group);
         match event.fact {
-            Fact::Note(ref note) if note.kind == NoteKind::Members => {
-                elections.members.insert(node, run.with_names(&note.text));
-            }
             Fact::Claimed(Claim::Vote { generation, candidate }) => {
-                let votes = elections.votes.entry((event.group, generation, candidate));
-                votes.or_default().push(node);
+                elections
+                    .votes
+                    .entry((event.group, generation, candidate))
+                    .or_default()
+                    .push(event);
             }
             Fact::Claimed(Claim::Role { generation, role, reason }) => match role {
                 Role::Leader => elections.on_leader(event, replica, generation),
@@ -71,223 +68,265 @@ pub(super) fn steps(run: &RunReport, end: Instant, severity: Severity) -> Vec<St
                 Role::Follower | Role::Learner => elections.on_follower(event, replica, reason),
             },
             Fact::Stopped(_) => {
-                elections.leader_generations.retain(|(other, _), _| *other != node);
+                elections.leaders.retain(|(other, _), _| *other != node);
                 elections.candidacies.retain(|(other, _), _| *other != node);
             }
             _ => {}
         }
     }
-    let unfinished: Vec<ReplicaId> = elections.candidacies.keys().copied().collect();
-    for replica in unfinished {
-        elections.add_failed_elections(replica);
+    for (replica, candidacy) in take(&mut elections.candidacies) {
+        elections.add_failed_elections(replica, candidacy, true);
     }
-    let steps = elections.steps;
     let mut counts: SortedMap<GroupId, usize> = SortedMap::new();
-    for ((_, group), _) in &steps {
+    for ((_, group), _) in &elections.drafts {
         *counts.entry(*group).or_default() += 1;
     }
     // If a group has one leader all the time, and nothing happens to it, its election explains nothing.
-    let matters = |((node, group), step): &(ReplicaId, StoryStep)| {
-        counts[group] > 1 || step.severity > StepSeverity::None || was_faulty(run, *node, end)
+    let matters = |((node, group), draft): &(ReplicaId, Draft<'_>)| {
+        counts[group] > 1 || draft.step.severity > StepSeverity::None || was_faulty(inquiry, *node)
     };
-    steps.into_iter().filter(matters).map(|(_, step)| step).collect()
+    elections.drafts.into_iter().filter(matters).map(|(_, draft)| draft).collect()
 }
 
-/// Whether a node was down, paused or cut off before this time.
-fn was_faulty(run: &RunReport, node: NodeId, end: Instant) -> bool {
-    let overview = &run.overview;
-    overview.downtimes.iter().any(|it| it.node == node && it.from <= end)
-        || overview.faults.iter().any(|it| it.from <= end && it.cut_off.contains(&node))
+/// Whether a node was down, paused or cut off before the end of the story.
+fn was_faulty(inquiry: &Inquiry<'_>, node: NodeId) -> bool {
+    let overview = &inquiry.run.overview;
+    overview.downtimes.iter().any(|it| it.node == node && it.from <= inquiry.end)
+        || overview.faults.iter().any(|it| it.from <= inquiry.end && it.cut_off.contains(&node))
 }
 
-impl Elections<'_> {
-    fn on_candidate(&mut self, event: &Event, replica: ReplicaId, generation: Generation) {
-        self.leader_generations.remove(&replica);
-        if let Some(candidacy) = self.candidacies.get_mut(&replica) {
+/// Writes the sentence of an election into its step, and adds how long the node has heard nothing from the old leader.
+fn describe_election(
+    inquiry: &Inquiry<'_>,
+    event: &Event,
+    old_leader: Option<NodeId>,
+    step: &mut StoryStep,
+) {
+    inquiry.retell(event, step);
+    if let Some(silence) = old_leader.and_then(|old| inquiry.silence(event, old, &mut step.grounds))
+    {
+        step.subject = format!("{}, which {silence},", step.subject);
+    }
+}
+
+impl<'a> Elections<'a> {
+    fn on_candidate(&mut self, event: &'a Event, replica: ReplicaId, generation: Generation) {
+        self.leaders.remove(&replica);
+        let old_leader = self.last_leaders.get(&replica.1).copied().filter(|old| *old != replica.0);
+        let new =
+            || Candidacy { elections: Vec::new(), generation, old_leader, is_disruptive: false };
+        let candidacy = self.candidacies.entry(replica).or_insert_with(new);
+        // A node may claim its role again within one election.
+        if candidacy.elections.is_empty() || candidacy.generation != generation {
             candidacy.generation = generation;
-            candidacy.events.push(event.number);
-            return;
+            candidacy.elections.push(event);
         }
-        let leader = leader_before(self.run, event, replica);
-        let silence = leader.and_then(|leader| silence(self.run, event, replica.0, leader));
-        let motive = silence.map(|silence| format!(", which {silence},")).unwrap_or_default();
-        let (started_at, events) = (event.at, vec![event.number]);
-        self.candidacies.insert(
-            replica,
-            Candidacy { started_at, motive, generation, events, is_disruptive: false },
-        );
     }
 
-    fn on_leader(&mut self, event: &Event, replica: ReplicaId, generation: Generation) {
-        if self.leader_generations.insert(replica, generation).is_some() {
+    fn on_leader(&mut self, event: &'a Event, replica: ReplicaId, generation: Generation) {
+        let (node, group) = replica;
+        self.last_leaders.insert(group, node);
+        if self.leaders.insert(replica, (generation, event.number)).is_some() {
             return; // it still leads
         }
-        let (node, group) = replica;
-        let candidacy = self.candidacies.remove(&replica);
-        let motive = candidacy.map(|candidacy| candidacy.motive).unwrap_or_default();
-        let (votes, severity) = self.describe_votes(event.at, (node, group), generation);
-        let text = format!("{}{motive} becomes leader of {generation}{votes}", self.name(replica));
-        let step = StoryStep::new(event.at, text, [event.number]).with_severity(severity);
-        self.steps.push((replica, step));
-    }
-
-    /// Describes the votes for a new leader: the voters and their share, or the members if they have changed.
-    fn describe_votes(
-        &self,
-        at: Instant,
-        (node, group): ReplicaId,
-        generation: Generation,
-    ) -> (String, StepSeverity) {
-        let mut voters = self.votes.get(&(group, generation, node)).cloned().unwrap_or_default();
-        if voters.is_empty() {
-            return Default::default();
-        }
-        voters.sort_unstable();
-        voters.dedup();
-        let overview = &self.run.overview;
-        let names = voters.iter().map(|&voter| overview.name(voter)).collect();
-        let (count, total) = (voters.len(), overview.voters.len());
-        let is_reconfiguration =
-            |it: &FaultSpan| it.from <= at && matches!(it.fault, Fault::Reconfigure { .. });
-        let (share, severity) = match 2 * count > total {
-            _ if overview.faults.iter().any(is_reconfiguration) => {
-                let members = self.members.get(&node).map(|counts| format!(" ({counts})"));
-                (members.unwrap_or_default(), StepSeverity::None)
+        let old_leader = self.candidacies.remove(&replica).and_then(|it| it.old_leader);
+        let votes = self.votes.get(&(group, generation, node)).cloned().unwrap_or_default();
+        let voters: SortedSet<NodeId> = votes.iter().filter_map(|vote| vote.node).collect();
+        let total = self.number_of_voters(event);
+        // A node may count its own vote without claiming it.
+        let count = voters.len() + usize::from(!voters.contains(&node));
+        let is_minority = !voters.is_empty() && total.is_some_and(|total| 2 * count <= total);
+        let inquiry = self.inquiry;
+        let draft = Draft::new(event, move |step| {
+            describe_election(inquiry, event, old_leader, step);
+            if voters.is_empty() {
+                return;
             }
-            true => (format!(" ({count} of {total})"), StepSeverity::None),
-            false => (format!(" ({count} of {total}: no majority)"), StepSeverity::Major),
-        };
-        let noun = if self.has_promises { "promises" } else { "votes" };
-        (format!(" with the {noun} of {}{share}", join_list(names)), severity)
+            step.grounds.extend(votes.iter().map(|vote| vote.number));
+            let share = match total {
+                Some(total) if is_minority => {
+                    format!(" ({} of {total}: no majority)", voters.len())
+                }
+                Some(total) => format!(" ({} of {total})", voters.len()),
+                None => members(inquiry, event, step).unwrap_or_default(),
+            };
+            let names = join_list(voters.iter().map(|voter| inquiry.words.node(*voter)).collect());
+            let ending = if voters.len() == 1 { "" } else { "s" };
+            step.text = format!(
+                "{} with the {}{ending} of {names}{share}",
+                step.text,
+                inquiry.words.vote()
+            );
+        });
+        let severity = if is_minority { StepSeverity::Major } else { StepSeverity::None };
+        self.drafts.push((replica, draft.with_severity(severity)));
     }
 
-    fn on_follower(&mut self, event: &Event, replica: ReplicaId, reason: Option<RoleEvent>) {
-        if matches!(reason, Some(RoleEvent::HeardLeader(_))) {
-            self.add_failed_elections(replica);
+    /// The number of voters in the group of an election; `None` if it is not known.
+    fn number_of_voters(&self, election: &Event) -> Option<usize> {
+        let overview = &self.inquiry.run.overview;
+        let is_reconfiguration = |it: &FaultSpan| {
+            it.from <= election.at && matches!(it.fault, Fault::Reconfigure { .. })
+        };
+        let is_member = |voter: &NodeId| self.members.contains(&(election.group, *voter));
+        let is_whole = !self.inquiry.index.has_groups() || overview.voters.iter().all(is_member);
+        (is_whole && !overview.faults.iter().any(is_reconfiguration))
+            .then_some(overview.voters.len())
+    }
+
+    fn on_follower(&mut self, event: &'a Event, replica: ReplicaId, reason: Option<RoleEvent>) {
+        if matches!(reason, Some(RoleEvent::HeardLeader(_)))
+            && let Some(candidacy) = self.candidacies.remove(&replica)
+        {
+            self.add_failed_elections(replica, candidacy, false);
         }
-        let Some(generation) = self.leader_generations.remove(&replica) else { return };
-        let is_newer = |((_, group), newer): (&ReplicaId, &Generation)| {
+        let Some((generation, elected)) = self.leaders.remove(&replica) else { return };
+        let is_newer = |((_, group), (newer, _)): (&ReplicaId, &(Generation, u64))| {
             *group == replica.1 && *newer > generation
         };
-        if reason.is_none() && self.leader_generations.iter().any(is_newer) {
+        if reason.is_none() && self.leaders.iter().any(is_newer) {
             return; // another node leads already
         }
-        let name = self.name(replica);
-        let message = causing_message(self.run, event);
-        let mut contradicted_by = String::new();
-        let reason_clause = match (reason, message) {
-            (Some(RoleEvent::NewerGeneration), Some((from, kind))) => {
-                let from = self.run.overview.endpoint_name(from);
-                if let Some(candidate) = self.sole_voter(replica.1, event) {
-                    if let Some(candidacy) = self.candidacies.get_mut(&(candidate, replica.1)) {
-                        candidacy.is_disruptive = true;
-                    }
-                    let candidate = self.run.overview.name(candidate);
-                    contradicted_by = format!("nobody but {candidate} has voted in it");
+        let inquiry = self.inquiry;
+        let message =
+            inquiry.causing_message(event).filter(|_| reason == Some(RoleEvent::NewerGeneration));
+        let sole_vote = message.and_then(|_| self.sole_vote(event));
+        let candidacy =
+            sole_vote.and_then(|vote| self.candidacies.get_mut(&(vote.node?, replica.1)));
+        if let Some(candidacy) = candidacy {
+            candidacy.is_disruptive = true;
+        }
+        // It is no mistake: a leader must step down when it sees a newer generation.
+        let draft = Draft::new(event, move |step| {
+            let words = inquiry.words;
+            step.subject =
+                format!("{}, the leader of {generation},", words.replica(replica.0, replica.1));
+            step.grounds.push(elected);
+            step.grounds.extend(message.map(|(arrival, ..)| arrival.number));
+            step.text = match (message, reason) {
+                (Some((_, from, kind)), _) => {
+                    format!(
+                        "steps down: message {kind} from {} has a newer generation",
+                        words.endpoint(from)
+                    )
                 }
-                format!(": message {kind} from {from} has a newer generation")
+                (None, Some(reason)) => format!("steps down: {}", words.role_reason(reason)),
+                (None, None) => "steps down".into(),
+            };
+            if let Some((vote, voter)) = sole_vote.and_then(|vote| Some((vote, vote.node?))) {
+                step.contradict(
+                    format!("nobody but {} has voted in it", words.node(voter)),
+                    [vote.number],
+                );
             }
-            (Some(reason), _) => format!(": {}", self.run.overview.words().role_reason(reason)),
-            (None, _) => String::new(),
-        };
-        let text = self
-            .run
-            .with_names(&format!("{name}, the leader of {generation}, steps down{reason_clause}"));
-        // At most minor: a leader must step down when it sees a newer generation.
-        let severity =
-            if contradicted_by.is_empty() { StepSeverity::None } else { StepSeverity::Minor };
-        let step = StoryStep::new(event.at, text, [event.number]).contradicted_by(contradicted_by);
-        self.steps.push((replica, step.with_severity(severity)));
+        });
+        self.drafts.push((replica, draft));
     }
 
-    /// The only node that has voted in the generation of this event, if it voted for itself.
-    fn sole_voter(&self, group: GroupId, event: &Event) -> Option<NodeId> {
+    /// The only vote in the generation of this event, if a node gave it to itself.
+    fn sole_vote(&self, event: &Event) -> Option<&'a Event> {
         let Fact::Claimed(Claim::Role { generation, .. }) = event.fact else { return None };
-        let mut candidates = self.candidates(group, generation);
-        let (candidate, voters) = candidates.next()?;
-        (candidates.next().is_none() && voters == [candidate]).then_some(candidate)
+        let mut candidates = self.candidates(event.group, generation);
+        match (candidates.next()?, candidates.next()) {
+            ((candidate, &[vote]), None) if vote.node == Some(candidate) => Some(vote),
+            _ => None,
+        }
     }
 
-    /// The nodes that got votes in a generation, each with its voters.
+    /// The nodes that got votes in a generation, each with its votes.
     fn candidates(
         &self,
         group: GroupId,
         generation: Generation,
-    ) -> impl Iterator<Item = (NodeId, &[NodeId])> {
+    ) -> impl Iterator<Item = (NodeId, &[&'a Event])> {
         let all = (group, generation, NodeId(0))..=(group, generation, NodeId(u32::MAX));
-        self.votes.range(all).map(|((.., candidate), voters)| (*candidate, &voters[..]))
+        self.votes.range(all).map(|((.., candidate), votes)| (*candidate, &votes[..]))
     }
 
-    /// Adds a step for the elections that this node has started without success.
-    fn add_failed_elections(&mut self, replica: ReplicaId) {
-        let Some(candidacy) = self.candidacies.remove(&replica) else { return };
-        let is_harmful = candidacy.is_disruptive && self.were_requests_lost(&candidacy);
-        let Candidacy { started_at, motive, generation, events, .. } = candidacy;
-        let name = self.name(replica);
+    /// Adds a step for the elections that a node has started without success. `is_open` if it is still a candidate at the end.
+    fn add_failed_elections(
+        &mut self,
+        replica: ReplicaId,
+        candidacy: Candidacy<'a>,
+        is_open: bool,
+    ) {
+        let Candidacy { elections, generation, old_leader, is_disruptive } = candidacy;
+        let inquiry = self.inquiry;
+        let mut leaders = inquiry.run.overview.leaders.iter();
+        if is_open
+            && leaders.any(|it| ((it.node, it.group), it.generation) == (replica, generation))
+        {
+            return; // it wins after the end of the story
+        }
         let rivals =
             self.candidates(replica.1, generation).filter(|(rival, _)| *rival != replica.0);
-        let rivals: Vec<String> = rivals.map(|(rival, _)| self.run.overview.name(rival)).collect();
-        let (rivals, severity) = match &rivals[..] {
-            [] => (String::new(), StepSeverity::None),
-            [one] => (
-                format!(", as {one} asks at the same time and votes for itself"),
-                self.split_vote_severity,
-            ),
-            _ => {
-                let all = join_list(rivals);
-                (
-                    format!(", as {all} ask at the same time and vote for themselves"),
-                    self.split_vote_severity,
-                )
-            }
+        let own_vote = |(rival, votes): (NodeId, &[&'a Event])| {
+            votes.iter().copied().find(|it| it.node == Some(rival))
         };
-        let count = events.len();
-        if is_harmful && severity == StepSeverity::None {
-            // The node's last election made the leader step down.
-            let last = events.last().and_then(|last| self.run.recording.event(*last));
-            let before = match count {
-                1 => ", and gets too few".into(),
-                2 => ", after a failed election".into(),
-                _ => format!(", after {} failed elections", count - 1),
-            };
-            let text = format!("{name}{motive} asks for votes in {generation}{before}");
-            let at = last.map_or(started_at, |event| event.at);
-            self.steps.push((
-                replica,
-                StoryStep::new(at, text, events).contradicted_by("nobody can hear it"),
-            ));
-            return;
-        }
-        let text = if count == 1 {
-            format!("{name}{motive} asks for votes in {generation}, and gets too few{rivals}")
+        let rivals: Vec<&Event> = rivals.filter_map(own_vote).collect();
+        let (count, first, last) = (elections.len(), elections[0], elections[elections.len() - 1]);
+        // The node's last election made the leader step down.
+        let losses = if is_disruptive && rivals.is_empty() {
+            lost_requests(inquiry, last)
         } else {
-            format!(
-                "{name}{motive} starts the first of {count} failed elections, the last in {generation}{rivals}"
-            )
+            Vec::new()
         };
-        self.steps
-            .push((replica, StoryStep::new(started_at, text, events).with_severity(severity)));
-    }
-
-    /// Whether all vote requests of a node were lost.
-    fn were_requests_lost(&self, candidacy: &Candidacy) -> bool {
-        let recording = &self.run.recording;
-        let is_vote_request = |event: &Event| {
-            let cause = recording.event(event.cause).map(|sent| sent.cause);
-            candidacy
-                .events
-                .iter()
-                .any(|&election| recording.event(election).map(|election| election.cause) == cause)
+        let has_leader = self.leaders.keys().any(|(_, group)| *group == replica.1);
+        let is_stuck = is_open && !has_leader && count >= SPLIT_VOTES_MIN && !rivals.is_empty();
+        let severity = match inquiry.severity() {
+            Some(Severity::NoAnswer) if is_stuck => StepSeverity::Minor,
+            _ if !losses.is_empty() && inquiry.is_of("stability") => StepSeverity::Major,
+            _ => StepSeverity::None,
         };
-        let is_end =
-            |event: &&Event| matches!(event.fact, Fact::Lost { .. } | Fact::Delivered { .. });
-        let mut ends =
-            recording.trace.iter().filter(is_end).filter(|event| is_vote_request(event)).peekable();
-        ends.peek().is_some() && ends.all(|event| matches!(event.fact, Fact::Lost { .. }))
+        let shown = if losses.is_empty() { first } else { last };
+        let draft = Draft::new(shown, move |step| {
+            describe_election(inquiry, shown, old_leader, step);
+            step.grounds.extend(elections.iter().chain(&rivals).map(|event| event.number));
+            step.grounds.push(inquiry.final_event());
+            let names = rivals.iter().filter_map(|vote| Some(inquiry.words.node(vote.node?)));
+            let rivals = match rivals.len() {
+                0 => String::new(),
+                1 => format!(", in which {} votes for itself", join_list(names.collect())),
+                _ => format!(", in which {} vote for themselves", join_list(names.collect())),
+            };
+            step.text += &match count {
+                1 => {
+                    format!("{rivals}{} and does not win", if rivals.is_empty() { "" } else { "," })
+                }
+                _ if losses.is_empty() => {
+                    format!(", and loses {count} elections, the last in {generation}{rivals}")
+                }
+                _ => format!(", its election number {count}"),
+            };
+            if !losses.is_empty() {
+                step.contradict("nobody can hear it".into(), losses);
+            }
+        });
+        self.drafts.push((replica, draft.with_severity(severity)));
     }
+}
 
-    fn name(&self, (node, group): ReplicaId) -> String {
-        let name = self.run.overview.name(node);
-        if self.has_groups { format!("{name} ({group})") } else { name }
-    }
+/// The members, as a new leader's note lists them.
+fn members(inquiry: &Inquiry<'_>, election: &Event, step: &mut StoryStep) -> Option<String> {
+    let is_list =
+        |event: &&Event| matches!(&event.fact, Fact::Note(note) if note.kind == NoteKind::Members);
+    let note = inquiry.index.handler_of(election).into_iter().find(is_list)?;
+    step.grounds.push(note.number);
+    Some(format!(" ({})", inquiry.words.sentence(note).clause))
+}
+
+/// The losses of the messages that a node sent when it started an election, if all of them were lost.
+fn lost_requests(inquiry: &Inquiry<'_>, election: &Event) -> Vec<u64> {
+    let later =
+        inquiry.index.after(election.cause).iter().filter(|event| event.node == election.node);
+    let is_effect = |event: &&Event| matches!(event.fact, Fact::Sent { .. } | Fact::Claimed(_));
+    let handler = later.filter(is_effect).skip_while(|it| it.cause != election.cause);
+    let sent =
+        handler.take_while(|it| it.cause == election.cause).filter(|it| it.claim().is_none());
+    // A cut link drops a message at once.
+    let loss = |sent: &Event| {
+        let next = inquiry.index.event(sent.number + 1)?;
+        (next.cause == sent.number && matches!(next.fact, Fact::Lost { .. })).then_some(next.number)
+    };
+    sent.map(loss).collect::<Option<_>>().unwrap_or_default()
 }

@@ -1,129 +1,140 @@
 //! Faults as sentences.
 
+#![allow(clippy::format_push_string, reason = "`write!` to a `String` cannot fail")]
+
 use std::time::Duration;
 
 use crate::claim::Claim;
-use crate::kernel::ids::NodeId;
+use crate::kernel::ids::{Generation, NodeId};
+use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::run::report::{Event, Fact, FaultSpan, Overview, RunReport};
-use crate::story::causes::{earlier, is_sync, uses_promises};
-use crate::story::words::{self, join_list};
-use crate::story::{StepSeverity, StoryStep};
+use crate::run::report::{DiskAction, Event, Fact, FaultSpan, Overview};
+use crate::story::inquiry::{Draft, Inquiry, is_sync};
+use crate::story::{StepSeverity, StoryStep, words};
+use crate::trace::Interest;
+use crate::words::join_list;
 use crate::world::fault::{Fault, MachineFault};
 
 /// The faults before the violation that had an effect, with the data that disks lost.
-pub(super) fn steps(run: &RunReport, end: Instant) -> Vec<StoryStep> {
-    let began = run.recording.trace.iter().filter_map(|event| match event.fact {
-        Fact::FaultBegan { .. } => Some(event.number),
-        _ => None,
-    });
-    let faults = run.overview.faults.iter().zip(began);
-    let matters =
-        |span: &FaultSpan| span.from <= end && why_no_effect(&run.overview, span).is_none();
-    let steps = faults.filter(|(span, _)| matters(span)).map(|(span, number)| {
-        let text = describe(&run.overview, span, end) + &describe_losses(run, number);
-        let text = text + &interruptions(run, number);
-        let has_lied = disk_losses(run, number).any(|loss| loss.was_reported_durable);
-        let severity = if has_lied { StepSeverity::Major } else { StepSeverity::None };
-        let events = [number].into_iter().chain(disk_losses(run, number).map(|loss| loss.event));
-        StoryStep::new(span.from, text, events).with_severity(severity)
-    });
-    steps.collect()
-}
-
-/// The unsynced data that one disk lost with the power.
-struct DiskLoss<'a> {
-    event: u64,
-    /// The event with which the node stopped; if the node was down already, the event of the loss.
-    stopped: &'a Event,
-    node: NodeId,
-    sectors: u64,
-    is_partial: bool,
-    was_reported_durable: bool,
-}
-
-/// The losses of all disks because of this fault.
-fn disk_losses(run: &RunReport, fault: u64) -> impl Iterator<Item = DiskLoss<'_>> {
-    run.recording.trace.iter().filter_map(move |event| {
-        let Fact::DiskLost { lost, torn, survived, was_reported_durable } = event.fact else {
-            return None;
-        };
-        let (cause, node) = (run.recording.event(event.cause)?, event.node?);
-        let stopped = if cause.number == fault { event } else { cause };
-        let (sectors, is_partial) = (lost + torn, survived > 0);
-        let loss = DiskLoss {
-            event: event.number,
-            stopped,
-            node,
-            sectors,
-            is_partial,
-            was_reported_durable,
-        };
-        ([cause.number, cause.cause].contains(&fault) && (sectors > 0 || was_reported_durable))
-            .then_some(loss)
-    })
-}
-
-/// The data that disks lost because of this fault.
-fn describe_losses(run: &RunReport, fault: u64) -> String {
-    let lost = disk_losses(run, fault).map(|loss| {
-        let name = run.overview.name(loss.node);
-        if loss.was_reported_durable {
-            return format!("; {name} loses data that its disk had reported as synced");
+pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
+    let overview = &inquiry.run.overview;
+    let mut losses = disk_losses(inquiry);
+    let events = inquiry.index.select(Interest::FAULTS, u64::MAX);
+    let began = events.iter().filter(|event| matches!(event.fact, Fact::FaultBegan { .. }));
+    let is_excused = inquiry.violation.is_some_and(|violation| violation.excused);
+    let mut drafts = Vec::new();
+    for (span, &event) in overview.faults.iter().zip(began) {
+        assert_eq!(span.from, event.at, "each fault begins with an event");
+        if span.from > inquiry.end {
+            break;
         }
-        match unsynced(run, loss.stopped, loss.node) {
-            data if data.is_empty() => {
-                let sectors = if loss.sectors == 1 { "sector" } else { "sectors" };
-                format!("; {name} loses {} {sectors} that it had not synced", loss.sectors)
-            }
-            data => {
-                let part = if loss.is_partial { "a part of it" } else { "it" };
-                format!("; {name} had not synced {}, and loses {part}", join_list(data))
-            }
+        if why_no_effect(overview, span).is_some() {
+            continue;
         }
-    });
-    lost.collect()
-}
-
-/// The notes of nodes that this fault interrupted during a disk update. Left out where [`describe_losses`] names the data.
-fn interruptions(run: &RunReport, fault: u64) -> String {
-    let notes = run.recording.trace.iter().filter_map(|event| {
-        let Fact::Note(note) = &event.fact else { return None };
-        let stopped = run.recording.event(event.cause)?;
-        let is_here = matches!(stopped.fact, Fact::Stopped(_)) && stopped.cause == fault;
-        let node = event.node.filter(|node| is_here && unsynced(run, stopped, *node).is_empty())?;
-        Some(format!("; {} {}", run.overview.name(node), note.text))
-    });
-    notes.collect()
-}
-
-/// The votes and log entries that a node had not synced when it stopped.
-fn unsynced(run: &RunReport, stopped: &Event, node: NodeId) -> Vec<String> {
-    let events = earlier(run, stopped).filter(|event| event.node == Some(node));
-    let (mut vote, mut entries) = (None, None);
-    for event in events.take_while(|event| !is_sync(event)) {
-        match event.fact {
-            Fact::Claimed(Claim::Vote { generation, candidate }) => {
-                vote.get_or_insert_with(|| {
-                    let noun = if uses_promises(run) { "promise to" } else { "vote for" };
-                    format!("its {noun} {} in {generation}", run.overview.name(candidate))
-                });
+        let losses = losses.remove(&event.number).unwrap_or_default();
+        let has_lied = losses.iter().any(|loss| has_lied(loss));
+        let numbers: Vec<u64> = losses.iter().map(|loss| loss.number).collect();
+        let mut draft = Draft::new(event, move |step| {
+            step.text = describe(overview, span, inquiry.end);
+            describe_losses(inquiry, &losses, step);
+            if losses.is_empty() {
+                describe_interruptions(inquiry, event, step);
             }
-            Fact::Claimed(Claim::Append { index, .. }) => {
-                let (_, last) = entries.unwrap_or((index, index));
-                entries = Some((index, last));
+        });
+        draft.step.events.extend(numbers);
+        // A system that promises to survive a lying disk cannot blame it.
+        drafts.push(draft.with_severity(if has_lied && is_excused {
+            StepSeverity::Major
+        } else {
+            StepSeverity::None
+        }));
+    }
+    drafts
+}
+
+const fn has_lied(loss: &Event) -> bool {
+    matches!(loss.fact, Fact::DiskLost { was_reported_durable: true, .. })
+}
+
+/// The events in which disks lost data, by the event of the fault.
+fn disk_losses<'a>(inquiry: &Inquiry<'a>) -> SortedMap<u64, Vec<&'a Event>> {
+    let mut losses: SortedMap<u64, Vec<&Event>> = SortedMap::new();
+    for &event in &inquiry.disk_failures {
+        if matches!(event.fact, Fact::DiskLost { lost, torn, .. } if lost + torn > 0 || has_lied(event))
+            && let Some(cause) = inquiry.index.event(event.cause)
+        {
+            // A node that was down already does not stop again.
+            let fault =
+                if matches!(cause.fact, Fact::Stopped(_)) { cause.cause } else { cause.number };
+            losses.entry(fault).or_default().push(event);
+        }
+    }
+    losses
+}
+
+/// Adds the data that disks lost because of a fault.
+fn describe_losses(inquiry: &Inquiry<'_>, losses: &[&Event], step: &mut StoryStep) {
+    let words = inquiry.words;
+    let (lies, honest): (Vec<&Event>, Vec<&Event>) = losses.iter().partition(|loss| has_lied(loss));
+    let mut plain = Vec::new();
+    for loss in honest {
+        let Some((vote, candidate, generation)) = unsynced_vote(inquiry, loss) else {
+            plain.push(loss);
+            continue;
+        };
+        let (sentence, candidate) = (words.sentence(loss), words.node(candidate));
+        let vote_for = if inquiry.index.has_promises() { "promise to" } else { "vote for" };
+        step.text +=
+            &format!("; {sentence}, and had not synced its {vote_for} {candidate} in {generation}");
+        step.grounds.push(vote);
+    }
+    for (losses, data) in
+        [(lies, "their disks had reported as synced"), (plain, "they had not synced")]
+    {
+        let names = losses.iter().filter_map(|loss| Some(words.node(loss.node?))).collect();
+        step.text += &match losses[..] {
+            [] => String::new(),
+            [loss] => format!("; {}", words.sentence(loss)),
+            _ => format!("; {} lose data that {data}", join_list(names)),
+        };
+    }
+}
+
+/// Adds the notes of nodes that a fault interrupted during a disk update.
+fn describe_interruptions(inquiry: &Inquiry<'_>, fault: &Event, step: &mut StoryStep) {
+    let notes = inquiry.index.notes();
+    let later = notes[notes.partition_point(|note| note.number < fault.number)..].iter();
+    // The nodes of one fault may stop one after the other, but each only once.
+    for note in later.take(2 * inquiry.run.overview.cluster.size()) {
+        let stopped = inquiry.index.event(note.cause);
+        if stopped.is_some_and(|it| matches!(it.fact, Fact::Stopped(_)) && it.cause == fault.number)
+        {
+            step.text += &format!("; {}", inquiry.words.sentence(note));
+            step.grounds.push(note.number);
+        }
+    }
+}
+
+/// The last vote that a node had written, and claimed without a sync, when its disk lost data.
+fn unsynced_vote(inquiry: &Inquiry<'_>, loss: &Event) -> Option<(u64, NodeId, Generation)> {
+    let earlier = inquiry.index.before(loss.number).iter().rev().filter(|it| it.node == loss.node);
+    let is_start = |event: &Event| matches!(event.fact, Fact::Started { .. });
+    let mut vote = None;
+    for event in earlier.take_while(|event| !is_sync(event) && !is_start(event)) {
+        match (&event.fact, vote) {
+            (&Fact::Claimed(Claim::Vote { generation, candidate }), None) => {
+                vote = Some((event, candidate, generation));
+            }
+            // A right node claims its vote after the sync, so the vote itself says nothing. Its write does.
+            (Fact::Disk { action: DiskAction::Write, .. }, Some((vote, candidate, generation)))
+                if event.cause == vote.cause =>
+            {
+                return Some((vote.number, candidate, generation));
             }
             _ => {}
         }
     }
-    let entries = entries.map(|(first, last)| {
-        if first == last {
-            format!("the entry at {last} of its log")
-        } else {
-            format!("its log from {first} to {last}")
-        }
-    });
-    vote.into_iter().chain(entries).collect()
+    None
 }
 
 /// Describes a fault as a clause, with its duration if it ended before `end`.

@@ -1,143 +1,214 @@
 //! The violation in a few words, as a client sees it: an old value, lost writes, or no answer.
 
-use crate::history::{Operation, Phase, Value, functions};
-use crate::kernel::ids::NodeId;
-use crate::kernel::time::Instant;
-use crate::run::report::{Endpoint, Event, Fact, LeaderSpan, RunReport, Severity, ViolationReport};
-use crate::story::causes::elapsed_text;
-use crate::story::clients::{
-    is_read, is_still_read, last_required_write, named_operations, operations, staleness_allowed,
-};
-use crate::story::names::noun;
-use crate::story::words::{format_duration, with_thousands_separators};
+use crate::history::{Phase, Value, functions};
+use crate::kernel::ids::RequestId;
+use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::run::report::{Fact, LeaderSpan, RunReport, Severity, ViolationReport};
+use crate::story::answers::ServedAnswer;
+use crate::story::inquiry::{Inquiry, elapsed};
+use crate::story::staleness::{StaleRead, returned};
+use crate::story::{StepSeverity, StoryStep};
+use crate::trace::index::TracedOperation;
+use crate::words::operations::{answer, balance_sum, noun};
+use crate::words::{format_duration, with_thousands_separators};
+
+/// The maximal number of other violations that clients see.
+const OTHER_VIOLATIONS_MAX: usize = 2;
 
 /// The violation, prefixed with "Two leaders" or "Power failure" where that applies. `None` if it cannot be put in the terms of
 /// a client.
-pub(super) fn headline(run: &RunReport, violation: &ViolationReport) -> Option<String> {
-    let problem = problem(run, violation)?;
-    let lost_data = |event: &Event| {
-        event.at.as_nanos() <= violation.at_ns
-            && matches!(event.fact, Fact::DiskLost { lost, .. } if lost > 0)
-    };
+pub(super) fn headline(
+    inquiry: &Inquiry<'_>,
+    violation: &ViolationReport,
+    steps: &[StoryStep],
+) -> Option<String> {
+    let problem = problem(inquiry, violation)?;
     Some(match violation.severity() {
-        Severity::DataLoss | Severity::WrongAnswer if has_two_leaders(run, violation) => {
-            format!("Two leaders: {problem}")
-        }
-        Severity::DataLoss if run.recording.trace.iter().any(lost_data) => {
+        Severity::DataLoss if is_lost_with_power(inquiry, steps) => {
             format!("Power failure: {problem}")
+        }
+        Severity::DataLoss | Severity::WrongAnswer if has_two_leaders(inquiry) => {
+            format!("Two leaders: {problem}")
         }
         _ => problem,
     })
 }
 
+/// Steps for the first broken rule, and for other violations that clients see.
+pub(super) fn other_violations(inquiry: &Inquiry<'_>) -> Vec<StoryStep> {
+    let Some(shown) = inquiry.violation else { return Vec::new() };
+    let is_first = |it: &ViolationReport| {
+        inquiry.first_broken.is_some_and(|first| first.checker == it.checker)
+    };
+    let others = inquiry
+        .run
+        .violations
+        .iter()
+        .filter(|it| it.excused == shown.excused && it.checker != shown.checker);
+    let others = others.filter(|it| is_first(it) || it.severity() < Severity::InternalRule);
+    let step = |other: &ViolationReport| {
+        let found = &other.found;
+        let text = problem(inquiry, other).unwrap_or_else(|| inquiry.words.resolve(&found.message));
+        let trace = inquiry.index.events();
+        let last = trace[..trace.partition_point(|event| event.at <= found.at)].last();
+        let first = found.requests.first().and_then(|request| inquiry.index.operation(*request));
+        let evidence = found.evidence.iter().filter_map(|fact| fact.event);
+        let events = first.map(|it| it.begin).into_iter().chain(last).map(|event| event.number);
+        let (text, grounds) =
+            (format!("{text} ({})", other.checker), evidence.chain(events).collect());
+        StoryStep { at: found.at, text, grounds, ..StoryStep::default() }
+    };
+    others.take(OTHER_VIOLATIONS_MAX).map(step).collect()
+}
+
 /// The violation without its cause.
-pub(super) fn problem(run: &RunReport, violation: &ViolationReport) -> Option<String> {
-    let all = &operations(run, Instant::from_nanos(violation.at_ns));
-    let first = named_operations(all, violation).next()?;
-    let (client, operation) = (first.invoked.client, &first.invoked.operation);
-    let (noun, answer) = (noun(operation), first.ended.map(|ended| &ended.operation.value));
+fn problem(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> Option<String> {
+    let request = *violation.found.requests.first()?;
+    let first = inquiry.index.operation(request)?;
+    let (client, operation) =
+        (inquiry.words.client(first.invoked.client), &first.invoked.operation);
+    let noun = noun(operation);
     Some(match &*violation.checker {
         "linearizability" | "bounded-staleness" | "session-guarantees" => {
-            let (key, returned) = (&operation.key, answer?);
-            if !is_read(first.invoked) && violation.checker == "session-guarantees" {
-                return None; // the checker says which version was too old
-            }
-            if !is_read(first.invoked) {
-                return Some(format!(
-                    "{client}'s {noun} returns {returned}, which no order of the operations explains"
-                ));
-            }
-            let reads = format!("{client} reads {returned} from key {key}");
-            let age = staleness_allowed(run, first);
-            let newest = last_required_write(all, first, age);
-            match newest.filter(|it| *returned != it.invoked.operation.value) {
-                None => format!("{reads}, which no order of the operations explains"),
-                Some(newest) => {
-                    let after = match elapsed_text(newest.ended?.at, first.invoked.at) {
-                        none if none == "0 s" => "right after".into(),
-                        elapsed => format!("{elapsed} after"),
-                    };
-                    let (writer, update_noun) = (
-                        newest.invoked.client,
-                        update_noun(&newest.invoked.operation, &newest.ended?.operation.value),
-                    );
-                    let allowed = if age.is_zero() {
-                        String::new()
-                    } else {
-                        format!(", though the staleness bound is {}", format_duration(age))
-                    };
-                    format!("{reads}, {after} {writer}'s {update_noun} was acknowledged{allowed}")
-                }
+            match StaleRead::of(inquiry, first) {
+                Some(stale) => stale_read(inquiry, first, &stale)?,
+                // These checkers say better which version was too old.
+                None if violation.checker != "linearizability" => return None,
+                None => match answer(operation, &first.succeeded()?.operation) {
+                    Some(answer) => format!(
+                        "{client}'s {noun} returns {answer}, which no order of the operations explains"
+                    ),
+                    None => format!(
+                        "{client}'s {noun} succeeds, which no order of the operations explains"
+                    ),
+                },
             }
         }
         "snapshot-read" if operation.function == functions::BALANCES => {
-            format!("{client} reads accounts that add up to {}, not to 0", balance_sum(answer?)?)
+            let sum = balance_sum(&first.succeeded()?.operation.value).filter(|sum| *sum != 0)?;
+            format!("{client} reads accounts that add up to {sum}, not to 0")
         }
-        "no-lost-update" => format!("{client}'s acknowledged {noun} is lost"),
+        "no-lost-update" if violation.found.requests.len() > 1 => {
+            format!("{client}'s acknowledged {noun} is lost")
+        }
         "durability" => {
-            let is_readable = is_still_read(run, violation);
-            match (violation.found.requests.len() as u64, is_readable) {
-                (1, true) => format!("the last leader lacks {client}'s acknowledged {noun}"),
-                (1, false) => format!("{client}'s acknowledged {noun} is lost"),
-                (count, true) => {
-                    format!(
-                        "the last leader lacks {} acknowledged writes",
-                        with_thousands_separators(count)
-                    )
-                }
-                (count, false) => {
-                    format!("{} acknowledged writes are lost", with_thousands_separators(count))
-                }
+            let count = violation.found.requests.len() as u64;
+            let lost = match count {
+                1 => format!("{client}'s acknowledged {noun}"),
+                _ => format!("{} acknowledged writes", with_thousands_separators(count)),
+            };
+            match (is_still_read(inquiry.run, violation), count) {
+                (true, _) => format!("the last leader lacks {lost}"),
+                (false, 1) => format!("{lost} is lost"),
+                (false, _) => format!("{lost} are lost"),
             }
         }
-        "progress" => match first.ended.filter(|ended| ended.phase == Phase::Fail) {
-            Some(ended) => {
-                format!("{client}'s {noun} fails, though all faults are over: {}", ended.reason)
-            }
+        "progress" => match first.ended().map(|ended| (ended.phase, ended.reason)) {
             None => format!("{client}'s {noun} is never answered, though all faults are over"),
+            Some((Phase::Fail, reason)) => {
+                format!("{client}'s {noun} fails, though all faults are over: {reason}")
+            }
+            Some((Phase::Ok, _)) => {
+                let after = elapsed(first.invoked.at, first.ended()?.at);
+                format!(
+                    "{client}'s {noun} is answered only after {after}, though all faults are over"
+                )
+            }
+            Some((_, reason)) => format!(
+                "{client}'s {noun} has an unknown outcome, though all faults are over: {reason}"
+            ),
         },
         _ => return None,
     })
 }
 
-/// An update as a noun, without its key.
-fn update_noun(operation: &Operation, result: &Value) -> String {
-    match &*operation.function {
-        functions::WRITE => format!("write of {}", operation.value),
-        functions::DELETE => "deletion".into(),
-        functions::INCREMENT if result.as_int().is_some() => format!("increment to {result}"),
-        _ => noun(operation),
-    }
-}
-
-/// The sum of all balances.
-pub(super) fn balance_sum(balances: &Value) -> Option<i64> {
-    let Value::List(pairs) = balances else { return None };
-    let balance = |pair: &Value| match pair {
-        Value::List(pair) => Some(pair.get(1)?.as_int().unwrap_or(0)),
-        _ => None,
+fn stale_read(
+    inquiry: &Inquiry<'_>,
+    read: &TracedOperation<'_>,
+    stale: &StaleRead<'_>,
+) -> Option<String> {
+    let (update, acknowledged) = (stale.missed.invoked, stale.missed.ended()?);
+    let after = if acknowledged.at == read.invoked.at {
+        "right after".into()
+    } else {
+        format!("{} after", elapsed(acknowledged.at, read.invoked.at))
     };
-    pairs.iter().map(balance).sum()
+    let update_noun = match (&*update.operation.function, &acknowledged.operation.value) {
+        (functions::WRITE, value) => format!("write of {value}"),
+        (functions::DELETE, _) => "deletion".into(),
+        (functions::INCREMENT, Value::Int(sum)) => format!("increment to {sum}"),
+        _ => noun(&update.operation),
+    };
+    let allowed = match stale.allowed {
+        bound if bound.is_zero() => String::new(),
+        bound => format!(", though the staleness bound is {}", format_duration(bound)),
+    };
+    let [reader, writer] =
+        [read.invoked.client, update.client].map(|client| inquiry.words.client(client));
+    let (value, key) = (returned(read)?, &update.operation.key);
+    Some(format!(
+        "{reader} reads {value} from key {key}, {after} {writer}'s {update_noun} was acknowledged{allowed}"
+    ))
 }
 
-/// Whether a leader answered clients after another one had been elected in its group, and before the violation.
-fn has_two_leaders(run: &RunReport, violation: &ViolationReport) -> bool {
-    let answers = run.recording.trace.iter().filter_map(|event| {
-        let Fact::History(history) = &event.fact else { return None };
-        let sent = run.recording.event(run.recording.event(event.cause)?.cause)?;
-        let Fact::Sent { from: Endpoint(from), .. } = sent.fact else { return None };
-        (history.phase == Phase::Ok && sent.at.as_nanos() <= violation.at_ns)
-            .then_some((sent.at, NodeId(from)))
+/// Whether a final read still returns a lost write, from a node that does not follow the last leader. The run must have its
+/// history.
+pub(crate) fn is_still_read(run: &RunReport, violation: &ViolationReport) -> bool {
+    let (history, audit) = (&run.recording.history, run.audit());
+    let (before, during) = history.split_at(history.partition_point(|event| event.at < audit));
+    let (mut readers, mut read) = (SortedSet::new(), SortedMap::new());
+    for event in during.iter().filter(|event| functions::is_read(&event.operation.function)) {
+        if event.phase == Phase::Invoke {
+            readers.insert(event.process);
+        } else if readers.remove(&event.process) && event.phase == Phase::Ok {
+            read.entry(&event.operation.key).or_insert_with(Vec::new).push(&event.operation.value);
+        }
+    }
+    let writes = before.iter().filter(|event| {
+        event.phase == Phase::Invoke && event.operation.function == functions::WRITE
     });
-    let answers: Vec<(Instant, NodeId)> = answers.collect();
-    let leaders = &run.overview.leaders;
-    let is_deposed =
-        |old: &LeaderSpan, new: &LeaderSpan| old.group == new.group && old.node != new.node;
-    leaders.iter().enumerate().any(|(index, old)| {
-        let next = leaders[index + 1..].iter().find(|new| is_deposed(old, new));
-        next.is_some_and(|next| {
-            let overlap = next.from..=old.to;
-            answers.iter().any(|(at, node)| *node == old.node && overlap.contains(at))
-        })
+    let is_read = |key, value| read.get(key).is_some_and(|values: &Vec<_>| values.contains(&value));
+    let still_read = writes.filter(|event| is_read(&event.operation.key, &event.operation.value));
+    let still_read: SortedSet<RequestId> = still_read.map(|event| event.request).collect();
+    violation.found.requests.iter().any(|request| still_read.contains(request))
+}
+
+/// Whether the first lost write went with unsynced data: a disk lost data after its acknowledgement, and the root cause, if there
+/// is one, is that loss or an acknowledgement before the sync.
+fn is_lost_with_power(inquiry: &Inquiry<'_>, steps: &[StoryStep]) -> bool {
+    let Some(answer) = inquiry.named.first().and_then(|write| ServedAnswer::find(inquiry, write))
+    else {
+        return false;
+    };
+    let is_loss = |fact: &Fact| matches!(*fact, Fact::DiskLost { lost, torn, was_reported_durable, .. } if lost + torn > 0 || was_reported_durable);
+    let mut losses = inquiry
+        .disk_failures
+        .iter()
+        .filter(|it| it.number > answer.sent().number && is_loss(&it.fact));
+    let root_cause = steps.iter().find(|step| step.severity == StepSeverity::RootCause);
+    losses.any(|loss| {
+        root_cause.is_some_and(|cause| cause.has_event(loss.number))
+            || loss.node == Some(answer.node())
+                && loss.at.since(answer.sent().at) <= RECENT_LOSS
+                && root_cause.is_none_or(|cause| cause.has_event(inquiry.named[0].begin.number))
     })
+}
+
+/// A later power failure is not blamed for the loss of a write: operating systems write their cache back within this time.
+const RECENT_LOSS: std::time::Duration = std::time::Duration::from_secs(30);
+
+/// Whether a leader answered the first named operation while another node claimed to lead its group too.
+fn has_two_leaders(inquiry: &Inquiry<'_>) -> bool {
+    let Some(answer) = inquiry.named.first().and_then(|it| ServedAnswer::find(inquiry, it)) else {
+        return false;
+    };
+    let at = answer.sent().at;
+    let leaders =
+        inquiry.run.overview.leaders.iter().filter(|span| span.from <= at && at <= span.to);
+    let is_rival =
+        |own: &LeaderSpan, other: &LeaderSpan| own.group == other.group && own.node != other.node;
+    leaders
+        .clone()
+        .filter(|own| own.node == answer.node())
+        .any(|own| leaders.clone().any(|other| is_rival(own, other)))
 }

@@ -3,75 +3,71 @@
 use crate::claim::Claim;
 use crate::claim::agreement::Agreement;
 use crate::kernel::ids::{GroupId, LogIndex, RequestId};
-use crate::run::report::{Fact, RunReport, ViolationReport};
+use crate::run::report::{Event, Fact, Violation};
 use crate::story::answers::log_entry_of;
+use crate::trace::index::TraceIndex;
 
 /// The subject of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Subject {
+pub(super) enum Subject {
     Request(RequestId),
-    /// The first and the last of several entries of a log.
+    /// The first and the last of several entries of a log. An instance of consensus counts as the entry with its number.
     Entries(GroupId, LogIndex, LogIndex),
-    Instance(GroupId, u64),
 }
 
-impl Subject {
-    fn overlaps(self, other: Self) -> bool {
-        match (self, other) {
-            (Self::Entries(log, first, last), Self::Entries(other_log, from, to)) => {
+/// The subjects of violations: those of their first request, or else those of their evidence.
+#[derive(Default)]
+pub(super) struct Subjects(Vec<Subject>);
+
+impl Subjects {
+    pub fn add(&mut self, index: &TraceIndex<'_>, violation: &Violation) {
+        if let Some(request) = violation.requests.first() {
+            let entry = log_entry_of(index, *request);
+            self.0.extend(entry.map(|it| Subject::Entries(it.event.group, it.index, it.index)));
+            self.0.push(Subject::Request(*request));
+        } else {
+            let events = violation.evidence.iter().filter_map(|fact| index.event(fact.event?));
+            self.0.extend(events.filter_map(|event| subject(index, event)));
+        }
+    }
+
+    pub fn contain(&self, other: Subject) -> bool {
+        self.0.iter().any(|subject| match (*subject, other) {
+            (Subject::Entries(log, first, last), Subject::Entries(other_log, from, to)) => {
                 log == other_log && first <= to && from <= last
             }
-            _ => self == other,
+            _ => *subject == other,
+        })
+    }
+
+    /// The subject of one of these events that is among the subjects.
+    pub fn shared_with(&self, index: &TraceIndex<'_>, events: &[u64]) -> Option<Subject> {
+        let events = events.iter().filter_map(|event| index.event(*event));
+        events.filter_map(|event| subject(index, event)).find(|other| self.contain(*other))
+    }
+}
+
+fn subject(trace: &TraceIndex<'_>, event: &Event) -> Option<Subject> {
+    let entry = |index| Some(Subject::Entries(event.group, index, index));
+    match &event.fact {
+        Fact::History(history) => Some(Subject::Request(history.request)),
+        Fact::Claimed(
+            Claim::Append { index, .. }
+            | Claim::Apply { index, .. }
+            | Claim::Commit { index }
+            | Claim::Shown { index, .. },
+        ) => entry(*index),
+        Fact::Claimed(Claim::Truncate { from }) => {
+            Some(Subject::Entries(event.group, *from, LogIndex(u64::MAX)))
         }
-    }
-}
-
-/// The subjects of a violation: those of its first request, or else those of its evidence.
-pub(super) struct Subjects<'a> {
-    run: &'a RunReport,
-    subjects: Vec<Subject>,
-}
-
-impl<'a> Subjects<'a> {
-    pub fn new(run: &'a RunReport, violation: &ViolationReport) -> Self {
-        let found = &violation.found;
-        let subjects = if let Some(request) = found.requests.first() {
-            let entry = log_entry_of(run, *request);
-            let entry = entry.map(|(group, index, _)| Subject::Entries(group, index, index));
-            entry.into_iter().chain([Subject::Request(*request)]).collect()
-        } else {
-            let events = found.evidence.iter().filter_map(|fact| fact.event);
-            events.filter_map(|event| subject(run, event)).collect()
-        };
-        Self { run, subjects }
-    }
-
-    /// Whether one of these events is about a subject of the violation.
-    pub fn overlaps(&self, events: &[u64]) -> bool {
-        let mut others = events.iter().filter_map(|event| subject(self.run, *event));
-        others.any(|other| self.subjects.iter().any(|subject| subject.overlaps(other)))
-    }
-}
-
-fn subject(run: &RunReport, event: u64) -> Option<Subject> {
-    let event = run.recording.event(event)?;
-    let group = event.group;
-    let claim = match &event.fact {
-        Fact::Claimed(claim) => claim,
-        Fact::History(history) => return Some(Subject::Request(history.request)),
-        Fact::Requested(request) => return Some(Subject::Request(*request)),
-        _ => return None,
-    };
-    match *claim {
-        Claim::Append { index, .. } | Claim::Apply { index, .. } | Claim::Commit { index } => {
-            Some(Subject::Entries(group, index, index))
-        }
-        Claim::Truncate { from } => Some(Subject::Entries(group, from, LogIndex(u64::MAX))),
-        Claim::Agreement(
+        Fact::Claimed(Claim::Agreement(
             Agreement::Proposed { instance, .. }
             | Agreement::Accepted { instance, .. }
             | Agreement::Chosen { instance, .. },
-        ) => Some(Subject::Instance(group, instance)),
-        _ => None,
+        )) => entry(LogIndex(*instance)),
+        _ => trace.handler_of(event).iter().find_map(|other| match other.fact {
+            Fact::Requested(request) => Some(Subject::Request(request)),
+            _ => None,
+        }),
     }
 }

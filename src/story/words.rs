@@ -1,10 +1,11 @@
-//! Describes faults, lists and durations.
+//! Describes the faults of a schedule.
 
 use std::time::Duration;
 
 use crate::kernel::distribution::Distribution;
 use crate::kernel::ids::NodeId;
 use crate::kernel::random::Probability;
+use crate::words::{format_duration, join_list};
 use crate::world::cluster::Cluster;
 use crate::world::fault::{
     ClockFault, DiskFault, Fault, LinkChange, LinkFault, MachineFault, Partition, PartitionMode,
@@ -189,37 +190,6 @@ fn describe_target(target: &Target, cluster: &Cluster) -> String {
         Target::List(parts) => join_list(each(parts)),
         Target::OneOf(parts) => each(parts).join(" or "),
         role => format!("{role:?}").to_lowercase(),
-    }
-}
-
-/// Joins items as in a sentence.
-pub(super) fn join_list(mut items: Vec<String>) -> String {
-    let Some(last) = items.pop() else { return "nobody".to_owned() };
-    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
-}
-
-/// A number with thousands separators.
-pub(crate) fn with_thousands_separators(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-/// A span of time, rounded down to the millisecond, or to the microsecond if it is shorter than a millisecond.
-pub(super) fn format_duration(span: Duration) -> String {
-    let (seconds, millis) = (span.as_secs(), span.subsec_millis());
-    match (seconds, millis) {
-        (0, 0) if span.is_zero() => "0 s".into(),
-        (0, 0) => format!("{} us", span.subsec_micros()),
-        (0, _) => format!("{millis} ms"),
-        (_, 0) => format!("{seconds} s"),
-        _ => format!("{seconds}.{} s", format!("{millis:03}").trim_end_matches('0')),
     }
 }
 

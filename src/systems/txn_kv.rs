@@ -302,7 +302,7 @@ impl TxnKv {
         let deadline = ctx.now() + self.settings.deadline;
         let began = clock.now(ctx.machine())?;
         if phase == Phase::Read {
-            self.note_read(began, &steps, ctx);
+            ctx.note(|| Note::from(format!("reads the state of {began}")).kind(NoteKind::Routine));
         }
         let id = TransactionId { began, number: ctx.random().word() };
         if steps.len() > 1 {
@@ -315,29 +315,6 @@ impl TxnKv {
         self.transactions.insert(id, Transaction::new(Some(request), steps, phase, deadline));
         self.send_requests(id, ctx);
         Ok(())
-    }
-
-    /// Notes which snapshot a reader sees, or that this node looks for a key in the wrong partition.
-    fn note_read(
-        &self,
-        began: HybridTime,
-        steps: &SortedMap<GroupId, Vec<TransactionStep>>,
-        ctx: &mut Ctx<'_>,
-    ) {
-        ctx.note(|| {
-            let misrouted = steps.values().flatten().find_map(|step| {
-                let mut states = self.groups.iter().filter_map(Group::state);
-                states.find_map(|state| state.other_partition(&step.key)).map(|other| (step, other))
-            });
-            let note = match misrouted {
-                None => Note::from(format!("reads the state of {began}")),
-                Some((TransactionStep { key: (partition, key), .. }, other)) => {
-                    Note::from(format!("looks for key {key} in partition {partition}"))
-                        .contradicted_by(format!("its value is in partition {other}"))
-                }
-            };
-            note.kind(NoteKind::Routine)
-        });
     }
 
     /// Passes an input to a group, and sends its results to the coordinators that wait for them.

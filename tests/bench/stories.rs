@@ -1,10 +1,14 @@
-//! The workloads R1 and S1 of `docs/performance.md`: whole runs of raft-kv, with checkers and digest on.
+//! The workloads R1 and S1 of `docs/performance.md`: whole runs of raft-kv, with checkers and digest on. And the cost of
+//! explaining a failure.
 
 use std::time::Duration;
 
+use elara::report::page::{self, RunPage};
+use elara::report::scene::Scene;
 use elara::run::options::RunOptions;
 use elara::run::report::RunReport;
 use elara::scenario::Scenario;
+use elara::story::Story;
 
 const WEST_COAST: &str = include_str!("../../scenarios/west-coast-partition.json");
 
@@ -39,4 +43,46 @@ pub fn r1(seconds: u64) -> u64 {
 pub fn s1(seeds: u64) -> u64 {
     let scenario = scenario(WEST_COAST);
     (1..=seeds).filter(|&seed| run(&scenario, seed).as_expected).count() as u64
+}
+
+/// The West Coast story, this many times as long.
+fn stretched(times: u64) -> Scenario {
+    let times = [("faults[0].at", 10), ("faults[0].for", 60), ("duration", 70), ("quiet", 20)]
+        .map(|(key, seconds)| format!("{key}={}s", seconds * times))
+        .into_iter()
+        .chain([format!("watch.from={}s", 10 * times + 2), format!("watch.to={}s", 70 * times)]);
+    let changes: Vec<String> = times.collect();
+    Scenario::parse("a benchmark", WEST_COAST.as_bytes(), &changes).expect("a sound scenario")
+}
+
+/// The run that passes; returns its events.
+pub fn passing(times: u64) -> u64 {
+    let run = run(&stretched(times), 1);
+    assert!(run.as_expected, "it passes");
+    run.events
+}
+
+/// The run that fails, as the command line makes it if it does not expect a failure: once for the verdict, and once more for the
+/// story. Returns its events.
+pub fn failing(times: u64) -> u64 {
+    let (scenario, without) = (stretched(times), vec!["majority-quorum".to_owned()]);
+    let options = RunOptions { without, ..RunOptions::default() };
+    assert!(
+        !elara::run::run(&scenario, &options).expect("a run").violations.is_empty(),
+        "it fails"
+    );
+    let run =
+        elara::run::run(&scenario, &RunOptions { keep_events: true, ..options }).expect("a run");
+    assert!(Story::of_first(&scenario, &run).is_some_and(|it| it.root_cause().is_some()));
+    run.events
+}
+
+/// The run that fails, with its story and its page; returns its events.
+pub fn page(times: u64) -> u64 {
+    let (scenario, without) = (stretched(times), vec!["majority-quorum".to_owned()]);
+    let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
+    let run = elara::run::run(&scenario, &options).expect("a run");
+    let scene = Scene::of(&run, Story::of_first(&scenario, &run).as_ref());
+    assert!(!page::render(&RunPage { run: &run, scene: &scene, scenario: "" }).is_empty());
+    run.events
 }

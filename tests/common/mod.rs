@@ -1,5 +1,6 @@
 //! Helpers that the tests of whole scenarios share.
 
+pub mod judge;
 pub mod steps;
 
 use std::fmt::Debug;

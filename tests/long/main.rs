@@ -34,4 +34,5 @@ mod shrink_causes;
 mod stories;
 mod story;
 mod transactions;
+mod true_stories;
 mod txn_mutants;

@@ -215,7 +215,7 @@ mod tests {
         let damaged = ChannelFrame { digest: 7, ..frame((1, 1)) };
         let verdict = sent().receives(damaged).check(NAME);
         assert_violation(&verdict, "arrives with different content than was sent");
-        assert_violation(&verdict, "node#0 sends it as 0000000000000065");
+        assert_violation(&verdict, "node#0 sends frame 1 (0x0000000000000065)");
     }
 
     #[test]

@@ -197,9 +197,9 @@ mod tests {
     fn two_chosen_values_are_a_violation() {
         let verdict = check(&chosen().learns(2, 3, 10));
         assert_violation(&verdict, "two values are chosen for instance 3");
-        assert_violation(&verdict, "node#1 learns 000000000000000b");
-        assert_violation(&verdict, "node#2 learns 000000000000000a");
-        assert_violation(&verdict, "node#0 proposes 000000000000000a");
+        assert_violation(&verdict, "node#1 learns that 0x000000000000000b");
+        assert_violation(&verdict, "node#2 learns 0x000000000000000a");
+        assert_violation(&verdict, "node#0 proposes 0x000000000000000a");
     }
 
     #[test]
@@ -212,8 +212,11 @@ mod tests {
     fn a_value_without_a_proposal_is_a_violation() {
         let verdict = check(&chosen().learns(0, 4, 11));
         assert_violation(&verdict, "no node has proposed it");
-        assert_violation(&check(&chosen().learns(0, 3, 99)), "node#1 proposes 000000000000000b");
-        assert_violation(&check(&Script::new().learns(0, 1, 5)), "node#0 learns 0000000000000005");
+        assert_violation(&check(&chosen().learns(0, 3, 99)), "node#1 proposes 0x000000000000000b");
+        assert_violation(
+            &check(&Script::new().learns(0, 1, 5)),
+            "node#0 learns 0x0000000000000005",
+        );
     }
 
     #[test]

@@ -154,15 +154,15 @@ mod tests {
     fn another_entry_at_the_same_index_is_a_violation() {
         let verdict = check(&shown().shown(1, (2, 99), 2));
         assert_violation(&verdict, "two readers were shown different entries at index 2");
-        assert_violation(&verdict, "node#0 shows index 2 (000000000000000c)");
-        assert_violation(&verdict, "node#1 shows index 2 (0000000000000063)");
+        assert_violation(&verdict, "node#0 shows a reader index 2 (0x000000000000000c)");
+        assert_violation(&verdict, "node#1 shows index 2 (0x0000000000000063)");
     }
 
     #[test]
     fn a_shorter_prefix_after_the_faults_is_a_violation() {
         let late = shown().at(100).phase("quiet").at(111).shown(1, (1, 11), 1);
         assert_violation(&check(&late), "the committed prefix ends at index 1 now");
-        assert_violation(&check(&late), "node#0 shows index 2");
+        assert_violation(&check(&late), "node#0 shows a reader index 2");
     }
 
     #[test]

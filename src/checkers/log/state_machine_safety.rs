@@ -110,7 +110,7 @@ mod tests {
         let script = Script::new().apply(0, 1, 11).apply(0, 2, 12).apply(1, 1, 11).apply(1, 2, 99);
         let verdict = script.check(NAME);
         assert_violation(&verdict, "node#0 and node#1 applied different entries at index 2");
-        assert_violation(&verdict, "node#0 applies index 2 (000000000000000c)");
+        assert_violation(&verdict, "node#0 applies index 2 (0x000000000000000c)");
     }
 
     #[test]

@@ -150,7 +150,7 @@ mod tests {
         let verdict = agreed().views(3, 7, 3).check(NAME);
         assert_violation(
             &verdict,
-            "in view 0000000000000007 node#1 names node#0 leader, and node#3 names node#3",
+            "in view 0x0000000000000007 node#1 names node#0 leader, and node#3 names node#3",
         );
         assert_violation(&verdict, "0.000000s node#1 names node#0 leader of view");
     }

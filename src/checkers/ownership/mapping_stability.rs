@@ -187,7 +187,10 @@ mod tests {
     #[test]
     fn a_key_in_two_partitions_is_a_violation() {
         let verdict = Script::new().maps(0, 5, 1).maps(1, 5, 2).check(NAME);
-        assert_violation(&verdict, "key 5 is mapped to partition 1 and to partition 2");
+        assert_violation(
+            &verdict,
+            "0x0000000000000005 is mapped to partition 1 and to partition 2",
+        );
         assert_violation(&verdict, "node#0 maps key 5 to partition 1");
     }
 

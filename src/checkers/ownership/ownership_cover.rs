@@ -261,7 +261,7 @@ mod tests {
         for range in [(49, 60), (30, 40), (0, 0)] {
             let verdict = check(&Script::new().owns(0, (0, 49), 1).owns(2, range, 1));
             assert_violation(&verdict, "node#0 and node#2 both own keys of");
-            assert_violation(&verdict, "node#0 owns keys 0..=49 in generation 1");
+            assert_violation(&verdict, "node#0 owns keys 0 to 49 in generation 1");
         }
         assert_violation(&check(&Script::new().owns(0, (9, 9), 1).owns(1, (5, 9), 1)), "both own");
     }
@@ -290,7 +290,7 @@ mod tests {
         );
         assert_ok(&check(&quiet(script.puts(0, 29, 1).puts(0, 31, 1).owns(2, (30, 30), 2))));
         assert_violation(&check(&shared().puts(1, 49, 1)), "but does not own it then");
-        assert_violation(&check(&shared().puts(0, 49, 2)), "node#0 owns keys 0..=49");
+        assert_violation(&check(&shared().puts(0, 49, 2)), "node#0 owns keys 0 to 49");
         assert_violation(&check(&shared().stop(0).start(0).puts(0, 0, 1)), "does not own it then");
         assert_violation(&check(&Script::new().puts(0, 0, 1)), "does not own it then");
     }
@@ -301,13 +301,13 @@ mod tests {
             let verdict = check(&quiet(shared().disowns(0, gone)));
             assert_violation(
                 &verdict,
-                &format!("in the end nobody owns key {key}, of the keys 0..="),
+                &format!("in the end nobody owns key {key}, of the keys 0 to "),
             );
             assert_violation(&verdict, "ownership changed for the last time");
         }
         let top = check(&quiet(shared().disowns(1, (u64::MAX, u64::MAX))));
         assert_violation(&top, "nobody owns key 18446744073709551615");
-        assert_violation(&top, "node#1 owns keys 50..=18446744073709551614");
+        assert_violation(&top, "node#1 owns keys 50 to 18446744073709551614");
         assert_violation(&check(&quiet(shared().stop(1))), "nobody owns key 50");
         assert_violation(&check(&quiet(shared().pause(0))), "nobody owns key 0");
         assert_violation(&check(&quiet(shared().stop(0).stop(1))), "nobody owns key 0");
@@ -317,7 +317,7 @@ mod tests {
     fn two_owners_in_the_end_are_a_violation() {
         let script = quiet(shared().owns(2, (40, 49), 2));
         assert_violation(&check(&script), "node#0 and node#2 both own key 40 in the end");
-        assert_violation(&check(&script), "node#2 owns keys 40..=49 in generation 2");
+        assert_violation(&check(&script), "node#2 owns keys 40 to 49 in generation 2");
         assert_ok(&check(&script.stop(2)));
         assert_ok(&check(&quiet(shared().owns(2, (40, 49), 2)).disowns(0, (40, 49))));
     }

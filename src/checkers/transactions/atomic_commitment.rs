@@ -260,7 +260,7 @@ mod tests {
         }
     }
 
-    /// Node 0 coordinates; nodes 1 and 2 have voted yes on transaction 7.
+    /// Node 0 coordinates; nodes 1 and 2 have voted yes on transaction 0x0000000000000007.
     fn prepared() -> Script {
         let script = Script::new().start(0).start(1).start(2).began(7, 2);
         script.votes(7, 1, Yes).votes(7, 2, Yes)
@@ -281,7 +281,7 @@ mod tests {
     #[test]
     fn two_different_outcomes_are_a_violation() {
         let verdict = check(&prepared().fault("crash").decides(7, 1, Commit).decides(7, 2, Abort));
-        assert_violation(&verdict, "transaction 7 is decided Commit and Abort");
+        assert_violation(&verdict, "transaction 0x0000000000000007 is decided Commit and Abort");
         assert_violation(&verdict, "node#2 decides Abort for participant 2");
     }
 
@@ -289,7 +289,10 @@ mod tests {
     fn a_reversed_decision_is_a_violation() {
         let script = Script::new().began(7, 1).votes(7, 1, Yes).fault("crash");
         let verdict = check(&script.decides(7, 1, Abort).decides(7, 1, Commit));
-        assert_violation(&verdict, "participant 1 reverses its decision on transaction 7");
+        assert_violation(
+            &verdict,
+            "participant 1 reverses its decision on transaction 0x0000000000000007",
+        );
         assert_violation(&verdict, "node#1 decides Commit");
     }
 
@@ -298,7 +301,10 @@ mod tests {
         let one = Script::new().began(7, 2).votes(7, 1, Yes);
         let verdict = check(&one.clone().decides(7, 0, Commit));
         assert_violation(&verdict, "only 1 of 2 participants have voted");
-        assert_violation(&verdict, "node#1 votes Yes for participant 1");
+        assert_violation(
+            &verdict,
+            "node#1 votes yes on transaction 0x0000000000000007 for participant 1",
+        );
         let verdict = check(&one.clone().votes(7, 2, No).decides(7, 0, Commit));
         assert_violation(&verdict, "participant 2 voted No");
         let unknown = Script::new().votes(7, 1, Yes).votes(7, 2, No).decides(7, 0, Commit);
@@ -309,7 +315,10 @@ mod tests {
     #[test]
     fn a_vote_against_a_committed_transaction_is_a_violation() {
         let verdict = check(&committed().votes(7, 1, No));
-        assert_violation(&verdict, "participant 1 votes No on transaction 7, which is committed");
+        assert_violation(
+            &verdict,
+            "participant 1 votes No on transaction 0x0000000000000007, which is committed",
+        );
         assert_violation(&verdict, "node#0 decides Commit");
         assert_ok(&check(&committed().votes(7, 1, Yes)));
         assert_ok(&check(&Script::new().decides(7, 0, Abort).votes(7, 1, No)));
@@ -319,7 +328,7 @@ mod tests {
     fn an_abort_without_a_no_vote_or_a_fault_is_a_violation() {
         let verdict = check(&prepared().decides(7, 0, Abort));
         assert_violation(&verdict, "aborted although all voted Yes and nothing failed");
-        assert_violation(&verdict, "node#2 votes Yes");
+        assert_violation(&verdict, "node#2 votes yes");
         for failed in [prepared().fault("crash"), prepared().stop(2), prepared().pause(1)] {
             assert_ok(&check(&failed.decides(7, 0, Abort)));
         }
@@ -333,7 +342,10 @@ mod tests {
     fn a_participant_that_stays_in_doubt_is_a_violation() {
         let script = prepared().decides(7, 0, Commit).decides(7, 1, Commit).at(100).phase("quiet");
         let verdict = check(&script.clone().at(111));
-        assert_violation(&verdict, "participant 2 has not decided transaction 7 within 10ms");
+        assert_violation(
+            &verdict,
+            "participant 2 has not decided transaction 0x0000000000000007 within 10ms",
+        );
         assert_violation(&verdict, "node#0 decides Commit");
         assert_ok(&check(&script.clone().at(110)));
         assert_ok(&check(&script.clone().stop(2).at(200)));

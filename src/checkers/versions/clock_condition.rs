@@ -211,7 +211,7 @@ mod tests {
             &verdict,
             "version 1:1 of object 7 is dropped for 2:1, which is not newer",
         );
-        assert_violation(&verdict, "node#0 writes 1:1 for request s1.1");
+        assert_violation(&verdict, "node#0 writes version 1:1 of object 7 for request s1.1");
         assert_violation(&verdict, "node#0 writes 2:1 for request s1.2");
     }
 
@@ -229,7 +229,10 @@ mod tests {
     fn a_dot_of_two_writes_is_a_violation() {
         let script = Script::new().writes(7, (1, 1), 1).writes(7, (1, 1), 1).writes(8, (1, 1), 3);
         let verdict = script.clone().writes(7, (1, 1), 2).check(NAME);
-        assert_violation(&verdict, "requests s1.1 and s1.2 both write version 1:1 of object 7");
+        assert_violation(
+            &verdict,
+            "request s1.1 and request s1.2 both write version 1:1 of object 7",
+        );
         assert_violation(&verdict, "writes it for request s1.1");
         assert_eq!(request(1).sequence, 1);
         assert_unknown(&script.check(NAME), "no node ever gave out a stamp");

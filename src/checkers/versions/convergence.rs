@@ -85,14 +85,14 @@ impl ReplicatedObject {
         replicas.filter_map(|(node, (digest, _))| Some((*digest, quiet.live_since(*node)?)))
     }
 
-    fn add_evidence(&self, violation: Violation) -> Violation {
+    fn add_evidence(&self, object: u64, violation: Violation) -> Violation {
         let violation = violation.because(format!(
             "{} a replica changes the object for the last time",
             self.last_change
         ));
         let replicas = self.replicas.iter().take(EVIDENCE_REPLICAS_MAX);
         violation.because_all(replicas.map(|(&node, &(digest, at))| {
-            Evidence::new(at, node, format_args!("holds {digest:#018x}"))
+            Evidence::claimed(at, node, Claim::Holds { object, digest })
         }))
     }
 }
@@ -131,7 +131,7 @@ impl Convergence {
             "the replicas of object {id} took longer than {:?} to become equal",
             run.settle()
         );
-        Err(object.add_evidence(Violation::new(at, message)))
+        Err(object.add_evidence(id, Violation::new(at, message)))
     }
 }
 
@@ -169,7 +169,7 @@ impl BuiltInChecker for Convergence {
                 let message = format!(
                     "the live replicas of object {id} still differ after {settle:?} of rest"
                 );
-                return Verdict::Violation(object.add_evidence(Violation::new(end, message)));
+                return Verdict::Violation(object.add_evidence(*id, Violation::new(end, message)));
             }
             checked = true;
         }
@@ -215,8 +215,8 @@ mod tests {
     fn replicas_that_differ_at_the_end_are_a_violation() {
         let verdict = check(&differing().at(111));
         assert_violation(&verdict, "the live replicas of object 7 still differ after 10ms");
-        assert_violation(&verdict, "node#0 holds 0000000000000001");
-        assert_violation(&verdict, "node#1 holds 0000000000000002");
+        assert_violation(&verdict, "node#0 holds version 0x0000000000000001");
+        assert_violation(&verdict, "node#1 holds version 0x0000000000000002");
         assert_violation(&verdict, "0.004000s a replica changes the object for the last time");
         assert_unknown(&check(&differing().at(110)), "no object with two live replicas");
     }
@@ -225,7 +225,7 @@ mod tests {
     fn replicas_that_become_equal_too_late_are_a_violation() {
         let verdict = check(&differing().at(111).holds_of(1, 7, 1).at(200));
         assert_violation(&verdict, "took longer than 10ms to become equal");
-        assert_violation(&verdict, "0.111000s node#1 holds 0000000000000001");
+        assert_violation(&verdict, "0.111000s node#1 holds version 0x0000000000000001");
     }
 
     #[test]

@@ -287,7 +287,7 @@ mod tests {
     #[test]
     fn a_missing_acknowledged_write_is_a_violation() {
         let verdict = check(&written().finds(4, &[(1, 2)]));
-        assert_violation(&verdict, "the acknowledged write of request s1.2 to object 7 is lost");
+        assert_violation(&verdict, "request s1.2 was acknowledged, and is lost");
         assert_violation(&verdict, "request s1.4 finds neither version 2:1 nor one whose");
         assert_violation(&verdict, "node#0 answers request s1.4 with [1:2]");
         assert_violation(&check(&written().finds(4, &[(1, 1), (2, 1)])), "of request s1.3");
@@ -295,7 +295,10 @@ mod tests {
 
     #[test]
     fn a_read_that_finds_nothing_is_a_violation() {
-        assert_violation(&check(&written().finds(4, &[])), "of request s1.2 to object 7 is lost");
+        assert_violation(
+            &check(&written().finds(4, &[])),
+            "request s1.2 was acknowledged, and is lost",
+        );
     }
 
     #[test]
@@ -315,7 +318,7 @@ mod tests {
         let late = written().invoke(1, write()).writes(7, (5, 1), 4).ok(1, 1);
         let all = [(1, 2), (2, 1)];
         assert_ok(&check(&late.clone().at(212).finds(5, &all)));
-        assert_violation(&check(&late.at(213).finds(5, &all)), "of request s1.4");
+        assert_violation(&check(&late.at(213).finds(5, &all)), "request s1.4 was acknowledged");
         let acknowledged = Script::new().invoke(1, write()).writes(7, (1, 1), 1).ok(1, 1);
         let early = "no read was answered long enough after an acknowledged write";
         assert_unknown(&check(&acknowledged.clone().at(90).finds(2, &[])), early);
@@ -346,7 +349,7 @@ mod tests {
         let script = script.supersedes(7, (2, 1), (1, 1)).writes(7, (2, 1), 2).ok(2, 1).ok(1, 1);
         let script = script.at(100).phase("quiet").at(200);
         assert_ok(&check(&script.clone().finds(3, &[(2, 1)])));
-        assert_violation(&check(&script.finds(3, &[(1, 1)])), "of request s1.2");
+        assert_violation(&check(&script.finds(3, &[(1, 1)])), "request s1.2 was acknowledged");
     }
 
     #[test]

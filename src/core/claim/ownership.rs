@@ -32,7 +32,7 @@ impl KeyRange {
 
 impl fmt::Display for KeyRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}..={}", self.first, self.last)
+        write!(f, "{} to {}", self.first, self.last)
     }
 }
 

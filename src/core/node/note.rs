@@ -9,7 +9,7 @@ pub struct Note {
     /// The node's action, as a clause without the subject: `follows n1`.
     pub text: String,
     /// A fact that contradicts the decision, as a clause: `n2 is up and leads`. Empty if there is none. Stories use it to find
-    /// the mistake.
+    /// the mistake. Give it only for facts that no claim shows: stories derive the others themselves.
     pub contradicted_by: String,
     /// The kind of note.
     pub kind: NoteKind,
@@ -29,6 +29,8 @@ pub enum NoteKind {
     Decision,
     /// A frequent action, shown only on request.
     Routine,
+    /// The note says in the node's own terms what its last claim says. A story shows it instead of that claim.
+    Restates,
     /// The decision follows from a command in a replicated log, so every replica makes it. Stories show only the first.
     Replicated,
     /// The node creates or removes files.

@@ -2,10 +2,10 @@
 
 use crate::claim::agreement::Agreement;
 use crate::claim::{Claim, Role};
-use crate::history::{HistoryEvent, Phase};
-use crate::kernel::ids::{NodeId, RequestId};
+use crate::history::{HistoryEvent, Phase, Value};
+use crate::kernel::ids::{GroupId, NodeId, RequestId};
 use crate::kernel::sorted::SortedMap;
-use crate::trace::{Endpoint, Event, Fact, Interest};
+use crate::trace::{Endpoint, Event, Fact, Interest, LossReason};
 
 /// An operation of a client, with its events.
 #[derive(Clone, Copy, Debug)]
@@ -123,7 +123,10 @@ impl<'a> TraceIndex<'a> {
     /// The event with this number.
     #[must_use]
     pub fn event(&self, number: u64) -> Option<&'a Event> {
-        self.events.get(self.before(number).len()).filter(|event| event.number == number)
+        // A whole trace has no gaps.
+        let is_it = |event: &&Event| event.number == number;
+        let in_place = self.events.get((number as usize).wrapping_sub(1)).filter(is_it);
+        in_place.or_else(|| self.events.get(self.before(number).len()).filter(is_it))
     }
 
     /// The events of these classes, in order, up to and including the one with the number `last`.
@@ -149,6 +152,64 @@ impl<'a> TraceIndex<'a> {
     #[must_use]
     pub fn operation(&self, request: RequestId) -> Option<&TracedOperation<'a>> {
         rows(&self.operation_of, &request).next().map(|position| &self.operations[position])
+    }
+
+    /// The operations on this key that were invoked before the event with the number `last`, in order.
+    #[must_use]
+    pub fn operations_on(&self, key: &Value, last: u64) -> Vec<&TracedOperation<'a>> {
+        let earlier = self.operations.iter().take_while(|it| it.begin.number < last);
+        earlier.filter(|it| it.invoked.operation.key == *key).collect()
+    }
+
+    /// The losses of messages for one of these reasons, up to and including the event with the number `last`.
+    #[must_use]
+    pub fn losses(&self, reasons: &[LossReason], last: u64) -> Vec<&'a Event> {
+        let mut losses = self.select(Interest::ARRIVALS, last);
+        losses
+            .retain(|it| matches!(&it.fact, Fact::Lost { reason, .. } if reasons.contains(reason)));
+        losses
+    }
+
+    /// The number of nodes that claim a log in this group.
+    #[must_use]
+    pub fn replicas(&self, group: GroupId) -> usize {
+        let has_log = |event: &&Event| {
+            event.group == group
+                && matches!(
+                    event.fact,
+                    Fact::Claimed(
+                        Claim::Append { .. }
+                            | Claim::Recovered { .. }
+                            | Claim::Agreement(Agreement::Accepted { .. })
+                    )
+                )
+        };
+        let claims = self.select(Interest::ENTRIES.and(Interest::PROTOCOL_CLAIMS), u64::MAX);
+        let mut nodes = Vec::new();
+        for event in claims.into_iter().filter(has_log) {
+            if !nodes.contains(&event.node) {
+                nodes.push(event.node);
+            }
+        }
+        nodes.len()
+    }
+
+    /// The requests that one replica executed in two entries of its log, each with the first two such claims.
+    #[must_use]
+    pub fn repeated_executions(&self) -> Vec<(RequestId, &'a Event, &'a Event)> {
+        let position = |event: &Event| match event.fact {
+            Fact::Claimed(Claim::Apply { index, .. }) => index.0,
+            _ => 0,
+        };
+        let requests = self.applications.chunk_by(|one, other| one.0 == other.0);
+        let repeated = requests.filter_map(|claims| {
+            let (request, first) = claims[0];
+            let is_second = |it: &&Event| {
+                (it.node, it.group) == (first.node, first.group) && position(it) > position(first)
+            };
+            Some((request, first, claims.iter().map(|(_, event)| *event).find(is_second)?))
+        });
+        repeated.collect()
     }
 
     /// The events at which a request reached a node, in order.
@@ -201,24 +262,26 @@ impl<'a> TraceIndex<'a> {
         }
     }
 
-    /// The events of the handler that `event` belongs to, in order: those of its node with the same cause, up to the first event of
-    /// the node's next handler.
+    /// The request, the claims and the notes of the handler that `event` belongs to, in order.
     #[must_use]
     pub fn handler_of(&self, event: &Event) -> Vec<&'a Event> {
-        // Messages and timers reach a node while its handler waits for the disk.
-        let is_effect = |other: &&Event| {
-            other.node == event.node
-                && (other.fact.class().intersects(Interest::CLAIMS)
-                    || matches!(other.fact, Fact::Note(_) | Fact::Requested(_)))
-        };
-        let from = self.before(event.number).len();
-        let earlier = self.events[..from].iter().rev().take_while(|it| it.number > event.cause);
-        let mut all: Vec<&Event> =
-            earlier.filter(is_effect).take_while(|other| other.cause == event.cause).collect();
-        all.reverse();
-        let later = self.events[from..].iter().take(HANDLER_EVENTS_MAX).filter(is_effect);
-        all.extend(later.take_while(|other| other.cause == event.cause));
-        all
+        let mut handler: Vec<&Event> = Vec::new();
+        let mut has_begun = false;
+        // The input may wait for earlier handlers, and other requests arrive while this one waits for the disk.
+        let from = if event.cause == 0 { event.number - 1 } else { event.cause };
+        for other in self.after(from).iter().take(HANDLER_EVENTS_MAX) {
+            let is_effect = matches!(other.fact, Fact::Claimed(_) | Fact::Note(_));
+            if other.node != event.node || !is_effect && !matches!(other.fact, Fact::Requested(_)) {
+                continue;
+            }
+            if other.cause == event.cause {
+                has_begun |= is_effect;
+                handler.push(other);
+            } else if is_effect && has_begun {
+                break;
+            }
+        }
+        handler
     }
 
     /// The content of the log entry with this digest; `None` if the trace leaves any doubt about it.
@@ -281,7 +344,7 @@ impl<'a> TraceIndex<'a> {
     }
 }
 
-/// How many events after an event are searched for the rest of its handler.
+/// How many events after an input are searched for its handler.
 const HANDLER_EVENTS_MAX: usize = 10_000;
 
 /// The values of a sorted table that have this key.

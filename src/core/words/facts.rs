@@ -68,7 +68,7 @@ impl Words<'_> {
                 format!("notices that its connection to {} is broken", self.node(*peer))
             }
             Fact::TimerFired { .. } => "fires".into(),
-            Fact::Requested(request) => format!("begins to handle {}", self.request(*request)),
+            Fact::Requested(request) => format!("receives {}", self.request(*request)),
             Fact::Replied { to, .. } => format!("answers {}", self.endpoint(*to)),
             Fact::Disk { action, bytes, error } => disk(*action, *bytes, *error),
             Fact::DiskLost { was_reported_durable: true, .. } => {

@@ -15,7 +15,7 @@ use crate::history::Value;
 use crate::kernel::sorted::SortedMap;
 use crate::node::context::Machine;
 use crate::node::disk::DiskError;
-use crate::node::note::Note;
+use crate::node::note::{Note, NoteKind};
 use crate::patterns::emergent_leader::Member;
 use crate::patterns::fencing_token::Fence;
 
@@ -126,7 +126,6 @@ impl FencedStore {
     ) -> Result<StoreOutcome, DiskError> {
         let StoreRequest { owner, partition: resource, token, action, .. } = request;
         let partition = self.partitions.entry(*resource).or_default();
-        let highest_token = partition.fence.0;
         if !(self.accepts_token)(&mut partition.fence, *token, action) {
             machine.mark("store.fenced-off");
             machine.note(|| {
@@ -146,12 +145,9 @@ impl FencedStore {
             partition.execute(request);
             let (resource, token, holder) = (*resource, *token, u64::from(owner.node.0));
             machine.claim(Claim::TokenAccepted { resource, token, holder });
-            if token < highest_token {
-                machine.note(|| {
-                    let text = format!("accepts {}", describe(request));
-                    Note::from(text).contradicted_by(format!("it has seen token {highest_token}"))
-                });
-            }
+            machine.note(|| {
+                Note::from(format!("accepts {}", describe(request))).kind(NoteKind::Restates)
+            });
         }
         Ok(match action {
             StoreAction::Open => StoreOutcome::Opened(Rc::new(partition.objects.clone())),

@@ -104,14 +104,10 @@ impl DataNode {
 
     /// Notes why this node may answer without asking other nodes.
     fn note_answer(&self, partition: u64, ctx: &mut Ctx<'_>) {
-        let has_lease = self.lease.is_valid(ctx.now());
         ctx.note(|| {
             let note = match self.settings.parts.assigner {
                 Assigner::EachNode => Note::from(self.local_view.reason()),
-                Assigner::Core if has_lease => Note::from(FROM_MEMORY),
-                Assigner::Core => {
-                    Note::from(FROM_MEMORY).contradicted_by("its lease is not valid any more")
-                }
+                Assigner::Core => Note::from(FROM_MEMORY),
             };
             Note { partition: Some(partition), ..note.kind(NoteKind::Routine) }
         });

@@ -15,7 +15,6 @@ use crate::history::{Value, functions};
 use crate::kernel::ids::{Generation, LogIndex, NodeId};
 use crate::kernel::time::LocalTime;
 use crate::node::disk::{DiskError, DiskResult, DiskTicket};
-use crate::node::note::Note;
 use crate::node::{Reply, ReplyToken, Request};
 use crate::partition_log::leader::Leadership;
 use crate::partition_log::metadata::{self, Assignment, Metadata};
@@ -242,11 +241,6 @@ impl Broker {
         for (index, entry) in visible {
             let EntryContent::Command(event) = entry.command.content() else { continue };
             ctx.claim(Claim::Shown { index, digest: entry.command.digest(), mark });
-            if index > committed {
-                let text = format!("shows a consumer event {} at offset {}", event.value, index.0);
-                let note = Note::from(text).contradicted_by("it is not committed yet");
-                ctx.note(|| note.about(request.operation.key.clone()));
-            }
             events.push(Value::list([Value::Int(index.0 as i64), event.value.clone()]));
         }
         ctx.reply(request.token, Reply::ok(Value::from(events)));

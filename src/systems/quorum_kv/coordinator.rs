@@ -9,7 +9,6 @@ use crate::kernel::ids::{NodeId, RequestId};
 use crate::kernel::sorted::SortedSet;
 use crate::kernel::time::{LocalTime, WallTime};
 use crate::node::disk::DiskResult;
-use crate::node::note::Note;
 use crate::node::{Reply, ReplyToken, Request};
 use crate::patterns::majority_quorum::majority;
 use crate::quorum_kv::object::{self, Key, Object, merge_replicas};
@@ -145,13 +144,6 @@ impl QuorumKv {
             }
             let timestamp = (self.parts.timestamp)(&mut self.clock, ctx.wall_clock());
             issued = Some(timestamp);
-            if Some(timestamp) <= previous_timestamp {
-                let (new, old) = (&pending.operation.value, object::contents(before.as_ref()));
-                ctx.note(|| {
-                    let text = format!("stamps {new} earlier than {old}, as its clock is behind");
-                    Note::from(text).contradicted_by(format!("{new} was written after {old}"))
-                });
-            }
             pending.object = Some(match &pending.key {
                 Key::Register(_) => Object::LastWriteWins(timestamp, value),
                 Key::Cart(_) => {

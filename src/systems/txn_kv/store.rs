@@ -135,13 +135,6 @@ impl Store {
         serves
     }
 
-    /// The partition that stores a key, if it is not `point`.
-    #[must_use]
-    pub fn other_partition(&self, (point, key): &RoutedKey) -> Option<u64> {
-        let mut keys = self.values.versions.keys().map(|(pointed, _)| pointed);
-        keys.find(|(other, same)| same == key && other != point).map(|(other, _)| *other)
-    }
-
     /// The transactions that began before this time and are prepared but not finished here, with their participants.
     pub fn prepared_before(
         &self,
@@ -289,15 +282,6 @@ impl Store {
         let Some(prepared) = self.transactions.finish(id) else { return };
         claim_decided(id, commit, machine);
         let Some(at) = commit else { return };
-        if let Some(((_, key), _)) = prepared.writes.iter().find(|_| at < prepared.earliest_commit)
-        {
-            note(machine, key, || {
-                let text = format!("gives the change of key {key} the timestamp {at}");
-                let fact =
-                    format!("reads may have been answered as of {}", prepared.earliest_commit);
-                Note::from(text).contradicted_by(fact)
-            });
-        }
         self.clock.observe(at);
         let horizon = self.clock.last().minus(RETENTION);
         for (key, value) in prepared.writes {

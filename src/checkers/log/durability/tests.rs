@@ -70,7 +70,7 @@ fn without_a_leader_or_claimed_logs_the_fate_of_a_write_is_unknown() {
 #[test]
 fn an_overwritten_write_is_lost() {
     let verdict = acknowledged().append(2, (1, 2), 99).leader(2, 2).check(NAME);
-    assert_violation(&verdict, "node#2 has another entry at index 1 (0000000000000063)");
+    assert_violation(&verdict, "node#2 has another entry at index 1 (0x0000000000000063)");
 }
 
 #[test]
@@ -121,10 +121,10 @@ fn after_a_split_brain_one_side_loses_its_writes() {
     let covered = [0, 1, 2].iter().fold(split, |script, &node| script.snapshot(node, (1, 2), 7));
     let verdict = covered.clone().leader(2, 3).check(NAME);
     assert_violation(&verdict, "1 acknowledged write is lost; the first is write k1 5 of c7");
-    assert_violation(&verdict, "node#2 has another entry at index 1 (0000000000000016)");
+    assert_violation(&verdict, "node#2 has another entry at index 1 (0x0000000000000016)");
     let verdict = covered.clone().leader(0, 3).check(NAME);
     assert_violation(&verdict, "1 acknowledged write is lost; the first is write k1 6 of c8");
-    assert_violation(&verdict, "node#0 has another entry at index 1 (000000000000000b)");
+    assert_violation(&verdict, "node#0 has another entry at index 1 (0x000000000000000b)");
     // Node 1 applied the same entry as node 0 before, so it was not recorded, and its fate is unknown.
     assert_ok(&covered.leader(1, 3).check(NAME));
 }
@@ -178,8 +178,8 @@ fn an_entry_that_two_nodes_applied_is_listed_once() {
     assert_eq!(
         violation.facts(),
         [
-            "0.006000s node#0 applies index 1 (000000000000000b)",
-            "0.007000s c7 gets the acknowledgement of write k1 5 (request s1.1), but the log of \
+            "0.006000s node#0 applies index 1 (request s1.1)",
+            "0.007000s c7 gets the acknowledgement of request s1.1, but the log of \
              node#2 ends at index 0",
         ]
     );

@@ -10,7 +10,6 @@ use crate::components::membership::options::LeaderRule;
 use crate::components::membership::{Ctx, Membership, VIEW, new_generation};
 use crate::kernel::digest::Digest;
 use crate::kernel::ids::{Generation, NodeId};
-use crate::node::note::Note;
 use crate::patterns::emergent_leader::{Member, SplitDecision, View};
 
 /// The leader claims to own all keys, so the checker `ownership-cover` detects two leaders.
@@ -141,15 +140,10 @@ impl Membership {
         let members = self.to_members(ctx.nodes().filter(is_live));
         let is_new = self.announcement().view.as_ref().is_none_or(|view| view.members != members);
         if is_new && decision != SplitDecision::Wait {
-            if let Some(old_leader) = self.leader
-                && old_leader != members[0]
-                && members.contains(&old_leader)
-            {
-                let (lowest, old_leader) = (members[0].node, old_leader.node);
+            if self.leader.is_some_and(|old| old != members[0]) {
+                let lowest = members[0].node;
                 ctx.note(|| {
-                    let text =
-                        format!("treats {lowest} as the leader, because it has the lowest address");
-                    Note::from(text).contradicted_by(format!("{old_leader} is alive and leads"))
+                    format!("treats {lowest} as the leader, because it has the lowest address")
                 });
             }
             self.publish(members, ctx);

@@ -1,0 +1,257 @@
+//! The question that a story answers, and the lookups that all its parts share.
+
+use std::time::Duration;
+
+use crate::history::Value;
+use crate::kernel::ids::{GroupId, NodeId, RequestId};
+use crate::kernel::time::Instant;
+use crate::run::report::{
+    DiskAction, Endpoint, Event, Fact, LossReason, NoteKind, RunReport, Severity, ViolationReport,
+};
+use crate::story::subject::Subjects;
+use crate::story::{StepSeverity, StoryStep, clients};
+use crate::trace::Interest;
+use crate::trace::index::{TraceIndex, TracedOperation};
+use crate::words::{Words, format_duration};
+
+/// A replica: a node in a group.
+pub(super) type ReplicaId = (NodeId, GroupId);
+
+/// Shorter gaps between messages are not mentioned.
+const SILENCE_MIN: Duration = Duration::from_millis(50);
+/// At most this many of the operations that a violation names are explained.
+const NAMED_MAX: usize = 2;
+
+/// The claims whose sentences always name their group, if there are several.
+const ABOUT_LOGS: Interest =
+    Interest::ELECTIONS.and(Interest::ENTRIES).and(Interest::COMMITS).and(Interest::APPLIED);
+
+/// A run, and what about it is to be explained.
+pub(super) struct Inquiry<'a> {
+    pub run: &'a RunReport,
+    pub words: &'a Words<'a>,
+    pub index: &'a TraceIndex<'a>,
+    /// The violation; `None` if the run passed, and is only shown beside one that failed.
+    pub violation: Option<&'a ViolationReport>,
+    /// The earliest violation of the run. The cause is not later.
+    pub first_broken: Option<&'a ViolationReport>,
+    /// The end of the story, and the number of the last event until then.
+    pub end: Instant,
+    pub last: u64,
+    /// The operations that the story is about, the most important one first.
+    pub named: Vec<&'a TracedOperation<'a>>,
+    /// Their keys, and those of the first broken rule.
+    pub keys: Vec<Value>,
+    /// The entries, instances and requests that the two violations are about.
+    pub subjects: Subjects,
+    /// The events until the end in which a disk failed or lost data.
+    pub disk_failures: Vec<&'a Event>,
+}
+
+/// A possible step. Its time, events and severity are known. It gets its words only if it is selected.
+pub(super) struct Draft<'a> {
+    pub step: StoryStep,
+    describe: Box<dyn FnOnce(&mut StoryStep) + 'a>,
+}
+
+impl<'a> Draft<'a> {
+    /// A step for this event. `describe` writes its sentence, and adds its grounds.
+    pub fn new(event: &Event, describe: impl FnOnce(&mut StoryStep) + 'a) -> Self {
+        let (at, node, events) = (event.at, event.node, vec![event.number]);
+        Self {
+            step: StoryStep { at, node, events, ..StoryStep::default() },
+            describe: Box::new(describe),
+        }
+    }
+
+    pub const fn with_severity(mut self, severity: StepSeverity) -> Self {
+        self.step.severity = severity;
+        self
+    }
+
+    pub fn tell(self) -> StoryStep {
+        let Self { mut step, describe } = self;
+        describe(&mut step);
+        assert!(!step.text.is_empty(), "a step says something");
+        assert!(
+            !step.events.is_empty() || !step.grounds.is_empty(),
+            "a step has a proof: {}",
+            step.text
+        );
+        step
+    }
+}
+
+impl From<StoryStep> for Draft<'_> {
+    fn from(step: StoryStep) -> Self {
+        Self { step, describe: Box::new(|_| {}) }
+    }
+}
+
+impl<'a> Inquiry<'a> {
+    /// Asks how a run came to a violation.
+    pub fn of_violation(
+        run: &'a RunReport,
+        words: &'a Words<'a>,
+        violation: &'a ViolationReport,
+    ) -> Self {
+        let first = run.violations.iter().chain([violation]).min_by_key(|it| it.at_ns);
+        let end = Instant::from_nanos(violation.at_ns);
+        let mut inquiry = Self::of_requests(run, words, &violation.found.requests, end);
+        for violation in first.into_iter().chain([violation]) {
+            inquiry.subjects.add(inquiry.index, &violation.found);
+            let requests = violation.found.requests.iter().take(NAMED_MAX);
+            for operation in requests.filter_map(|request| inquiry.index.operation(*request)) {
+                inquiry.keys.extend(clients::keys(&operation.invoked.operation));
+            }
+        }
+        Self { violation: Some(violation), first_broken: first, ..inquiry }
+    }
+
+    /// Asks how these requests ended in a run that has no violation, and what happened until `end`.
+    pub fn of_requests(
+        run: &'a RunReport,
+        words: &'a Words<'a>,
+        requests: &[RequestId],
+        end: Instant,
+    ) -> Self {
+        let index = words.index();
+        let events = index.events();
+        let last = events[..events.partition_point(|event| event.at <= end)].last();
+        let last = last.map_or(0, |event| event.number);
+        let named = requests.iter().filter_map(|request| index.operation(*request));
+        let named: Vec<_> = named.take(NAMED_MAX).collect();
+        let keys = named.iter().flat_map(|it| clients::keys(&it.invoked.operation)).collect();
+        let mut disk_failures = index.select(Interest::DISK, last);
+        disk_failures.retain(|event| match event.fact {
+            Fact::Disk { error, .. } => matches!(error, Some(error) if error.is_fault()),
+            _ => true,
+        });
+        let (violation, first_broken, subjects) = (None, None, Subjects::default());
+        Self {
+            run,
+            words,
+            index,
+            violation,
+            first_broken,
+            end,
+            last,
+            named,
+            keys,
+            subjects,
+            disk_failures,
+        }
+    }
+
+    /// The damage that the violation does; `None` in a run that passed.
+    pub fn severity(&self) -> Option<Severity> {
+        self.violation.map(ViolationReport::severity)
+    }
+
+    /// Whether the violation is one of this checker.
+    pub fn is_of(&self, checker: &str) -> bool {
+        self.violation.is_some_and(|violation| violation.checker == checker)
+    }
+
+    /// The time of the first broken rule, or the end of the story if there is none.
+    pub fn first_broken_at(&self) -> Instant {
+        self.first_broken.map_or(self.end, |first| Instant::from_nanos(first.at_ns))
+    }
+
+    /// Whether a mistake in this event may be the cause of the violation.
+    pub fn may_be_cause(&self, event: &Event) -> bool {
+        self.first_broken.is_some_and(|first| event.at.as_nanos() <= first.at_ns)
+    }
+
+    /// The number of the last event of the run.
+    pub fn final_event(&self) -> u64 {
+        self.index.events().last().map_or(0, |event| event.number)
+    }
+
+    /// Writes the sentence of an event into its step.
+    pub fn retell(&self, event: &Event, step: &mut StoryStep) {
+        let sentence = self.words.sentence(event);
+        step.text = sentence.clause;
+        step.subject = match (event.node, &event.fact) {
+            (Some(node), fact) if fact.class().intersects(ABOUT_LOGS) => {
+                self.words.replica(node, event.group)
+            }
+            _ => sentence.subject,
+        };
+    }
+
+    /// A step that says what an event says.
+    pub fn draft(&'a self, event: &'a Event) -> Draft<'a> {
+        Draft::new(event, |step| self.retell(event, step))
+    }
+
+    /// A step for a wrong decision. `fact` should have prevented it, and `grounds` prove that fact. If the node restates its
+    /// claim in a note, the step has the words of that note.
+    pub fn mistake(
+        &'a self,
+        event: &'a Event,
+        grounds: Vec<u64>,
+        fact: impl FnOnce(&Words<'_>) -> String + 'a,
+    ) -> Draft<'a> {
+        let is_note = |next: &&Event| {
+            matches!(&next.fact, Fact::Note(note) if note.kind == NoteKind::Restates)
+                && next.node == event.node
+        };
+        let note = self.index.event(event.number + 1).filter(is_note);
+        let mut draft = Draft::new(event, move |step| {
+            self.retell(note.unwrap_or(event), step);
+            step.contradict(fact(self.words), grounds);
+        });
+        draft.step.events.extend(note.map(|note| note.number));
+        draft.with_severity(StepSeverity::Major)
+    }
+
+    /// The arrival of the message that caused an event directly, with its sender and its type.
+    pub fn causing_message(&self, event: &Event) -> Option<(&'a Event, Endpoint, &'static str)> {
+        let cause = self.index.event(event.cause)?;
+        match cause.fact {
+            Fact::Delivered { from, kind, .. } => Some((cause, from, kind)),
+            _ => None,
+        }
+    }
+
+    /// Describes how long a node has heard nothing from another one, and why, as a clause. Adds the events that prove it to
+    /// `grounds`. `None` if it has heard from it recently.
+    pub fn silence(&self, now: &Event, other: NodeId, grounds: &mut Vec<u64>) -> Option<String> {
+        let (heard, attempt) = self.index.last_heard(now, now.node?, other);
+        if heard.is_some_and(|heard| now.at.since(heard.at) < SILENCE_MIN) {
+            return None;
+        }
+        let name = self.words.node(other);
+        let mut downtimes = self.run.overview.downtimes.iter();
+        let downtime = downtimes.find(|it| it.node == other && it.from <= now.at && now.at < it.to);
+        let reason = match (downtime.map(|it| it.reason), attempt.map(|it| &it.fact)) {
+            (Some("pause"), _) => format!(" ({name} is paused)"),
+            (Some("power-failure"), _) => format!(" ({name} has no power)"),
+            (Some("exit"), _) => format!(" ({name} has stopped itself)"),
+            (Some(_), _) => format!(" ({name} has crashed)"),
+            (None, Some(Fact::Lost { reason: LossReason::Cut | LossReason::CutInFlight, .. })) => {
+                format!(" (the link from {name} was cut)")
+            }
+            (None, Some(Fact::Lost { .. })) => format!(" (messages from {name} were lost)"),
+            (None, Some(_)) => format!(" (messages from {name} are still in flight)"),
+            (None, None) => String::new(),
+        };
+        grounds.extend(heard.into_iter().chain(attempt).map(|event| event.number));
+        Some(match heard {
+            Some(heard) => {
+                format!("has heard nothing from {name} for {}{reason}", elapsed(heard.at, now.at))
+            }
+            None => format!("has never heard from {name}{reason}"),
+        })
+    }
+}
+
+/// Whether the event is a successful sync of a file.
+pub(super) const fn is_sync(event: &Event) -> bool {
+    matches!(event.fact, Fact::Disk { action: DiskAction::Sync, error: None, .. })
+}
+
+pub(super) fn elapsed(from: Instant, to: Instant) -> String {
+    format_duration(to.since(from))
+}

@@ -1,0 +1,311 @@
+//! Checks a story against its trace, as a reader would: it takes the finished sentences, and looks up what they say.
+//!
+//! It shares no code with the stories. Its searches are slow and plain.
+
+mod sentences;
+
+use std::collections::BTreeSet;
+
+use elara::claim::agreement::Agreement;
+use elara::claim::membership::Membership;
+use elara::claim::{Claim, Role};
+use elara::history::Phase;
+use elara::kernel::ids::NodeId;
+use elara::kernel::time::Instant;
+use elara::run::report::{Actor, Event, Fact, Observation, RunReport};
+use elara::story::{StepSeverity, Story, StoryStep};
+
+type Check = Result<(), String>;
+
+fn require(holds: bool, problem: &str) -> Check {
+    if holds { Ok(()) } else { Err(problem.to_owned()) }
+}
+
+/// All that is false in a story, or has no proof.
+pub fn problems(story: &Story, run: &RunReport) -> Vec<String> {
+    let steps = story.steps.iter().filter_map(|step| {
+        check_step(step, run).err().map(|problem| format!("{problem}: {}", step.sentence()))
+    });
+    check_whole(story, run).err().into_iter().chain(steps).collect()
+}
+
+fn check_whole(story: &Story, run: &RunReport) -> Check {
+    require(story.steps.is_sorted_by_key(|step| step.at), "the steps are not in order")?;
+    let causes: Vec<_> =
+        story.steps.iter().filter(|it| it.severity == StepSeverity::RootCause).collect();
+    let Some(violation) = run.violations.iter().find(|it| it.checker == story.checker) else {
+        let blames =
+            |it: &StoryStep| it.severity != StepSeverity::None || !it.contradicted_by.is_empty();
+        return require(!story.steps.iter().any(blames), "a run that passed has a mistake");
+    };
+    require(causes.len() <= 1, "there are several root causes")?;
+    let first_broken = run.violations.iter().map(|it| it.at_ns).min();
+    require(
+        causes.iter().all(|it| Some(it.at.as_nanos()) <= first_broken),
+        "the root cause is too late",
+    )?;
+    let text = story.lines().join("\n");
+    let is_raw = |word: &str| word.contains("node#") || word.starts_with("0x") && word.len() >= 18;
+    require(
+        !text.split([' ', '(']).any(is_raw) && !text.contains("request s"),
+        "a reference has no name",
+    )?;
+    let is_invocation = |event: &&Event| matches!(&event.fact, Fact::History(it) if it.phase == Phase::Invoke && Some(&it.request) == violation.found.requests.first());
+    let Some(named) = run.recording.trace.iter().find(is_invocation) else { return Ok(()) };
+    require(
+        story.steps.iter().any(|it| it.events.contains(&named.number)),
+        "the named operation is missing",
+    )?;
+    // "c0 reads 10 from key 0, 353 ms after c1's write of 20 was acknowledged"
+    let Some((read, write)) =
+        story.violation.split_once(" after ").filter(|it| it.1.contains("'s write of "))
+    else {
+        return Ok(());
+    };
+    let Fact::History(invoked) = &named.fact else { unreachable!("it is an invocation") };
+    let history = &run.recording.history;
+    let answer = history
+        .iter()
+        .find(|it| it.request == invoked.request && it.phase == Phase::Ok)
+        .ok_or("it has no answer")?;
+    let start = format!(
+        "{} reads {} from key {}, ",
+        invoked.client, answer.operation.value, invoked.operation.key
+    );
+    let (_, gap) = read.split_once(&start).ok_or("the headline has another read")?;
+    let is_write = |it: &&elara::history::HistoryEvent| {
+        (it.phase, &it.operation.key) == (Phase::Ok, &invoked.operation.key)
+            && write.starts_with(&format!("{}'s write of {} was", it.client, it.operation.value))
+            && it.at <= invoked.at
+    };
+    let write = history.iter().rfind(is_write).ok_or("the headline has no such write")?;
+    require(
+        is_span(if gap == "right" { "0 s" } else { gap }, write.at, invoked.at),
+        "the headline has a wrong time",
+    )
+}
+
+/// Checks one step. It must be one of this run.
+pub fn check_step(step: &StoryStep, run: &RunReport) -> Check {
+    let find = |numbers: &[u64]| {
+        numbers.iter().map(|it| run.recording.event(*it)).collect::<Option<Vec<_>>>()
+    };
+    let (events, grounds) =
+        find(&step.events).zip(find(&step.grounds)).ok_or("an event does not exist")?;
+    require(!events.is_empty() || !grounds.is_empty(), "it has no proof")?;
+    let is_state = |at: Instant| {
+        let mut evidence = run.violations.iter().flat_map(|it| &it.found.evidence);
+        at.as_nanos() == run.virtual_ns
+            || run.violations.iter().any(|it| it.found.at == at)
+            || evidence.any(|it| it.at == Some(at))
+    };
+    let is_timely = if events.is_empty() {
+        is_state(step.at)
+    } else {
+        events.iter().any(|it| it.at == step.at)
+    };
+    require(is_timely, "no event has its time")?;
+    let text = step.sentence();
+    let judge = Judge { run, step, text: &text, events, grounds };
+    judge.names_and_numbers()?;
+    let Some(&event) = judge.events.first() else { return Ok(()) };
+    match &event.fact {
+        Fact::History(_) => judge.operation(event),
+        Fact::Claimed(Claim::Role { role: Role::Leader | Role::Candidate, .. }) => {
+            judge.election(event)
+        }
+        Fact::Claimed(Claim::Membership(_)) => judge.silence(event),
+        Fact::Claimed(Claim::Recovered { .. } | Claim::Truncate { .. } | Claim::Vote { .. }) => {
+            judge.log(event)
+        }
+        Fact::FaultBegan { .. } => judge.fault(event),
+        _ => Ok(()),
+    }
+}
+
+struct Judge<'a> {
+    run: &'a RunReport,
+    step: &'a StoryStep,
+    text: &'a str,
+    events: Vec<&'a Event>,
+    grounds: Vec<&'a Event>,
+}
+
+/// The words of a text, without punctuation.
+fn words(text: &str) -> Vec<&str> {
+    let words = text.split(|c: char| !c.is_alphanumeric() && c != '-' && c != '.');
+    words.map(|word| word.trim_end_matches('.')).filter(|word| !word.is_empty()).collect()
+}
+
+/// The numbers in a text that say what they count, as in `index 3`.
+fn numbers(text: &str) -> Vec<(String, u64)> {
+    let words = words(text);
+    let pairs = words
+        .windows(2)
+        .filter(|pair| ["index", "generation", "instance", "token"].contains(&pair[0]));
+    pairs.filter_map(|pair| Some((pair[0].to_owned(), pair[1].parse().ok()?))).collect()
+}
+
+/// Whether a text begins with the time between two instants, rounded down to its last digit.
+fn is_span(text: &str, from: Instant, to: Instant) -> bool {
+    let (words, nanos) = (words(text), to.since(from).as_nanos() as f64);
+    let (unit, precision) = match words.get(1) {
+        Some(&"us") => (1e3, 1e3),
+        Some(&"ms") => (1e6, 1e6),
+        _ => (1e9, 1e6),
+    };
+    words[0]
+        .parse::<f64>()
+        .is_ok_and(|said| (0.0..precision).contains(&(nanos - (said * unit).round())))
+}
+
+impl Judge<'_> {
+    fn after(&self, phrase: &str) -> Option<&str> {
+        self.text.split_once(phrase).map(|(_, rest)| rest)
+    }
+
+    fn number_after(&self, phrase: &str) -> Option<u64> {
+        words(&self.after(phrase)?.replace(',', "")).first()?.parse().ok()
+    }
+
+    fn nodes(&self, text: &str) -> BTreeSet<NodeId> {
+        let cluster = &self.run.overview.cluster;
+        cluster.nodes().filter(|node| words(text).contains(&cluster.name(*node))).collect()
+    }
+
+    /// The events of the same node and group before this one.
+    fn own_past(&self, event: &Event) -> impl DoubleEndedIterator<Item = &Event> {
+        let of = (event.node, event.group);
+        self.run
+            .recording
+            .events_before(event.number)
+            .iter()
+            .filter(move |it| (it.node, it.group) == of)
+    }
+
+    /// Each node, index and generation in the sentence is in an event that the step refers to.
+    fn names_and_numbers(&self) -> Check {
+        let (run, mut nodes, mut texts) = (self.run, BTreeSet::new(), Vec::new());
+        let mut known: BTreeSet<(String, u64)> = BTreeSet::from([("index".into(), 0)]);
+        for event in self.events.iter().chain(&self.grounds) {
+            nodes.extend(event.node);
+            let mut add = |name: &str, number: u64| known.extend([(name.into(), number)]);
+            match &event.fact {
+                Fact::Sent { to: other, .. }
+                | Fact::Lost { to: other, .. }
+                | Fact::Delivered { from: other, .. } => {
+                    nodes.insert(NodeId(other.0));
+                }
+                Fact::Note(note) => texts.push(format!("{} {}", note.text, note.contradicted_by)),
+                Fact::FaultBegan { .. } => nodes.extend(run.overview.cluster.nodes()),
+                Fact::Claimed(claim) => {
+                    nodes.extend(named_node(claim));
+                    numbers_of(claim).into_iter().for_each(|(name, number)| add(name, number));
+                }
+                _ => {}
+            }
+        }
+        // The checker's own words about this moment.
+        for found in run.violations.iter().map(|it| &it.found) {
+            texts.extend(
+                (self.events.is_empty() && found.at == self.step.at).then(|| found.message.clone()),
+            );
+            for fact in &found.evidence {
+                let is_here =
+                    fact.event.map_or(self.events.is_empty(), |it| self.step.events.contains(&it));
+                if let (true, Observation::Remark(text) | Observation::Waits(text)) =
+                    (is_here, &fact.observation)
+                {
+                    texts.push(text.clone());
+                    nodes.extend(
+                        fact.actor.and_then(|it| {
+                            if let Actor::Node(node) = it { Some(node) } else { None }
+                        }),
+                    );
+                }
+            }
+        }
+        for text in texts {
+            known.extend(numbers(&text));
+            nodes.extend(self.nodes(&run.with_names(&text)));
+        }
+        // Silence has no event.
+        nodes.extend(
+            self.after("has never heard from ")
+                .and_then(|rest| self.nodes(words(rest)[0]).pop_first()),
+        );
+        require(
+            self.nodes(self.text).is_subset(&nodes),
+            "it names a node that is in none of its events",
+        )?;
+        require(
+            numbers(self.text).iter().all(|it| known.contains(it)),
+            "it has a number that is in none of its events",
+        )
+    }
+}
+
+fn named_node(claim: &Claim) -> Option<NodeId> {
+    match *claim {
+        Claim::Vote { candidate: node, .. }
+        | Claim::Role { reason: Some(elara::claim::RoleEvent::HeardLeader(node)), .. }
+        | Claim::Ownership(elara::claim::ownership::Ownership::Placed { on: node, .. })
+        | Claim::Membership(
+            Membership::Thinks { of: node, .. }
+            | Membership::Viewed { leader: node, .. }
+            | Membership::Left { member: node },
+        ) => Some(node),
+        _ => None,
+    }
+}
+
+fn numbers_of(claim: &Claim) -> Vec<(&'static str, u64)> {
+    use elara::claim::ownership::Ownership::{Owns, Placed, WriteAccepted};
+    match *claim {
+        Claim::Role { generation, .. }
+        | Claim::Vote { generation, .. }
+        | Claim::Ownership(
+            Owns { epoch: generation, .. }
+            | WriteAccepted { epoch: generation, .. }
+            | Placed { epoch: generation, .. },
+        ) => {
+            vec![("generation", generation.0)]
+        }
+        Claim::Append { index, generation, .. } | Claim::Snapshot { index, generation, .. } => {
+            vec![("index", index.0), ("generation", generation.0)]
+        }
+        Claim::Truncate { from: index }
+        | Claim::Durable { index }
+        | Claim::Commit { index }
+        | Claim::Apply { index, .. }
+        | Claim::Shown { index, .. } => vec![("index", index.0)],
+        Claim::Recovered { last, applied, .. } => vec![("index", last.0), ("index", applied.0)],
+        Claim::LeaseHeld { token, .. }
+        | Claim::LeaseEnded { token, .. }
+        | Claim::TokenAccepted { token, .. } => vec![("token", token)],
+        Claim::Agreement(Agreement::Accepted { instance, generation, .. }) => {
+            vec![("instance", instance), ("index", instance), ("generation", generation.0)]
+        }
+        Claim::Agreement(
+            Agreement::Proposed { instance, .. } | Agreement::Chosen { instance, .. },
+        ) => vec![("instance", instance)],
+        _ => Vec::new(),
+    }
+}
+
+/// The same step with the events of another run, if that has them all at the same times.
+pub fn in_other_run(step: &StoryStep, origin: &RunReport, other: &RunReport) -> Option<StoryStep> {
+    let same = |number: &u64| {
+        let event = origin.recording.event(*number)?;
+        let is_same = |it: &&Event| {
+            (it.at, it.node, it.group, &it.fact) == (event.at, event.node, event.group, &event.fact)
+        };
+        other.recording.trace.iter().find(is_same).map(|it| it.number)
+    };
+    let events = step.events.iter().map(same).collect::<Option<_>>()?;
+    Some(StoryStep {
+        events,
+        grounds: step.grounds.iter().map(same).collect::<Option<_>>()?,
+        ..step.clone()
+    })
+}

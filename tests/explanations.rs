@@ -1,0 +1,99 @@
+//! Stories that once said something false. `tests/long/true_stories.rs` looks for more.
+
+use elara::report::compare::{ComparedRun, Comparison, Side};
+use elara::run::options::RunOptions;
+use elara::run::report::RunReport;
+use elara::scenario::Scenario;
+use elara::story::{Story, StoryStep, side_by_side};
+
+use crate::common::judge;
+
+/// One write, then all three machines lose power. A snapshot after each entry syncs the disk, but not the log.
+const SNAPSHOT_AFTER_EACH_ENTRY: &str = r#"{
+  "elara": 1, "name": "snapshot-after-each-entry",
+  "system": { "kind": "raft-kv", "options": { "snapshot-every": 1, "segment-bytes": 1 } },
+  "cluster": { "nodes": 3 },
+  "network": { "delay": "1ms" },
+  "disk": { "access": "0s", "sync": "0s", "per-kib": "0s", "survival": 0, "tearing": 0 },
+  "clock": { "offset": { "uniform": ["0s", "0s"] }, "drift-ppm": { "uniform": [0, 0] } },
+  "cpu": { "handler": "0s" },
+  "workload": {
+    "clients": [{ "count": 1 }], "operations": { "write": 1, "read": 1 },
+    "script": [{ "client": 0, "at": "320ms", "do": "write", "key": 0, "value": 10 }]
+  },
+  "faults": [{ "at": "340ms", "power-failure": "all", "within": "0s" }],
+  "calm": "0s", "duration": "1s", "quiet": "0s", "checks": ["durability"]
+}"#;
+
+/// The runs with and without the write-ahead log.
+fn runs() -> (Scenario, [RunReport; 2]) {
+    let scenario =
+        Scenario::parse("test", SNAPSHOT_AFTER_EACH_ENTRY.as_bytes(), &[]).expect("it is right");
+    let runs = [Vec::new(), vec!["write-ahead-log".to_owned()]].map(|without| {
+        let options = RunOptions { without, keep_events: true, ..RunOptions::default() };
+        elara::run::run(&scenario, &options).expect("it runs")
+    });
+    (scenario, runs)
+}
+
+#[test]
+fn a_snapshot_neither_ends_a_log_nor_syncs_it() {
+    let (scenario, [_, run]) = runs();
+    let story = Story::of_first(&scenario, &run).expect("the write is lost");
+    assert_eq!(judge::problems(&story, &run), [""; 0]);
+    let text = story.lines().join("\n");
+    assert!(
+        text.contains("n1 is back, and its log ends at index 2; it had ended at index 3"),
+        "{text}"
+    );
+    let cause = story.root_cause().map(StoryStep::sentence).unwrap_or_default();
+    assert!(cause.contains("acknowledges it") && cause.contains("had synced it by then"), "{text}");
+}
+
+#[test]
+fn different_elections_at_the_same_time_are_not_one_step() {
+    let (scenario, runs) = runs();
+    let stories = side_by_side(runs.each_ref().map(|run| (&scenario, run)));
+    let compared =
+        [0, 1].map(|side| ComparedRun { label: "", run: &runs[side], story: &stories[side] });
+    let steps = Comparison::of(compared).steps;
+    let elections =
+        steps.iter().filter(|step| step.text.contains("becomes leader of generation 2"));
+    assert_eq!(
+        elections.map(|step| step.run).collect::<Vec<_>>(),
+        [Side::First, Side::Second],
+        "{steps:#?}"
+    );
+}
+
+/// The judge of stories can fail: it objects to each of these changes.
+#[test]
+fn a_false_word_in_a_story_is_noticed() {
+    let (scenario, [passed, run]) = runs();
+    let story = Story::of_first(&scenario, &run).expect("the write is lost");
+    let lies = [
+        ("; it had ended at index 3", ", as before"),
+        ("ends at index 2", "ends at index 3"),
+        ("writes 10", "writes 20"),
+        (" acknowledges it after ", " acknowledges it after 1"),
+        ("generation 1", "generation 4"),
+        ("(3 of 3)", "(3 of 5)"),
+        (" and n3 (", " ("),
+    ];
+    for (truth, lie) in lies {
+        let mut changed = story.clone();
+        let step = changed.steps.iter_mut().find(|step| step.text.contains(truth));
+        let step = step.unwrap_or_else(|| panic!("{truth:?} is not in {:#?}", story.lines()));
+        step.text = step.text.replace(truth, lie);
+        assert_eq!(judge::problems(&changed, &run).len(), 1, "{lie}");
+    }
+    let [mut story, _] = side_by_side([(&scenario, &passed), (&scenario, &run)]);
+    assert_eq!(judge::problems(&story, &passed), [""; 0]);
+    let write = story
+        .steps
+        .iter_mut()
+        .find(|step| step.text.contains("writes 10"))
+        .expect("it has the write");
+    write.text += ", and it is lost later";
+    assert_eq!(judge::problems(&story, &passed).len(), 1);
+}

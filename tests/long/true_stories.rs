@@ -1,0 +1,169 @@
+//! Explanations are checked like verdicts: the stories of every ablation, over many seeds, are compared with their traces.
+//!
+//! `FAILURES=40 cargo test --release --test long true_stories -- --nocapture` checks 40 failing runs of each ablation, and
+//! `STORIES=FOLDER` writes their stories there.
+
+#![allow(clippy::disallowed_methods, reason = "the size of the test comes from the environment")]
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use elara::report::compare::{ComparedRun, Comparison, Side};
+use elara::run::options::RunOptions;
+use elara::run::report::RunReport;
+use elara::scenario::Scenario;
+use elara::story::{Story, side_by_side};
+
+use crate::common::{self, judge};
+
+/// The failing runs that are checked for each ablation and each of its scenarios.
+const FAILURES: u64 = 3;
+/// The search for them gives up after this many seeds for each.
+const SEEDS_EACH: u64 = 10;
+
+/// The mistakes that a system makes without a pattern. A root cause must be one of them: any other one accuses correct code.
+const MISTAKES: &[(&str, &[&str])] = &[];
+
+/// The scenarios in which a pattern is missed, each with the patterns that are off.
+fn ablations() -> Vec<(String, Scenario, Vec<String>)> {
+    let scenarios = common::shipped().into_iter().map(|file| (common::load(&file), file));
+    let pairs = scenarios.flat_map(|(scenario, file)| {
+        let pairs = scenario.ablations.clone().into_iter();
+        pairs.map(move |pair| (file.clone(), scenario.clone(), pair.off))
+    });
+    pairs.collect()
+}
+
+fn traced(scenario: &Scenario, seed: u64, without: &[String]) -> RunReport {
+    let options = RunOptions {
+        seed: Some(seed),
+        without: without.to_vec(),
+        keep_events: true,
+        ..RunOptions::default()
+    };
+    elara::run::run(scenario, &options).expect("it runs")
+}
+
+/// The problems of the story of a failing run.
+fn story_problems(story: &Story, run: &RunReport) -> Vec<String> {
+    let mut problems = judge::problems(story, run);
+    let mistakes =
+        MISTAKES.iter().filter(|(pattern, _)| run.without.iter().any(|off| off == pattern));
+    let cause = story.root_cause().map(elara::story::StoryStep::sentence);
+    let is_expected =
+        |cause: &String| mistakes.clone().flat_map(|it| it.1).any(|it| cause.contains(it));
+    problems
+        .extend(cause.filter(|it| !is_expected(it)).map(|it| format!("another root cause: {it}")));
+    problems
+}
+
+/// The problems of a comparison: the story of the run with the pattern is true too, and a shared step is true of both runs.
+fn comparison_problems(scenario: &Scenario, runs: [&RunReport; 2]) -> Vec<String> {
+    let stories = side_by_side(runs.map(|run| (scenario, run)));
+    let mut problems = judge::problems(&stories[0], runs[0]);
+    let comparison = Comparison::of([0, 1].map(|side| ComparedRun {
+        label: "",
+        run: runs[side],
+        story: &stories[side],
+    }));
+    for shared in comparison.steps.iter().filter(|step| step.run == Side::Both) {
+        let own = stories.each_ref().map(|story| {
+            story
+                .steps
+                .iter()
+                .find(|it| (it.at.as_nanos(), &it.sentence()) == (shared.at_ns, &shared.text))
+        });
+        for side in 0..2 {
+            let step = own[side]
+                .cloned()
+                .or_else(|| judge::in_other_run(own[1 - side]?, runs[1 - side], runs[side]));
+            let check = step.map_or(Err("it does not happen".into()), |step| {
+                judge::check_step(&step, runs[side])
+            });
+            problems.extend(
+                check.err().map(|it| format!("shared, but in run {side} {it}: {}", shared.text)),
+            );
+        }
+    }
+    problems
+}
+
+#[test]
+fn the_stories_of_all_ablations_are_true() {
+    let wanted = std::env::var("FAILURES").map_or(FAILURES, |it| it.parse().expect("a number"));
+    let folder = std::env::var("STORIES").ok();
+    let (work, results) = (Mutex::new(ablations().into_iter()), Mutex::new(Vec::new()));
+    let next = || work.lock().expect("no worker panics").next();
+    let check = || {
+        while let Some((file, scenario, off)) = next() {
+            let runs = (1..=wanted * SEEDS_EACH).map(|seed| traced(&scenario, seed, &off));
+            let failures = runs.filter_map(|run| Some((Story::of_first(&scenario, &run)?, run)));
+            for (number, (story, run)) in (0..wanted).zip(failures) {
+                let mut problems = story_problems(&story, &run);
+                if number % 8 == 0 {
+                    problems.extend(comparison_problems(
+                        &scenario,
+                        [&traced(&scenario, run.seed, &[]), &run],
+                    ));
+                }
+                let command =
+                    format!("elara run {file} --without {} --seed {}", off.join(","), run.seed);
+                if let Some(folder) = &folder {
+                    let path =
+                        format!("{folder}/{}-{}-{}.txt", scenario.name, off.join("-"), run.seed);
+                    std::fs::write(path, format!("{command}\n{}\n", story.lines().join("\n")))
+                        .expect("the folder exists");
+                }
+                let result = (off.clone(), story.root_cause().is_some(), command, problems);
+                results.lock().expect("no worker panics").push(result);
+            }
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(check);
+        check();
+    });
+    let results = results.into_inner().expect("no worker panics");
+    let with_cause = results.iter().filter(|it| it.1).count();
+    println!("{} failing runs, {with_cause} with a root cause", results.len());
+    let wrong = results.iter().flat_map(|(.., command, problems)| {
+        problems.iter().map(move |it| format!("{command}: {it}"))
+    });
+    let wrong: Vec<String> = wrong.collect();
+    assert!(wrong.is_empty(), "{} problems:\n{}", wrong.len(), wrong.join("\n"));
+    let checked: BTreeSet<&String> = results.iter().flat_map(|it| &it.0).collect();
+    let all = ablations();
+    let unchecked: Vec<_> =
+        all.iter().flat_map(|it| &it.2).filter(|off| !checked.contains(off)).collect();
+    assert!(unchecked.is_empty(), "no run failed without {unchecked:?}");
+    assert!(10 * with_cause >= 8 * results.len(), "most failures have a root cause");
+}
+
+/// The first rule breaks at 5.3 s, and clients notice it 25 s later.
+#[test]
+fn the_root_cause_is_not_later_than_the_first_broken_rule() {
+    let scenario = common::load("scenarios/raft-kv/swarm.json");
+    let run = traced(&scenario, 7001, &["election-restriction".into()]);
+    let story = Story::of_first(&scenario, &run).expect("it fails");
+    assert_eq!(judge::problems(&story, &run), [""; 0]);
+    let cause = story.root_cause().expect("the trace shows it").sentence();
+    assert!(
+        cause.contains(" votes for ") && cause.contains(" in generation 2, though "),
+        "{cause}"
+    );
+    assert!(
+        story.steps.iter().any(|step| step.text.ends_with("(leader-completeness)")),
+        "{story:#?}"
+    );
+}
+
+#[test]
+fn only_the_run_that_loses_a_write_says_so() {
+    let scenario = common::load("scenarios/west-coast-partition.json");
+    let runs =
+        [&[][..], &["majority-quorum".into()]].map(|off| traced(&scenario, scenario.seed, off));
+    assert_eq!(comparison_problems(&scenario, runs.each_ref()), [""; 0]);
+    let [with, without] = side_by_side(runs.each_ref().map(|run| (&scenario, run)))
+        .map(|story| story.lines().join("\n"));
+    assert!(!with.contains("lost") && without.contains("it is lost later"), "{with}\n{without}");
+}
