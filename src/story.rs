@@ -260,13 +260,14 @@ impl Inquiry<'_> {
             notes = notes::steps(self);
         }
         selection.require_proof(proof, &mut nearby);
-        if let Some(root_cause) = selection.mark_root_cause(&mut nearby, &mut notes) {
-            nearby.retain(|draft| facts::may_matter(self, &draft.step, &root_cause));
-            selection.require(notes::origin(self, &root_cause).into_iter().collect());
+        let root_cause = selection.mark_root_cause(&mut nearby, &mut notes, headline::blamed(self));
+        if let Some(root_cause) = &root_cause {
+            nearby.retain(|draft| facts::may_matter(self, &draft.step, root_cause));
+            selection.require(notes::origin(self, root_cause).into_iter().collect());
         }
         selection.add_nearest(nearby, STEPS_MAX);
         selection.add_nearest(notes, NOTES_MAX);
-        selection.finish(headline::other_violations(self))
+        selection.finish(headline::other_violations(self, root_cause.as_ref()))
     }
 }
 

@@ -22,6 +22,8 @@ pub struct Violation {
     pub requests: Vec<RequestId>,
     /// The events of two facts that contradict each other, if that is the violation.
     pub contradiction: Option<(u64, u64)>,
+    /// The event in which a node itself decided against the rule, if the checker knows that no other node can be blamed.
+    pub mistake: Option<u64>,
 }
 
 impl Violation {
@@ -52,6 +54,14 @@ impl Violation {
         let (one, other) = (one.into(), other.into());
         self.contradiction = one.event.zip(other.event);
         self.because(one).because(other)
+    }
+
+    /// Names the event in which a node decided against the rule. If this is the first broken rule of a run, and the trace shows
+    /// no graver mistake before it, the story marks it as the root cause. Do not use it if the node may only follow others.
+    #[must_use]
+    pub const fn blaming(mut self, mistake: Moment) -> Self {
+        self.mistake = Some(mistake.event);
+        self
     }
 
     /// The facts as lines of text.

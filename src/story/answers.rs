@@ -245,6 +245,8 @@ impl<'a> ServedAnswer<'a> {
     /// synced that entry.
     fn returns_without(&self, node: NodeId, entry: RequestEntry<'_>) -> Option<u64> {
         let index = self.inquiry.index;
+        let is_own_loss = |it: &&Event| it.node == Some(node) && it.number > self.sent.number;
+        self.inquiry.disk_failures.iter().find(|it| is_own_loss(it))?;
         let events = index.select(Interest::ENTRIES.and(Interest::FAULTS), self.inquiry.last);
         let mut has_lost = false;
         for event in events.into_iter().filter(|it| it.node == Some(node)) {

@@ -241,8 +241,9 @@ pub(super) fn about_subjects<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
             Fact::Claimed(Claim::Apply { index, .. } | Claim::Shown { index, .. })
                 if !is_blamed =>
             {
-                is_blamed = true;
-                drafts.extend(uncommitted(inquiry, event, index));
+                let mistake = uncommitted(inquiry, event, index);
+                is_blamed = mistake.is_some();
+                drafts.extend(mistake);
             }
             _ => {}
         }
@@ -289,8 +290,16 @@ pub(super) fn uncommitted<'a>(
     // A node that never had this entry has committed another one.
     let claims = inquiry.index.claims_about(event.claim()?.1.entry()?);
     let has_entry = |node| claims.iter().any(|it| it.node == node && it.group == event.group);
+    // Only leaders count, if there are any, because a follower may report too much as committed.
+    let leaders = || inquiry.run.overview.leaders.iter().filter(|it| it.group == event.group);
+    let counts = |commit: &Event| {
+        leaders().next().is_none()
+            || leaders().any(|it| {
+                Some(it.node) == commit.node && it.from <= commit.at && commit.at <= it.to
+            })
+    };
     let commit = commits
-        .find(|(commit, committed)| index <= *committed && has_entry(commit.node))
+        .find(|(commit, committed)| index <= *committed && has_entry(commit.node) && counts(commit))
         .map(|(commit, _)| commit);
     let is_late = commit.is_none_or(|it| {
         it.number > event.number && (it.node, it.cause) != (event.node, event.cause)

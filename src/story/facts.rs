@@ -49,7 +49,8 @@ pub(super) fn proof<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
         let at = fact.at.unwrap_or(Instant::from_nanos(inquiry.run.virtual_ns));
         let (subject, text) = (inquiry.words.node(node), fact.clause(inquiry.words));
         let events = Vec::from_iter(fact.event);
-        let grounds = if events.is_empty() { vec![inquiry.final_event()] } else { Vec::new() };
+        // A checker's remark may rest on anything in the run.
+        let grounds = vec![inquiry.final_event()];
         let mut step = StoryStep {
             at,
             node: Some(node),

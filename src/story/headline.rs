@@ -1,11 +1,13 @@
 //! The violation in a few words, as a client sees it: an old value, lost writes, or no answer.
 
+use std::time::Duration;
+
 use crate::history::{Phase, Value, functions};
 use crate::kernel::ids::RequestId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::run::report::{Fact, LeaderSpan, RunReport, Severity, ViolationReport};
 use crate::story::answers::ServedAnswer;
-use crate::story::inquiry::{Inquiry, elapsed};
+use crate::story::inquiry::{Draft, Inquiry, elapsed};
 use crate::story::staleness::{StaleRead, returned};
 use crate::story::{StepSeverity, StoryStep};
 use crate::trace::index::TracedOperation;
@@ -14,6 +16,11 @@ use crate::words::{format_duration, with_thousands_separators};
 
 /// The maximal number of other violations that clients see.
 const OTHER_VIOLATIONS_MAX: usize = 2;
+
+/// At most this many lost writes are compared with the leaders of their time.
+const ANSWERS_MAX: usize = 1_000;
+/// A later power failure is not blamed for the loss of a write: operating systems write their cache back within this time.
+const RECENT_LOSS: Duration = Duration::from_secs(30);
 
 /// The violation, prefixed with "Two leaders" or "Power failure" where that applies. `None` if it cannot be put in the terms of
 /// a client.
@@ -27,16 +34,34 @@ pub(super) fn headline(
         Severity::DataLoss if is_lost_with_power(inquiry, steps) => {
             format!("Power failure: {problem}")
         }
-        Severity::DataLoss | Severity::WrongAnswer if has_two_leaders(inquiry) => {
+        Severity::DataLoss | Severity::WrongAnswer if has_two_leaders(inquiry, violation) => {
             format!("Two leaders: {problem}")
         }
         _ => problem,
     })
 }
 
-/// Steps for the first broken rule, and for other violations that clients see.
-pub(super) fn other_violations(inquiry: &Inquiry<'_>) -> Vec<StoryStep> {
+/// The step in which a node breaks the first rule, if the checker blames it.
+pub(super) fn blamed<'a>(inquiry: &'a Inquiry<'a>) -> Option<Draft<'a>> {
+    let first = inquiry.first_broken?;
+    let event = inquiry.index.event(first.found.mistake?)?;
+    let draft = Draft::new(event, move |step| {
+        step.text = format!("{} ({})", inquiry.words.resolve(&first.found.message), first.checker);
+        step.grounds.extend(first.found.evidence.iter().filter_map(|fact| fact.event));
+        step.grounds.push(inquiry.final_event());
+    });
+    Some(draft.with_severity(StepSeverity::Minor))
+}
+
+/// Steps for the first broken rule, unless `root_cause` says it already, and for other violations that clients see.
+pub(super) fn other_violations(
+    inquiry: &Inquiry<'_>,
+    root_cause: Option<&StoryStep>,
+) -> Vec<StoryStep> {
     let Some(shown) = inquiry.violation else { return Vec::new() };
+    let is_told = |it: &ViolationReport| {
+        it.found.mistake.zip(root_cause).is_some_and(|(event, step)| step.has_event(event))
+    };
     let is_first = |it: &ViolationReport| {
         inquiry.first_broken.is_some_and(|first| first.checker == it.checker)
     };
@@ -45,18 +70,23 @@ pub(super) fn other_violations(inquiry: &Inquiry<'_>) -> Vec<StoryStep> {
         .violations
         .iter()
         .filter(|it| it.excused == shown.excused && it.checker != shown.checker);
-    let others = others.filter(|it| is_first(it) || it.severity() < Severity::InternalRule);
+    let others =
+        others.filter(|it| is_first(it) && !is_told(it) || it.severity() < Severity::InternalRule);
     let step = |other: &ViolationReport| {
         let found = &other.found;
         let text = problem(inquiry, other).unwrap_or_else(|| inquiry.words.resolve(&found.message));
-        let trace = inquiry.index.events();
-        let last = trace[..trace.partition_point(|event| event.at <= found.at)].last();
         let first = found.requests.first().and_then(|request| inquiry.index.operation(*request));
         let evidence = found.evidence.iter().filter_map(|fact| fact.event);
-        let events = first.map(|it| it.begin).into_iter().chain(last).map(|event| event.number);
-        let (text, grounds) =
-            (format!("{text} ({})", other.checker), evidence.chain(events).collect());
-        StoryStep { at: found.at, text, grounds, ..StoryStep::default() }
+        let grounds = evidence
+            .chain(first.map(|it| it.begin.number))
+            .chain([inquiry.final_event()])
+            .collect();
+        StoryStep {
+            at: found.at,
+            text: format!("{text} ({})", other.checker),
+            grounds,
+            ..StoryStep::default()
+        }
     };
     others.take(OTHER_VIOLATIONS_MAX).map(step).collect()
 }
@@ -194,21 +224,21 @@ fn is_lost_with_power(inquiry: &Inquiry<'_>, steps: &[StoryStep]) -> bool {
     })
 }
 
-/// A later power failure is not blamed for the loss of a write: operating systems write their cache back within this time.
-const RECENT_LOSS: std::time::Duration = std::time::Duration::from_secs(30);
-
-/// Whether a leader answered the first named operation while another node claimed to lead its group too.
-fn has_two_leaders(inquiry: &Inquiry<'_>) -> bool {
-    let Some(answer) = inquiry.named.first().and_then(|it| ServedAnswer::find(inquiry, it)) else {
-        return false;
+/// Whether a leader answered one of the operations of a violation while another node claimed to lead its group too.
+fn has_two_leaders(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> bool {
+    let is_contested = |answer: ServedAnswer<'_>| {
+        let at = answer.sent().at;
+        let leaders =
+            inquiry.run.overview.leaders.iter().filter(|span| span.from <= at && at <= span.to);
+        let is_rival = |own: &LeaderSpan, other: &LeaderSpan| {
+            own.group == other.group && own.node != other.node
+        };
+        let mut own = leaders.clone().filter(|own| own.node == answer.node());
+        own.any(|own| leaders.clone().any(|other| is_rival(own, other)))
     };
-    let at = answer.sent().at;
-    let leaders =
-        inquiry.run.overview.leaders.iter().filter(|span| span.from <= at && at <= span.to);
-    let is_rival =
-        |own: &LeaderSpan, other: &LeaderSpan| own.group == other.group && own.node != other.node;
-    leaders
-        .clone()
-        .filter(|own| own.node == answer.node())
-        .any(|own| leaders.clone().any(|other| is_rival(own, other)))
+    // Of the operations around a wrong answer, only the first one is wrong.
+    let count = if violation.severity() == Severity::DataLoss { ANSWERS_MAX } else { 1 };
+    let requests = violation.found.requests.iter().take(count);
+    let operations = requests.filter_map(|request| inquiry.index.operation(*request));
+    operations.filter_map(|it| ServedAnswer::find(inquiry, it)).any(is_contested)
 }

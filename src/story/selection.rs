@@ -51,13 +51,22 @@ impl<'a> Selection<'a> {
 
     /// Marks the root cause, adds it to the story, and returns it without its words. It is the step that was most wrong, of
     /// those that are not later than the first broken rule. Among equals, it is one about the same request as the violation, or
-    /// else the first one about the same entry, or else the last one.
+    /// else the first one about the same entry, or else the last one. If no step was wrong, it is the one that the
+    /// checker has `blamed`.
     pub fn mark_root_cause(
         &mut self,
         nearby: &mut Vec<Draft<'a>>,
         notes: &mut Vec<Draft<'a>>,
+        blamed: Option<Draft<'a>>,
     ) -> Option<StoryStep> {
         let inquiry = self.inquiry;
+        // The step of an operation includes the note that explains its answer.
+        notes.retain(|note| {
+            !self
+                .drafts
+                .iter()
+                .any(|it| it.step.node.is_none() && shares_event(&it.step, &note.step))
+        });
         let is_in_time = |step: &StoryStep| {
             // The mistake in an answer is made when a node sends it.
             let mut last = step.events.iter().max().and_then(|last| inquiry.index.event(*last));
@@ -78,14 +87,17 @@ impl<'a> Selection<'a> {
             .collect();
         wrong.sort_by_key(|(step, (list, _))| (*list == 0, step.at));
         let latest = wrong.into_iter().rev().take(MISTAKES_COMPARED).rev();
-        let (_, (list, position)) = latest.max_by_key(|(step, _)| {
+        let worst = latest.max_by_key(|(step, _)| {
             let shared = inquiry.subjects.shared_with(inquiry.index, &step.events);
             let is_about_entry = matches!(shared, Some(Subject::Entries(..)));
             let order =
                 if is_about_entry { u64::MAX - step.at.as_nanos() } else { step.at.as_nanos() };
             (step.severity, shared.is_some(), !is_about_entry, order)
-        })?;
-        let mut draft = [&mut self.drafts, nearby, notes][list].remove(position);
+        });
+        let mut draft = match worst {
+            Some((_, (list, position))) => [&mut self.drafts, nearby, notes][list].remove(position),
+            None => blamed?,
+        };
         draft.step.severity = StepSeverity::RootCause;
         let root_cause = draft.step.clone();
         self.drafts.retain(|other| !shares_event(&other.step, &root_cause));

@@ -76,6 +76,7 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
     let is_write = |it: &&elara::history::HistoryEvent| {
         (it.phase, &it.operation.key) == (Phase::Ok, &invoked.operation.key)
             && write.starts_with(&format!("{}'s write of {} was", it.client, it.operation.value))
+            && it.operation.function == "write"
             && it.at <= invoked.at
     };
     let write = history.iter().rfind(is_write).ok_or("the headline has no such write")?;
@@ -208,7 +209,12 @@ impl Judge<'_> {
         // The checker's own words about this moment.
         for found in run.violations.iter().map(|it| &it.found) {
             texts.extend(
-                (self.events.is_empty() && found.at == self.step.at).then(|| found.message.clone()),
+                (found.at == self.step.at
+                    && found.mistake.is_none_or(|it| {
+                        self.step.events.is_empty() || self.step.events.contains(&it)
+                    })
+                    && (self.events.is_empty() || found.mistake.is_some()))
+                .then(|| found.message.clone()),
             );
             for fact in &found.evidence {
                 let is_here =

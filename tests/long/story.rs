@@ -29,7 +29,7 @@ const SHORT_STEPS_MAX: usize = 7;
 const LINES_MAX: usize = 36;
 
 /// Patterns that are off, and what the story of the shortest run without them must say: first the step at which it goes wrong.
-const CAUSES: [(&str, &[&str]); 42] = [
+const CAUSES: [(&str, &[&str]); 43] = [
     ("adopt", &["n2 proposes the no-op of a new leader for instance 2, though it had accepted"]),
     (
         "bloom-filter",
@@ -38,8 +38,8 @@ const CAUSES: [(&str, &[&str]); 42] = [
     (
         "check-quorum",
         &[
-            "n1 answers nil after 2 ms, though n2 leads generation 2 by now",
-            "(the link from n1 is cut)",
+            "n1 answers nil after 2 ms, though n2 has won generation 2 by now",
+            "(the link from n1 was cut)",
             "it answers without hearing from a majority",
         ],
     ),
@@ -49,23 +49,21 @@ const CAUSES: [(&str, &[&str]); 42] = [
     ),
     (
         "consistent-core",
-        &["it counts only data-1 as alive, though data-2 has owned its partition since 0 s"],
+        &["it counts only data-1 as alive, though data-2 took over its partition at 0 s"],
     ),
-    ("current-term-commit", &["n1 commits index 2 of generation 1"]),
+    ("current-term-commit", &["n1 counts index 2 as committed, though it leads generation 3"]),
     (
         "durable-vote",
         &[
             "n3 votes for n1 in generation 1, though its disk has not synced that yet",
-            "n3 had not synced its vote for n1",
+            "and had not synced its vote for n1",
             "n3 votes for n2 in generation 1, though it had voted for n1",
         ],
     ),
+    ("fencing-token", &["by worker-1 with token 2, though it has accepted token 6"]),
     ("election-restriction", &["n2 votes for n3 in generation 2, though n3's log ends at index 1"]),
-    ("emergent-leader", &["n3 treats n1 as the leader", "though n2 is alive and leads"]),
-    (
-        "fixed-partitions",
-        &["it looks for key 0 in partition 0, though its value is in partition 1"],
-    ),
+    ("emergent-leader", &["though its leader n2 is up", "n3 treats n1 as the leader"]),
+    ("fixed-partitions", &["to partition 0, though this key was in partition 1 before"]),
     (
         "follower-reads",
         &["n3 answers nil after 2 ms, though it has applied its log through index 2"],
@@ -73,12 +71,15 @@ const CAUSES: [(&str, &[&str]); 42] = [
     (
         "generation-clock",
         &[
-            "n2 removes the entries from index 2 to index 4",
+            "n2 truncates its log from index 2 on (3 entries)",
             "though n3 is the deposed leader of generation 1",
             "(n3 is paused)",
         ],
     ),
-    ("gossip-dissemination", &["n1 sends it to n4, and that records message is lost"]),
+    (
+        "gossip-dissemination",
+        &["message records from n1 to n4 is lost, and with it the announcement"],
+    ),
     (
         "heartbeat",
         &[
@@ -90,7 +91,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
     ),
     (
         "high-water-mark",
-        &["n1 shows a consumer event 10 at offset 1, though it is not committed yet"],
+        &["shows a reader index 1 (c0's event 10 in log 0), though it is not committed yet"],
     ),
     (
         "idempotent-receiver",
@@ -100,7 +101,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
             "whose answer was lost, and asks it again",
         ],
     ),
-    ("hybrid-clock", &["the timestamp 1.015 s, though reads may have been answered as of 1.041 s"]),
+    ("hybrid-clock", &["issues timestamp 1.015 s, though it has seen timestamp 1.041 s"]),
     ("incarnation", &["n2 announces that it is alive, though it uses the suspected incarnation"]),
     (
         "joint-consensus",
@@ -115,12 +116,9 @@ const CAUSES: [(&str, &[&str]); 42] = [
     ),
     (
         "lamport-clock",
-        &["n1 stamps 20 earlier than 10, as its clock is behind, though 20 was written after"],
+        &["n1 issues timestamp -0.103690460 s, though it has seen timestamp 0.157517073 s"],
     ),
-    (
-        "lease",
-        &["its lease is not valid any more, and data-1 has owned its partition since 1.879 s"],
-    ),
+    ("lease", &["though data-1 took over its partition at 1.879 s"]),
     (
         "low-water-mark",
         &["n1 deletes its log through index 1, though its snapshot covers only index 0"],
@@ -140,7 +138,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
             "it finds the value of key 1 in run 29",
         ],
     ),
-    ("paxos", &["becomes leader of generation 6 with the promises of n1 (1 of 3: no majority)"]),
+    ("paxos", &["becomes leader of generation 6 with the promise of n1 (1 of 3: no majority)"]),
     (
         "phi-accrual",
         &["n5 counts n3 as failed after a fixed time", "messages from n3 are still in flight"],
@@ -148,7 +146,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
     (
         "pre-vote",
         &[
-            "asks for votes in generation 2, and gets too few",
+            "asks for votes in generation 2 and does not win",
             "though nobody can hear it",
             "n2, the leader of generation 1, steps down",
             "though nobody but n3 has voted in it",
@@ -158,7 +156,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
         "promise-durable",
         &[
             "n2 promises n3 to accept nothing older than generation 5, though its disk has not",
-            "n2 had not synced its promise to n3 in generation 5",
+            "and had not synced its promise to n3 in generation 5",
             "n2 accepts c1's new session of generation 3",
         ],
     ),
@@ -178,7 +176,10 @@ const CAUSES: [(&str, &[&str]); 42] = [
     ),
     (
         "single-socket-channel",
-        &["n2 appends index 1", "though n1, which sent it, has c0's event 10 in log 0 there"],
+        &[
+            "n2 (group 0) appends index 1",
+            "though n1, which sent it, has c0's event 10 in log 0 there",
+        ],
     ),
     ("state-watch", &["data-2 owned its partition from 3.002 s to 3.502 s"]),
     ("swim", &["n1 counts n3 as failed after one ping without an answer"]),
@@ -186,10 +187,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
         "tombstone-retention",
         &["n1 drops the deletion of key 8, though run 2 may have an older value"],
     ),
-    (
-        "two-phase-commit",
-        &["n1 executes its part of c0's transfer", "another part has not been executed yet"],
-    ),
+    ("two-phase-commit", &["(c0's transfer of 5", "though not all participants have voted yes"]),
     ("version-vector", &["by the newer cart [10], though nobody has taken 20 out"]),
     (
         "versioned-value",
@@ -199,7 +197,7 @@ const CAUSES: [(&str, &[&str]); 42] = [
         "write-ahead-log",
         &[
             "though no disk had synced it by then",
-            "its log ends at index 0; it had ended at index 1",
+            "n1 is back with an empty log; it had ended at index 1",
         ],
     ),
 ];
@@ -218,7 +216,7 @@ fn a_story_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_electio
     let output = Command::new(env!("CARGO_BIN_EXE_elara")).args(compare).output();
     let text = String::from_utf8(output.expect("elara starts").stdout).expect("it is text");
     let (_, later) = text.rsplit_once("n1 is back").expect("n1 restarts");
-    for step in ["n1 removes the entries", "n1 becomes leader of generation 3"] {
+    for step in ["n1 truncates its log", "n1 becomes leader of generation 3"] {
         assert!(later.contains(step), "{step} is missing in {later}");
     }
 }
@@ -297,7 +295,7 @@ fn of_a_long_run_the_story_has_only_what_matters() {
     for cause in [
         "the links between east (e1, e2 and e3) and west (w1 and w2) are cut",
         "becomes leader",
-        "removes the entries from index",
+        "truncates its log from index",
     ] {
         assert!(text.contains(cause), "{cause:?} is missing:\n{text}");
     }

@@ -72,7 +72,10 @@ impl Channel {
                     format_args!("receives frame {sequence} of epoch {epoch} on channel {channel}");
                 Evidence::new(at, node, text)
             });
-            Violation::new(event.at, message).because_all(previous).because(event)
+            Violation::new(event.at, message)
+                .because_all(previous)
+                .because(event)
+                .blaming(event.moment())
         };
         let expected = match last_delivered {
             Some(((newest, _), ..)) if epoch < newest => {

@@ -95,7 +95,7 @@ struct WatchedObject {
 impl WatchedObject {
     fn evidence(&self, watcher: u64) -> Evidence {
         let text = format_args!(
-            "runs watcher {watcher}, which expects only revisions after {}",
+            "runs watcher {watcher:#018x}, which expects only revisions after {}",
             self.through
         );
         Evidence::new(self.notified_at, self.node, text)
@@ -150,7 +150,7 @@ impl WatchCompleteness {
             *watch = new();
         } else if watch.has_ended {
             let message = format!(
-                "watcher {watcher} begins anew with object {object} at revision {through}, but it knew revision {}",
+                "watcher {watcher:#018x} begins anew with object {object} at revision {through}, but it knew revision {}",
                 watch.through
             );
             let violation = Violation::new(event.at, message).because(watch.evidence(watcher));
@@ -160,7 +160,9 @@ impl WatchCompleteness {
             self.changes.get(&object).and_then(|changes| changes.first_after(watch.through));
         if let Some(missed) = missed.filter(|missed| missed.revision <= through) {
             let action = format!("resumes its watch of object {object} at revision {from}");
-            return Err(gap(event.at, watcher, &action, watch, missed).because(event));
+            return Err(gap(event.at, watcher, &action, watch, missed)
+                .because(event)
+                .blaming(event.moment()));
         }
         *watch = WatchedObject {
             node,
@@ -184,7 +186,7 @@ impl WatchCompleteness {
         };
         if revision <= watch.through {
             let message = format!(
-                "watcher {watcher} is notified of revision {revision} of object {object}, but it already knows all up to {}",
+                "watcher {watcher:#018x} is notified of revision {revision} of object {object}, but it already knows all up to {}",
                 watch.through
             );
             let violation = Violation::new(event.at, message).because(watch.evidence(watcher));
@@ -195,11 +197,13 @@ impl WatchCompleteness {
             changes.first_after(watch.through).filter(|missed| missed.revision < revision)
         {
             let action = format!("is notified of revision {revision} of object {object}");
-            return Err(gap(event.at, watcher, &action, watch, missed).because(event));
+            return Err(gap(event.at, watcher, &action, watch, missed)
+                .because(event)
+                .blaming(event.moment()));
         }
         if !changes.contains(revision) {
             let message = format!(
-                "watcher {watcher} is notified of revision {revision} of object {object}, which nobody has made"
+                "watcher {watcher:#018x} is notified of revision {revision} of object {object}, which nobody has made"
             );
             return Err(Violation::new(event.at, message).because(event));
         }
@@ -233,7 +237,7 @@ fn gap(
 ) -> Violation {
     let Change { revision, node, at } = missed;
     let message =
-        format!("watcher {watcher} {action}, and was never notified of revision {revision}");
+        format!("watcher {watcher:#018x} {action}, and was never notified of revision {revision}");
     let change = Evidence::new(*at, *node, format_args!("makes revision {revision}"));
     Violation::new(now, message).because(watch.evidence(watcher)).because(change)
 }
@@ -312,7 +316,7 @@ mod tests {
         let verdict = check(&changed().notified(5, 4));
         assert_violation(
             &verdict,
-            "watcher 8 is notified of revision 4 of object 5, and was never notified of revision 2",
+            "0x0000000000000008 is notified of revision 4 of object 5, and was never notified of revision 2",
         );
         assert_violation(&verdict, "node#0 makes revision 2");
         assert_violation(&verdict, "node#2 runs watcher 8, which expects only revisions after 1");
@@ -353,7 +357,7 @@ mod tests {
         let verdict = check(&changed().notified(5, 2).watches(5, 5));
         assert_violation(
             &verdict,
-            "watcher 8 resumes its watch of object 5 at revision 5, and was never",
+            "0x0000000000000008 resumes its watch of object 5 at revision 5, and was never",
         );
         assert_violation(&verdict, "never notified of revision 4");
         assert_ok(&check(&changed().notified(5, 2).watches(5, 4).notified(5, 4)));
@@ -364,7 +368,8 @@ mod tests {
     fn a_watcher_that_begins_anew_with_an_older_state_is_a_violation() {
         let ended = changed().notified(5, 2).notified(5, 4).ended();
         let verdict = check(&ended.clone().watches(5, 4));
-        let says = "watcher 8 begins anew with object 5 at revision 3, but it knew revision 4";
+        let says =
+            "0x0000000000000008 begins anew with object 5 at revision 3, but it knew revision 4";
         assert_violation(&verdict, says);
         assert_violation(&verdict, "runs watcher 8, which expects only revisions after 4");
         assert_ok(&check(&ended.watches(5, 5).changes(0, 5, 5).notified(5, 5)));
@@ -376,7 +381,7 @@ mod tests {
         let verdict = check(&script.clone().at(111));
         assert_violation(
             &verdict,
-            "watcher 8 watches object 5 to the end, and was never notified of revision 4",
+            "0x0000000000000008 watches object 5 to the end, and was never notified of revision 4",
         );
         assert_ok(&check(&script.clone().at(110)));
         assert_ok(&check(&script.clone().stop(2).at(200)));

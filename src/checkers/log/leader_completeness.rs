@@ -166,7 +166,7 @@ fn check_majority(
         "{} commits {index}, which is durable on {holders} of {voters} nodes; a majority is {needed}",
         committed.leader
     );
-    let violation = Violation::new(event.at, message).because(event);
+    let violation = Violation::new(event.at, message).because(event).blaming(event.moment());
     let others = log.nodes().filter(|node| !holds(node));
     Err(violation.because_all(others.map(|(node, node_log)| {
         let log = node_log.on_disk();

@@ -213,7 +213,7 @@ impl BuiltInChecker for QuietMinority {
             _ => return Ok(()),
         };
         let message = format!("{node} is cut off and {action}");
-        Err(Violation::new(event.at, message).because(event))
+        Err(Violation::new(event.at, message).because(event).blaming(event.moment()))
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {

@@ -148,6 +148,7 @@ impl AtomicCommitment {
                 let Some(reason) = transaction.reason_against_commit() else { return Ok(()) };
                 let message = format!("transaction {id:#018x} is committed although {reason}");
                 let violation = Violation::new(claim.at, message)
+                    .blaming(claim.at)
                     .because(decision_evidence(id, decider, &claim));
                 Err(transaction.add_votes(id, violation))
             }

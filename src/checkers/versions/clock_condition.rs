@@ -58,7 +58,7 @@ impl ClockCondition {
             let message = format!("the clock of {node} gives out {stamp} after {last}");
             let violation = Violation::new(event.at, message);
             let stamped = Evidence::new(at, node, format_args!("stamps {last}"));
-            return Err(violation.because_both(stamped, event));
+            return Err(violation.because_both(stamped, event).blaming(event.moment()));
         }
         if after != Stamp::NONE && after >= stamp {
             let message =

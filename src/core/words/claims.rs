@@ -216,12 +216,18 @@ impl Words<'_> {
                 format!("changes object {object} at revision {revision}")
             }
             Delivery::Watches { watcher, object, from } => {
-                format!("watches object {object} from revision {from} on, as watcher {watcher}")
+                format!(
+                    "watches object {object} from revision {from} on, as watcher {}",
+                    self.digits(watcher)
+                )
             }
             Delivery::Notified { watcher, object, revision } => {
-                format!("acts on revision {revision} of object {object}, as watcher {watcher}")
+                format!(
+                    "acts on revision {revision} of object {object}, as watcher {}",
+                    self.digits(watcher)
+                )
             }
-            Delivery::WatchEnded { watcher } => format!("ends watch {watcher}"),
+            Delivery::WatchEnded { watcher } => format!("ends watch {}", self.digits(watcher)),
         }
     }
 

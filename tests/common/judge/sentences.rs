@@ -20,7 +20,7 @@ impl Judge<'_> {
         )?;
         let key = invoked.operation.key.to_string();
         require(
-            !said.contains(&"key") || self.text.contains(&format!("key {key}")),
+            self.number_after(" key ").is_none() || self.text.contains(&format!("key {key}")),
             "another key",
         )?;
         let is_write = invoked.operation.function == "write";
