@@ -58,7 +58,6 @@ fn main() {
         "w6" => workloads::w6(size),
         "r1" => stories::r1(size),
         "s1" => stories::s1(size),
-        "passing" => stories::passing(size),
         "failing" => stories::failing(size),
         "page" => stories::page(size),
         "c1" => c1(size),
@@ -68,7 +67,7 @@ fn main() {
         "c2-rw-register" => c2(RwRegister, size),
         _ => {
             eprintln!(
-                "usage: workload w1|w2|w3|w4|w5|r1|s1|passing|failing|page|c1|c2-record|c2-list-append|c2-rw-register SIZE"
+                "usage: workload w1|w2|w3|w4|w5|r1|s1|failing|page|c1|c2-record|c2-list-append|c2-rw-register SIZE"
             );
             std::process::exit(2);
         }

@@ -55,13 +55,6 @@ fn stretched(times: u64) -> Scenario {
     Scenario::parse("a benchmark", WEST_COAST.as_bytes(), &changes).expect("a sound scenario")
 }
 
-/// The run that passes; returns its events.
-pub fn passing(times: u64) -> u64 {
-    let run = run(&stretched(times), 1);
-    assert!(run.as_expected, "it passes");
-    run.events
-}
-
 /// The run that fails, as the command line makes it if it does not expect a failure: once for the verdict, and once more for the
 /// story. Returns its events.
 pub fn failing(times: u64) -> u64 {

@@ -74,12 +74,23 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("write-ahead-log", &["had synced it by then"]),
 ];
 
-/// The scenarios in which a pattern is missed, each with the patterns that are off.
+/// A swarm has all kinds of faults, and so the most confusing traces. But most of its seeds do not miss a given pattern.
+fn is_swarm(file: &str) -> bool {
+    file.ends_with("/swarm.json")
+}
+
+/// The scenarios in which a pattern is missed, and the swarms, each with the patterns that are off.
 fn ablations() -> Vec<(String, Scenario, Vec<String>)> {
     let scenarios = common::shipped().into_iter().map(|file| (common::load(&file), file));
     let pairs = scenarios.flat_map(|(scenario, file)| {
-        let pairs = scenario.ablations.clone().into_iter();
-        pairs.map(move |pair| (file.clone(), scenario.clone(), pair.off))
+        let mut pairs: Vec<Vec<String>> =
+            scenario.ablations.iter().map(|pair| pair.off.clone()).collect();
+        if is_swarm(&file) {
+            pairs.extend(
+                scenario.system.description.ablations.iter().map(|it| vec![it.name.to_owned()]),
+            );
+        }
+        pairs.into_iter().map(move |off| (file.clone(), scenario.clone(), off))
     });
     pairs.collect()
 }
@@ -146,7 +157,8 @@ fn the_stories_of_all_ablations_are_true() {
     let next = || work.lock().expect("no worker panics").next();
     let check = || {
         while let Some((file, scenario, off)) = next() {
-            let runs = (1..=wanted * SEEDS_EACH).map(|seed| traced(&scenario, seed, &off));
+            let seeds = if is_swarm(&file) { wanted } else { wanted * SEEDS_EACH };
+            let runs = (1..=seeds).map(|seed| traced(&scenario, seed, &off));
             let failures = runs.filter_map(|run| Some((Story::of_first(&scenario, &run)?, run)));
             for (number, (story, run)) in (0..wanted).zip(failures) {
                 let mut problems = story_problems(&story, &run);

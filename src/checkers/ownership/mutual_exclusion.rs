@@ -144,14 +144,17 @@ mod tests {
     fn an_old_token_after_a_newer_one_is_a_violation() {
         let verdict = Script::new().accepts(5, 1, 1).accepts(5, 2, 2).accepts(5, 1, 1).check(NAME);
         assert_violation(&verdict, "resource 5 accepts token 1 after token 2: holder 1 should be");
-        assert_violation(&verdict, "node#0 accepts a write of holder 2 to 5 under token 2");
+        assert_violation(
+            &verdict,
+            "node#0 accepts a write of holder 2 to resource 5 under token 2",
+        );
     }
 
     #[test]
     fn one_token_from_two_holders_is_a_violation() {
         let verdict = Script::new().accepts(5, 3, 1).accepts(5, 3, 2).check(NAME);
         assert_violation(&verdict, "accepts token 3 from holder 1 and from holder 2");
-        assert_violation(&verdict, "of holder 2 to 5 under token 3");
+        assert_violation(&verdict, "of holder 2 to resource 5 under token 3");
     }
 
     #[test]

@@ -57,7 +57,9 @@ impl Words<'_> {
                 format!("shows a reader {index} ({})", self.content(digest))
             }
             Claim::TokenAccepted { resource, token, holder } => {
-                format!("accepts a write of holder {holder} to {resource} under token {token}")
+                format!(
+                    "accepts a write of holder {holder} to resource {resource} under token {token}"
+                )
             }
             Claim::Holds { object, digest } => {
                 format!("holds version {} of object {object}", self.digits(digest))
