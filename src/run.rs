@@ -135,8 +135,9 @@ pub(crate) fn run_valid(
     if scenario.budget == Budget::Assumptions {
         simulation.budget = Some(assumptions.clone());
     }
-    let RunCheckers { checkers, required, staleness } = checkers;
-    let context = RunContext { scenario, seed, without, required, staleness, swarm, assumptions };
+    let RunCheckers { checkers, required, staleness, settle } = checkers;
+    let context =
+        RunContext { scenario, seed, without, required, staleness, settle, swarm, assumptions };
     let simulation = Simulation::with_host(simulation, system.host(config), checkers);
     let outcome = simulation.run_with_progress(&mut |now| options.progress.reached(now));
     Ok(overview::report(context, outcome))

@@ -5,19 +5,15 @@ use std::fs;
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
-use elara::history::Phase;
-use elara::report::history as written;
-use elara::run::check::{CheckReport, Level, Model, Objects, read};
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
 use serde_json::Value;
+use temp_dir::TempDir;
 
-use crate::common::{self, stderr};
+use crate::common::stderr;
 
 /// One broken history in a block: the arguments, the history, and the error.
 const CASES: &str = include_str!("golden/check_errors.txt");
 
-fn elara(arguments: &[&str], input: &str) -> Output {
+pub fn elara(arguments: &[&str], input: &str) -> Output {
     let mut child = Command::new(env!("CARGO_BIN_EXE_elara"))
         .args(arguments)
         .current_dir(env!("CARGO_MANIFEST_DIR"))
@@ -33,12 +29,12 @@ fn elara(arguments: &[&str], input: &str) -> Output {
     child.wait_with_output().expect("the program ends")
 }
 
-fn out(output: &Output) -> String {
+pub fn out(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).expect("it is text")
 }
 
 /// A history of one process and its verdict as JSON; the exit code agrees with it.
-fn judged(arguments: &[&str], input: &str) -> Value {
+pub fn judged(arguments: &[&str], input: &str) -> Value {
     let output = elara(&[&["check", "-", "--format", "json"], arguments].concat(), input);
     let document: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", stderr(&output)));
@@ -52,7 +48,7 @@ fn judged(arguments: &[&str], input: &str) -> Value {
 }
 
 /// Operations one after the other: a process, a function, the argument and the answer.
-fn sequential(operations: &[(u32, &str, &str, &str)]) -> String {
+pub fn sequential(operations: &[(u32, &str, &str, &str)]) -> String {
     let lines = operations.iter().map(|(process, f, argument, answer)| {
         format!(
             "{{:process {process} :type :invoke :f :{f} :value {argument}}}\n\
@@ -60,6 +56,14 @@ fn sequential(operations: &[(u32, &str, &str, &str)]) -> String {
         )
     });
     lines.collect()
+}
+
+/// The history with a microsecond between its entries.
+fn timed(history: &str) -> String {
+    let lines = history.lines().enumerate();
+    lines
+        .map(|(number, line)| line.replacen('{', &format!("{{:time {number}000 "), 1) + "\n")
+        .collect()
 }
 
 #[test]
@@ -84,7 +88,7 @@ fn the_document_has_the_promised_keys_in_order() {
     let document = judged(&["--model", "register"], &stale);
     let keys: Vec<&str> =
         document.as_object().expect("it is an object").keys().map(String::as_str).collect();
-    let promised = "history model consistency verdict operations anomalies unknown-because wall-ns";
+    let promised = "history model consistency verdict summary operations keys anomalies unknown-because not-checked wall-ns";
     assert_eq!(keys, promised.split(' ').collect::<Vec<_>>());
     assert_eq!(document["history"], "-");
     assert_eq!(document["model"], "register");
@@ -95,10 +99,7 @@ fn the_document_has_the_promised_keys_in_order() {
     assert_eq!(anomaly["operations"], serde_json::json!([4]), "the read, by its index");
     assert!(anomaly["message"].as_str().is_some_and(|text| text.contains("answered with 1")));
     let first = anomaly["evidence"][0].as_str().expect("facts are texts");
-    assert_eq!(
-        first,
-        "the shortest prefix that fails ends with index 5 on line 6; 0 more events follow"
-    );
+    assert_eq!(first, "the shortest prefix that fails ends with index 5 on line 6");
 }
 
 #[test]
@@ -122,7 +123,8 @@ fn each_level_forbids_what_it_is_about_and_no_more() {
         ("bounded-staleness=0s", "violation", "violation"),
     ] {
         for (history, expected) in [(&stale, of_stale), (&back, of_back)] {
-            let document = judged(&["--model", "register", "--consistency", level], history);
+            let document =
+                judged(&["--model", "register", "--consistency", level], &timed(history));
             assert_eq!(document["verdict"], expected, "{level}\n{history}\n{document:#}");
             assert_eq!(
                 document["consistency"].as_str().map(|name| name.split('=').next()),
@@ -156,7 +158,7 @@ fn objects_begin_with_what_is_named_and_a_violation_suggests_it() {
     assert!(found["anomalies"][0]["evidence"].to_string().contains("say `--initial 0`"), "{found}");
     for level in ["linearizable", "sequential", "bounded-staleness=1s"] {
         let more = ["--initial", "0", "--consistency", level];
-        assert_eq!(judge("cas-register", &more, &history)["verdict"], "ok", "{level}");
+        assert_eq!(judge("cas-register", &more, &timed(&history))["verdict"], "ok", "{level}");
     }
     assert_eq!(judge("cas-register", &["--initial", "5"], &history)["verdict"], "violation");
     let read = sequential(&[(0, "read", "nil", "zero"), (1, "write", "5", "5")]);
@@ -249,32 +251,19 @@ fn the_examples_are_what_their_text_says() {
     assert_eq!(document.as_array().map(Vec::len), Some(2));
 }
 
-/// The verdict on a run's history after it was written and read again.
-fn again(run: &RunReport, file: &str) -> CheckReport {
-    let render = if file.ends_with("edn") { written::edn } else { written::json_lines };
-    let text = render(&run.recording.history);
-    let model = Model::named("key-value").expect("it is a model");
-    let recording = read(file, text.as_bytes(), (model, Objects::Guess));
-    let recording = recording.unwrap_or_else(|error| panic!("{error}"));
-    let invoked = run.recording.history.iter().filter(|event| event.phase == Phase::Invoke);
-    let report = recording.check(&Level::default_for(&model), 4_000_000).expect("it is a history");
-    assert_eq!(report.operations, invoked.count() as u64);
-    report
-}
-
 #[test]
 fn check_gives_a_recorded_history_the_verdict_of_its_run() {
-    let scenario = common::load("scenarios/patterns/09-generation-clock.json");
-    let options = RunOptions { keep_history: true, ..RunOptions::default() };
-    let sound = elara::run::run(&scenario, &options).expect("it runs");
-    for file in ["history.jsonl", "history.edn"] {
-        assert_eq!(again(&sound, file).verdict, RunVerdict::Ok);
+    let folder = TempDir::new().expect("a temporary folder");
+    for (arguments, file, code, level) in [
+        ("partition-log/isolated-leader", "log.jsonl", 0, "kafka, consistent-offsets"),
+        ("west-coast-partition --without follower-reads", "stale.edn", 1, "key-value, "),
+    ] {
+        let path = folder.child(file).display().to_string();
+        let run: Vec<&str> =
+            ["run", "-q", "--history", &path].into_iter().chain(arguments.split(' ')).collect();
+        assert_eq!(elara(&run, "").status.code(), Some(code), "{arguments}");
+        let output = elara(&["check", &path], "");
+        assert_eq!(output.status.code(), Some(code), "{}{}", out(&output), stderr(&output));
+        assert!(out(&output).contains(level), "{}", out(&output));
     }
-    let scenario = common::load("scenarios/west-coast-partition.json");
-    let options = RunOptions { without: vec!["follower-reads".into()], ..options };
-    let stale = elara::run::run(&scenario, &options).expect("it runs");
-    assert!(stale.violations.iter().any(|violation| violation.checker == "linearizability"));
-    let found = ["history.jsonl", "history.edn"].map(|file| again(&stale, file));
-    assert_eq!(found[0].verdict, RunVerdict::Violation);
-    assert_eq!(found[0].anomalies, found[1].anomalies, "both forms say the same");
 }

@@ -6,6 +6,7 @@
 #[allow(dead_code, reason = "the long tests use the rest")]
 mod common;
 
+mod check_claims;
 mod check_cli;
 mod cli;
 mod compare;

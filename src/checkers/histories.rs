@@ -9,6 +9,7 @@ pub mod progress;
 pub mod sequential_consistency;
 pub mod service_level;
 pub mod session_guarantees;
+pub mod workloads;
 
 use crate::history::{Operation, functions};
 use crate::registry::CheckerEntry;

@@ -277,11 +277,12 @@ pub const MODELS: &[ModelEntry] = &[
     },
     ModelEntry {
         name: "bank",
-        about: "Accounts between which money is moved; their total never changes.",
+        about: "Accounts between which money is moved; the first read shows their balances.",
         has_keys: false,
         functions: &[
             ("read", "nil; answered with a map of accounts and balances"),
-            ("transfer", "anything; only the total is checked"),
+            ("balances", "the accounts; answered like `read`"),
+            ("transfer", "a map of `from`, `to` and `amount`, or [from, to, amount]"),
         ],
         specification: &Bank,
     },

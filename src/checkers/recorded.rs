@@ -1,11 +1,16 @@
-//! The verdict on a whole recorded history, and an adapter for checkers that need the history of a run.
+//! The verdict on a whole recorded history, and two adapters: for checkers that need the history of a run, and for checkers of
+//! runs that are given a recorded history.
+
+use std::time::Duration;
 
 use crate::checker_set::BuiltInChecker;
-use crate::history::HistoryEvent;
+use crate::history::{HistoryEvent, Phase};
+use crate::kernel::ids::{GroupId, RequestId};
+use crate::kernel::sorted::SortedSet;
 use crate::kernel::time::Instant;
 use crate::run_state::RunState;
 use crate::trace::{Event, Fact};
-use crate::{Verdict, Violation};
+use crate::{Checker, Verdict, Violation};
 
 /// The work limit for a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +58,63 @@ impl From<HistoryVerdict> for Verdict {
             HistoryVerdict::Vacuous(reason) => Self::Vacuous(reason),
             HistoryVerdict::Unknown(reason) => Self::Unknown(reason),
         }
+    }
+}
+
+/// When the reads of a recorded history must show what was known before. In a run, the [quiet phase](crate::QuietPeriod)
+/// decides that.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Settling {
+    /// From a moment on there is no fault, and then everything spreads within a time.
+    Quiet {
+        /// The moment.
+        since: Instant,
+        /// The time.
+        within: Duration,
+    },
+    /// These reads must show everything that was known when they began; the others nothing.
+    FinalReads(SortedSet<RequestId>),
+}
+
+impl Settling {
+    /// Whether a read that was invoked at `invoked` must show what has been known since `known`.
+    #[must_use]
+    pub fn must_show(&self, known: Instant, read: &HistoryEvent, invoked: Instant) -> bool {
+        match self {
+            Self::Quiet { since, within } => known.max(*since) + *within < invoked,
+            Self::FinalReads(reads) => known < invoked && reads.contains(&read.request),
+        }
+    }
+}
+
+/// Gives a recorded history to a checker of runs. Each operation needs a request id of its own.
+#[must_use]
+pub fn replay(mut checker: impl Checker, history: &[HistoryEvent]) -> HistoryVerdict {
+    let counterexample = |violation: Violation, prefix: Option<usize>| {
+        let lines = violation.evidence.iter().filter_map(|fact| fact.event);
+        let witnesses = lines.map(|number| history[number as usize - 1].request);
+        let requests: SortedSet<RequestId> = witnesses.chain(violation.requests.clone()).collect();
+        let is_involved = |line: &usize| {
+            history[*line].phase == Phase::Invoke && requests.contains(&history[*line].request)
+        };
+        let operations = (0..history.len()).filter(is_involved).collect();
+        // The facts repeat these operations.
+        let violation = Violation { evidence: Vec::new(), ..violation };
+        Verdict::Violation(Counterexample { prefix, ..Counterexample::new(violation, operations) })
+    };
+    for (line, event) in history.iter().enumerate() {
+        let (at, number, fact) =
+            (event.at, line as u64 + 1, Fact::History(Box::new(event.clone())));
+        let event = Event { at, number, cause: 0, node: None, group: GroupId(0), fact };
+        if let Err(violation) = checker.observe(&event) {
+            return counterexample(violation, Some(line));
+        }
+    }
+    match checker.finish(history.last().map_or(Instant::ZERO, |event| event.at)) {
+        Verdict::Ok => Verdict::Ok,
+        Verdict::Violation(violation) => counterexample(violation, None),
+        Verdict::Vacuous(reason) => Verdict::Vacuous(reason),
+        Verdict::Unknown(reason) => Verdict::Unknown(reason),
     }
 }
 

@@ -15,7 +15,7 @@ use crate::kernel::time::nanos;
 use crate::report::page::CheckPage;
 use crate::report::text::Detail;
 use crate::report::{self, Exit};
-use crate::run::check::{self, CheckReport, Level, Model, Recording};
+use crate::run::check::{self, Assumed, CheckReport, History, Level, Model, Recording};
 
 /// The steps of the first attempt, if `--for` limits the time instead of the steps.
 const FIRST_BUDGET: u64 = 1 << 20;
@@ -37,22 +37,26 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
     }
     let model = arguments.model.as_deref().map(Model::named).transpose();
     let model = model.map_err(Failure::Other)?;
+    // A wrong level is reported before a long history is read.
+    if let (Some(model), Some(level)) = (&model, &arguments.consistency) {
+        Level::named(level, model).map_err(Failure::Other)?;
+    }
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
     for name in &arguments.histories {
-        let Some(model) = model else { return Err(missing_model(name)?) };
-        let level = match &arguments.consistency {
-            None => Level::default_for(&model),
-            Some(level) => Level::named(level, &model).map_err(Failure::Other)?,
-        };
         let start = WallClock::now();
         let input = files::open_history(name)?;
-        let recording = check::read(name, input, (model, arguments.objects.into()))?;
-        let recording = recording.with_initial(arguments.initial.clone());
-        let mut report = check_within_budget(&recording, &level, arguments)?;
+        let (mut report, recording) =
+            match check::read(name, input, (model, arguments.objects.into()))? {
+                History::Recording(recording) => {
+                    (check_within_budget(&recording, arguments)?, Some(recording))
+                }
+                History::Decided(report) => (*report, None),
+            };
         report.wall_ns = nanos(start.elapsed());
         if let Some(path) = &arguments.report {
-            write_page(path, &CheckPage::of(&report, &recording.operations()))?;
+            let operations = recording.map(|it| it.operations()).unwrap_or_default();
+            write_page(path, &CheckPage::of(&report, &operations))?;
         }
         if arguments.format == TextOrJson::Text {
             Terminal::print(&report::check::render(
@@ -69,25 +73,25 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
     Ok(exit)
 }
 
-fn missing_model(name: &str) -> Result<Failure, Failure> {
-    let functions = check::functions(name, files::open_history(name)?)?;
-    Ok(Failure::Other(format!("{name}: {}", check::missing_model(&functions))))
-}
-
 /// Checks with the given budget of steps, or with growing budgets while there is time.
 fn check_within_budget(
     recording: &Recording,
-    level: &Level,
     arguments: &CheckArguments,
 ) -> Result<CheckReport, Failure> {
+    let level = match &arguments.consistency {
+        None => recording.default_level(),
+        Some(level) => Level::named(level, recording.model()).map_err(Failure::Other)?,
+    };
+    let assumed =
+        Assumed { initial: arguments.initial.clone(), nil_is_unknown: arguments.ignore_nil_reads };
     let Some(time) = arguments.time else {
-        return Ok(recording.check(level, arguments.budget)?);
+        return Ok(recording.check(&level, &assumed, arguments.budget)?);
     };
     let start = WallClock::now();
     let mut steps = FIRST_BUDGET;
     loop {
         let round = WallClock::now();
-        let report = recording.check(level, steps)?;
+        let report = recording.check(&level, &assumed, steps)?;
         let remaining = time.saturating_sub(start.elapsed());
         match next_budget(steps, round.elapsed(), remaining) {
             Some(next) if report.spent => steps = next,

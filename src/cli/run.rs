@@ -16,6 +16,7 @@ use crate::kernel::time::nanos;
 use crate::report::page::RunPage;
 use crate::report::scene::Scene;
 use crate::report::{self, Exit, history, page};
+use crate::run::check::remarks_of;
 use crate::run::options::RunOptions;
 use crate::run::report::RunReport;
 use crate::run::systems::System;
@@ -254,7 +255,7 @@ fn write_files(
     }
     if let Some(path) = &output.history {
         let render = if has_extension(path, "edn") { history::edn } else { history::json_lines };
-        files::write_atomically(path, &render(&report.recording.history))?;
+        files::write_atomically(path, &render(&report.recording.history, &remarks_of(report)))?;
     }
     Ok(())
 }

@@ -156,6 +156,13 @@ pub mod functions {
         [READ, READ_BOUNDED, READ_SESSION].contains(&function)
     }
 
+    /// Whether the result of the function is a value of the object, even if it is nil. Recorded histories also have `get` and
+    /// `dequeue`.
+    #[must_use]
+    pub fn is_query(function: &str) -> bool {
+        is_read(function) || ["get", "dequeue"].contains(&function)
+    }
+
     /// Whether the function reads or changes the value of one key. False for functions that a system defines.
     #[must_use]
     pub fn is_about_a_key(function: &str) -> bool {
@@ -245,6 +252,18 @@ pub struct HistoryEvent {
     pub reason: &'static str,
     /// The event that ended the operation; `Nothing` only in `Invoke`.
     pub ended_by: EndedBy,
+}
+
+impl HistoryEvent {
+    /// The name of the client, such as `c1`; or of the process, such as `p6`, if the client is not known.
+    #[must_use]
+    pub fn actor(&self) -> String {
+        if self.client == ClientId::UNKNOWN {
+            format!("p{}", self.process)
+        } else {
+            self.client.to_string()
+        }
+    }
 }
 
 impl fmt::Display for HistoryEvent {

@@ -266,6 +266,12 @@ pub fn with_thousands_separators(number: u64) -> String {
     text
 }
 
+/// A number with its noun: `1 read`, `2,000 reads`.
+#[must_use]
+pub fn count_of(count: u64, noun: &str) -> String {
+    format!("{} {noun}{}", with_thousands_separators(count), if count == 1 { "" } else { "s" })
+}
+
 /// A span of time, rounded down to the millisecond, or to the microsecond if it is shorter than a millisecond.
 #[must_use]
 pub fn format_duration(span: Duration) -> String {

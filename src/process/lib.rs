@@ -34,7 +34,7 @@ pub mod datagrams;
 mod file_calls;
 mod folder;
 mod guest;
-pub mod workload_checkers;
+pub mod exit;
 mod landlock;
 mod link;
 pub mod memory;

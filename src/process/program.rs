@@ -23,7 +23,7 @@ use crate::protocol::{self, ELARA, Message, Protocol, SETUP_CLIENT};
 use crate::sandbox::{self, Pause, Sandbox, StartError, Starter, Step};
 use crate::services::Services;
 
-/// The prefix of the stop reason if a program has ended. [`Exit`](crate::workload_checkers::Exit) checks it.
+/// The prefix of the stop reason if a program has ended. [`Exit`](crate::exit::Exit) checks it.
 pub(crate) const ENDED: &str = "the program ended: ";
 
 /// The state that all programs of a run share.

@@ -5,12 +5,13 @@ use std::rc::Rc;
 use serde_json::{Value as Json, json};
 
 use crate::checkers::Checker;
+use crate::checkers::histories::workloads::{Echo, Sum, Union, Unique};
+use crate::exit::Exit;
 use crate::kernel::ids::NodeId;
 use crate::node::host::{Host, Nodes};
 use crate::program::Program;
 use crate::protocol::Protocol;
 use crate::system::{Assumption, Description, OptionKind, OptionSchema, SystemConfig};
-use crate::workload_checkers::{Exit, Sum, Union, Unique};
 
 /// A workload: the requests of clients, and the checkers of the responses.
 #[derive(Clone, Copy, Debug)]
@@ -230,6 +231,6 @@ pub static WORKLOADS: &[Workload] = &[
             )
         },
         protocol: Protocol::Plain,
-        checkers: || vec![Box::new(crate::workload_checkers::Echo::default())],
+        checkers: || vec![Box::new(Echo::default())],
     },
 ];

@@ -1,4 +1,4 @@
-//! The result of a check as text: the verdict, and its evidence.
+//! The result of a check as text: the answer in the first line, then what was checked, and the evidence.
 
 use crate::report::text::{Style, TextColor, count_of, span, with_thousands_separators, wrapped};
 use crate::run::check::{AnomalyReport, CheckReport};
@@ -19,20 +19,29 @@ pub fn render(check: &CheckReport, style: Style) -> String {
     };
     let operations = count_of(check.operations, "operation");
     let wall = span(check.wall_ns);
-    let mut text = format!("{history}: {verdict} ({model}, {consistency}, {operations}, {wall})\n");
-    for reason in &check.unknown_because {
+    // The first line is not wrapped, so that it has the whole answer for tools that take one line.
+    let mut text = format!("{history}: {verdict}: {}\n", check.summary);
+    push_wrapped(&mut text, &format!("{model}, {consistency}, {operations}, {wall}"), "  ", width);
+    for reason in check.unknown_because.iter().filter(|reason| **reason != check.summary) {
         push_wrapped(&mut text, reason, "  ", width);
     }
-    for anomaly in &check.anomalies {
-        push_anomaly(&mut text, anomaly, style);
+    if check.verdict == RunVerdict::Ok {
+        for open in &check.not_checked {
+            push_wrapped(&mut text, &format!("not checked: {open}"), "  ", width);
+        }
+    }
+    for (index, anomaly) in check.anomalies.iter().enumerate() {
+        push_anomaly(&mut text, anomaly, index > 0, style);
     }
     text
 }
 
-fn push_anomaly(text: &mut String, anomaly: &AnomalyReport, style: Style) {
+fn push_anomaly(text: &mut String, anomaly: &AnomalyReport, with_message: bool, style: Style) {
     let AnomalyReport { name, message, operations, evidence } = anomaly;
     *text += &format!("\n{}\n", style.colors.paint(TextColor::Bold, name));
-    push_wrapped(text, message, "  ", style.width);
+    if with_message {
+        push_wrapped(text, message, "  ", style.width);
+    }
     for fact in evidence {
         push_wrapped(text, fact, "    ", style.width);
     }
@@ -70,6 +79,7 @@ mod tests {
             model: "list-append".into(),
             consistency: "serializable".into(),
             verdict: RunVerdict::Violation,
+            summary: anomaly.message.clone(),
             operations: 2_000,
             anomalies: vec![anomaly],
             wall_ns: 5_000_000,
@@ -77,8 +87,8 @@ mod tests {
         };
         assert_eq!(
             render(&check, Style::default()),
-            "h.edn: violation (list-append, serializable, 2,000 operations, 5ms)\n\nlost-update\n  \
-             two transactions read the same and wrote\n    T1 read 3\n    \
+            "h.edn: violation: two transactions read the same and wrote\n  \
+             list-append, serializable, 2,000 operations, 5ms\n\nlost-update\n    T1 read 3\n    \
              index 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11 and 8 more\n"
         );
     }

@@ -2,42 +2,82 @@
 
 use serde_json::{Map, Value as Json, json};
 
-use crate::run::report::{HistoryEvent, Value};
+use crate::run::check::Remark;
+use crate::run::report::{HistoryEvent, Phase, Value};
 
-/// One JSON object for each event. With keys, `value` is `[key, value]`.
+/// One line of a file.
+struct Line<'a> {
+    /// `None` for a remark.
+    process: Option<u64>,
+    phase: Phase,
+    function: &'a str,
+    value: Value,
+    time: u64,
+    error: &'a str,
+}
+
+/// The remarks and the events, in the order of time. Remarks are entries like those of Jepsen's nemesis, which its checkers skip.
+fn lines<'a>(history: &'a [HistoryEvent], remarks: &'a [Remark]) -> Vec<Line<'a>> {
+    let remarks = remarks.iter().map(|Remark { subject, value, time, .. }| Line {
+        process: None,
+        phase: Phase::Info,
+        function: subject,
+        value: value.clone(),
+        time: *time,
+        error: "",
+    });
+    let events = history.iter().map(|event| Line {
+        process: Some(event.process),
+        phase: event.phase,
+        function: &event.operation.function,
+        value: keyed_value(event),
+        time: event.at.as_nanos(),
+        error: event.reason,
+    });
+    let mut lines: Vec<Line<'a>> = remarks.chain(events).collect();
+    lines.sort_by_key(|line| line.time);
+    lines
+}
+
+/// One JSON object for each event and each remark. With keys, `value` is `[key, value]`.
 #[must_use]
-pub fn json_lines(history: &[HistoryEvent]) -> String {
+pub fn json_lines(history: &[HistoryEvent], remarks: &[Remark]) -> String {
     let mut text = String::new();
-    for (index, event) in history.iter().enumerate() {
-        let mut line = Map::new();
-        line.insert("index".into(), json!(index));
-        line.insert("process".into(), json!(event.process));
-        line.insert("type".into(), json!(event.phase.to_string()));
-        line.insert("f".into(), json!(event.operation.function));
-        line.insert("value".into(), json!(&keyed_value(event)));
-        line.insert("time".into(), json!(event.at.as_nanos()));
-        if !event.reason.is_empty() {
-            line.insert("error".into(), json!(event.reason));
+    for (index, line) in lines(history, remarks).into_iter().enumerate() {
+        let mut object = Map::new();
+        object.insert("index".into(), json!(index));
+        object.insert("process".into(), line.process.map_or(json!(Remark::PROCESS), Json::from));
+        object.insert("type".into(), json!(line.phase.to_string()));
+        object.insert("f".into(), json!(line.function));
+        object.insert("value".into(), json!(&line.value));
+        object.insert("time".into(), json!(line.time));
+        if !line.error.is_empty() {
+            object.insert("error".into(), json!(line.error));
         }
-        text += &Json::Object(line).to_string();
+        text += &Json::Object(object).to_string();
         text.push('\n');
     }
     text
 }
 
-/// One EDN map for each event.
+/// One EDN map for each event and each remark.
 #[must_use]
-pub fn edn(history: &[HistoryEvent]) -> String {
+pub fn edn(history: &[HistoryEvent], remarks: &[Remark]) -> String {
     let mut text = String::new();
-    for (index, event) in history.iter().enumerate() {
-        let value = to_edn(&keyed_value(event));
-        let (process, phase, at) = (event.process, event.phase, event.at.as_nanos());
-        let function = &event.operation.function;
+    for (index, line) in lines(history, remarks).into_iter().enumerate() {
+        let Line { process, phase, function, value, time, error } = line;
+        let process = process.map_or(format!(":{}", Remark::PROCESS), |it| it.to_string());
+        let value = to_edn(&value);
+        // A system may give its functions names that are no keywords.
+        let is_keyword = !function.is_empty()
+            && function.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
+        let function =
+            if is_keyword { format!(":{function}") } else { json!(function).to_string() };
         text += &format!(
-            "{{:index {index}, :process {process}, :type :{phase}, :f :{function}, :value {value}, :time {at}"
+            "{{:index {index}, :process {process}, :type :{phase}, :f {function}, :value {value}, :time {time}"
         );
-        if !event.reason.is_empty() {
-            text += &format!(", :error {}", json!(event.reason));
+        if !error.is_empty() {
+            text += &format!(", :error {}", json!(error));
         }
         text += "}\n";
     }
@@ -68,7 +108,7 @@ fn to_edn(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{EndedBy, Operation, Phase, functions};
+    use crate::history::{EndedBy, Operation, functions};
     use crate::kernel::ids::{ClientId, RequestId};
     use crate::kernel::time::Instant;
 
@@ -94,12 +134,12 @@ mod tests {
             event(Phase::Info, Operation::new(functions::READ, Value::Nil, Value::Nil), "timeout"),
         ];
         assert_eq!(
-            json_lines(&history),
+            json_lines(&history, &[]),
             "{\"index\":0,\"process\":3,\"type\":\"invoke\",\"f\":\"cas\",\"value\":[7,[1,\"b\\\"c\"]],\"time\":12345}\n\
              {\"index\":1,\"process\":3,\"type\":\"info\",\"f\":\"read\",\"value\":null,\"time\":12345,\"error\":\"timeout\"}\n"
         );
         assert_eq!(
-            edn(&history),
+            edn(&history, &[]),
             "{:index 0, :process 3, :type :invoke, :f :cas, :value [7 [1 \"b\\\"c\"]], :time 12345}\n\
              {:index 1, :process 3, :type :info, :f :read, :value nil, :time 12345, :error \"timeout\"}\n"
         );

@@ -10,6 +10,7 @@ use crate::report::{chaos, operations, timeline};
 use crate::run::report::{Expectation, RunReport, RunVerdict, ViolationReport};
 use crate::story::Story;
 pub(super) use crate::story::with_thousands_separators;
+pub(super) use crate::words::count_of;
 
 /// The level of detail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -331,11 +332,6 @@ fn names_with_counts(counts: &SortedMap<String, u64>) -> String {
 pub(super) fn comma_list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     if items.is_empty() { "none".into() } else { items.join(", ") }
-}
-
-/// A count with its noun: `1 run`, `2,000 runs`.
-pub(super) fn count_of(count: u64, noun: &str) -> String {
-    format!("{} {noun}{}", with_thousands_separators(count), if count == 1 { "" } else { "s" })
 }
 
 /// A duration in a suitable unit. Values below 100 have decimals, unless these are zero.

@@ -7,27 +7,39 @@
 //!
 //! Reading is separate from checking, so a check that runs out of budget can be repeated without reading the file again.
 
+mod bank;
+mod drawing;
 mod initial_value;
 mod levels;
+mod logs;
 mod models;
 mod objects;
+mod operations;
+mod properties;
+mod reading;
+mod remarks;
 mod shapes;
 mod transactions;
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use std::io::Read;
+use std::fmt;
 use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::checkers::recorded::{Counterexample, HistoryVerdict};
 use crate::checkers::transactions::{Malformed, TransactionEvent, Workload};
 pub use crate::history::Phase;
-use crate::history::recorded::{HistoryEntry, Reader, RecordedError};
+pub use crate::history::recorded::Remark;
+use crate::history::recorded::{Marks, RecordedError};
 use crate::history::{HistoryEvent, Value};
+pub use crate::run::check::drawing::OperationReport;
 pub use crate::run::check::levels::Level;
-pub use crate::run::check::models::{Model, missing_model, models};
+pub use crate::run::check::models::{Model, models};
+pub use crate::run::check::properties::Property;
+pub use crate::run::check::reading::{History, read};
+use crate::run::check::remarks::Remarks;
+pub use crate::run::check::remarks::remarks_of;
 use crate::run::report::RunVerdict;
+use crate::words::{count_of, with_thousands_separators};
 
 /// The result of a check, and the JSON document of `elara check --format json`: same fields, names and order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -41,17 +53,43 @@ pub struct CheckReport {
     pub consistency: String,
     /// The verdict.
     pub verdict: RunVerdict,
+    /// The answer in a sentence: what holds, the first anomaly, or why the verdict is unknown.
+    pub summary: String,
     /// How many operations were invoked.
     pub operations: u64,
+    /// How many keys fail, if there is a violation and each of several keys can be checked alone.
+    pub keys: Option<KeyCounts>,
     /// The anomalies in the history that the level forbids.
     pub anomalies: Vec<AnomalyReport>,
     /// Reasons why the verdict is unknown.
     pub unknown_because: Vec<String>,
+    /// The operations that the verdict says nothing about, and the properties that one might expect it to cover.
+    pub not_checked: Vec<String>,
     /// Whether the search ran out of its budget, so a larger one may decide.
     #[serde(skip)]
     pub spent: bool,
     /// How long the check took, in nanoseconds. Filled in by the command line; the only field that differs between equal checks.
     pub wall_ns: u64,
+}
+
+/// The keys of a history with a violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct KeyCounts {
+    /// The number of all keys.
+    pub all: u64,
+    /// The keys with a violation.
+    pub failing: u64,
+    /// The keys without a verdict.
+    pub undecided: u64,
+}
+
+impl fmt::Display for KeyCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [all, failing, undecided] =
+            [self.all, self.failing, self.undecided].map(with_thousands_separators);
+        write!(f, "{failing} of {all} keys {}", if self.failing == 1 { "fails" } else { "fail" })?;
+        if self.undecided > 0 { write!(f, " ({undecided} not decided)") } else { Ok(()) }
+    }
 }
 
 /// A violation of the consistency level.
@@ -80,23 +118,13 @@ pub enum Objects {
     Many,
 }
 
-/// An operation, for reports that draw it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct OperationReport {
-    /// The index of its invocation.
-    pub index: u64,
-    /// The index of its completion; `None` if it never completed.
-    pub ended: Option<u64>,
-    /// The process that invoked it.
-    pub process: u64,
-    /// The position of its invocation among the entries.
-    pub from: usize,
-    /// The position of its completion; `None` if it may still take effect.
-    pub to: Option<usize>,
-    /// The operation and its result.
-    pub label: String,
-    /// How it completed; `Invoke` if it never did.
-    pub outcome: Phase,
+/// The assumptions about a history, beyond its model.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Assumed {
+    /// The initial value of all objects; `None` for the model's default.
+    pub initial: Option<Value>,
+    /// Whether a read of nil means that its result is not known, as in Knossos.
+    pub nil_is_unknown: bool,
 }
 
 /// Where an entry is in the file.
@@ -104,6 +132,14 @@ pub struct OperationReport {
 struct Origin {
     index: u64,
     line: u64,
+    marks: Marks,
+}
+
+impl Origin {
+    /// The position of the invocation of an event's operation: the reader made it the number of the request.
+    const fn invocation(event: &HistoryEvent) -> usize {
+        event.request.sequence as usize
+    }
 }
 
 /// A history, converted for its model.
@@ -113,9 +149,13 @@ pub struct Recording {
     model: Model,
     events: Events,
     origins: Vec<Origin>,
-    ignored: u64,
-    /// The initial value of all objects; `None` for the model's default.
-    initial: Option<Value>,
+    /// The remarks of the history. Its level and its initial value are kept only if it names this model.
+    remarks: Remarks,
+    /// The function of each operation that is not in `events`.
+    left_out: Vec<Arc<str>>,
+    /// The entries, and the invocations among them, whose process is not a number.
+    ignored: (u64, u64),
+    line_without_time: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -124,122 +164,136 @@ enum Events {
     Transactions(Workload, Vec<TransactionEvent>),
 }
 
-/// Reads a history for a model.
-///
-/// # Errors
-/// The input is not a history, or not one of this model: see [`Reader`].
-pub fn read(
-    file: &str,
-    input: impl Read,
-    (model, objects): (Model, Objects),
-) -> Result<Recording, RecordedError> {
-    let mut reader = Reader::new(file, input);
-    let mut origins = Vec::new();
-    let events = if let Some(workload) = model.workload() {
-        let mut events = Vec::new();
-        for_each_entry(&mut reader, &mut origins, |entry| {
-            events.push(transactions::event(entry)?);
-            Ok(())
-        })?;
-        Events::Transactions(workload, events)
-    } else {
-        let mut operations = objects::Operations::new(&model, objects);
-        for_each_entry(&mut reader, &mut origins, |entry| operations.add(entry))?;
-        Events::Operations(operations.history)
-    };
-    Ok(Recording {
-        file: file.to_owned(),
-        model,
-        events,
-        origins,
-        ignored: reader.ignored(),
-        initial: None,
-    })
-}
-
-fn for_each_entry(
-    reader: &mut Reader<impl Read>,
-    origins: &mut Vec<Origin>,
-    mut visit: impl FnMut(&HistoryEntry) -> Result<(), String>,
-) -> Result<(), RecordedError> {
-    while let Some(entry) = reader.next().transpose()? {
-        visit(&entry).map_err(|message| reader.error_at(entry.line, message))?;
-        origins.push(Origin { index: entry.index, line: entry.line });
-    }
-    Ok(())
-}
-
-/// The function names at the beginning of a history, to suggest models for it.
-///
-/// # Errors
-/// The input is not a history.
-pub fn functions(file: &str, input: impl Read) -> Result<SortedSet<Arc<str>>, RecordedError> {
-    const ENTRIES: usize = 10_000;
-    let entries = Reader::new(file, input).take(ENTRIES);
-    entries.map(|entry| entry.map(|entry| entry.function)).collect()
-}
-
 impl Recording {
-    /// Checks the history at a level, with at most `steps` search steps.
+    /// The model.
+    #[must_use]
+    pub const fn model(&self) -> &Model {
+        &self.model
+    }
+
+    /// The level that the history names, or else the strongest of its model; for a bank with many transfers of unknown outcome,
+    /// the total alone.
+    #[must_use]
+    pub fn default_level(&self) -> Level {
+        self.remarks.level.unwrap_or_else(|| match &self.events {
+            Events::Operations(history) if !bank::is_searchable(history) => Level::Total,
+            _ => Level::default_for(&self.model),
+        })
+    }
+
+    /// Checks the history at a level of its model, with at most `steps` search steps.
     ///
     /// # Errors
-    /// The model cannot check the history, or it does not have the level.
-    pub fn check(&self, level: &Level, steps: u64) -> Result<CheckReport, RecordedError> {
-        let mut report = self.check_with_initial(self.initial.as_ref(), level, steps)?;
-        if report.verdict == RunVerdict::Violation
-            && let Some(initial) = self.apparent_initial().filter(|_| self.initial.is_none())
-            && let Ok(retried) = self.check_with_initial(Some(&initial), level, steps)
-            && retried.verdict == RunVerdict::Ok
-        {
-            let hint = format!(
-                "if each object has the initial value {initial}, the history is correct: say `--initial {initial}`"
-            );
-            report.anomalies[0].evidence.push(hint);
+    /// The history lacks something that the level needs, or the assumptions do not fit the model.
+    pub fn check(
+        &self,
+        level: &Level,
+        assumed: &Assumed,
+        steps: u64,
+    ) -> Result<CheckReport, RecordedError> {
+        let initial = assumed.initial.clone().or_else(|| self.remarks.initial.clone());
+        let assumed = Assumed { initial, ..*assumed };
+        let mut report = self.check_once(level, &assumed, steps)?;
+        if report.verdict == RunVerdict::Violation && !self.remarks.is_from_a_run {
+            report.anomalies[0].evidence.extend(self.hints(level, &assumed, steps));
+        }
+        if report.spent && self.model.name == bank::NAME {
+            report.unknown_because.push(format!(
+                "the total alone is fast to check: say `--consistency {}`",
+                bank::TOTAL
+            ));
         }
         Ok(report)
     }
 
-    fn check_with_initial(
+    /// The other readings of a history under which its violation disappears.
+    fn hints(&self, level: &Level, assumed: &Assumed, steps: u64) -> Vec<String> {
+        let retry = |level: &Level, assumed: &Assumed| self.check_once(level, assumed, steps).ok();
+        let is_ok = |report: CheckReport| report.verdict == RunVerdict::Ok;
+        let mut hints = Vec::new();
+        if let Some(initial) = self.apparent_initial().filter(|_| assumed.initial.is_none())
+            && retry(level, &Assumed { initial: Some(initial.clone()), ..*assumed })
+                .is_some_and(is_ok)
+        {
+            hints.push(format!(
+                "if each object has the initial value {initial}, the history is correct: say `--initial {initial}`"
+            ));
+        }
+        if matches!(&self.events, Events::Operations(history) if history.iter().any(operations::is_nil_read))
+            && !assumed.nil_is_unknown
+            && retry(level, &Assumed { nil_is_unknown: true, ..assumed.clone() })
+                .is_some_and(|report| report.anomalies.is_empty() && !report.spent)
+        {
+            hints.push(
+                "Knossos takes a read of nil as \"not known\", and then there is no violation: say `--ignore-nil-reads` if your \
+                 client records such reads"
+                    .to_owned(),
+            );
+        }
+        if self.model.name == bank::NAME && retry(&Level::Total, assumed).is_some_and(is_ok) {
+            hints.push(format!(
+                "all reads have the same total, which is what Jepsen's bank checks: for that say `--consistency {}`",
+                bank::TOTAL
+            ));
+        }
+        hints
+    }
+
+    fn check_once(
         &self,
-        initial: Option<&Value>,
         level: &Level,
+        assumed: &Assumed,
         steps: u64,
     ) -> Result<CheckReport, RecordedError> {
         let mut report = CheckReport {
             history: self.file.clone(),
             model: self.model.name.to_owned(),
             consistency: level.name(),
-            verdict: RunVerdict::Ok,
-            operations: self.invocation_count(),
+            operations: self.count(Phase::Invoke) + self.left_out.len() as u64,
             ..CheckReport::default()
         };
         match &self.events {
             Events::Operations(history) => {
-                let model = self.model.object().expect("the model of operations is an object");
-                let model = self.specification_with_initial(model.specification, initial)?;
-                let history = self.initial_as_nil(history, level, initial)?;
-                for (name, verdict) in level.check(&history, &*model, steps) {
-                    self.add_verdict(&mut report, name, level.searches(), verdict);
-                }
+                self.check_operations(&mut report, history, (level, steps), assumed)?;
             }
+            Events::Transactions(..) if assumed.nil_is_unknown => return Err(self.no_register()),
             Events::Transactions(workload, history) => {
+                let initial = assumed.initial.as_ref();
                 let history = self.transactions_with_initial_as_nil(*workload, history, initial)?;
                 transactions::check_history(&mut report, *workload, &history, level)
                     .map_err(|error| self.malformed_error(&error))?;
             }
         }
-        report.verdict = match (report.anomalies.is_empty(), report.unknown_because.is_empty()) {
-            (false, _) => RunVerdict::Violation,
-            (true, false) => RunVerdict::Unknown,
-            (true, true) => RunVerdict::Ok,
-        };
-        if report.verdict == RunVerdict::Unknown && self.ignored > 0 {
-            let ignored = self.ignored;
+        report.not_checked.extend(operations::by_function(self.left_out.iter().map(|it| &**it)));
+        let (ignored, invocations) = self.ignored;
+        if invocations > 0 {
+            let invocations = count_of(invocations, "operation");
+            report.not_checked.push(format!("{invocations} whose process is not a number"));
+        }
+        (report.verdict, report.summary) =
+            match (&report.anomalies[..], &report.unknown_because[..]) {
+                ([first, ..], _) => {
+                    let keys =
+                        report.keys.map_or(String::new(), |keys| format!("{keys}; the first: "));
+                    (RunVerdict::Violation, keys + &first.message)
+                }
+                ([], [reason, ..]) => (RunVerdict::Unknown, reason.clone()),
+                ([], []) => (RunVerdict::Ok, level.about()),
+            };
+        if report.verdict == RunVerdict::Unknown && ignored > 0 {
             let note =
                 format!("{ignored} entries were ignored because their process is not a number");
             report.unknown_because.push(note);
         }
         Ok(report)
+    }
+
+    fn no_register(&self) -> RecordedError {
+        let model = self.model.name;
+        self.error_at(
+            0,
+            format!("`--ignore-nil-reads` is for single registers, not for {model}; leave it out"),
+        )
     }
 
     fn malformed_error(&self, error: &Malformed) -> RecordedError {
@@ -248,123 +302,13 @@ impl Recording {
         self.error_at(line, error.message.clone())
     }
 
-    fn add_verdict(
-        &self,
-        report: &mut CheckReport,
-        name: &str,
-        is_search: bool,
-        verdict: HistoryVerdict,
-    ) {
-        match verdict {
-            HistoryVerdict::Ok => {}
-            HistoryVerdict::Vacuous(reason) => report.unknown_because.push(reason),
-            HistoryVerdict::Unknown(reason) => {
-                report.unknown_because.push(reason);
-                report.spent = is_search;
-            }
-            HistoryVerdict::Violation(counterexample) => {
-                report.anomalies.push(self.anomaly(name, counterexample));
-            }
-        }
-    }
-
-    fn anomaly(&self, name: &str, counterexample: Counterexample) -> AnomalyReport {
-        let mut evidence = counterexample.violation.facts();
-        if let Some(last) = counterexample.prefix {
-            let Origin { index, line } = self.origins[last];
-            let fact = format!(
-                "the shortest prefix that fails ends with index {index} on line {line}; {} more events follow",
-                self.origins.len() - 1 - last
-            );
-            evidence.insert(0, fact);
-        }
-        AnomalyReport {
-            name: name.to_owned(),
-            message: counterexample.violation.message,
-            operations: counterexample
-                .operations
-                .iter()
-                .map(|position| self.origins[*position].index)
-                .collect(),
-            evidence,
-        }
-    }
-
-    fn invocation_count(&self) -> u64 {
-        let is_invoke = |phase: Phase| phase == Phase::Invoke;
+    fn count(&self, phase: Phase) -> u64 {
         let count = match &self.events {
-            Events::Operations(history) => {
-                history.iter().filter(|event| is_invoke(event.phase)).count()
-            }
+            Events::Operations(history) => history.iter().filter(|it| it.phase == phase).count(),
             Events::Transactions(_, history) => {
-                history.iter().filter(|event| is_invoke(event.phase)).count()
+                history.iter().filter(|it| it.phase == phase).count()
             }
         };
         count as u64
-    }
-
-    /// All operations, in the order of their invocations.
-    #[must_use]
-    pub fn operations(&self) -> Vec<OperationReport> {
-        match &self.events {
-            Events::Operations(history) => {
-                let lines = history.iter().map(|event| {
-                    let value = &event.operation.value;
-                    let result = if *value == Value::Nil { None } else { Some(value.to_string()) };
-                    (event.process, event.phase, event.operation.to_string(), result)
-                });
-                self.pair_up(lines)
-            }
-            Events::Transactions(_, history) => {
-                let lines = history.iter().map(|event| {
-                    let text = transactions::label(&event.operations);
-                    (event.process, event.phase, text.clone(), Some(text))
-                });
-                self.pair_up(lines)
-            }
-        }
-    }
-
-    /// Pairs invocations with completions. Each line has the process, the phase, the operation and its result.
-    fn pair_up(
-        &self,
-        lines: impl Iterator<Item = (u64, Phase, String, Option<String>)>,
-    ) -> Vec<OperationReport> {
-        let mut operations: Vec<OperationReport> = Vec::new();
-        let mut in_flight = SortedMap::new();
-        for (position, (process, phase, invoked, result)) in lines.enumerate() {
-            let index = self.origins[position].index;
-            if phase == Phase::Invoke {
-                in_flight.insert(process, operations.len());
-                operations.push(OperationReport {
-                    index,
-                    ended: None,
-                    process,
-                    from: position,
-                    to: None,
-                    label: invoked,
-                    outcome: phase,
-                });
-                continue;
-            }
-            let invocation = in_flight.remove(&process).expect("each completion has an invocation");
-            let operation: &mut OperationReport = &mut operations[invocation];
-            (operation.ended, operation.outcome) = (Some(index), phase);
-            // An operation with an unknown outcome may take effect at any later time.
-            operation.to = (phase != Phase::Info).then_some(position);
-            match result {
-                Some(result) if phase == Phase::Ok && self.model.workload().is_some() => {
-                    operation.label = result;
-                }
-                Some(result) if phase == Phase::Ok && !operation.label.ends_with(&result) => {
-                    operation.label = format!("{}: {result}", operation.label);
-                }
-                None if phase == Phase::Ok && self.model.returns_value(&operation.label) => {
-                    operation.label += ": nil";
-                }
-                _ => {}
-            }
-        }
-        operations
     }
 }

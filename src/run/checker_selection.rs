@@ -26,6 +26,8 @@ pub(super) struct RunCheckers {
     pub required: Vec<String>,
     /// The maximal staleness of a bounded read.
     pub staleness: Duration,
+    /// The time in which the system must settle after the faults.
+    pub settle: Duration,
 }
 
 impl RunCheckers {
@@ -70,11 +72,11 @@ impl RunCheckers {
                 registry::entry(name).and_then(CheckerEntry::key).map_or("", ScenarioKey::about);
             return Err(RunError::new(format!("{name} needs a {key}")));
         }
-        let staleness = options.staleness_bound;
+        let (staleness, settle) = (options.staleness_bound, options.bounds.settle);
         let checkers = custom.into_iter().fold(Checkers::new(options), Checkers::with_custom);
         let checkers = names.into_iter().fold(checkers, Checkers::with);
         let required = required.into_iter().map(str::to_owned).collect();
-        let selected = Self { checkers, required, staleness };
+        let selected = Self { checkers, required, staleness, settle };
         if let Some(name) = selected.required.iter().find(|name| !selected.has(name)) {
             return Err(RunError::unknown_checker(name, registry::names()));
         }

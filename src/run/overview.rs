@@ -33,6 +33,8 @@ pub(super) struct RunContext<'a> {
     pub required: Vec<String>,
     /// The maximal staleness of a bounded read.
     pub staleness: Duration,
+    /// The time in which the system must settle after the faults.
+    pub settle: Duration,
     /// The generators that a swarm drew, one per line.
     pub swarm: Vec<String>,
     pub assumptions: Assumptions,
@@ -250,6 +252,8 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         clients: scenario.workload.groups().collect(),
         step: outcome.step,
         staleness: context.staleness,
+        settle: context.settle,
+        undecided: outcome.unknown.iter().map(|(checker, _)| *checker).collect(),
         required_but_not_reached: unreached.cloned().collect(),
         faults: take(&mut outcome.faults),
         held_back: take(&mut outcome.held_back),

@@ -190,6 +190,10 @@ pub struct Overview {
     pub step: Duration,
     /// The maximal staleness of a bounded read.
     pub staleness: Duration,
+    /// The time in which the system must settle after the faults.
+    pub settle: Duration,
+    /// The checkers that could not decide.
+    pub undecided: Vec<&'static str>,
     /// The number of failed operations, by reason.
     pub failed: SortedMap<&'static str, u64>,
     /// The coverage marks that the scenario requires and the run did not reach.

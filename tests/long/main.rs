@@ -15,6 +15,7 @@ mod core_mutants;
 mod digests;
 mod explanations;
 mod gossip_membership;
+mod histories;
 mod membership_mutants;
 mod nemesis;
 mod ordered_links;

@@ -20,7 +20,7 @@ fn not_tested(why: &str) {
 }
 
 /// Runs a program of `docs/examples/programs` on three nodes; `None` if this machine lacks its language, and says so.
-fn run(command: &str, workload: &str, set: &[&str]) -> Option<RunReport> {
+pub fn run(command: &str, workload: &str, set: &[&str]) -> Option<RunReport> {
     let language = command.split(' ').next().expect("a command has a word");
     let found = Command::new(language).arg("--version").output();
     if found.is_err() {
@@ -37,7 +37,8 @@ fn run(command: &str, workload: &str, set: &[&str]) -> Option<RunReport> {
     let scenario = Scenario::parse_with(&known, workload, text.as_bytes(), &set);
     let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
     let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
-    let report = run_on(system.expect("it is known"), &scenario, &RunOptions::default());
+    let options = RunOptions { keep_history: true, ..RunOptions::default() };
+    let report = run_on(system.expect("it is known"), &scenario, &options);
     let report = report.unwrap_or_else(|error| panic!("{error}"));
     let forbidden = |reason: &str| report.violations.iter().any(|it| it.message.contains(reason));
     if ["did not start: Operation not permitted", "did not start: Function not implemented"]

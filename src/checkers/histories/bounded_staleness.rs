@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use crate::histories::linearizability::check_recording;
 use crate::histories::ordering::{Call, Recording};
-use crate::history::{HistoryEvent, functions};
+use crate::history::{HistoryEvent, Phase, functions};
 use crate::kernel::time::nanos;
 use crate::models::{Effect, KeyValue, SequentialSpecification};
 use crate::recorded::{HistoryChecker, HistoryVerdict, SearchOptions};
@@ -57,19 +57,34 @@ pub fn check<S: SequentialSpecification + ?Sized>(
 /// The checker for elara's own runs: `read-bounded` may be stale, `read` may not.
 fn checker(bound: Duration) -> HistoryChecker {
     HistoryChecker::new(move |history| {
-        let recording = Recording::from_history(history, &KeyValue::WITH_BOUNDED_READS);
-        let is_bounded = |call: &Call| call.operation.function == functions::READ_BOUNDED;
-        if !recording.calls.iter().any(is_bounded) {
+        if !history.iter().any(is_bounded_answer) {
             return HistoryVerdict::Vacuous("no bounded read was answered".to_owned());
         }
-        check_relaxed(
-            recording,
-            &KeyValue::WITH_BOUNDED_READS,
-            bound,
-            is_bounded,
-            SearchOptions::default(),
-        )
+        check_bounded_reads(history, &KeyValue::WITH_BOUNDED_READS, bound, SearchOptions::default())
     })
+}
+
+/// Whether the event is the answer to a `read-bounded`.
+#[must_use]
+pub fn is_bounded_answer(event: &HistoryEvent) -> bool {
+    event.phase == Phase::Ok && event.operation.function == functions::READ_BOUNDED
+}
+
+/// Like [`check`], but only `read-bounded` may be stale.
+pub fn check_bounded_reads<S: SequentialSpecification + ?Sized>(
+    history: &[HistoryEvent],
+    specification: &S,
+    bound: Duration,
+    options: SearchOptions,
+) -> HistoryVerdict {
+    let is_bounded = |call: &Call| call.operation.function == functions::READ_BOUNDED;
+    check_relaxed(
+        Recording::from_history(history, specification),
+        specification,
+        bound,
+        is_bounded,
+        options,
+    )
 }
 
 /// Checks linearizability, but some operations may take effect up to `bound` before their invocation.

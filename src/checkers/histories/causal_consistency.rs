@@ -130,8 +130,8 @@ fn writer_of(
     let writer = writers.get(&(&call.operation.key, answer)).copied();
     writer.map(Some).ok_or_else(|| {
         let message = format!(
-            "ThinAirRead: p{} {} is answered with {answer}, but no write of this value can have taken effect",
-            call.process, call.operation
+            "ThinAirRead: {}, but no write of this value can have taken effect",
+            call.sentence()
         );
         // A write of this value could explain the read until it failed.
         let failed = failures.late.iter().filter(|(write, _)| {
@@ -194,10 +194,7 @@ impl<'a> CausalOrder<'a> {
         let order = topological_order(self.calls.len(), |index| self.direct_causes(index));
         let order = order.map_err(|cycle| {
             let operations: Vec<&Call> = cycle.iter().map(|index| &self.calls[*index]).collect();
-            let message = format!(
-                "CyclicCO: p{} {} is a cause of itself",
-                operations[0].process, operations[0].operation
-            );
+            let message = format!("CyclicCO: {} is a cause of itself", operations[0].noun());
             counterexample(message, &operations, self.explain_path(&cycle))
         })?;
         self.clocks = vec![Vec::new(); self.calls.len()];
@@ -276,13 +273,11 @@ impl<'a> CausalOrder<'a> {
 
     /// `read` returned the value of `write` (nil if `None`), although the write `later` is among its causes.
     fn stale_read(&self, write: Option<usize>, later: usize, read: usize) -> Counterexample {
-        let Call { process, operation, answer, .. } = &self.calls[read];
-        let answer = &answer.as_ref().expect("the read was answered").value;
         let name = if write.is_some() { "WriteCORead" } else { "WriteCOInitRead" };
         let message = format!(
-            "{name}: p{process} {operation} is answered with {answer}, although p{} {} is among its causes{}",
-            self.calls[later].process,
-            self.calls[later].operation,
+            "{name}: {}, although {} is among its causes{}",
+            self.calls[read].sentence(),
+            self.calls[later].noun(),
             if write.is_some() { " and overwrites this value" } else { "" }
         );
         let first = write.map(|write| self.path(write, later)).unwrap_or_default();
@@ -316,10 +311,7 @@ impl<'a> CausalOrder<'a> {
     fn explain_path(&self, path: &[usize]) -> Vec<String> {
         let pairs = path.windows(2).map(|pair| (pair[0], pair[1]));
         let step = |(cause, effect): (usize, usize)| {
-            let [first, second] = [cause, effect].map(|index| {
-                let Call { process, operation, .. } = &self.calls[index];
-                format!("p{process} {operation}")
-            });
+            let [first, second] = [cause, effect].map(|index| self.calls[index].noun());
             if self.reads_from[effect] == Some(cause) {
                 format!("{second} reads what {first} wrote")
             } else if self.previous[effect] == Some(cause) {

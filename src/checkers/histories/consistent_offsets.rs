@@ -19,13 +19,14 @@ use crate::kernel::ids::RequestId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::kernel::time::Instant;
 use crate::recent::CAPACITY;
+use crate::recorded::{HistoryVerdict, Settling, replay};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
 use crate::{Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "consistent-offsets",
+    name: NAME,
     about: "An event keeps its offset in its log, and no poll skips or loses one.",
     kind: PropertyKind::Safety,
     applies_to: AppliesTo::SystemsThatPromiseIt,
@@ -37,6 +38,39 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     needs: "the history of `send` and `poll`",
     build: Build::Once(new_checker::<ConsistentOffsets>),
 };
+
+/// The name of the checker.
+pub const NAME: &str = "consistent-offsets";
+
+/// Checks a recorded history of `send` and `poll`.
+#[must_use]
+pub fn check(history: &[HistoryEvent], settling: Settling) -> HistoryVerdict {
+    replay(Recorded(ConsistentOffsets::default(), settling), history)
+}
+
+/// The checker for a recorded history.
+struct Recorded(ConsistentOffsets, Settling);
+
+impl crate::Checker for Recorded {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::HISTORY
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        self.0.add(event, &|known, poll, invoked| self.1.must_show(known, poll, invoked))
+    }
+
+    fn finish(&mut self, _: Instant) -> Verdict {
+        self.0.verdict()
+    }
+}
+
+/// Whether an event that has been known since the first time must be returned by a poll that was invoked at the second time.
+type MustShow<'a> = &'a dyn Fn(Instant, &HistoryEvent, Instant) -> bool;
 
 /// The events of one log, by offset, each with the first answer that contained it.
 type EventLog = SortedMap<i64, (Value, Event)>;
@@ -81,7 +115,7 @@ impl ConsistentOffsets {
         &mut self,
         history: &HistoryEvent,
         event: &Event,
-        run: &RunState,
+        must_show: MustShow<'_>,
     ) -> Result<(), Violation> {
         let (from, invoked_at) = self.polls.remove(&history.process).unwrap_or_default();
         let Value::List(pairs) = &history.operation.value else { return Ok(()) };
@@ -93,19 +127,14 @@ impl ConsistentOffsets {
             offsets.insert(*offset);
         }
         self.has_polled |= !offsets.is_empty();
-        let (client, key) = (history.client, &history.operation.key);
+        let (client, key) = (history.actor(), &history.operation.key);
         let Some(log) = self.logs.get(key) else { return Ok(()) };
         let missing = if let Some(&last) = offsets.last() {
             let mut expected = log.range(from.min(last)..=last);
             expected
                 .find(|(offset, (_, witness))| witness.at < invoked_at && !offsets.contains(offset))
         } else {
-            let quiet = &run.quiet;
-            let is_overdue = |witness: &Event| {
-                let since = witness.at.max(quiet.last_node_back());
-                run.had_time_to_settle(since, invoked_at) && !quiet.is_any_node_away()
-            };
-            log.range(from..).find(|(_, (_, witness))| is_overdue(witness))
+            log.range(from..).find(|(_, (_, witness))| must_show(witness.at, history, invoked_at))
         };
         let Some((offset, (value, witness))) = missing else { return Ok(()) };
         let message = format!(
@@ -125,6 +154,19 @@ fn request_of(event: &Event) -> RequestId {
 
 impl BuiltInChecker for ConsistentOffsets {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
+        self.add(event, &|known, _, invoked| {
+            let since = known.max(run.quiet.last_node_back());
+            run.had_time_to_settle(since, invoked) && !run.quiet.is_any_node_away()
+        })
+    }
+
+    fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
+        self.verdict()
+    }
+}
+
+impl ConsistentOffsets {
+    fn add(&mut self, event: &Event, must_show: MustShow<'_>) -> Result<(), Violation> {
         let Fact::History(history) = &event.fact else { return Ok(()) };
         let value = &history.operation.value;
         match (&*history.operation.function, history.phase) {
@@ -133,7 +175,7 @@ impl BuiltInChecker for ConsistentOffsets {
                 self.polls.insert(history.process, (from, event.at));
                 Ok(())
             }
-            (functions::POLL, Phase::Ok) => self.check_poll(history, event, run),
+            (functions::POLL, Phase::Ok) => self.check_poll(history, event, must_show),
             (functions::SEND, Phase::Invoke) => {
                 self.sends.insert(history.process, value.clone());
                 Ok(())
@@ -147,7 +189,7 @@ impl BuiltInChecker for ConsistentOffsets {
         }
     }
 
-    fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
+    fn verdict(&self) -> Verdict {
         Verdict::ok_if(self.has_polled, "no poll returned an event")
     }
 }

@@ -22,6 +22,7 @@ use crate::models::{KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, SearchOptions};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
 use crate::trace::Interest;
+use crate::words::count_of;
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     name: NAME,
@@ -87,12 +88,9 @@ fn violation<S: SequentialSpecification + ?Sized>(
     let first = unplaced.first().expect("without a legal order, some operation does not fit");
     let answer = first.answer.as_ref().expect("only answered operations must fit");
     let message = format!(
-        "no legal order of all operations keeps the order of each process; {} operations do not fit, the first \
-         is {} of p{}, answered with {}",
-        unplaced.len(),
-        first.operation,
-        first.process,
-        answer.value
+        "no legal order of all operations keeps the order of each process; the longest leaves out {}, and first this: {}",
+        count_of(unplaced.len() as u64, "operation"),
+        first.sentence()
     );
     // Only the whole history proves the violation. An early operation may not fit because of a much later fault.
     let answers = calls.iter().filter_map(|call| Some(call.answer.as_ref()?.at));
@@ -151,7 +149,10 @@ mod tests {
     #[test]
     fn a_read_may_return_a_value_that_is_written_later() {
         let script = call(Script::new(), 1, read(1), 5);
-        assert_violation(&verdict(&script), "1 operations do not fit, the first is read k1 of p1");
+        assert_violation(
+            &verdict(&script),
+            "leaves out 1 operation, and first this: p1's read of key 1",
+        );
         assert_ok(&verdict(&call(script, 2, write(1, 5), Value::Nil)));
     }
 
@@ -230,9 +231,12 @@ mod tests {
     fn evidence_distinguishes_wrong_answers_from_blocked_operations() {
         let script = call(call(Script::new(), 1, read(1), 7), 1, write(1, 1), Value::Nil);
         let verdict = verdict(&call(script, 2, write(1, 8), Value::Nil));
-        assert_violation(&verdict, "p1 read k1: ok 7: its answer would be 8");
-        assert_violation(&verdict, "p1 write k1 1: ok nil: it comes after p1 read k1");
-        assert_violation(&verdict, "2 operations do not fit, the first is read k1 of p1");
+        assert_violation(&verdict, "p1's read of key 1 is answered with 7: its answer would be 8");
+        assert_violation(
+            &verdict,
+            "p1's write of 1 to key 1 is acknowledged: it comes after p1's read of key 1",
+        );
+        assert_violation(&verdict, "leaves out 2 operations, and first this: p1's read of key 1");
     }
 
     #[test]

@@ -1,19 +1,51 @@
 //! Accounts between which money is moved.
 
 use crate::history::{Operation, Value, functions};
+use crate::kernel::sorted::SortedMap;
 use crate::models::{Effect, RemainingOperation, SequentialSpecification, elements};
 
-/// A bank with `transfer` and `read` of all balances. Only the total of the balances is checked: no transfer changes it. The
-/// state is this total; it is nil until the first read sets it.
+/// A bank with `transfer` of `[from, to, amount]`, and `read` or `balances` of all accounts. An account may be overdrawn. One
+/// that a read leaves out, or shows as nil, has the balance 0.
+///
+/// The state is `[[account, balance], ...]`, in order and without balances of 0. Until the first read shows the balances, it
+/// is nil, or their total if that is known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bank;
 
-/// The sum of the balances in `[[account, balance], ...]`; nil if the value has another form.
-fn total(balances: &Value) -> Value {
-    let balance = |pair: &Value| elements(pair).get(1)?.as_int();
-    let mut balances = elements(balances).iter().map(balance);
-    let sum = balances.try_fold(0_i64, |sum, balance| sum.checked_add(balance?));
-    sum.map_or(Value::Nil, Value::Int)
+type Balances = SortedMap<Value, i64>;
+
+/// The balances in `[[account, balance], ...]`; `None` if the value has another form.
+fn balances(value: &Value) -> Option<Balances> {
+    let Value::List(pairs) = value else { return None };
+    let entry = |pair: &Value| match elements(pair) {
+        [account, Value::Nil] => Some((account.clone(), 0)),
+        [account, Value::Int(balance)] => Some((account.clone(), *balance)),
+        _ => None,
+    };
+    pairs.iter().map(entry).collect()
+}
+
+fn state_of(balances: Balances) -> Value {
+    let pairs = balances.into_iter().filter(|(_, balance)| *balance != 0);
+    Value::list(pairs.map(|(account, balance)| Value::list([account, balance.into()])))
+}
+
+/// The change of each account of a transfer; `None` for any other operation.
+fn changes(operation: &Operation) -> Option<[(&Value, i64); 2]> {
+    match (&*operation.function, elements(&operation.value)) {
+        (functions::TRANSFER, [from, to, Value::Int(amount)]) => {
+            Some([(from, amount.checked_neg()?), (to, *amount)])
+        }
+        _ => None,
+    }
+}
+
+impl Bank {
+    /// The sum of the balances in `[[account, balance], ...]`; `None` if the value has another form, or the sum is too large.
+    #[must_use]
+    pub fn total(value: &Value) -> Option<i64> {
+        balances(value)?.values().try_fold(0_i64, |sum, balance| sum.checked_add(*balance))
+    }
 }
 
 impl SequentialSpecification for Bank {
@@ -24,20 +56,25 @@ impl SequentialSpecification for Bank {
     }
 
     fn initial_from(&self, value: &Value) -> Option<Value> {
-        value.as_int().map(Value::Int)
+        value.as_int().map(Value::Int).or_else(|| balances(value).map(state_of))
     }
 
     fn effect(&self, operation: &Operation) -> Option<Effect> {
-        // The state is the total: a transfer keeps it, and the first read sets it.
-        match &*operation.function {
-            functions::TRANSFER => Some(Effect::ReadOnly),
-            functions::READ => Some(Effect::Update),
-            _ => None,
-        }
+        // The first read sets the state.
+        let known = [functions::TRANSFER, functions::READ, functions::BALANCES];
+        known.contains(&&*operation.function).then_some(Effect::Update)
     }
 
     fn step(&self, state: &Value, operation: &Operation) -> Option<(Value, Value)> {
-        self.effect(operation).map(|_| (state.clone(), state.clone()))
+        if operation.function != functions::TRANSFER {
+            return self.effect(operation).map(|_| (state.clone(), state.clone()));
+        }
+        let Some(mut balances) = balances(state) else { return Some((state.clone(), Value::Nil)) };
+        for (account, change) in changes(operation)? {
+            let balance = balances.entry(account.clone()).or_default();
+            *balance = balance.checked_add(change)?;
+        }
+        Some((state_of(balances), Value::Nil))
     }
 
     fn step_with_answer(
@@ -46,23 +83,52 @@ impl SequentialSpecification for Bank {
         operation: &Operation,
         answer: &Value,
     ) -> Option<Value> {
-        if operation.function != functions::READ {
-            return Some(state.clone());
+        if operation.function == functions::TRANSFER {
+            return self.step(state, operation).map(|(next, _)| next);
         }
-        let total = total(answer);
-        (*state == Value::Nil || total == *state).then_some(total)
+        let read = state_of(balances(answer)?);
+        let fits = match state {
+            Value::Nil => true,
+            Value::Int(total) => Self::total(answer) == Some(*total),
+            _ => read == *state,
+        };
+        fits.then_some(read)
     }
 
+    /// The next read must find each balance between the least and the most that the transfers before it can leave.
     fn is_dead_end<'a>(
         &self,
         state: &Value,
         lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
-        let has_other_total = |remaining: &RemainingOperation<'_>| {
-            let is_read = remaining.is_required && remaining.operation.function == functions::READ;
-            is_read && remaining.answer.is_some_and(|answer| total(answer) != *state)
+        let Some(current) = balances(state) else { return false };
+        let lookahead = lookahead();
+        let is_read = |next: &&RemainingOperation<'_>| {
+            next.is_required && next.operation.function != functions::TRANSFER
         };
-        *state != Value::Nil && lookahead().iter().any(has_other_total)
+        let Some(read) = lookahead.iter().filter(is_read).min_by_key(|read| read.span.1) else {
+            return false;
+        };
+        let Some(answer) = read.answer.and_then(balances) else { return false };
+        // For each account, by how much its balance may be above the answer: at least, and at most.
+        let mut excess: SortedMap<&Value, (i128, i128)> = SortedMap::new();
+        let mut add = |account, change: i128, is_certain: bool| {
+            let (least, most) = excess.entry(account).or_default();
+            *least += if is_certain { change } else { change.min(0) };
+            *most += if is_certain { change } else { change.max(0) };
+        };
+        for (account, balance) in &current {
+            add(account, i128::from(*balance), true);
+        }
+        for (account, balance) in &answer {
+            add(account, -i128::from(*balance), true);
+        }
+        for transfer in lookahead.iter().filter(|next| next.may_precede(read)) {
+            for (account, change) in changes(transfer.operation).into_iter().flatten() {
+                add(account, change.into(), transfer.must_precede(read));
+            }
+        }
+        excess.values().any(|(least, most)| *least > 0 || *most < 0)
     }
 }
 
@@ -70,25 +136,34 @@ impl SequentialSpecification for Bank {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_first_read_determines_the_total() {
-        let balances = |balances: [i64; 2]| {
-            Value::list(
-                (0..)
-                    .zip(balances)
-                    .map(|(account, balance)| Value::list([Value::Int(account), balance.into()])),
-            )
-        };
+    fn of(balances: [i64; 2]) -> Value {
+        let pairs = (0..).zip(balances);
+        Value::list(
+            pairs.map(|(account, balance)| Value::list([Value::Int(account), balance.into()])),
+        )
+    }
+
+    fn read(state: &Value, balances: [i64; 2]) -> Option<Value> {
         let read = Operation::new("read", Value::Nil, Value::Nil);
-        let answered = |state: &Value, of| Bank.step_with_answer(state, &read, &balances(of));
-        let ten = answered(&Value::Nil, [3, 7]).expect("nobody has read before");
-        assert_eq!((&ten, answered(&ten, [12, -2])), (&Value::Int(10), Some(10.into())));
-        assert_eq!(answered(&ten, [3, 8]), None);
-        let transfer = Operation::new("transfer", Value::Nil, Value::Nil);
-        assert_eq!(Bank.step_with_answer(&ten, &transfer, &Value::Nil), Some(ten));
-        assert_eq!(
-            (Bank.initial_from(&100.into()), Bank.initial_from(&"a".into())),
-            (Some(100.into()), None)
-        );
+        Bank.step_with_answer(state, &read, &of(balances))
+    }
+
+    #[test]
+    fn after_the_first_read_each_transfer_shows() {
+        let transfer =
+            Operation::new("transfer", Value::Nil, Value::list([0, 1, 3].map(Value::Int)));
+        assert_eq!(Bank.step_with_answer(&Value::Nil, &transfer, &Value::Nil), Some(Value::Nil));
+        let first = read(&Value::Nil, [3, 7]).expect("nobody has read before");
+        let moved = Bank.step_with_answer(&first, &transfer, &Value::Nil).expect("it never fails");
+        assert_eq!((read(&moved, [0, 10]), read(&moved, [3, 7])), (Some(moved.clone()), None));
+    }
+
+    #[test]
+    fn a_bank_starts_with_a_total_or_with_balances() {
+        let ten = Bank.initial_from(&10.into()).expect("it is a total");
+        assert!(read(&ten, [12, -2]).is_some() && read(&ten, [3, 8]).is_none());
+        let exact = Bank.initial_from(&of([10, 0])).expect("they are balances");
+        assert!(read(&exact, [10, 0]).is_some() && read(&exact, [12, -2]).is_none());
+        assert_eq!(Bank.initial_from(&"a".into()), None);
     }
 }

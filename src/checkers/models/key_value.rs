@@ -19,7 +19,7 @@ impl KeyValue {
     /// All linearizable functions. Bounded and session reads are weaker by design.
     pub const ALL: Self = Self { functions: &[READ, WRITE, CAS, DELETE, INCREMENT, APPEND] };
     /// The same functions, and bounded reads, which are checked like other reads.
-    pub(crate) const WITH_BOUNDED_READS: Self =
+    pub const WITH_BOUNDED_READS: Self =
         Self { functions: &[READ, READ_BOUNDED, WRITE, CAS, DELETE, INCREMENT, APPEND] };
 }
 

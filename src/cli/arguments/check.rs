@@ -14,6 +14,7 @@ use crate::scenario::parse_duration;
 
 const EXAMPLES: &str = "\
 Examples:
+  elara check history.jsonl
   elara check history.jsonl --model register
   elara check store/latest/history.edn --model list-append --consistency serializable
   elara check history.edn --model cas-register --for 1m --report history.html
@@ -27,7 +28,7 @@ pub struct CheckArguments {
     /// Histories in JSON or EDN, or - for standard input
     #[arg(required = true, value_name = "HISTORY")]
     pub histories: Vec<String>,
-    /// The object or workload that the history is about; `elara list models` shows them
+    /// The object or workload that the history is about, if the history does not show it; `elara list models` shows them
     #[arg(long, value_name = "MODEL")]
     pub model: Option<String>,
     /// The consistency level that is claimed; `elara explain MODEL` shows them
@@ -39,6 +40,9 @@ pub struct CheckArguments {
     /// The initial value of every object, such as 0, if it is not the one of the model
     #[arg(long, value_name = "VALUE", value_parser = parse_value, allow_hyphen_values = true)]
     pub initial: Option<Value>,
+    /// Take a read of nil from a register as a read whose result is not known, as Knossos does
+    #[arg(long)]
+    pub ignore_nil_reads: bool,
     /// The form of the result
     #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
     pub format: TextOrJson,

@@ -10,7 +10,7 @@
 //! last event of each process stays in memory.
 //!
 //! The fields that affect the verdict are checked strictly: process, type, function, value and order. Other keys are ignored, and
-//! so are entries whose process is not a number, such as `:nemesis`.
+//! so are entries whose process is not a number, such as `:nemesis`. Those of the process `elara` are [remarks](Remark).
 //!
 //! Numbers beyond 64 bits, fractions, booleans, keywords, symbols and characters become strings. A set becomes the sorted list of
 //! its elements, a map the sorted list of its pairs. The tag of a tagged value is dropped.
@@ -56,6 +56,35 @@ pub struct HistoryEntry {
     pub time: Option<u64>,
     /// The invocation that this entry completes; `None` for an invocation.
     pub invoked: Option<Invocation>,
+    /// The marks of Jepsen's generators.
+    pub marks: Marks,
+}
+
+/// The keys with which Jepsen marks an operation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Marks {
+    /// `final?`: a read at the end of a test, after the system had time to recover.
+    pub is_final: bool,
+    /// `seek-to-beginning?`: a consumer of logs polls them from their first offset again.
+    pub rewinds: bool,
+}
+
+/// An entry of the process [`Remark::PROCESS`]: no operation, but a statement about the history, such as its model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Remark {
+    /// The line in the file on which it begins; 0 if it is not from a file.
+    pub line: u64,
+    /// The subject: the `f` of the entry.
+    pub subject: Arc<str>,
+    /// The statement.
+    pub value: Value,
+    /// The time in nanoseconds; 0 if the entry has none.
+    pub time: u64,
+}
+
+impl Remark {
+    /// The process of remarks.
+    pub const PROCESS: &str = "elara";
 }
 
 /// The invocation that an entry completes.
@@ -125,6 +154,8 @@ pub struct Reader<R> {
     syntax: Option<Syntax>,
     processes: Processes,
     ignored: u64,
+    ignored_invocations: u64,
+    remarks: Vec<Remark>,
     is_finished: bool,
 }
 
@@ -137,6 +168,8 @@ impl<R: Read> Reader<R> {
             syntax: None,
             processes: Processes::default(),
             ignored: 0,
+            ignored_invocations: 0,
+            remarks: Vec::new(),
             is_finished: false,
         }
     }
@@ -145,6 +178,18 @@ impl<R: Read> Reader<R> {
     #[must_use]
     pub const fn ignored(&self) -> u64 {
         self.ignored
+    }
+
+    /// How many of the ignored entries are invocations. Jepsen's nemesis has none, so they may be operations of clients.
+    #[must_use]
+    pub const fn ignored_invocations(&self) -> u64 {
+        self.ignored_invocations
+    }
+
+    /// The remarks so far.
+    #[must_use]
+    pub fn remarks(&self) -> &[Remark] {
+        &self.remarks
     }
 
     /// An error about an entry of this history.
@@ -162,7 +207,12 @@ impl<R: Read> Reader<R> {
                 return self.processes.add(parsed).map(Some);
             }
             self.processes.ignore(&fields)?;
+            if let Some(remark) = fields.remark()? {
+                self.remarks.push(remark);
+                continue;
+            }
             self.ignored += 1;
+            self.ignored_invocations += u64::from(fields.is_invocation());
         }
         Ok(None)
     }

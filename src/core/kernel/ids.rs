@@ -54,6 +54,9 @@ impl NodeId {
 }
 
 impl ClientId {
+    /// The client of an operation in a recorded history, which names only processes.
+    pub const UNKNOWN: Self = Self(u32::MAX);
+
     /// The index in per-client tables.
     #[must_use]
     pub const fn index(self) -> usize {

@@ -8,7 +8,14 @@ use crate::words::join_list;
 pub fn noun(operation: &Operation) -> String {
     let Operation { function, key, value } = operation;
     match (&**function, value) {
-        (function, _) if *key == Value::Nil && functions::is_about_a_key(function) => {
+        (functions::WRITE, value) if *key == Value::Nil => format!("write of {value}"),
+        (functions::CAS, Value::List(values)) if *key == Value::Nil && values.len() == 2 => {
+            format!("change from {} to {}", values[0], values[1])
+        }
+        (function, _)
+            if *key == Value::Nil
+                && (functions::is_about_a_key(function) || function == functions::POLL) =>
+        {
             call(operation)
         }
         (functions::WRITE, value) => format!("write of {value} to key {key}"),
@@ -77,6 +84,28 @@ pub fn answer(invoked: &Operation, completed: &Operation) -> Option<String> {
         (functions::INCREMENT | functions::SEND, _) => Some(result.to_string()),
         (function, _) if functions::is_read(function) => Some(result.to_string()),
         _ => (*result != invoked.value).then(|| result.to_string()),
+    }
+}
+
+/// The result of an operation, whether it tells anything or not.
+#[must_use]
+pub fn result(invoked: &Operation, result: &Value) -> String {
+    match result {
+        Value::List(pairs) if invoked.function == functions::BALANCES => balances(pairs),
+        _ => result.to_string(),
+    }
+}
+
+/// A successful operation, to follow its client: `read of key 0 is answered with 5`, `write of 5 to key 0 is acknowledged`.
+#[must_use]
+pub fn with_result(invoked: &Operation, value: &Value) -> String {
+    let completed = Operation { value: value.clone(), ..invoked.clone() };
+    let tells = functions::is_query(&invoked.function)
+        || (*value != Value::Nil && answer(invoked, &completed).is_some());
+    if tells {
+        format!("{} is answered with {}", noun(invoked), result(invoked, value))
+    } else {
+        format!("{} is acknowledged", noun(invoked))
     }
 }
 

@@ -40,8 +40,8 @@ import { firstWhere } from "./dom.js";
  * @typedef {{ compare: { runs: ComparedRun[], divergence: Divergence | null }, pictures: string[],
  *   subject?: import("./subject.js").Subject, runs: { run?: Report, scene: Scene, scenario?: string }[] }} ComparePage
  * @typedef {{ type: string, message: string, operations: number[], evidence: string[] }} Anomaly
- * @typedef {{ history: string, model: string, consistency: string, verdict: string, operations: number,
- *   anomalies: Anomaly[], "unknown-because": string[] }} Check
+ * @typedef {{ history: string, model: string, consistency: string, verdict: string, summary: string, operations: number,
+ *   anomalies: Anomaly[], "unknown-because": string[], "not-checked": string[] }} Check
  * @typedef {{ index: number, ended: number | null, process: number, from: number, to: number | null, label: string,
  *   outcome: string }} Recorded
  * @typedef {{ check: Check, operations: Recorded[], omitted: number }} CheckPage

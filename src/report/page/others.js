@@ -16,9 +16,7 @@ const ROWS_MAX = 200;
  */
 export function checkPage(element, page) {
   const { check } = page;
-  const [found] = check.anomalies;
-  const reasons = check["unknown-because"];
-  const what = found?.message ?? (check.verdict === "ok" ? "All checks passed." : (reasons[0] ?? "Not checked."));
+  const reasons = [...check["unknown-because"], ...check["not-checked"].map((open) => `Not checked: ${open}`)];
   const judged = `judged as ${check.model} at the level ${check.consistency}`;
   const about = ` · ${check.history} · ${counted(check.operations, "operation")}, ${judged}`;
   const anomalies = check.anomalies.map((anomaly) => {
@@ -39,7 +37,7 @@ export function checkPage(element, page) {
     page.omitted > 0
       ? [make("p", { class: "note" }, `This page leaves out ${counted(page.omitted, "operation")} far from the violation.`)]
       : [];
-  element.append(heading(check.verdict, what, [about], ""), operations.element, ...omitted, ...unknown, ...anomalies);
+  element.append(heading(check.verdict, check.summary, [about], ""), operations.element, ...omitted, ...unknown, ...anomalies);
   operations.update();
 }
 

@@ -5,35 +5,13 @@
 
 use std::borrow::Cow;
 
-use crate::checkers::models::{Effect, SequentialSpecification, WithInitialState};
+use crate::checkers::models::Effect;
 use crate::checkers::transactions::{Function, TransactionEvent, Workload};
 use crate::history::recorded::RecordedError;
 use crate::history::{HistoryEvent, Phase, Value, functions};
 use crate::run::check::{Events, Level, Recording};
 
-type Specification<'a> = dyn SequentialSpecification<State = Value> + 'a;
-
 impl Recording {
-    /// The same history, with this initial value for all objects.
-    #[must_use]
-    pub fn with_initial(self, initial: Option<Value>) -> Self {
-        Self { initial, ..self }
-    }
-
-    pub(super) fn specification_with_initial(
-        &self,
-        specification: &'static Specification<'static>,
-        initial: Option<&Value>,
-    ) -> Result<Box<Specification<'static>>, RecordedError> {
-        let initial = match initial {
-            None => specification.initial(),
-            Some(value) => specification.initial_from(value).ok_or_else(|| {
-                self.error_at(0, format!("a {} cannot start with {value}", self.model.name))
-            })?,
-        };
-        Ok(Box::new(WithInitialState { specification, initial }))
-    }
-
     /// For levels that look up the writer of each value: replaces the initial value by nil in all reads.
     pub(super) fn initial_as_nil<'a>(
         &self,
@@ -41,7 +19,7 @@ impl Recording {
         level: &Level,
         initial: Option<&Value>,
     ) -> Result<Cow<'a, [HistoryEvent]>, RecordedError> {
-        let Some(initial) = initial.filter(|_| !level.searches()) else {
+        let Some(initial) = initial.filter(|_| level.looks_up_writers()) else {
             return Ok(Cow::Borrowed(history));
         };
         let mut history = history.to_vec();

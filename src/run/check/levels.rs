@@ -2,15 +2,20 @@
 
 use std::time::Duration;
 
+use crate::checkers::Violation;
 use crate::checkers::histories::causal_consistency::{self, CausalStrength};
 use crate::checkers::histories::session_guarantees::{self, Guarantee};
 use crate::checkers::histories::{bounded_staleness, linearizability, sequential_consistency};
 use crate::checkers::models::SequentialSpecification;
-use crate::checkers::recorded::{HistoryVerdict, SearchOptions};
+use crate::checkers::recorded::{Counterexample, HistoryVerdict, SearchOptions};
 use crate::checkers::transactions::{CONSISTENCIES, Consistency};
-use crate::history::{HistoryEvent, Value};
-use crate::run::check::Model;
-use crate::scenario::{name_hint, parse_duration};
+use crate::history::{HistoryEvent, Phase, Value, functions};
+use crate::kernel::sorted::SortedMap;
+use crate::run::check::models::ModelKind;
+use crate::run::check::properties::Property;
+use crate::run::check::{Model, bank};
+use crate::scenario::{duration_text, name_hint, parse_duration};
+use crate::words::operations::with_result;
 
 /// A consistency level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +26,10 @@ pub enum Level {
     Bounded(Duration),
     /// For transactions.
     Transactions(&'static Consistency),
+    /// For a bank: only the total of the balances counts.
+    Total,
+    /// The only level of a workload.
+    Property(Property),
 }
 
 /// A consistency level of single operations.
@@ -39,6 +48,8 @@ pub enum OperationLevel {
 }
 
 const BOUNDED: &str = "bounded-staleness";
+const TOTAL_ABOUT: &str = "The balances in each read add up to the same total.";
+pub(super) const LINEARIZABILITY: &str = "linearizability";
 
 /// The levels of single operations, from the strongest to the weakest.
 const LEVELS: &[(&str, OperationLevel, &str)] = &[
@@ -100,6 +111,9 @@ impl Level {
     /// The default level of a model: its strongest.
     #[must_use]
     pub fn default_for(model: &Model) -> Self {
+        if let ModelKind::Property(property) = model.kind {
+            return Self::Property(property);
+        }
         if model.workload().is_some() {
             let strict = Consistency::named("strict-serializable");
             return Self::Transactions(strict.expect("it is in the table"));
@@ -120,6 +134,14 @@ impl Level {
         };
         if model.workload().is_some() {
             return Consistency::named(name).map(Self::Transactions).ok_or_else(unknown);
+        }
+        if let ModelKind::Property(property) = model.kind {
+            return (name == property.level().0)
+                .then_some(Self::Property(property))
+                .ok_or_else(unknown);
+        }
+        if name == bank::TOTAL && model.name == bank::NAME {
+            return Ok(Self::Total);
         }
         if let Some(bound) = name.strip_prefix(BOUNDED) {
             let bound = bound.strip_prefix('=').and_then(parse_duration);
@@ -144,13 +166,17 @@ impl Level {
         if model.workload().is_some() {
             return CONSISTENCIES.iter().map(|level| (level.name, level.about)).collect();
         }
+        if let ModelKind::Property(property) = model.kind {
+            return vec![property.level()];
+        }
+        let total = (model.name == bank::NAME).then_some((bank::TOTAL, TOTAL_ABOUT));
         let levels =
             LEVELS.iter().filter(|(_, level, _)| model.name == "register" || level.searches());
         let bounded = (
             "bounded-staleness=DURATION",
             "Linearizable, but operations that only read may return a state that is old by at most the bound.",
         );
-        levels.map(|(name, _, about)| (*name, *about)).chain([bounded]).collect()
+        levels.map(|(name, _, about)| (*name, *about)).chain([bounded]).chain(total).collect()
     }
 
     /// The name, as [`Level::named`] takes it.
@@ -158,9 +184,37 @@ impl Level {
     pub fn name(&self) -> String {
         match self {
             Self::Operations(_, name) => (*name).to_owned(),
-            Self::Bounded(bound) => format!("{BOUNDED}={bound:?}"),
+            Self::Bounded(bound) => format!("{BOUNDED}={}", duration_text(*bound)),
             Self::Transactions(level) => level.name.to_owned(),
+            Self::Total => bank::TOTAL.to_owned(),
+            Self::Property(property) => property.level().0.to_owned(),
         }
+    }
+
+    /// The promise of this level, in a sentence.
+    pub(super) fn about(&self) -> String {
+        match self {
+            Self::Operations(level, _) => {
+                let found = LEVELS.iter().find(|(_, known, _)| known == level);
+                found.expect("each level is in the table").2.to_owned()
+            }
+            Self::Bounded(bound) => {
+                format!("Linearizable, but reads may return a state that is up to {bound:?} old.")
+            }
+            Self::Transactions(level) => level.about.to_owned(),
+            Self::Total => TOTAL_ABOUT.to_owned(),
+            Self::Property(property) => property.level().1.to_owned(),
+        }
+    }
+
+    /// Whether the checker looks up the write behind each read.
+    pub(super) const fn looks_up_writers(&self) -> bool {
+        matches!(self, Self::Operations(level, _) if !level.searches())
+    }
+
+    /// Whether a history of objects has this level if each of its keys has.
+    pub(super) const fn is_local(&self) -> bool {
+        !matches!(self, Self::Operations(OperationLevel::Sequential | OperationLevel::Causal(_), _))
     }
 
     /// Whether the checker searches, and so can run out of budget.
@@ -168,7 +222,7 @@ impl Level {
         match self {
             Self::Operations(level, _) => level.searches(),
             Self::Bounded(_) => true,
-            Self::Transactions(_) => false,
+            Self::Transactions(_) | Self::Total | Self::Property(_) => false,
         }
     }
 
@@ -176,20 +230,31 @@ impl Level {
         &self,
         history: &[HistoryEvent],
         specification: &dyn SequentialSpecification<State = Value>,
-        steps: u64,
+        (steps, has_bounded_reads): (u64, bool),
     ) -> Vec<(&'static str, HistoryVerdict)> {
         let options = SearchOptions { steps };
         let level = match self {
             Self::Operations(level, _) => level,
             Self::Bounded(bound) => {
-                let verdict = bounded_staleness::check(history, specification, *bound, options);
+                // Clients that have a function for stale reads expect fresh ones from the others.
+                let check = if has_bounded_reads {
+                    bounded_staleness::check_bounded_reads
+                } else {
+                    bounded_staleness::check
+                };
+                let verdict = check(history, specification, *bound, options);
                 return vec![(BOUNDED, verdict)];
             }
-            Self::Transactions(_) => unreachable!("`Level::named` checked the model"),
+            _ => unreachable!("the other levels are not those of sequential objects"),
         };
+        if matches!(level, OperationLevel::Session | OperationLevel::Guarantee(_))
+            && let Some(found) = unwritten_read(history)
+        {
+            return vec![("garbage-read", HistoryVerdict::Violation(found))];
+        }
         match level {
             OperationLevel::Linearizable => {
-                vec![("linearizability", linearizability::check(history, specification, options))]
+                vec![(LINEARIZABILITY, linearizability::check(history, specification, options))]
             }
             OperationLevel::Sequential => {
                 let verdict = sequential_consistency::check(history, specification, options);
@@ -208,6 +273,27 @@ impl Level {
             }
         }
     }
+}
+
+/// A read of a value that nobody wrote. The session guarantees only order the values, so they would accept it as a new one.
+fn unwritten_read(history: &[HistoryEvent]) -> Option<Counterexample> {
+    let mut writes: SortedMap<(&Value, &Value), i64> = SortedMap::new();
+    for event in history.iter().filter(|event| event.operation.function == functions::WRITE) {
+        *writes.entry((&event.operation.key, &event.operation.value)).or_default() +=
+            i64::from(event.phase == Phase::Invoke) - i64::from(event.phase == Phase::Fail);
+    }
+    let position = history.iter().position(|HistoryEvent { phase, operation, .. }| {
+        *phase == Phase::Ok
+            && operation.function == functions::READ
+            && operation.value != Value::Nil
+            && writes.get(&(&operation.key, &operation.value)).is_none_or(|count| *count == 0)
+    })?;
+    let read = &history[position];
+    let invoked = history[..position].iter().rposition(|event| event.process == read.process)?;
+    let what = with_result(&history[invoked].operation, &read.operation.value);
+    let message =
+        format!("{}'s {what}, but no write of this value can have taken effect", read.actor());
+    Some(Counterexample::new(Violation::new(read.at, message), vec![invoked]))
 }
 
 /// The violated guarantees, or the combined verdict if there are none.

@@ -6,13 +6,11 @@ use crate::history::recorded::HistoryEntry;
 use crate::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
 use crate::kernel::ids::{ClientId, RequestId};
 use crate::kernel::time::Instant;
-use crate::run::check::models::models;
-use crate::run::check::shapes::{Shape, shapes};
-use crate::run::check::{Model, Objects};
+use crate::run::check::models::{ModelKind, models};
+use crate::run::check::properties::{ECHO, Property};
+use crate::run::check::shapes::{Shape, field, shapes};
+use crate::run::check::{Model, Objects, bank, logs};
 use crate::scenario::{name_hint, one_of};
-
-/// Extra functions of elara's own clients. They have other consistency levels, so the model `key-value` does not list them.
-pub(super) const EXTRA_FUNCTIONS: [&str; 2] = [functions::READ_BOUNDED, functions::READ_SESSION];
 
 /// Collects the operations of a history.
 pub(super) struct Operations<'a> {
@@ -20,8 +18,8 @@ pub(super) struct Operations<'a> {
     objects: Objects,
     /// The line that decided whether there are many objects; 0 if an option did.
     decided_on_line: u64,
-    /// Operations in flight, each with its prefilled result: see [`Self::parse_invocation`].
-    in_flight: SortedMap<u64, (Operation, Value)>,
+    /// Operations in flight, each with its position and its prefilled result: see [`Self::parse_invocation`].
+    in_flight: SortedMap<u64, (usize, Operation, Value)>,
     at: Instant,
     pub history: Vec<HistoryEvent>,
 }
@@ -34,28 +32,29 @@ impl<'a> Operations<'a> {
     }
 
     pub fn add(&mut self, entry: &HistoryEntry) -> Result<(), String> {
-        let operation = if entry.phase == Phase::Invoke {
+        let (position, operation) = if entry.phase == Phase::Invoke {
             let (operation, prefilled) = self.parse_invocation(entry)?;
-            self.in_flight.insert(entry.process, (operation.clone(), prefilled));
-            operation
+            self.in_flight
+                .insert(entry.process, (self.history.len(), operation.clone(), prefilled));
+            (self.history.len(), operation)
         } else {
-            let (invoked, prefilled) =
+            let (position, invoked, prefilled) =
                 self.in_flight.remove(&entry.process).expect("each completion has an invocation");
             match entry.phase {
-                Phase::Ok => self.parse_completion(invoked, &prefilled, entry)?,
-                _ => invoked,
+                Phase::Ok => (position, self.parse_completion(invoked, &prefilled, entry)?),
+                _ => (position, invoked),
             }
         };
-        // Without times, the index of an entry is its time in microseconds, so that messages show it.
-        let time = entry.time.unwrap_or_else(|| entry.index.saturating_mul(1_000));
+        // Without times, only the order counts.
+        let time = entry.time.unwrap_or_else(|| self.at.as_nanos().saturating_add(1));
         self.at = self.at.max(Instant::from_nanos(time));
         let ended_by =
             if entry.phase == Phase::Invoke { EndedBy::Nothing } else { EndedBy::Answer };
         self.history.push(HistoryEvent {
             at: self.at,
             process: entry.process,
-            client: ClientId(0),
-            request: RequestId { session: 0, sequence: 0 },
+            client: ClientId::UNKNOWN,
+            request: RequestId { session: 0, sequence: position as u64 },
             phase: entry.phase,
             operation,
             version: 0,
@@ -68,6 +67,10 @@ impl<'a> Operations<'a> {
     /// Returns the operation, and its result or nil: some tools write a read's result into its invocation afterwards.
     fn parse_invocation(&mut self, entry: &HistoryEntry) -> Result<(Operation, Value), String> {
         let function = self.function(&entry.function)?;
+        if self.is_about_logs() {
+            let (key, value) = logs::key_and_value(function, entry)?;
+            return Ok((Operation { function: function.into(), key, value }, Value::Nil));
+        }
         let (shape, result_shape) = shapes(self.model.name, function);
         if self.objects == Objects::Guess {
             // `[key, [from, to]]` could also be a compare-and-swap from `key` to a list, but that is rare.
@@ -77,6 +80,7 @@ impl<'a> Operations<'a> {
             self.decided_on_line = entry.line;
         }
         let (key, value) = self.split_key(entry)?;
+        let value = self.plain(function, value);
         if shape.fits(&value) {
             return Ok((Operation { function: function.into(), key, value }, Value::Nil));
         }
@@ -102,6 +106,7 @@ impl<'a> Operations<'a> {
     ) -> Result<Operation, String> {
         let (_, shape) = shapes(self.model.name, &invoked.function);
         let (key, value) = match (&entry.value, self.objects) {
+            _ if self.is_about_logs() => logs::key_and_value(&invoked.function, entry)?,
             // An empty result still belongs to the key of the invocation.
             (Value::Nil, Objects::Many) => (invoked.key.clone(), Value::Nil),
             _ => self.split_key(entry)?,
@@ -112,6 +117,11 @@ impl<'a> Operations<'a> {
                 invoked.function, invoked.key
             ));
         }
+        let value = match field(&value, ECHO) {
+            // Maelstrom records the whole body of the answer.
+            Some(echo) if invoked.function == ECHO && value != invoked.value => echo.clone(),
+            _ => self.plain(&invoked.function, value),
+        };
         if !shape.fits(&value) {
             return Err(self.shape_error(entry, "answered", shape));
         }
@@ -124,12 +134,23 @@ impl<'a> Operations<'a> {
         Ok(Operation { value, ..invoked })
     }
 
+    fn is_about_logs(&self) -> bool {
+        matches!(self.model.kind, ModelKind::Property(Property::Offsets))
+    }
+
+    /// The value in the form that the model knows.
+    fn plain(&self, function: &str, value: Value) -> Value {
+        match (self.model.name, function) {
+            (bank::NAME, functions::TRANSFER) => bank::transfer(&value),
+            (bank::NAME, _) => bank::balances(&value),
+            _ => value,
+        }
+    }
+
     /// The model's own copy of the name, which has a static lifetime.
     fn function(&self, name: &str) -> Result<&'static str, String> {
         let known = self.model.functions.iter().map(|(known, _)| *known);
-        let mut extra = EXTRA_FUNCTIONS.into_iter().filter(|_| self.model.name == "key-value");
-        let found = self.model.function(name).or_else(|| extra.find(|known| *known == name));
-        if let Some(found) = found {
+        if let Some(found) = self.model.function(name) {
             return Ok(found);
         }
         if name.is_empty() {
@@ -179,6 +200,7 @@ impl<'a> Operations<'a> {
     /// Explains why a key is expected or not, with the fix.
     fn objects_hint(&self, entry: &HistoryEntry) -> String {
         match (self.objects, self.decided_on_line) {
+            _ if !self.model.has_keys => String::new(),
             (Objects::Many, 0) => ", as `--objects many` says".into(),
             (_, 0) => ", as `--objects one` says".into(),
             (Objects::Many, line) => {

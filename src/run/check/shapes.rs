@@ -1,6 +1,7 @@
 //! The types of each function's argument and result. A wrong type is a mistake of the recorder, not a violation of the system.
 
-use crate::history::Value;
+use crate::checkers::models::Bank;
+use crate::history::{Operation, Value, functions};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
@@ -11,6 +12,7 @@ pub(super) enum Shape {
     Text,
     List,
     Pair,
+    Balances,
 }
 
 impl Shape {
@@ -22,6 +24,7 @@ impl Shape {
             | (Self::Text, Value::Text(_))
             | (Self::List, Value::List(_)) => true,
             (Self::Pair, Value::List(values)) => values.len() == 2,
+            (Self::Balances, _) => Bank::total(value).is_some(),
             _ => false,
         }
     }
@@ -35,6 +38,7 @@ impl Shape {
             Self::Text => "a text, or nil",
             Self::List => "a list",
             Self::Pair => "[from, to]",
+            Self::Balances => "a map of accounts and whole numbers",
         }
     }
 }
@@ -43,17 +47,55 @@ impl Shape {
 pub(super) fn shapes(model: &str, function: &str) -> (Shape, Shape) {
     match (model, function) {
         ("counter", "read") => (Shape::Nil, Shape::Number),
-        ("set" | "bank", "read") => (Shape::Nil, Shape::List),
+        ("set", "read") => (Shape::Nil, Shape::List),
+        ("bank", functions::BALANCES) => (Shape::Anything, Shape::Balances),
         ("multi-register", _) => (Shape::List, Shape::List),
         ("kv", "get") => (Shape::Nil, Shape::Text),
         ("kv", _) => (Shape::Text, Shape::Anything),
-        ("counter", "add") => (Shape::Number, Shape::Anything),
+        ("counter" | "pn-counter", "add") => (Shape::Number, Shape::Anything),
         ("key-value", "increment") => (Shape::Number, Shape::NumberOrNil),
         (_, "increment") => (Shape::NumberOrNil, Shape::NumberOrNil),
         (_, "cas") => (Shape::Pair, Shape::Anything),
         ("fenced-lock", "acquire") => (Shape::Anything, Shape::Number),
         ("fenced-lock", _) => (Shape::NumberOrNil, Shape::Anything),
-        (_, "read" | "dequeue") => (Shape::Nil, Shape::Anything),
+        (_, "read" | "dequeue" | "generate") => (Shape::Nil, Shape::Anything),
         _ => (Shape::Anything, Shape::Anything),
     }
+}
+
+/// Whether a successful operation depends on the state, so that a faulty system could have given it away.
+pub(super) fn tests_the_system(model: &str, completed: &Operation) -> bool {
+    let Operation { function, value, .. } = completed;
+    match (model, &**function) {
+        ("multi-register", _) => elements(value).iter().any(|step| {
+            matches!(elements(step).first(), Some(Value::Text(name)) if ["r", "read"].contains(&&**name))
+        }),
+        ("key-value", "append") => matches!(value, Value::List(_)),
+        (_, "increment") => *value != Value::Nil,
+        (_, "cas" | "acquire" | "release" | "balances" | "generate" | "echo") => true,
+        (_, function) => functions::is_query(function),
+    }
+}
+
+/// The elements of a list; any other value has none.
+pub(super) fn elements(value: &Value) -> &[Value] {
+    match value {
+        Value::List(values) => values,
+        _ => &[],
+    }
+}
+
+/// The value of a key in a map, which was read as the list of its pairs.
+pub(super) fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
+    elements(map).iter().find_map(|pair| match elements(pair) {
+        [Value::Text(key), value] if **key == *name => Some(value),
+        _ => None,
+    })
+}
+
+/// An account or a log. In JSON the keys of a map are texts, so `"7"` there is the same as `7` elsewhere.
+pub(super) fn map_key(key: &Value) -> Value {
+    let Value::Text(text) = key else { return key.clone() };
+    let number = text.parse::<i64>().ok().filter(|number| number.to_string() == **text);
+    number.map_or_else(|| key.clone(), Value::Int)
 }

@@ -52,6 +52,13 @@ fn operations(value: &Value) -> Result<Vec<MicroOperation>, String> {
     })
 }
 
+/// The workload of these transactions: registers if one of them writes, otherwise lists.
+pub(super) fn workload<'a>(values: impl Iterator<Item = &'a Value>) -> Workload {
+    let mut operations = values.filter_map(txn::parse_operations).flatten();
+    let has_writes = operations.any(|operation| operation.function == Function::Write);
+    if has_writes { Workload::RwRegister } else { Workload::ListAppend }
+}
+
 pub(super) fn check_history(
     report: &mut CheckReport,
     workload: Workload,

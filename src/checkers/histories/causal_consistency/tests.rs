@@ -50,8 +50,14 @@ fn an_effect_without_its_cause_is_a_violation() {
     let begin = [(1, "write", X, Some(1)), (2, "read", X, Some(1)), (2, "write", Y, Some(2))];
     let nothing = [(3, "read", Y, Some(2)), (3, "read", X, None)];
     let script = history(&[&begin[..], &nothing].concat());
-    assert_violation(&verdict_of_both(&script), "WriteCOInitRead: p3 read k1 is answered with nil");
-    assert_violation(&verdict_of_both(&script), "p2 read k1 reads what p1 write k1 1 wrote");
+    assert_violation(
+        &verdict_of_both(&script),
+        "WriteCOInitRead: p3's read of key 1 is answered with nil",
+    );
+    assert_violation(
+        &verdict_of_both(&script),
+        "p2's read of key 1 reads what p1's write of 1 to key 1 wrote",
+    );
     assert_violation(&script.check_with(NAME, &CheckerOptions::new(3)), "WriteCOInitRead");
 }
 
@@ -65,8 +71,14 @@ fn a_read_of_an_overwritten_value_is_a_violation() {
         (3, "read", Y, Some(3)),
         (3, "read", X, Some(1)),
     ]);
-    assert_violation(&verdict_of_both(&script), "WriteCORead: p3 read k1 is answered with 1");
-    assert_violation(&verdict_of_both(&script), "p1 write k1 2 comes after p1 write k1 1 in its");
+    assert_violation(
+        &verdict_of_both(&script),
+        "WriteCORead: p3's read of key 1 is answered with 1",
+    );
+    assert_violation(
+        &verdict_of_both(&script),
+        "p1's write of 2 to key 1 comes after p1's write of 1 to key 1 in its",
+    );
     let found = check(&script.recorded(), CausalStrength::Causal);
     let HistoryVerdict::Violation(found) = found else { panic!("not {found:?}") };
     assert_eq!(found.operations, [0, 2, 10]);
@@ -75,7 +87,10 @@ fn a_read_of_an_overwritten_value_is_a_violation() {
 #[test]
 fn a_read_of_an_unwritten_value_is_a_violation() {
     let script = history(&[(1, "write", X, Some(1)), (2, "read", X, Some(7))]);
-    assert_violation(&verdict_of_both(&script), "ThinAirRead: p2 read k1 is answered with 7");
+    assert_violation(
+        &verdict_of_both(&script),
+        "ThinAirRead: p2's read of key 1 is answered with 7",
+    );
     let failed = Script::new().invoke(1, Operation::new("write", X, 7)).fail(1);
     let failed = failed.invoke(2, Operation::new("read", X, Value::Nil)).ok(2, 7);
     assert_violation(&verdict_of_both(&failed), "ThinAirRead");
@@ -110,10 +125,10 @@ fn the_evidence_shows_the_shortest_causal_chain() {
     let found = check(&script.recorded(), CausalStrength::Causal);
     let HistoryVerdict::Violation(found) = found else { panic!("not {found:?}") };
     let chain = [
-        "p1 write k2 2 comes after p1 write k1 1 in its process",
-        "p3 read k2 reads what p1 write k2 2 wrote",
-        "p3 read k3 comes after p3 read k2 in its process",
-        "p3 read k1 comes after p3 read k3 in its process",
+        "p1's write of 2 to key 2 comes after p1's write of 1 to key 1 in its process",
+        "p3's read of key 2 reads what p1's write of 2 to key 2 wrote",
+        "p3's read of key 3 comes after p3's read of key 2 in its process",
+        "p3's read of key 1 comes after p3's read of key 3 in its process",
     ];
     assert!(found.violation.facts().ends_with(&chain.map(str::to_owned)), "{found:?}");
 }

@@ -124,12 +124,16 @@ pub(super) fn find_orders<S: SequentialSpecification + ?Sized>(
 }
 
 fn budget_spent(options: SearchOptions, keys: usize, calls: &[Call]) -> HistoryVerdict {
-    let key = &calls[0].operation.key;
-    HistoryVerdict::Unknown(format!(
-        "the budget of {} steps is spent, and {keys} keys are not decided; the first is key {key} with {} operations",
-        options.steps,
-        calls.len()
-    ))
+    let (steps, count) = (options.steps, calls.len());
+    HistoryVerdict::Unknown(match &calls[0].operation.key {
+        Value::Nil if keys == 1 => {
+            format!("the budget of {steps} steps is spent on {count} operations")
+        }
+        key => format!(
+            "the budget of {steps} steps is spent, and {keys} keys are not decided; \
+             the first is key {key} with {count} operations"
+        ),
+    })
 }
 
 /// Explains why the operations on one key have no legal order. `steps` is the number of steps that this verdict took.
@@ -164,9 +168,8 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         key => format!(" on key {key}"),
     };
     let message = format!(
-        "{operation} of {} is answered with {}, and no legal order of the operations{on_key} explains it",
-        last_call.process_name(),
-        answer.value
+        "{}, and no legal order of the operations{on_key} explains it",
+        last_call.sentence()
     );
     let until = format!("the history has a legal order until {}", describe(last_call));
     let mut evidence = vec![Evidence::from(until).about(last_call.request)];
@@ -180,7 +183,12 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
         |call: &&Call| call.operation.key == operation.key && call.operation.value == answer.value;
     let failed_writes = failures.calls.iter().filter(is_read_value).take(FAILED_MAX);
     evidence.extend(failed_writes.map(|call| {
-        format!("{} {} {} had failed", call.at, call.process_name(), call.operation).into()
+        let at = (!call.is_from_a_file).then_some(call.at);
+        Evidence {
+            at,
+            request: call.is_from_a_file.then_some(call.request),
+            ..format!("{} had failed", call.noun()).into()
+        }
     }));
     let was_pending = |(call, failed_at): &&(Call, Instant)| {
         call.operation.key == operation.key && call.line < last && answer.at < *failed_at
@@ -260,16 +268,16 @@ mod tests {
         let found = found(&call(script, read(), 1), &KeyValue::REGISTER);
         assert_eq!(
             found.violation.message,
-            "read k1 of p1 is answered with 7, and no legal order of the operations on key 1 explains it"
+            "p1's read of key 1 is answered with 7, and no legal order of the operations on key 1 explains it"
         );
         assert_eq!(
             found.violation.facts(),
             [
-                "the history has a legal order until 0.002000s to 0.003000s p1 read k1: ok 7",
+                "the history has a legal order until 0.002000s to 0.003000s p1's read of key 1 is answered with 7",
                 "the longest legal order contains 1 of 2 answered operations:",
-                "0.000000s to 0.001000s p1 write k1 1: ok nil",
-                "after it, the state of k1 is 1",
-                "does not fit: 0.002000s to 0.003000s p1 read k1: ok 7: its answer would be 1",
+                "0.000000s to 0.001000s p1's write of 1 to key 1 is acknowledged",
+                "after it, the state of key 1 is 1",
+                "does not fit: 0.002000s to 0.003000s p1's read of key 1 is answered with 7: its answer would be 1",
             ]
         );
         let Counterexample { violation, operations, prefix, order } = found;
@@ -299,9 +307,10 @@ mod tests {
         assert_eq!(
             found.violation.facts()[3..],
             [
-                "does not fit: 0.000000s to 0.005000s p2 increment k1 1: ok 7: its answer would be 1",
-                "does not fit: 0.001000s to 0.002000s p1 read k1: ok 1: its answer would be nil",
-                "does not fit: 0.003000s to 0.004000s p1 read k1: ok 1: it comes after p1 read k1, which does not fit",
+                "does not fit: 0.000000s to 0.005000s p2's increment of key 1 by 1 is answered with 7: its answer would be 1",
+                "does not fit: 0.001000s to 0.002000s p1's read of key 1 is answered with 1: its answer would be nil",
+                "does not fit: 0.003000s to 0.004000s p1's read of key 1 is answered with 1: \
+                 it comes after p1's read of key 1, which does not fit",
             ]
         );
     }
@@ -343,7 +352,7 @@ mod tests {
     #[test]
     fn a_hard_key_does_not_hide_a_violation_on_another() {
         let script = additions(additions(Script::new(), 1, 12), 2, 4);
-        assert_violation(&verdict_within(5_000, &script), "read k2 of p1 is answered with -1");
+        assert_violation(&verdict_within(5_000, &script), "p1's read of key 2 is answered with -1");
     }
 
     #[test]

@@ -55,11 +55,11 @@ fn a_stale_read_is_a_violation_with_evidence() {
         .invoke(3, operation(WRITE, 9))
         .call(read(), 1);
     let verdict = script.check(NAME);
-    assert_violation(&verdict, "read k1 of c1 is answered with 1, and no legal order");
-    assert_violation(&verdict, "the state of k1 is 2");
-    assert_violation(&verdict, "c1 write k1 2: ok");
-    assert_violation(&verdict, "to ? c3 write k1 9: outcome unknown");
-    assert_violation(&verdict, "c1 read k1: ok 1: its answer would be 2");
+    assert_violation(&verdict, "c1's read of key 1 is answered with 1, and no legal order");
+    assert_violation(&verdict, "the state of key 1 is 2");
+    assert_violation(&verdict, "c1's write of 2 to key 1 is acknowledged");
+    assert_violation(&verdict, "to ? c3's write of 9 to key 1 has an unknown outcome");
+    assert_violation(&verdict, "c1's read of key 1 is answered with 1: its answer would be 2");
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn a_lost_operation_may_be_used_in_one_of_two_configurations() {
     assert_ok(&script.clone().ok(4, 1).check(NAME));
     let script = script.call(read(), 6);
     assert_ok(&script.clone().ok(4, Value::Nil).check(NAME));
-    assert_violation(&script.ok(4, 1).check(NAME), "c1 read k1: ok 6");
+    assert_violation(&script.ok(4, 1).check(NAME), "c1's read of key 1 is answered with 6");
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn a_failed_operation_has_no_effect() {
     assert_ok(&failing.clone().fail(2).call(read(), 1).check(NAME));
     assert_violation(&failing.clone().fail(2).call(read(), 2).check(NAME), "answered with 2");
     let verdict = failing.call(read(), 2).fail(2).check(NAME);
-    assert_violation(&verdict, "c2 write k1 2 had failed");
+    assert_violation(&verdict, "c2's write of 2 to key 1 had failed");
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn increments_return_each_sum_once() {
         .invoke(2, operation(INCREMENT, 1))
         .ok(1, 2);
     assert_ok(&both.clone().ok(2, 1).check(NAME));
-    assert_violation(&both.ok(2, 2).check(NAME), "increment k1 1: ok 2");
+    assert_violation(&both.ok(2, 2).check(NAME), "increment of key 1 by 1 is answered with 2");
 }
 
 #[test]
@@ -213,7 +213,10 @@ fn a_read_determines_the_result_of_a_pending_increment() {
     let script = Script::new().invoke(2, operation(INCREMENT, 1)).call(read(), 1);
     let script = script.call(operation(INCREMENT, 1), 2);
     assert_ok(&script.clone().ok(2, 1).check(NAME));
-    assert_violation(&script.ok(2, 2).check(NAME), "c2 increment k1 1: ok 2");
+    assert_violation(
+        &script.ok(2, 2).check(NAME),
+        "c2's increment of key 1 by 1 is answered with 2",
+    );
 }
 
 #[test]
@@ -246,10 +249,13 @@ fn without_pending_operations_a_violation_is_found_at_once() {
     let (line, violation) = runs(&script).1.expect("the state was 99");
     assert_eq!((line, violation.at), (201, script.recorded()[201].at));
     let story = violation.facts().join("\n");
+    assert!(story.contains(
+        "c1's write of 99 to key 1 is acknowledged\nafter the first 100 operations, the state is 99"
+    ));
     assert!(
-        story.contains("c1 write k1 99: ok 99\nafter the first 100 operations, the state is 99")
+        story.contains("c1's read of key 1 is answered with 7: its answer would be 99"),
+        "{story}"
     );
-    assert!(story.contains("c1 read k1: ok 7: its answer would be 99"), "{story}");
 }
 
 #[test]
@@ -323,7 +329,7 @@ fn a_key_with_too_much_concurrency_is_unknown_but_others_are_checked() {
     };
     assert_unknown(&verdict(&script), "the budget of 1000 steps is spent");
     let other = script.invoke(98, Operation::new(READ, 2, Value::Nil)).ok(98, 5);
-    assert_violation(&verdict(&other), "read k2 of c98 is answered with 5");
+    assert_violation(&verdict(&other), "c98's read of key 2 is answered with 5");
 }
 
 /// Forty clients change an object concurrently, as after a stall. Later a client reads it, with these answers.

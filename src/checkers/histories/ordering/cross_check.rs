@@ -62,7 +62,13 @@ fn functions(model: &str) -> Vec<(&'static str, Vec<Value>)> {
         "counter" => vec![("read", nil()), ("add", number(-1..3)), ("increment", nil())],
         "set" => vec![("read", nil()), ("add", number(0..3)), ("remove", number(0..3))],
         "multi-register" => vec![("txn", transactions())],
-        "bank" => vec![("read", nil()), ("transfer", nil())],
+        "bank" => {
+            let transfer = |numbers: [i64; 3]| Value::list(numbers.map(Value::Int));
+            vec![
+                ("read", nil()),
+                ("transfer", [[0, 1, 1], [1, 0, 1], [1, 0, 2]].map(transfer).to_vec()),
+            ]
+        }
         "queue" => vec![("enqueue", number(0..3)), ("dequeue", nil())],
         "mutex" => {
             let owners = || vec![Value::Nil, 1.into(), 2.into()];
@@ -112,7 +118,7 @@ fn answers(model: &str) -> Vec<Value> {
         }
         "bank" => {
             let balances = |one: i64, other: i64| Value::list([list(&[0, one]), list(&[1, other])]);
-            vec![balances(1, 2), balances(3, 0), balances(1, 1)]
+            vec![balances(1, 2), balances(3, 0), balances(1, 1), balances(-1, 1), balances(0, 0)]
         }
         "fenced-lock" => (1..9).map(Value::Int).collect(),
         _ => vec![Value::Nil, 0.into(), 1.into(), 2.into(), 3.into()],

@@ -5,6 +5,7 @@ use crate::histories::ordering::recording::Call;
 use crate::history::Value;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::models::SequentialSpecification;
+use crate::words::operations::result;
 
 /// The maximum number of operations listed per kind.
 const LISTED_MAX: usize = 8;
@@ -73,7 +74,7 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         evidence.extend(self.order[first..].iter().map(|index| self.calls[*index].evidence()));
         let keys: SortedSet<&Value> = unplaced.iter().map(|call| &call.operation.key).collect();
         for key in keys.into_iter().take(LISTED_MAX) {
-            let of_key = if *key == Value::Nil { String::new() } else { format!(" of k{key}") };
+            let of_key = if *key == Value::Nil { String::new() } else { format!(" of key {key}") };
             evidence.push(format!("after it, the state{of_key} is {}", self.states[key]).into());
         }
         for call in unplaced.iter().take(LISTED_MAX) {
@@ -91,8 +92,7 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
 
     fn reason(&self, call: &Call, blocker: Option<&&Call>) -> String {
         if let Some(blocker) = blocker {
-            let (process, operation) = (blocker.process_name(), &blocker.operation);
-            return format!("it comes after {process} {operation}, which does not fit");
+            return format!("it comes after {}, which does not fit", blocker.noun());
         }
         let Call { operation, answer, .. } = call;
         let answer = &answer.as_ref().expect("an operation that does not fit has an answer").value;
@@ -103,7 +103,7 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
             );
         }
         match self.specification.step(state, operation) {
-            Some((_, expected)) => format!("its answer would be {expected}"),
+            Some((_, expected)) => format!("its answer would be {}", result(operation, &expected)),
             None => "it would fail".to_owned(),
         }
     }
@@ -116,13 +116,10 @@ impl Call {
 }
 
 pub(in crate::histories) fn describe(call: &Call) -> String {
-    let Call { operation, at, answer, .. } = call;
-    let process = call.process_name();
-    match answer {
-        Some(answer) => {
-            format!("{at} to {} {process} {operation}: ok {}", answer.at, answer.value)
-        }
-        None => format!("{at} to ? {process} {operation}: outcome unknown"),
+    match &call.answer {
+        _ if call.is_from_a_file => call.sentence(),
+        Some(answer) => format!("{} to {} {}", call.at, answer.at, call.sentence()),
+        None => format!("{} to ? {}", call.at, call.sentence()),
     }
 }
 
@@ -163,13 +160,13 @@ mod tests {
             evidence(&script, vec![1]),
             [
                 "the longest legal order contains 1 of 4 answered operations:",
-                "0.002000s to 0.003000s p1 write k1 1: ok nil",
-                "after it, the state of k1 is 1",
-                "after it, the state of k2 is nil",
-                "does not fit: 0.000000s to 0.001000s p4 read k2: ok 7: its answer would be nil",
-                "does not fit: 0.004000s to 0.005000s p2 read k1: ok 5: its answer would be 1",
-                "does not fit: 0.006000s to 0.007000s p2 read k1: ok 6: its answer would be 1",
-                "0.008000s to ? p3 write k1 9: outcome unknown",
+                "0.002000s to 0.003000s p1's write of 1 to key 1 is acknowledged",
+                "after it, the state of key 1 is 1",
+                "after it, the state of key 2 is nil",
+                "does not fit: 0.000000s to 0.001000s p4's read of key 2 is answered with 7: its answer would be nil",
+                "does not fit: 0.004000s to 0.005000s p2's read of key 1 is answered with 5: its answer would be 1",
+                "does not fit: 0.006000s to 0.007000s p2's read of key 1 is answered with 6: its answer would be 1",
+                "0.008000s to ? p3's write of 9 to key 1 has an unknown outcome",
             ]
         );
         let calls = Recording::from_history(&script.recorded(), &KeyValue::REGISTER).calls;
@@ -193,14 +190,14 @@ mod tests {
     fn a_long_order_and_many_unplaced_operations_are_shortened() {
         let all = facts(LISTED_MAX as i64, LISTED_MAX);
         assert!(all[0].ends_with("answered operations:"), "{all:#?}");
-        assert!(all[1].contains("write 1: ok"), "{all:#?}");
+        assert!(all[1].contains("write of 1 is acknowledged"), "{all:#?}");
         assert_eq!(
             (&*all[LISTED_MAX + 1], all.len()),
             ("after it, the state is 8", 2 * LISTED_MAX + 2)
         );
         let part = facts(LISTED_MAX as i64 + 1, LISTED_MAX + 1);
         assert!(part[0].ends_with("answered operations; it ends:"), "{part:#?}");
-        assert!(part[1].contains("write 2: ok"), "{part:#?}");
+        assert!(part[1].contains("write of 2 is acknowledged"), "{part:#?}");
         assert_eq!(
             (&*part[2 * LISTED_MAX + 2], part.len()),
             ("and 1 more do not fit", 2 * LISTED_MAX + 3)
@@ -217,7 +214,7 @@ mod tests {
         let facts = evidence(&script, Vec::new());
         let count = |text: &str| facts.iter().filter(|fact| fact.contains(text)).count();
         assert_eq!(
-            (count("after it, the state of k"), count("outcome unknown")),
+            (count("after it, the state of k"), count("unknown outcome")),
             (LISTED_MAX, LISTED_MAX)
         );
     }

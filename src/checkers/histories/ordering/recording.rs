@@ -5,6 +5,7 @@ use crate::kernel::ids::{ClientId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
 use crate::models::{Effect, SequentialSpecification};
+use crate::words::operations::{noun, with_result};
 
 /// An operation that took effect, or may have.
 #[derive(Clone, Debug)]
@@ -14,6 +15,8 @@ pub(in crate::histories) struct Call {
     pub process: u64,
     /// The client behind the process, in a run of elara: reports then name the client.
     pub client: Option<ClientId>,
+    /// Whether it is from a file. Its times may be missing there, so reports name its line instead.
+    pub is_from_a_file: bool,
     pub request: RequestId,
     pub operation: Operation,
     pub effect: Effect,
@@ -23,7 +26,22 @@ pub(in crate::histories) struct Call {
 }
 
 impl Call {
-    pub fn process_name(&self) -> String {
+    /// The operation as a noun: `c0's read of key 1`.
+    pub fn noun(&self) -> String {
+        format!("{}'s {}", self.process_name(), noun(&self.operation))
+    }
+
+    /// The operation and its outcome, as a sentence.
+    pub fn sentence(&self) -> String {
+        match &self.answer {
+            Some(answer) => {
+                format!("{}'s {}", self.process_name(), with_result(&self.operation, &answer.value))
+            }
+            None => format!("{} has an unknown outcome", self.noun()),
+        }
+    }
+
+    fn process_name(&self) -> String {
         self.client.map_or_else(|| format!("p{}", self.process), |client| client.to_string())
     }
 
@@ -119,7 +137,18 @@ impl Recording {
         };
         self.pending.insert(process, line);
         let (operation, client, answer) = (operation.clone(), None, None);
-        self.calls.push(Call { line, process, client, request, operation, effect, at, answer });
+        let is_from_a_file = event.client == ClientId::UNKNOWN;
+        self.calls.push(Call {
+            line,
+            process,
+            client,
+            is_from_a_file,
+            request,
+            operation,
+            effect,
+            at,
+            answer,
+        });
     }
 
     /// Ends the history: pending operations never get an answer.

@@ -235,8 +235,9 @@ fn counterexample(cycle: &[Pair<'_>]) -> Counterexample {
     let broken: SortedSet<Guarantee> = cycle.iter().map(guarantee).collect();
     let names: Vec<&str> = broken.iter().map(|guarantee| guarantee.name()).collect();
     let key = &cycle[0].0.operation.key;
+    let on_key = if *key == Value::Nil { String::new() } else { format!(" on key {key}") };
     let message = format!(
-        "{} is broken on key {key}: no order of its values fits what the sessions saw",
+        "{} is broken{on_key}: no order of its values fits what the sessions saw",
         names.join(" or ")
     );
     let at = cycle.iter().map(|(_, later)| later.last_event_at()).max();
@@ -332,7 +333,7 @@ mod tests {
         assert_eq!(found.operations, [0, 2, 4, 6]);
         let through_all =
             [(1, "write", 1), (1, "write", 2), (1, "write", 3), (2, "read", 3), (2, "read", 1)];
-        assert_violation(&together(&through_all), "p1 write k1 3: ok");
+        assert_violation(&together(&through_all), "p1's write of 3 to key 1 is acknowledged");
     }
 
     #[test]
@@ -360,10 +361,10 @@ mod tests {
         assert_eq!(
             found.violation.facts(),
             [
-                "read your writes: 0.000000s to 0.001000s p1 write k1 1: ok 1",
-                "read your writes: then 0.002000s to 0.003000s p1 read k1: ok 2",
-                "monotonic reads: 0.002000s to 0.003000s p1 read k1: ok 2",
-                "monotonic reads: then 0.004000s to 0.005000s p1 read k1: ok 1",
+                "read your writes: 0.000000s to 0.001000s p1's write of 1 to key 1 is acknowledged",
+                "read your writes: then 0.002000s to 0.003000s p1's read of key 1 is answered with 2",
+                "monotonic reads: 0.002000s to 0.003000s p1's read of key 1 is answered with 2",
+                "monotonic reads: then 0.004000s to 0.005000s p1's read of key 1 is answered with 1",
             ]
         );
         assert_eq!(found.operations, [0, 2, 4]);

@@ -3,8 +3,8 @@
 use std::io::Read;
 use std::sync::Arc;
 
-use crate::history::recorded::LineError;
 use crate::history::recorded::bytes::Bytes;
+use crate::history::recorded::{LineError, Marks, Remark};
 use crate::history::{Phase, Value};
 
 /// An entry that is not yet matched with its invocation.
@@ -17,6 +17,7 @@ pub(super) struct ParsedEntry {
     pub function: Arc<str>,
     pub value: Value,
     pub time: Option<u64>,
+    pub marks: Marks,
 }
 
 /// The values of the known keys of an object or a map.
@@ -27,13 +28,16 @@ pub(super) struct Fields {
 }
 
 /// The known keys, in the order of [`Fields::values`].
-const KEYS: [&str; 6] = ["index", "process", "type", "f", "value", "time"];
+const KEYS: [&str; 8] =
+    ["index", "process", "type", "f", "value", "time", "final?", "seek-to-beginning?"];
 const INDEX: usize = 0;
 const PROCESS: usize = 1;
 const TYPE: usize = 2;
 const FUNCTION: usize = 3;
 const VALUE: usize = 4;
 const TIME: usize = 5;
+const FINAL: usize = 6;
+const REWINDS: usize = 7;
 
 impl Fields {
     /// Reads the entry that begins here.
@@ -90,8 +94,42 @@ impl Fields {
             None => Arc::from(""),
         };
         let value = self.values[VALUE].clone().unwrap_or_default();
-        let (index, time) = (self.index()?, self.unsigned(TIME, "nanoseconds as a whole number")?);
-        Ok(Some(ParsedEntry { line: self.line, index, process, phase, function, value, time }))
+        let (index, time) = (self.index()?, self.time()?);
+        let marks = Marks { is_final: self.is(FINAL, "true"), rewinds: self.is(REWINDS, "true") };
+        Ok(Some(ParsedEntry {
+            line: self.line,
+            index,
+            process,
+            phase,
+            function,
+            value,
+            time,
+            marks,
+        }))
+    }
+
+    /// The remark; `None` if the entry is of another process.
+    pub fn remark(&self) -> Result<Option<Remark>, LineError> {
+        if !self.is(PROCESS, Remark::PROCESS) {
+            return Ok(None);
+        }
+        let Some(Value::Text(subject)) = self.values[FUNCTION].clone() else {
+            return Err(self.missing(FUNCTION, "what the remark is about, such as `model`"));
+        };
+        let value = self.values[VALUE].clone().unwrap_or_default();
+        Ok(Some(Remark { line: self.line, subject, value, time: self.time()?.unwrap_or(0) }))
+    }
+
+    pub fn is_invocation(&self) -> bool {
+        self.is(TYPE, "invoke")
+    }
+
+    fn is(&self, field: usize, text: &str) -> bool {
+        matches!(&self.values[field], Some(Value::Text(found)) if **found == *text)
+    }
+
+    fn time(&self) -> Result<Option<u64>, LineError> {
+        self.unsigned(TIME, "nanoseconds as a whole number")
     }
 
     pub fn index(&self) -> Result<Option<u64>, LineError> {

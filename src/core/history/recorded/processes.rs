@@ -45,7 +45,7 @@ impl Processes {
 
     /// Matches an entry with its invocation.
     pub fn add(&mut self, entry: ParsedEntry) -> Result<HistoryEntry, LineError> {
-        let ParsedEntry { line, index, process, phase, mut function, value, time } = entry;
+        let ParsedEntry { line, index, process, phase, mut function, value, time, marks } = entry;
         self.check_time(line, index, time)?;
         let index = self.assign_index(line, index)?;
         let invoked = if phase == Phase::Invoke {
@@ -55,7 +55,7 @@ impl Processes {
         } else {
             Some(self.on_completion(process, phase, &mut function, line)?)
         };
-        Ok(HistoryEntry { line, index, process, phase, function, value, time, invoked })
+        Ok(HistoryEntry { line, index, process, phase, function, value, time, invoked, marks })
     }
 
     fn assign_index(&mut self, line: u64, index: Option<u64>) -> Result<u64, LineError> {

@@ -1,50 +1,16 @@
-//! The checkers of the workloads: they check the responses that clients get from a program.
+//! The checkers of Maelstrom's workloads, for runs of programs and for [recorded](crate::recorded::replay) histories.
 
 use std::time::Duration;
 
-use crate::checkers::{Checker, QuietPeriod, Verdict, Violation};
 use crate::history::{HistoryEvent, Phase, Value, functions};
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::kernel::time::Instant;
-use crate::program::ENDED;
-use crate::trace::{Event, Fact, Interest, Stop};
+use crate::recorded::Settling;
+use crate::trace::{Event, Fact, Interest};
+use crate::{Checker, QuietPeriod, Verdict, Violation};
 
 /// The time after which an acknowledged update must be visible to all reads in the quiet phase.
-const CONVERGES_WITHIN: Duration = Duration::from_secs(5);
-
-/// Checks that no program exits.
-#[derive(Debug, Default)]
-pub struct Exit {
-    has_started: bool,
-}
-
-impl Checker for Exit {
-    fn name(&self) -> &'static str {
-        "exit"
-    }
-
-    fn interest(&self) -> Interest {
-        Interest::FAULTS
-    }
-
-    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        match (&event.fact, event.node) {
-            (Fact::Started { .. }, _) => self.has_started = true,
-            (Fact::Stopped(Stop::Exit(reason)), Some(node)) => {
-                if let Some(why) = reason.strip_prefix(ENDED) {
-                    let message = format!("the program of {node} ended: {why}");
-                    return Err(Violation::new(event.at, message).because(event));
-                }
-            }
-            _ => {}
-        }
-        Ok(())
-    }
-
-    fn finish(&mut self, _: Instant) -> Verdict {
-        Verdict::ok_if(self.has_started, "no program was started")
-    }
-}
+pub const CONVERGES_WITHIN: Duration = Duration::from_secs(5);
 
 fn history_event(event: &Event) -> Option<&HistoryEvent> {
     match &event.fact {
@@ -85,7 +51,7 @@ impl Checker for Echo {
             return Ok(());
         }
         let message =
-            format!("{} asked for {expected} and got {}", history.client, history.operation.value);
+            format!("{} asked for {expected} and got {}", history.actor(), history.operation.value);
         Err(Violation::new(event.at, message).because(event).about(history.request))
     }
 
@@ -136,6 +102,8 @@ struct Update {
 #[derive(Debug, Default)]
 struct Updates {
     quiet: QuietPeriod,
+    /// For a recorded history, which has no events for `quiet`.
+    recorded: Option<Settling>,
     all: Vec<Update>,
     /// The pending operation of each client process: the index of its update, or the start of its read.
     pending: SortedMap<u64, Result<usize, Instant>>,
@@ -169,8 +137,7 @@ impl Updates {
             // A failed update has no effect, so no read may show it.
             (Ok(index), Phase::Fail) => self.all[index].value = Value::Nil,
             (Err(started), Phase::Ok) if history.operation.function == functions::READ => {
-                let is_due = self.quiet.overdue(Instant::ZERO, CONVERGES_WITHIN, started);
-                self.reads += u64::from(is_due);
+                self.reads += u64::from(self.is_late(history, started));
                 return Some((history, started));
             }
             _ => {}
@@ -178,16 +145,38 @@ impl Updates {
         None
     }
 
+    /// Whether a read that started at this time must show the earliest updates.
+    fn is_late(&self, read: &HistoryEvent, started: Instant) -> bool {
+        match &self.recorded {
+            Some(settling) => settling.must_show(Instant::ZERO, read, started),
+            None => self.quiet.overdue(Instant::ZERO, CONVERGES_WITHIN, started),
+        }
+    }
+
     /// The acknowledgement of an update, if a read that started at this time must show it. While a node is down, no read
     /// has to: that node may be the only one with the update. After its restart, the update needs time to spread.
-    fn due<'a>(&self, update: &'a Update, started: Instant) -> Option<&'a Event> {
+    fn due<'a>(
+        &self,
+        update: &'a Update,
+        read: &HistoryEvent,
+        started: Instant,
+    ) -> Option<&'a Event> {
+        if let Some(settling) = &self.recorded {
+            return update
+                .acknowledged
+                .as_ref()
+                .filter(|it| settling.must_show(it.at, read, started));
+        }
         let since = |event: &Event| event.at.max(self.quiet.last_node_back());
         let is_due = |event: &&Event| self.quiet.overdue(since(event), CONVERGES_WITHIN, started);
         update.acknowledged.as_ref().filter(|event| !self.quiet.is_any_node_away() && is_due(event))
     }
 
     fn finish(&self) -> Verdict {
-        let why = "there was no update, or no read after the first 5 s of the quiet phase";
+        let why = match self.recorded {
+            Some(Settling::FinalReads(_)) => "there was no update, or no final read was answered",
+            _ => "there was no update, or no read after the first 5 s of the quiet phase",
+        };
         Verdict::ok_if(self.reads > 0 && !self.all.is_empty(), why)
     }
 }
@@ -205,6 +194,13 @@ impl Union {
     #[must_use]
     pub fn of(name: &'static str, function: &'static str) -> Self {
         Self { name, function, updates: Updates::default() }
+    }
+
+    /// The same checker, for a recorded history.
+    #[must_use]
+    pub fn recorded(mut self, settling: Settling) -> Self {
+        self.updates.recorded = Some(settling);
+        self
     }
 }
 
@@ -230,15 +226,17 @@ impl Checker for Union {
         let added: SortedSet<&Value> =
             self.updates.all.iter().map(|update| &update.value).collect();
         if let Some(invented) = returned.iter().find(|value| !added.contains(value)) {
-            let message = format!("{} reads {invented}, which nobody added", read.client);
+            let message = format!("{} reads {invented}, which nobody added", read.actor());
             return Err(violation_with(message).because(event));
         }
         let mut unseen = self.updates.all.iter().filter(|update| !returned.contains(&update.value));
-        match unseen.find_map(|update| Some((&update.value, self.updates.due(update, started)?))) {
+        match unseen
+            .find_map(|update| Some((&update.value, self.updates.due(update, read, started)?)))
+        {
             None => Ok(()),
             Some((missing, acknowledged)) => {
                 let message =
-                    format!("{} does not read {missing}, which was acknowledged", read.client);
+                    format!("{} does not read {missing}, which was acknowledged", read.actor());
                 Err(violation_with(message).because_both(acknowledged, event))
             }
         }
@@ -255,6 +253,14 @@ pub struct Sum {
     updates: Updates,
 }
 
+impl Sum {
+    /// The checker for a recorded history.
+    #[must_use]
+    pub fn recorded(settling: Settling) -> Self {
+        Self { updates: Updates { recorded: Some(settling), ..Updates::default() } }
+    }
+}
+
 impl Checker for Sum {
     fn name(&self) -> &'static str {
         "sum"
@@ -266,23 +272,23 @@ impl Checker for Sum {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         let Some((read, started)) = self.updates.observe("add", event) else { return Ok(()) };
-        if !self.updates.quiet.overdue(Instant::ZERO, CONVERGES_WITHIN, started) {
+        if !self.updates.is_late(read, started) {
             return Ok(());
         }
-        let (mut lowest, mut highest) = (0, 0);
+        let (mut lowest, mut highest) = (0_i128, 0_i128);
         for update in &self.updates.all {
-            let delta = update.value.as_int().unwrap_or_default();
-            let is_certain = self.updates.due(update, started).is_some();
+            let delta = i128::from(update.value.as_int().unwrap_or_default());
+            let is_certain = self.updates.due(update, read, started).is_some();
             lowest += if is_certain { delta } else { delta.min(0) };
             highest += if is_certain { delta } else { delta.max(0) };
         }
         let returned = &read.operation.value;
-        if returned.as_int().is_some_and(|sum| (lowest..=highest).contains(&sum)) {
+        if returned.as_int().is_some_and(|sum| (lowest..=highest).contains(&sum.into())) {
             return Ok(());
         }
         let expected =
             if lowest == highest { lowest.to_string() } else { format!("{lowest} to {highest}") };
-        let message = format!("{} reads {returned}, but the sum is {expected}", read.client);
+        let message = format!("{} reads {returned}, but the sum is {expected}", read.actor());
         Err(Violation::new(event.at, message).because(event).about(read.request))
     }
 
