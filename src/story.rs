@@ -6,8 +6,8 @@
 //! A story is checked like a verdict (`tests/long/true_stories.rs`), so it follows these rules:
 //!
 //! - Each step names its events, and the further events that prove what it says about them.
-//! - The root cause is a decision that the trace shows to be wrong, and it is not later than the first broken rule. If there is no
-//!   such decision, there is no root cause.
+//! - The root cause is a decision that the trace shows to be wrong, and it is not later than the first broken rule. If there is
+//!   no such decision, there is no root cause.
 //! - A run that passed has no mistakes, and loses nothing.
 //! - Finding the candidates for steps takes a few passes over parts of the trace. Only the selected ones get their words and
 //!   their reasons, which may take a search.

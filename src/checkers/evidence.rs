@@ -130,8 +130,13 @@ impl Evidence {
     /// The claim that a node made at this moment.
     #[must_use]
     pub fn claimed(moment: Moment, node: NodeId, claim: impl Into<Claim>) -> Self {
-        let observation = Observation::Fact(Fact::Claimed(claim.into()));
-        Self { observation, ..Self::new(moment, node, "") }
+        Self::of(moment, node, Fact::Claimed(claim.into()))
+    }
+
+    /// The fact of a node's event at this moment.
+    #[must_use]
+    pub fn of(moment: Moment, node: NodeId, fact: Fact) -> Self {
+        Self { observation: Observation::Fact(fact), ..Self::new(moment, node, "") }
     }
 
     /// A remark about a node or client at the moment of an event.

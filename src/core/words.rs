@@ -1,4 +1,4 @@
-//! The words for events. Terminals, pictures, pages, sweeps and JUnit all get an event's sentence and label here.
+//! The words for events. Terminals, pictures, pages, sweeps and test reports all get an event's sentence and label here.
 //!
 //! Code decides by the types of events, never by their words. So nothing reads these sentences, and they may change freely.
 //!

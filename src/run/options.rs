@@ -14,7 +14,8 @@ pub struct RunOptions {
     pub without: Vec<String>,
     /// Whether the report keeps the trace. Memory grows with the length of the run.
     pub keep_trace: bool,
-    /// Whether the report keeps the trace without the contents of messages and timers. That is much faster, and enough for a story.
+    /// Whether the report keeps the trace without the contents of messages and timers. That is faster, and enough
+    /// for a story.
     pub keep_events: bool,
     /// Whether the report keeps the operations of the clients.
     pub keep_history: bool,

@@ -6,7 +6,7 @@ use crate::claim::{Claim, Role};
 use crate::kernel::ids::{Generation, LogIndex, NodeId, RequestId};
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::run::report::{Event, Fact, Note, Stop};
-use crate::story::inquiry::{Inquiry, is_sync};
+use crate::story::inquiry::{Inquiry, is_sync, loses_unsynced};
 use crate::story::{StepSeverity, StoryStep, format_time};
 use crate::trace::Interest;
 use crate::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
@@ -241,8 +241,8 @@ impl<'a> ServedAnswer<'a> {
         step.severity = StepSeverity::Major;
     }
 
-    /// The event in which a node comes back without an entry, although it had not removed it and its disk is sound. So it had never
-    /// synced that entry.
+    /// The event in which a node comes back without an entry, although it had not removed it and its disk is sound. So it had
+    /// never synced that entry.
     fn returns_without(&self, node: NodeId, entry: RequestEntry<'_>) -> Option<u64> {
         let index = self.inquiry.index;
         let is_own_loss = |it: &&Event| it.node == Some(node) && it.number > self.sent.number;
@@ -256,7 +256,7 @@ impl<'a> ServedAnswer<'a> {
                 Fact::Stopped(Stop::PowerFailure) if event.number > self.sent.number => {
                     let loss =
                         self.inquiry.disk_failures.iter().find(|it| it.cause == event.number)?;
-                    has_lost = matches!(loss.fact, Fact::DiskLost { was_reported_durable: false, lost, torn, .. } if lost + torn > 0);
+                    has_lost = loses_unsynced(loss);
                 }
                 Fact::Claimed(Claim::Truncate { from }) if is_later && from <= entry.index => {
                     return None;

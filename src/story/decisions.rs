@@ -8,7 +8,7 @@ use crate::claim::agreement::Agreement;
 use crate::claim::{Claim, Role};
 use crate::kernel::ids::{Generation, LogIndex, NodeId};
 use crate::run::report::{Event, Fact};
-use crate::story::inquiry::{Draft, Inquiry, ReplicaId, is_sync};
+use crate::story::inquiry::{Draft, Inquiry, ReplicaId, is_sync, loses_unsynced};
 use crate::story::logs::{Entry, Logs};
 use crate::story::subject::Subject;
 use crate::story::{StepSeverity, clients};
@@ -75,8 +75,9 @@ impl<'a> Decision<'a, '_> {
         let later = inquiry.index.after(vote).iter().take_while(|it| it.number < self.event.number);
         let is_loss = |event: &&Event| matches!(event.fact, Fact::DiskLost { .. });
         let next = later.filter(|it| it.node == node).find(|it| is_sync(it) || is_loss(it));
-        let is_honest = |loss: &&Event| matches!(loss.fact, Fact::DiskLost { was_reported_durable: false, lost, torn, .. } if lost + torn > 0);
-        let Some((vote, loss)) = inquiry.index.event(vote).zip(next.filter(is_honest)) else {
+        let Some((vote, loss)) =
+            inquiry.index.event(vote).zip(next.filter(|it| loses_unsynced(it)))
+        else {
             return drafts.push(mistake);
         };
         if !drafts.iter().rev().take(RECENT_STEPS).any(|draft| draft.step.has_event(vote.number)) {

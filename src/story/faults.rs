@@ -9,7 +9,7 @@ use crate::kernel::ids::{Generation, NodeId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
 use crate::run::report::{DiskAction, Event, Fact, FaultSpan, Overview};
-use crate::story::inquiry::{Draft, Inquiry, is_sync};
+use crate::story::inquiry::{Draft, Inquiry, is_sync, loses_synced, loses_unsynced};
 use crate::story::{StepSeverity, StoryStep, words};
 use crate::trace::Interest;
 use crate::words::join_list;
@@ -32,7 +32,7 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
             continue;
         }
         let losses = losses.remove(&event.number).unwrap_or_default();
-        let has_lied = losses.iter().any(|loss| has_lied(loss));
+        let has_lied = losses.iter().any(|loss| loses_synced(loss));
         let numbers: Vec<u64> = losses.iter().map(|loss| loss.number).collect();
         let mut draft = Draft::new(event, move |step| {
             step.text = describe(overview, span, inquiry.end);
@@ -52,15 +52,11 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     drafts
 }
 
-const fn has_lied(loss: &Event) -> bool {
-    matches!(loss.fact, Fact::DiskLost { was_reported_durable: true, .. })
-}
-
 /// The events in which disks lost data, by the event of the fault.
 fn disk_losses<'a>(inquiry: &Inquiry<'a>) -> SortedMap<u64, Vec<&'a Event>> {
     let mut losses: SortedMap<u64, Vec<&Event>> = SortedMap::new();
     for &event in &inquiry.disk_failures {
-        if matches!(event.fact, Fact::DiskLost { lost, torn, .. } if lost + torn > 0 || has_lied(event))
+        if (loses_unsynced(event) || loses_synced(event))
             && let Some(cause) = inquiry.index.event(event.cause)
         {
             // A node that was down already does not stop again.
@@ -75,7 +71,8 @@ fn disk_losses<'a>(inquiry: &Inquiry<'a>) -> SortedMap<u64, Vec<&'a Event>> {
 /// Adds the data that disks lost because of a fault.
 fn describe_losses(inquiry: &Inquiry<'_>, losses: &[&Event], step: &mut StoryStep) {
     let words = inquiry.words;
-    let (lies, honest): (Vec<&Event>, Vec<&Event>) = losses.iter().partition(|loss| has_lied(loss));
+    let (lies, honest): (Vec<&Event>, Vec<&Event>) =
+        losses.iter().partition(|loss| loses_synced(loss));
     let mut plain = Vec::new();
     for loss in honest {
         let Some((vote, candidate, generation)) = unsynced_vote(inquiry, loss) else {

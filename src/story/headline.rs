@@ -5,9 +5,9 @@ use std::time::Duration;
 use crate::history::{Phase, Value, functions};
 use crate::kernel::ids::RequestId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::run::report::{Fact, LeaderSpan, RunReport, Severity, ViolationReport};
+use crate::run::report::{LeaderSpan, RunReport, Severity, ViolationReport};
 use crate::story::answers::ServedAnswer;
-use crate::story::inquiry::{Draft, Inquiry, elapsed};
+use crate::story::inquiry::{Draft, Inquiry, elapsed, loses_synced, loses_unsynced};
 use crate::story::staleness::{StaleRead, returned};
 use crate::story::{StepSeverity, StoryStep};
 use crate::trace::index::TracedOperation;
@@ -210,11 +210,9 @@ fn is_lost_with_power(inquiry: &Inquiry<'_>, steps: &[StoryStep]) -> bool {
     else {
         return false;
     };
-    let is_loss = |fact: &Fact| matches!(*fact, Fact::DiskLost { lost, torn, was_reported_durable, .. } if lost + torn > 0 || was_reported_durable);
-    let mut losses = inquiry
-        .disk_failures
-        .iter()
-        .filter(|it| it.number > answer.sent().number && is_loss(&it.fact));
+    let is_loss = |event| loses_unsynced(event) || loses_synced(event);
+    let mut losses =
+        inquiry.disk_failures.iter().filter(|it| it.number > answer.sent().number && is_loss(it));
     let root_cause = steps.iter().find(|step| step.severity == StepSeverity::RootCause);
     losses.any(|loss| {
         root_cause.is_some_and(|cause| cause.has_event(loss.number))

@@ -252,6 +252,21 @@ pub(super) const fn is_sync(event: &Event) -> bool {
     matches!(event.fact, Fact::Disk { action: DiskAction::Sync, error: None, .. })
 }
 
+/// Whether a disk lost data in this event that was not synced, and only such data.
+pub(super) const fn loses_unsynced(event: &Event) -> bool {
+    match event.fact {
+        Fact::DiskLost { lost, torn, was_reported_durable, .. } => {
+            !was_reported_durable && lost + torn > 0
+        }
+        _ => false,
+    }
+}
+
+/// Whether a disk lost data in this event that it had reported as synced.
+pub(super) const fn loses_synced(event: &Event) -> bool {
+    matches!(event.fact, Fact::DiskLost { was_reported_durable: true, .. })
+}
+
 pub(super) fn elapsed(from: Instant, to: Instant) -> String {
     format_duration(to.since(from))
 }

@@ -1,4 +1,4 @@
-//! Finds wrong decisions in the claims about other protocols than logs: fencing tokens, clocks, partitions, views and transactions.
+//! Finds wrong decisions in the claims about fencing tokens, clocks, partitions, views and transactions.
 //!
 //! They are derived from the claims alone, so any system that makes these claims gets the same explanations.
 

@@ -50,7 +50,10 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
         !text.split([' ', '(']).any(is_raw) && !text.contains("request s"),
         "a reference has no name",
     )?;
-    let is_invocation = |event: &&Event| matches!(&event.fact, Fact::History(it) if it.phase == Phase::Invoke && Some(&it.request) == violation.found.requests.first());
+    let is_invocation = |event: &&Event| match &event.fact {
+        Fact::History(it) => violation.found.requests.first() == Some(&it.request),
+        _ => false,
+    };
     let Some(named) = run.recording.trace.iter().find(is_invocation) else { return Ok(()) };
     require(
         story.steps.iter().any(|it| it.events.contains(&named.number)),

@@ -34,6 +34,7 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 #[derive(Clone, Debug)]
 struct Execution {
     index: LogIndex,
+    digest: u64,
     group: GroupId,
     node: NodeId,
     at: Moment,
@@ -46,7 +47,7 @@ struct AtMostOnce {
 
 impl AtMostOnce {
     fn execute(&mut self, request: RequestId, new: Execution) -> Result<(), Violation> {
-        let Execution { index, group, node, at } = new;
+        let Execution { index, digest, group, node, at } = new;
         let first = self.executions.or_insert_with(request, || new);
         if (first.group, first.index) == (group, index) {
             return Ok(());
@@ -60,18 +61,21 @@ impl AtMostOnce {
         };
         let (before, now) = (position(first.group, first.index), position(group, index));
         let message = format!("request {request} was executed twice, at {before} and at {now}");
-        let applies = |at, node, index| {
-            Evidence::new(at, node, format_args!("applies {index} for request {request}"))
+        let applies = |at, node, index, digest| {
+            Evidence::claimed(at, node, Claim::Apply { index, digest, request: Some(request) })
         };
         Err(Violation::new(at, message)
-            .because_both(applies(first.at, first.node, before), applies(at, node, now))
+            .because_both(
+                applies(first.at, first.node, first.index, first.digest),
+                applies(at, node, index, digest),
+            )
             .about(request))
     }
 }
 
 impl BuiltInChecker for AtMostOnce {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
-        let Some((node, &Claim::Apply { index, request: Some(request), .. })) = event.claim()
+        let Some((node, &Claim::Apply { index, digest, request: Some(request) })) = event.claim()
         else {
             return Ok(());
         };
@@ -81,7 +85,7 @@ impl BuiltInChecker for AtMostOnce {
             return Ok(());
         }
         let (group, at) = (event.group, event.moment());
-        self.execute(request, Execution { index, group, node, at })
+        self.execute(request, Execution { index, digest, group, node, at })
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {

@@ -41,7 +41,7 @@ struct Channel {
     /// Frames in flight, with digest, sender and time.
     sent: SortedMap<FramePosition, (u64, NodeId, Moment)>,
     evicted_through: Option<FramePosition>,
-    last_delivered: Option<(FramePosition, NodeId, Moment)>,
+    last_delivered: Option<(ChannelFrame, NodeId, Moment)>,
 }
 
 #[derive(Debug, Default)]
@@ -65,26 +65,24 @@ impl Channel {
         frame: ChannelFrame,
     ) -> Result<(), Violation> {
         let ChannelFrame { channel, epoch, sequence, .. } = frame;
-        let last_delivered = self.last_delivered.replace(((epoch, sequence), node, event.moment()));
+        let last_delivered = self.last_delivered.replace((frame, node, event.moment()));
         let violation = |message: String| {
-            let previous = last_delivered.map(|((epoch, sequence), node, at)| {
-                let text =
-                    format_args!("receives frame {sequence} of epoch {epoch} on channel {channel}");
-                Evidence::new(at, node, text)
+            let previous = last_delivered.map(|(frame, node, at)| {
+                Evidence::claimed(at, node, Delivery::FrameDelivered(frame))
             });
             Violation::new(event.at, message)
                 .because_all(previous)
                 .because(event)
                 .blaming(event.moment())
         };
-        let expected = match last_delivered {
-            Some(((newest, _), ..)) if epoch < newest => {
+        let expected = match last_delivered.map(|(last, ..)| (last.epoch, last.sequence)) {
+            Some((newest, _)) if epoch < newest => {
                 let message = format!(
                     "a frame of epoch {epoch} arrives on channel {channel} after one of epoch {newest}"
                 );
                 return Err(violation(message));
             }
-            Some(((newest, sequence), ..)) if epoch == newest => sequence + 1,
+            Some((newest, sequence)) if epoch == newest => sequence + 1,
             _ => 1,
         };
         if sequence != expected {
@@ -185,7 +183,7 @@ mod tests {
     fn a_gap_is_a_violation() {
         let verdict = sent().arrive(&[(1, 1), (1, 3)]).check(NAME);
         assert_violation(&verdict, "frame 3 of epoch 1 arrives on channel 3 where frame 2 was due");
-        assert_violation(&verdict, "node#1 receives frame 1 of epoch 1 on channel 3");
+        assert_violation(&verdict, "node#1 takes frame 1 (0x");
         assert_violation(&sent().arrive(&[(1, 2)]).check(NAME), "where frame 1 was due");
         assert_violation(&sent().arrive(&[(1, 1), (2, 2)]).check(NAME), "where frame 1 was due");
     }
@@ -200,7 +198,7 @@ mod tests {
     fn a_frame_of_an_old_connection_is_a_violation() {
         let verdict = sent().arrive(&[(1, 1), (2, 1), (1, 2)]).check(NAME);
         assert_violation(&verdict, "a frame of epoch 1 arrives on channel 3 after one of epoch 2");
-        assert_violation(&verdict, "receives frame 1 of epoch 2");
+        assert_violation(&verdict, ") of epoch 2");
     }
 
     #[test]

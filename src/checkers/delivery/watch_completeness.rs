@@ -40,6 +40,7 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 /// A change of an object in the store.
 #[derive(Clone, Copy, Debug)]
 struct Change {
+    object: u64,
     revision: u64,
     node: NodeId,
     at: Moment,
@@ -113,7 +114,7 @@ impl WatchCompleteness {
     fn on_claim(&mut self, event: &Event, node: NodeId, claim: Delivery) -> Result<(), Violation> {
         match claim {
             Delivery::Changed { object, revision } => {
-                let change = Change { revision, node, at: event.moment() };
+                let change = Change { object, revision, node, at: event.moment() };
                 self.changes.entry(object).or_default().add(change);
                 Ok(())
             }
@@ -186,7 +187,7 @@ impl WatchCompleteness {
         };
         if revision <= watch.through {
             let message = format!(
-                "watcher {watcher:#018x} is notified of revision {revision} of object {object}, but it already knows all up to {}",
+                "watcher {watcher:#018x} is notified of revision {revision} of object {object}, but knows all up to {}",
                 watch.through
             );
             let violation = Violation::new(event.at, message).because(watch.evidence(watcher));
@@ -235,10 +236,10 @@ fn gap(
     watch: &WatchedObject,
     missed: &Change,
 ) -> Violation {
-    let Change { revision, node, at } = missed;
+    let Change { object, revision, node, at } = *missed;
     let message =
         format!("watcher {watcher:#018x} {action}, and was never notified of revision {revision}");
-    let change = Evidence::new(*at, *node, format_args!("makes revision {revision}"));
+    let change = Evidence::claimed(at, node, Delivery::Changed { object, revision });
     Violation::new(now, message).because(watch.evidence(watcher)).because(change)
 }
 
@@ -318,7 +319,7 @@ mod tests {
             &verdict,
             "0x0000000000000008 is notified of revision 4 of object 5, and was never notified of revision 2",
         );
-        assert_violation(&verdict, "node#0 makes revision 2");
+        assert_violation(&verdict, "node#0 changes object 5 at revision 2");
         assert_violation(&verdict, "node#2 runs watcher 8, which expects only revisions after 1");
         let Verdict::Violation(violation) = verdict else { panic!("it is one") };
         assert_eq!(violation.at, Instant::from_nanos(9_000_000));
@@ -331,15 +332,12 @@ mod tests {
             let verdict = check(&script.clone().notified(5, revision));
             assert_violation(
                 &verdict,
-                &format!("revision {revision} of object 5, but it already knows all up to 4"),
+                &format!("revision {revision} of object 5, but knows all up to 4"),
             );
             assert_violation(&verdict, "runs watcher 8, which expects only revisions after 4");
         }
-        assert_violation(&check(&changed().notified(5, 1)), "but it already knows all up to 1");
-        assert_violation(
-            &check(&script.watches(5, 3).notified(5, 4)),
-            "but it already knows all up to 4",
-        );
+        assert_violation(&check(&changed().notified(5, 1)), "but knows all up to 1");
+        assert_violation(&check(&script.watches(5, 3).notified(5, 4)), "but knows all up to 4");
     }
 
     #[test]
@@ -411,10 +409,11 @@ mod tests {
         let mut changes = Changes::default();
         let (node, at) = (NodeId(0), Script::new().start(0).events()[0].moment());
         for revision in [1, 1] {
-            changes.add(Change { revision, node, at });
+            changes.add(Change { object: 0, revision, node, at });
         }
         assert_eq!(changes.recent.len(), 1, "a replica that applies it too changes nothing");
-        (1..=CAPACITY as u64 + 3).for_each(|revision| changes.add(Change { revision, node, at }));
+        (1..=CAPACITY as u64 + 3)
+            .for_each(|revision| changes.add(Change { object: 0, revision, node, at }));
         assert_eq!((changes.recent.len(), changes.evicted_through), (CAPACITY, 3));
         assert!(
             changes.contains(3) && changes.contains(4) && !changes.contains(CAPACITY as u64 + 4)

@@ -23,7 +23,7 @@ use crate::log::logs::{ClaimedLog, LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest};
+use crate::trace::{Event, Fact, Interest, Stop};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -178,7 +178,7 @@ impl BuiltInChecker for RecoveryEquivalence {
         if let Some((node, durable, (at, reason))) = failed_recovery {
             let message =
                 format!("{node} gives up recovering its log, which was durable through {durable}");
-            let evidence = Evidence::new(at, node, format_args!("stops itself: {reason}"));
+            let evidence = Evidence::of(at, node, Fact::Stopped(Stop::Exit(reason)));
             return Verdict::Violation(Violation::new(end, message).because(evidence));
         }
         Verdict::ok_if(self.has_recovered, "no node with durable entries was restarted")

@@ -37,6 +37,7 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 /// The leader that a node names, and whether the node has removed it from its view since.
 #[derive(Clone, Copy, Debug)]
 struct NamedLeader {
+    view: u64,
     leader: NodeId,
     at: Moment,
     has_left: bool,
@@ -75,14 +76,17 @@ impl LeaderAgreement {
         }
         let previous = self.leaders.get(&node).filter(|previous| previous.leader == leader);
         let has_left = previous.is_some_and(|previous| previous.has_left);
-        let previous = self.leaders.insert(node, NamedLeader { leader, at, has_left });
+        let previous = self.leaders.insert(node, NamedLeader { view, leader, at, has_left });
         match previous {
-            Some(NamedLeader { leader: old, at: since, has_left: false }) if old != leader => {
+            Some(NamedLeader { view, leader: old, at: since, has_left: false })
+                if old != leader =>
+            {
                 let message = format!(
                     "{node} names {leader} leader, but has not removed {old} from its view"
                 );
                 let violation = Violation::new(at, message);
-                let named = Evidence::new(since, node, format_args!("names {old} leader"));
+                let named =
+                    Evidence::claimed(since, node, Membership::Viewed { view, leader: old });
                 Err(violation.because_both(named, event))
             }
             _ => Ok(()),

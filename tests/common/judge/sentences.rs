@@ -110,7 +110,10 @@ impl Judge<'_> {
             }
             _ => None,
         };
-        let applied = trace.iter().find(|it| matches!(it.fact, Fact::Claimed(Claim::Apply { request: Some(other), .. }) if other == request));
+        let applied = trace.iter().find(|event| match event.fact {
+            Fact::Claimed(Claim::Apply { request: executed, .. }) => executed == Some(request),
+            _ => false,
+        });
         let own = applied
             .or(self.grounds.iter().copied().find(|it| it.claim().is_some()))
             .and_then(entry)
