@@ -11,10 +11,12 @@ pub mod programs;
 pub mod repeat;
 pub mod report;
 mod overview;
+mod stop;
 pub mod systems;
 pub mod warnings;
 
 use std::fmt;
+use std::ops::ControlFlow;
 
 use crate::checkers::registry;
 use crate::run::checker_selection::RunCheckers;
@@ -78,6 +80,19 @@ pub fn run_on(
     scenario: &Scenario,
     options: &RunOptions,
 ) -> Result<RunReport, RunError> {
+    run_until(system, scenario, options, &|| false)
+}
+
+/// Like [`run_on`], but stops the run when `stop` returns true. It is called about once in a thousand events.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_until(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+    stop: &dyn Fn() -> bool,
+) -> Result<RunReport, RunError> {
     let (expected, given) = (scenario.system.name(), system.description().name);
     if expected != given {
         let message = format!("the scenario is for the system {expected}, not for {given}");
@@ -86,7 +101,7 @@ pub fn run_on(
     scenario.validate()?;
     validate_expected_checkers(system, scenario)?;
     nemesis::validate_swarm(scenario)?;
-    run_valid(system, scenario, options)
+    run_valid(system, scenario, options, stop)
 }
 
 /// Rejects an expected violation of an unknown checker: it could never occur.
@@ -111,6 +126,7 @@ pub(crate) fn run_valid(
     system: &dyn System,
     scenario: &Scenario,
     options: &RunOptions,
+    stop: &dyn Fn() -> bool,
 ) -> Result<RunReport, RunError> {
     let seed = options.seed.unwrap_or(scenario.seed);
     let swarm = nemesis::swarm_lines(scenario, seed);
@@ -136,10 +152,23 @@ pub(crate) fn run_valid(
         simulation.budget = Some(assumptions.clone());
     }
     let RunCheckers { checkers, required, staleness, settle } = checkers;
-    let context =
-        RunContext { scenario, seed, without, required, staleness, settle, swarm, assumptions };
+    let cannot_work = warnings::why_times_cannot_work(scenario, &config);
+    let context = RunContext {
+        scenario,
+        seed,
+        without,
+        required,
+        staleness,
+        settle,
+        swarm,
+        assumptions,
+        cannot_work,
+    };
     let simulation = Simulation::with_host(simulation, system.host(config), checkers);
-    let outcome = simulation.run_with_progress(&mut |now| options.progress.reached(now));
+    let outcome = simulation.run_with_progress(&mut |now| {
+        options.progress.reached(now);
+        if stop() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
     Ok(overview::report(context, outcome))
 }
 
@@ -150,6 +179,10 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
         RunOptions { keep_history: true, .. } => RecordingLevel::History,
         _ => RecordingLevel::Digest,
     };
+    let mut workload = scenario.workload.clone();
+    // Clients take the first range of a function.
+    let defaults = scenario.system.description.arguments.iter();
+    workload.arguments.extend(defaults.map(|&(function, range)| (function.to_owned(), range)));
     SimulationOptions {
         seed: options.seed.unwrap_or(scenario.seed),
         cluster: scenario.cluster.clone(),
@@ -157,13 +190,14 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
         disk: scenario.disk,
         clock: scenario.clock,
         cpu: scenario.cpu,
-        workload: scenario.workload.clone(),
+        workload,
         faults: scenario.faults.clone(),
         duration: scenario.duration,
         quiet: scenario.quiet,
         sessions: scenario.system.description.sessions,
         tail: scenario.tail.unwrap_or_default(),
         recording,
+        limits: scenario.limits,
         events_max: options.events_max,
         stop_at: options.stop_at.clone(),
         ..SimulationOptions::default()

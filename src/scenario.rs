@@ -70,7 +70,7 @@ use crate::world::assumptions::Budget;
 use crate::world::cluster::Cluster;
 use crate::world::fault::ScheduledFault;
 use crate::world::nemesis::{FaultWindow, HealScope, Nemesis};
-use crate::world::options::{ClockOptions, CpuOptions, DiskOptions, NetworkOptions};
+use crate::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits, NetworkOptions};
 
 pub use crate::scenario::error::{ErrorLocation, ScenarioError, SourceExcerpt, too_large};
 pub use crate::scenario::suggest::{KnownName, did_you_mean, name_hint, one_of};
@@ -84,7 +84,6 @@ pub const SIZE_MAX: u64 = 16 << 20;
 
 /// The seed if neither the scenario nor the command line has one.
 const SEED_DEFAULT: u64 = 1;
-const QUIET_DEFAULT: Duration = Duration::from_secs(10);
 
 /// The duration that [`Scenario::new`] sets. A file must state its own.
 const DURATION_DEFAULT: Duration = Duration::from_secs(10);
@@ -126,6 +125,8 @@ pub struct Scenario {
     pub quiet: Duration,
     /// The nodes that the quiet phase heals; `None` means all, unless a swarm chooses.
     pub tail: Option<HealScope>,
+    /// The budget of a run.
+    pub limits: Limits,
     /// The patterns that are off.
     pub without: Vec<String>,
     /// The checkers.
@@ -145,8 +146,8 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// A scenario without faults and clients, like a file with the required keys only: seed 1, ten seconds and a quiet phase of
-    /// ten more, and the default checkers of the system. Set the rest by struct update:
+    /// A scenario without faults and clients, like a file with the required keys only: seed 1, ten seconds, the quiet phase
+    /// that the system needs, and the default checkers of the system. Set the rest by struct update:
     ///
     /// ```
     /// use std::time::Duration;
@@ -173,6 +174,7 @@ impl Scenario {
             name: name.to_owned(),
             about: String::new(),
             seed: SEED_DEFAULT,
+            quiet: system.description.quiet,
             system,
             cluster,
             network: NetworkOptions::default(),
@@ -184,9 +186,9 @@ impl Scenario {
             nemesis: Nemesis::default(),
             budget: Budget::default(),
             tail: None,
+            limits: Limits::default(),
             calm: calm_default(DURATION_DEFAULT),
             duration: DURATION_DEFAULT,
-            quiet: QUIET_DEFAULT,
             without: Vec::new(),
             checks: Checks::Default,
             watch: None,
@@ -329,21 +331,29 @@ impl Scenario {
         keys.key("duration", "how long faults happen, until the quiet phase")
             .synonyms(&["time", "time-limit", "length"])
             .required(&mut self.duration, POSITIVE_DURATION);
-        keys.key("quiet", "the time without faults at the end; default 10s")
+        keys.key("quiet", "the time without faults at the end; default 10s for most systems")
             .defaulted(&mut self.quiet, DURATION);
         keys.publish(|context| {
             context.whole_cluster.set(self.cluster.clone()).expect("a scenario has one cluster");
             context.duration.set(self.duration);
-            context.end.set(Instant::ZERO + self.length());
             self.calm = calm_default(self.duration);
         });
         keys.key("system", "the system under test").required(&mut self.system, SYSTEM);
+        keys.check(|json, context| {
+            if json.get("quiet").is_none() {
+                self.quiet = self.system.description.quiet;
+            }
+            context.end.set(Instant::ZERO + self.length());
+            Ok(())
+        });
         keys.key("workload", "what the clients do").defaulted(&mut self.workload, object());
         keys.key("network", "the network").defaulted(&mut self.network, object());
         keys.key("disk", "each node's disk").defaulted(&mut self.disk, object());
         keys.key("clock", "each node's clock").defaulted(&mut self.clock, object());
         keys.key("cpu", "each node's processor").defaulted(&mut self.cpu, object());
         self.fault_keys(keys);
+        keys.key("limits", "when a run that does not end is stopped")
+            .omit_default(&mut self.limits, object());
         self.expectation_keys(keys);
     }
 

@@ -192,16 +192,6 @@ fn a_run_ends_when_the_checker_objects_that_it_is_to_stop_at() {
     assert_eq!(error.message, expected);
 }
 
-#[test]
-fn a_run_whose_budget_is_spent_is_unknown() {
-    let scenario = common::load(FILES[0]);
-    let options = RunOptions { events_max: Some(500), ..RunOptions::default() };
-    let run = elara::run::run(&scenario, &options).expect("it can be run");
-    assert_eq!(run.verdict, RunVerdict::Unknown);
-    let why = "budget: the limit of 500 events was reached".to_owned();
-    assert!(run.unknown_because.contains(&why), "{:?}", run.unknown_because);
-}
-
 /// The report says whom each fault met and what it drew: a schedule of these is the same run.
 #[test]
 fn the_faults_of_a_report_are_those_of_the_schedule_with_nothing_left_to_find_out() {

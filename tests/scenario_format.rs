@@ -475,6 +475,7 @@ fn judged() -> BoxedStrategy<Scenario> {
                 nodes: nodes.map(NodeId).to_vec(),
             };
             Scenario {
+                limits: elara::world::options::Limits::default(),
                 name: text.clone(),
                 about: text,
                 seed,

@@ -316,9 +316,11 @@ impl Node for Echo {
 #[test]
 fn a_run_in_which_time_stands_still_ends() {
     let outcome = Simulation::builder(|_| Echo).nodes(1).duration(millis(50)).simulate();
-    let (name, why) = &outcome.unknown[0];
-    assert_eq!(*name, "budget");
-    assert!(why.contains("time stands still") && why.contains("n1"), "{why}");
+    assert_eq!(outcome.unknown[0].0, "limits");
+    assert_eq!(
+        outcome.cutoff.map(|cutoff| cutoff.cause),
+        Some(elara::simulation::outcome::StopCause::Pace)
+    );
     assert_eq!(outcome.end, Instant::ZERO + millis(10));
 }
 

@@ -16,7 +16,7 @@ const IMPORTS: &[(&str, &str)] = &[
     ("core/command_line", ""),
     ("core/history", "kernel"),
     ("core/node", "kernel claim history"),
-    ("core/system", "kernel"),
+    ("core/system", "kernel history"),
     ("core/trace", "kernel claim history node"),
     ("core/words", "kernel claim history node trace"),
     ("simulation/world", "kernel node system trace"),

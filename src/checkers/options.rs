@@ -130,6 +130,8 @@ pub struct PartitionedMinority {
     pub clients: Vec<ClientId>,
     /// The maximum number of messages that a watched node may send to each peer per second.
     pub messages_max: u64,
+    /// The time limit for refusing a write of one of the clients.
+    pub refused_within: Duration,
 }
 
 /// The response time and the throughput that the scenario promises, from the first answer until the quiet phase.

@@ -3,9 +3,9 @@
 use crate::cli::arguments::TextOrJson;
 use crate::cli::arguments::compare::CompareArguments;
 use crate::cli::program::Program;
-use crate::cli::run::write_page;
+use crate::cli::run::{whole, write_page};
 use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files, progress};
+use crate::cli::{Failure, files, interrupt, progress};
 use crate::report::compare::{ComparedRun, Comparison, text};
 use crate::report::diagram::render_pair;
 use crate::report::page::{ComparePage, RunPage};
@@ -14,7 +14,7 @@ use crate::report::text::Detail;
 use crate::report::{Exit, json};
 use crate::run::options::RunOptions;
 use crate::run::report::RunReport;
-use crate::run::run_on;
+use crate::run::run_until;
 use crate::scenario::Scenario;
 use crate::story::side_by_side;
 
@@ -38,6 +38,7 @@ pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Ex
         files::check_writable(page)?;
     }
     let variants = select_variants(arguments, program)?;
+    interrupt::catch_interrupts();
     let [(first_scenario, first), (second_scenario, second)] =
         [run_variant(&variants[0], program)?, run_variant(&variants[1], program)?];
     let stories = side_by_side([(&first_scenario, &first), (&second_scenario, &second)]);
@@ -142,9 +143,9 @@ fn run_variant(variant: &Variant, program: &Program<'_>) -> Result<(Scenario, Ru
         ..RunOptions::default()
     };
     let result = progress::with_bar(&scenario.name, scenario.length(), &options.progress, || {
-        run_on(system, &scenario, &options)
+        run_until(system, &scenario, &options, &interrupt::is_interrupted)
     });
-    let report = result.map_err(|error| Failure::cannot_run(name, &error))?;
+    let report = whole(result.map_err(|error| Failure::cannot_run(name, &error))?)?;
     let seed = seed.unwrap_or(scenario.seed);
     let replay = format!("{} --seed {seed}", program.run_command(name, without, set));
     Ok((scenario, RunReport { replay, ..report }))

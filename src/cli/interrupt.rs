@@ -1,4 +1,4 @@
-//! Ctrl-C: the first one stops the program after the current runs, the second one immediately.
+//! Ctrl-C: the first one stops the current runs, so that their results are reported; the second one ends the program.
 
 use std::io::{Write, stderr};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +10,7 @@ static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// From now on, the first interruption is only recorded, and the second one ends the program.
 pub fn catch_interrupts() {
-    install_handler("stopping after the current runs; press Ctrl-C again to stop immediately");
+    install_handler("stopping; press Ctrl-C again to stop immediately");
 }
 
 /// Like [`catch_interrupts`], without the message, for a command that stops at once.

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::cli::arguments::{Format, OutputArguments, ReplayArguments, RunArguments, TraceFile};
 use crate::cli::program::Program;
 use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files, other_program, progress};
+use crate::cli::{Failure, files, interrupt, other_program, progress};
 use crate::command_line::quoted;
 use crate::kernel::time::nanos;
 use crate::report::page::RunPage;
@@ -18,9 +18,9 @@ use crate::report::scene::Scene;
 use crate::report::{self, Exit, history, page};
 use crate::run::check::remarks_of;
 use crate::run::options::RunOptions;
-use crate::run::report::RunReport;
+use crate::run::report::{RunReport, StopCause};
 use crate::run::systems::System;
-use crate::run::{programs, repeat, resolve_swarm, run_on};
+use crate::run::{programs, repeat, resolve_swarm, run_until};
 use crate::scenario::Scenario;
 use crate::story::Story;
 
@@ -47,6 +47,7 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
         let jobs = arguments.scenarios.iter().map(|name| scenario_job(name, arguments, program));
         jobs.collect::<Result<_, _>>()?
     };
+    interrupt::catch_interrupts();
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
     for job in &jobs {
@@ -54,6 +55,10 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
         let (report, job_exit) = run_and_report(job, &arguments.output, program)?;
         exit = exit.more_severe(job_exit);
         reports.push(report);
+        if interrupt::is_interrupted() && reports.len() < jobs.len() {
+            exit = exit.more_severe(Exit::Unknown);
+            break;
+        }
     }
     print_document(&reports, &arguments.output)?;
     Ok(exit)
@@ -72,10 +77,15 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
     let command = program.replay_command(name);
     let check_determinism = arguments.output.check_determinism;
     let job = Job { name: name.clone(), system, scenario, options, command, check_determinism };
+    interrupt::catch_interrupts();
     let (report, exit) = run_and_report(&job, &arguments.output, program)?;
     print_document(std::slice::from_ref(&report), &arguments.output)?;
+    if is_partial(&report) {
+        return Ok(exit.more_severe(Exit::Unknown));
+    }
     if let Some(binary) = &arguments.on {
         let run = run_job(&job, &traced_options(&job))?;
+        let run = whole(run)?;
         let difference = other_program::describe_difference(binary, &job.scenario, &run)
             .map_err(Failure::Other)?;
         program.terminal.notice(&difference);
@@ -84,7 +94,7 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         return Ok(exit);
     }
     let reason = repeat::explain_replay_mismatch(&report, &recorded, || {
-        run_job(&job, &traced_options(&job))
+        run_job(&job, &traced_options(&job)).and_then(whole)
     })?;
     program.terminal.notice(&format!("this is not the run that {name} records: {reason}"));
     Ok(Exit::NotDeterministic)
@@ -180,7 +190,7 @@ fn run_and_report(
 ) -> Result<(RunReport, Exit), Failure> {
     let mut report = run_job(job, &job.options)?;
     report.replay.clone_from(&job.command);
-    let story = build_story(job, &mut report)?;
+    let story = build_story(job, &mut report, program)?;
     write_files(job, &report, story.as_ref(), output)?;
     if output.format == Format::Text {
         let style = program.terminal.style(output.verbosity.detail());
@@ -197,7 +207,7 @@ fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
     let start = WallClock::now();
     let length = job.scenario.length();
     let result = progress::with_bar(&job.scenario.name, length, &options.progress, || {
-        run_on(job.system, &job.scenario, options)
+        run_until(job.system, &job.scenario, options, &interrupt::is_interrupted)
     });
     let mut report = result.map_err(|error| Failure::cannot_run(&job.name, &error))?;
     report.wall_ns = nanos(start.elapsed());
@@ -211,17 +221,36 @@ fn check_determinism(
     program: &Program<'_>,
 ) -> Result<Exit, Failure> {
     let second = run_job(job, &job.options)?;
+    if [first, &second].iter().any(|run| run.was_stopped_by(StopCause::Interrupted)) {
+        return Ok(Exit::Unknown);
+    }
     if second.digest == first.digest {
         program.terminal.notice(&format!("2 runs, identical: digest {}", first.digest));
         return Ok(Exit::AsExpected);
     }
     let digests = [&*first.digest, &*second.digest];
-    let difference = repeat::difference(&digests, || run_job(job, &traced_options(job)))?;
+    let difference =
+        repeat::difference(&digests, || run_job(job, &traced_options(job)).and_then(whole))?;
     let difference = difference.expect("two digests differ");
     program
         .terminal
         .notice(&format!("2 runs differ, so the nodes are not deterministic; {difference}"));
     Ok(Exit::NotDeterministic)
+}
+
+/// Whether a run has ended earlier than it would without a trace and without Ctrl-C.
+pub fn is_partial(run: &RunReport) -> bool {
+    run.was_stopped_by(StopCause::Interrupted) || run.was_stopped_by(StopCause::Trace)
+}
+
+/// Rejects a partial run, which would differ from any other only because it is shorter.
+pub fn whole(run: RunReport) -> Result<RunReport, Failure> {
+    match &run.stopped {
+        Some(stop) if is_partial(&run) => {
+            Err(Failure::Other(format!("cannot compare runs: {stop}")))
+        }
+        _ => Ok(run),
+    }
 }
 
 fn traced_options(job: &Job<'_>) -> RunOptions {
@@ -230,14 +259,25 @@ fn traced_options(job: &Job<'_>) -> RunOptions {
 
 /// The story of the first violation, or of one that a broken assumption explains. It needs the trace, so the run is repeated if
 /// it has none.
-fn build_story(job: &Job<'_>, report: &mut RunReport) -> Result<Option<Story>, Failure> {
+fn build_story(
+    job: &Job<'_>,
+    report: &mut RunReport,
+    program: &Program<'_>,
+) -> Result<Option<Story>, Failure> {
     if report.violations.is_empty() {
         return Ok(None);
     }
     if report.recording.trace.is_empty() {
+        let traced = run_job(job, &traced_options(job))?;
+        if let Some(stop) = traced.stopped.as_ref().filter(|_| is_partial(&traced)) {
+            if stop.cause == StopCause::Trace {
+                program.terminal.notice(&format!("the violation cannot be explained: {stop}"));
+            }
+            return Ok(None);
+        }
         // Events are numbered differently in a traced run, so the whole report is replaced.
         let (replay, wall_ns) = (std::mem::take(&mut report.replay), report.wall_ns);
-        *report = RunReport { wall_ns, replay, ..run_job(job, &traced_options(job))? };
+        *report = RunReport { wall_ns, replay, ..traced };
     }
     let first = Story::of_first(&job.scenario, report);
     Ok(first.or_else(|| Story::of_excused(&job.scenario, report)))

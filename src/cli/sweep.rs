@@ -27,7 +27,7 @@ use crate::report::page::{RunPage, SweepPage};
 use crate::report::scene::Scene;
 use crate::report::{self, Exit};
 use crate::run::options::RunOptions;
-use crate::run::report::RunReport;
+use crate::run::report::{RunReport, StopCause};
 use crate::run::run_on;
 use crate::run::systems::System;
 use crate::scenario::Scenario;
@@ -86,7 +86,10 @@ fn trace_failure(
     failure: &explore::failure::Failure,
 ) -> Result<TracedFailure, Failure> {
     let (seed, without) = (Some(failure.seed), job.options.without.clone());
-    let options = RunOptions { seed, without, keep_trace: true, ..RunOptions::default() };
+    let events_max = failure.stopped.as_ref().filter(|stop| stop.cause == StopCause::Interrupted);
+    let events_max = events_max.map(|stop| stop.events);
+    let options =
+        RunOptions { seed, without, keep_trace: true, events_max, ..RunOptions::default() };
     let run = run_on(job.system, &job.scenario, &options);
     let run = run.map_err(|error| Failure::cannot_run(&job.name, &error))?;
     let run = RunReport { replay: failure.replay.clone(), ..run };

@@ -150,6 +150,23 @@ pub mod functions {
     /// Changes the membership to the nodes whose ids are in the value. Only the administrator sends it.
     pub const RECONFIGURE: &str = "reconfigure";
 
+    /// The functions that read or change the value of one key.
+    pub const OF_KEYS: [&str; 8] =
+        [READ, READ_BOUNDED, READ_SESSION, WRITE, CAS, DELETE, INCREMENT, APPEND];
+    /// These, and the transactions.
+    pub const STANDARD: [&str; 10] = [
+        READ,
+        READ_BOUNDED,
+        READ_SESSION,
+        WRITE,
+        CAS,
+        DELETE,
+        INCREMENT,
+        APPEND,
+        TRANSACTION,
+        REGISTER_TRANSACTION,
+    ];
+
     /// Whether the function only returns the value of a key.
     #[must_use]
     pub fn is_read(function: &str) -> bool {

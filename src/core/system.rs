@@ -26,13 +26,16 @@
 //! The node factory gets a [`SystemConfig`]: the options from the scenario, and the patterns that are off.
 
 mod lower_bound;
+mod times;
 
 use std::fmt;
 use std::time::Duration;
 
+use crate::history::functions;
 use crate::kernel::ids::NodeId;
 
 pub use crate::system::lower_bound::{LowerBound, TooLow};
+pub use crate::system::times::{LatencyBounds, TimeBounds};
 
 /// The coverage mark of a run in which a node stopped during its recovery. The simulation sets it, for all systems.
 pub const RECOVERY_INTERRUPTED: &str = "recovery.interrupted";
@@ -54,6 +57,11 @@ pub struct Description {
     pub options: &'static [OptionSchema],
     /// Client functions that the system defines, besides `read`, `write` and so on. If empty, a scenario may use any name.
     pub functions: &'static [&'static str],
+    /// The minimum and the maximum argument of its own functions, unless the scenario states others.
+    pub arguments: &'static [(&'static str, (i64, i64))],
+    /// The functions that it serves of those that elara defines, such as `read`, `write` and `txn`; by default all. A scenario
+    /// that calls another one is rejected.
+    pub standard_functions: &'static [&'static str],
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
     /// The checkers of the guarantees for clients. They check each run; if one of them has nothing to check, the run is
@@ -71,6 +79,10 @@ pub struct Description {
     pub fault_points: &'static [&'static str],
     /// Computes upper bounds of its recovery time and its staleness.
     pub times: fn(&SystemConfig, LatencyBounds) -> TimeBounds,
+    /// Computes the least time from the invocation of an update to its answer. elara warns if clients give up earlier.
+    pub update_time: fn(LatencyBounds) -> Duration,
+    /// The length of the quiet phase if a scenario states none: long enough for its checkers, with the default options.
+    pub quiet: Duration,
     /// The coverage marks that its nodes can reach, by component. If empty, a scenario may require any mark.
     pub marks: &'static [&'static [&'static str]],
     /// The patterns that can be switched off.
@@ -93,6 +105,8 @@ impl Description {
             patterns: &[],
             options: &[],
             functions: &[],
+            arguments: &[],
+            standard_functions: &functions::STANDARD,
             sessions: SessionSupport::None,
             promises: None,
             invariants: &[],
@@ -103,6 +117,8 @@ impl Description {
                 recovery: Duration::from_secs(5) + 8 * latencies.exchange(),
                 staleness: Duration::from_millis(500),
             },
+            update_time: |latencies| latencies.round_trip,
+            quiet: Duration::from_secs(10),
             marks: &[],
             ablations: &[],
         }
@@ -158,34 +174,6 @@ pub enum Assumption {
     AllNodesReturn,
     /// The error of a wall clock never exceeds its stated bound.
     BoundedClockError,
-}
-
-/// Upper bounds of the latencies in a cluster, and its size.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LatencyBounds {
-    /// The number of nodes.
-    pub nodes: usize,
-    /// A message and its answer.
-    pub round_trip: Duration,
-    /// A durable write.
-    pub write: Duration,
-}
-
-impl LatencyBounds {
-    /// A round trip in which the receiver makes a durable write before it responds.
-    #[must_use]
-    pub fn exchange(self) -> Duration {
-        self.round_trip + self.write
-    }
-}
-
-/// Upper bounds of a system's times.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TimeBounds {
-    /// The time from the end of all faults until the system serves clients again.
-    pub recovery: Duration,
-    /// The maximum age of the result of a bounded read.
-    pub staleness: Duration,
 }
 
 /// A pattern that can be switched off. A naive design replaces it.

@@ -346,6 +346,12 @@ impl Trace {
         self.events.is_some()
     }
 
+    /// The number of kept events.
+    #[must_use]
+    pub fn kept_count(&self) -> usize {
+        self.events.as_ref().map_or(0, Vec::len)
+    }
+
     /// Adds a fact to the digest, and gives it a number.
     #[inline]
     pub fn fold(&mut self, at: Instant, (node, group): FactOrigin, fact: &Fact) -> u64 {

@@ -86,11 +86,14 @@ impl<'a> Words<'a> {
         if self.index.has_groups() || group.0 != 0 { format!("{name} ({group})") } else { name }
     }
 
-    /// The name of a client: `c0`, `c1` ..., or `administrator`.
+    /// The name of a client: `c0`, `c1` ..., or `administrator`, `administrator-2` ...
     #[must_use]
     pub fn client(&self, client: ClientId) -> String {
-        let is_administrator = !self.nodes.is_empty() && client.index() == self.clients;
-        if is_administrator { "administrator".into() } else { client.to_string() }
+        match client.index().checked_sub(self.clients).filter(|_| !self.nodes.is_empty()) {
+            None => client.to_string(),
+            Some(0) => "administrator".into(),
+            Some(earlier) => format!("administrator-{}", earlier + 1),
+        }
     }
 
     /// The name of a node or a client.

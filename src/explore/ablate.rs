@@ -21,7 +21,7 @@ use crate::explore::sweep::{SweepObserver, SweepOptions, sweep_with_observer};
 use crate::run::options::RunOptions;
 use crate::run::report::{RunReport, ViolationReport};
 use crate::run::systems::System;
-use crate::run::{RunError, run_on};
+use crate::run::{RunError, run_until};
 use crate::scenario::Scenario;
 use crate::scenario::expectations::{Expectation, PairedRun};
 
@@ -134,7 +134,7 @@ pub struct RunWithoutPattern {
 /// Makes the paired runs of a scenario: one row for each entry of its `ablations`, or none if it was stopped.
 ///
 /// # Errors
-/// As [`run_on`].
+/// As [`run_on`](crate::run::run_on).
 pub fn ablate(
     system: &dyn System,
     scenario: &Scenario,
@@ -208,7 +208,7 @@ fn run_without_patterns(
             without: pair.off.clone(),
             ..RunOptions::default()
         };
-        match run_on(system, scenario, &run_options) {
+        match run_until(system, scenario, &run_options, options.stop) {
             Ok(run) if expected_violation(&run, pair).is_some() => Break(Ok(Some(Box::new(run)))),
             Ok(run) => Continue(run),
             Err(error) => Break(Err(error)),

@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::explore::causes::cause;
 use crate::run::expand;
-use crate::run::report::{Expectation, RunReport, RunVerdict, Severity, ViolationReport};
+use crate::run::report::{
+    EarlyStop, Expectation, RunReport, RunVerdict, Severity, StopCause, ViolationReport,
+};
 use crate::scenario::Scenario;
 use crate::scenario::expectations::RecordedFailure;
 
@@ -28,6 +30,9 @@ pub struct Failure {
     pub at_ns: u64,
     /// The cause, which this failure shares with others of the same bug.
     pub cause: String,
+    /// Why the run was stopped before its end, if it was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<EarlyStop>,
     /// The digest of the run.
     pub digest: String,
     /// The file with the recorded failure, if there is one.
@@ -45,6 +50,7 @@ impl Failure {
         }
         let base = Self {
             seed: run.seed,
+            stopped: run.stopped.clone(),
             digest: run.digest.clone(),
             replay: run.replay.clone(),
             ..Self::default()
@@ -97,7 +103,12 @@ pub(super) fn violations_by_harm(run: &RunReport) -> Vec<&ViolationReport> {
 #[must_use]
 pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario> {
     let failure = Failure::of(run)?;
-    let explicit = expand(scenario, run.seed).expect("the faults were drawn for the run before");
+    let mut explicit =
+        expand(scenario, run.seed).expect("the faults were drawn for the run before");
+    if run.was_stopped_by(StopCause::Interrupted) {
+        // The replay must end at the same event.
+        explicit.limits.events = Some(run.events.max(1));
+    }
     Some(Scenario {
         seed: run.seed,
         without: run.without.clone(),

@@ -47,7 +47,7 @@ use crate::explore::shrink::explained::{ExplainedRun, explain};
 use crate::explore::shrink::runner::{CandidateRunner, FailingRun, violation_by};
 use crate::kernel::time::Instant;
 use crate::run::options::RunOptions;
-use crate::run::report::RunReport;
+use crate::run::report::{RunReport, StopCause};
 use crate::run::systems::System;
 use crate::run::{expand, run_valid};
 use crate::scenario::Scenario;
@@ -80,7 +80,7 @@ pub struct ShrinkOptions<'a> {
     pub pool: Pool,
     /// The command that found the failure, for the record.
     pub command: String,
-    /// Called before each run; returns whether to stop with the best result so far.
+    /// Called before and during each run; returns whether to stop with the best result so far.
     pub stop: &'a (dyn Fn() -> bool + Sync),
     /// Called after each step.
     pub watch: &'a (dyn Fn(ShrinkProgress) + Sync),
@@ -191,7 +191,11 @@ pub fn shrink(
     let recorded = scenario.failure.as_ref().map(|failure| failure.checker.clone());
     let start = for_single_run(&expand(scenario, scenario.seed).map_err(ShrinkError::Run)?);
     let options_with_history = RunOptions { keep_history: true, ..RunOptions::default() };
-    let original = run_valid(system, &start, &options_with_history).map_err(ShrinkError::Run)?;
+    let original =
+        run_valid(system, &start, &options_with_history, options.stop).map_err(ShrinkError::Run)?;
+    if original.was_stopped_by(StopCause::Interrupted) {
+        return Err(ShrinkError::Stopped);
+    }
     let violated = violated_checkers(&original);
     let requested = options.checker.clone().or(recorded);
     let checkers = requested.clone().map_or_else(|| violated.clone(), |checker| vec![checker]);
@@ -221,7 +225,7 @@ pub fn shrink(
     let before = Size::of(&start, &original);
     run_passes(&mut shrinker, system);
     shrinker.runner.check_other_program()?;
-    Ok(shrinker.finish(system, &violated, start.seed, before))
+    shrinker.finish(system, &violated, start.seed, before)
 }
 
 /// Removes the parts of a scenario that only sweeps and paired runs need.
@@ -398,12 +402,17 @@ impl Shrinker<'_> {
     }
 
     /// Runs the best scenario as a replay would, and records the failure.
-    fn finish(self, system: &dyn System, violated: &[String], seed: u64, before: Size) -> Shrunk {
+    fn finish(
+        self,
+        system: &dyn System,
+        violated: &[String],
+        seed: u64,
+        before: Size,
+    ) -> Result<Shrunk, ShrinkError> {
         let complete = !self.runner.must_stop();
         let checker = self.runner.checker().to_owned();
         let mut scenario = self.best.scenario.clone();
-        let ExplainedRun { report, story } = explain(system, &scenario, &checker)
-            .expect("the whole run repeats the run that was stopped at the violation");
+        let ExplainedRun { report, story } = explain(system, &scenario, &checker)?;
         scenario.about = story.summary().join(" ");
         scenario.failure = Some(RecordedFailure {
             checker: checker.clone(),
@@ -414,6 +423,6 @@ impl Shrinker<'_> {
         let after = Size::of(&scenario, &report);
         let also = violated.iter().filter(|name| **name != checker).cloned().collect();
         let runs = self.runner.runs();
-        Shrunk { scenario, report, story, seed, checker, also, before, after, runs, complete }
+        Ok(Shrunk { scenario, report, story, seed, checker, also, before, after, runs, complete })
     }
 }

@@ -21,9 +21,9 @@ use crate::explore::summary::{CheckerRuns, SecondRun, Stopped, SweepReport};
 use crate::kernel::digest::Digest;
 use crate::run::options::RunOptions;
 use crate::run::repeat::difference;
-use crate::run::report::RunReport;
+use crate::run::report::{RunReport, StopCause};
 use crate::run::systems::System;
-use crate::run::{RunError, run_on};
+use crate::run::{RunError, run_until};
 use crate::scenario::Scenario;
 
 const RERUN_ONE_IN: u64 = 20;
@@ -51,7 +51,8 @@ pub struct SweepOptions {
 
 /// Callbacks during a sweep.
 pub struct SweepObserver<'a> {
-    /// Called before each run, on the thread of that run. Returns the reason to stop, if there is one.
+    /// Called before and during each run, on the thread of that run. Returns the reason to stop, if there is one, and from then
+    /// on always returns one. A run that is under way is stopped, and counts only if it has found a violation.
     pub stop: &'a (dyn Fn() -> Option<Stopped> + Sync),
     /// Called after each run, in the order of the queue, on the thread that called [`sweep_with_observer`].
     pub ended: &'a mut dyn FnMut(EndedRun<'_>),
@@ -70,7 +71,7 @@ pub struct EndedRun<'a> {
 /// Runs a scenario with many seeds.
 ///
 /// # Errors
-/// As [`run_on`]; the first error ends the sweep.
+/// As [`run_on`](crate::run::run_on); the first error ends the sweep.
 ///
 /// # Panics
 /// If a run panics outside node code: that is a bug of elara or of a checker.
@@ -106,7 +107,12 @@ pub fn sweep_with_observer(
         }
         // A remembered seed has already run at an earlier position.
         let Some(queued) = queue.run_at(position) else { return ControlFlow::Continue(None) };
-        match run_queued(system, scenario, options, queued) {
+        match run_queued(system, scenario, options, queued, &|| stop().is_some()) {
+            Ok(FinishedRun { run, .. })
+                if run.was_stopped_by(StopCause::Interrupted) && Failure::of(&run).is_none() =>
+            {
+                ControlFlow::Break(Ok(stop().unwrap_or(Stopped::Interrupted)))
+            }
             Ok(finished) => ControlFlow::Continue(Some(finished)),
             Err(error) => ControlFlow::Break(Err(error)),
         }
@@ -168,27 +174,31 @@ fn run_queued(
     scenario: &Scenario,
     options: &SweepOptions,
     queued: QueuedRun,
+    stop: &dyn Fn() -> bool,
 ) -> Result<FinishedRun, RunError> {
     let seed = queued.seed;
-    let run = |keep_trace| {
+    let run = |keep_trace, stop: &dyn Fn() -> bool| {
         let without = options.without.clone();
         let run_options =
             RunOptions { seed: Some(seed), without, keep_trace, ..RunOptions::default() };
-        catch_unwind(AssertUnwindSafe(|| run_on(system, scenario, &run_options))).unwrap_or_else(
-            |panic| panic!("the run of seed {seed} panicked: {}", panic_message(&*panic)),
-        )
+        catch_unwind(AssertUnwindSafe(|| run_until(system, scenario, &run_options, stop)))
+            .unwrap_or_else(|panic| {
+                panic!("the run of seed {seed} panicked: {}", panic_message(&*panic))
+            })
     };
-    let mut first = run(false)?;
+    let mut first = run(false, stop)?;
     if !options.command.is_empty() {
         first.replay = format!("{} --seed {seed}", options.command);
     }
     let is_first = seed == options.seeds.from;
     let second = if is_run_twice(seed) || options.repeats_first && is_first {
-        let second = run(false)?;
-        if second.digest == first.digest {
+        let second = run(false, stop)?;
+        if [&first, &second].iter().any(|run| run.was_stopped_by(StopCause::Interrupted)) {
+            SecondRun::None
+        } else if second.digest == first.digest {
             SecondRun::Identical
         } else {
-            let difference = difference(&[&first.digest, &second.digest], || run(true))?;
+            let difference = difference(&[&first.digest, &second.digest], || run(true, &|| false))?;
             SecondRun::Different(difference.expect("two digests differ"))
         }
     } else {

@@ -77,12 +77,14 @@ const fn program(name: &'static str, about: &'static str) -> Description {
         text: "A program in any language, which reads messages on standard input and writes messages to standard output, as in \
                Maelstrom. Its folder is elara's disk.",
         options: &OPTIONS,
+        standard_functions: &[],
         relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
         ..Description::new(name)
     }
 }
 
 static ECHO: Description = Description {
+    arguments: &[("echo", (0, 1_000_000))],
     functions: &["echo"],
     promises: Some(&["progress"]),
     ..program("echo", "A program that returns the value of each request.")
@@ -95,30 +97,39 @@ static UNIQUE_IDS: Description = Description {
 };
 
 static BROADCAST: Description = Description {
+    arguments: &[("broadcast", (0, 1_000_000))],
     functions: &["broadcast"],
+    standard_functions: &["read"],
     promises: Some(&["progress"]),
     ..program("broadcast", "A program that spreads each message to all nodes.")
 };
 
 static G_SET: Description = Description {
+    arguments: &[("add-element", (0, 1_000_000))],
     functions: &["add-element"],
+    standard_functions: &["read"],
     promises: Some(&["progress"]),
     ..program("g-set", "A program that keeps a set to which elements are added.")
 };
 
 static PN_COUNTER: Description = Description {
+    arguments: &[("add", (-5, 5))],
     functions: &["add"],
+    standard_functions: &["read"],
     promises: Some(&["progress"]),
     ..program("pn-counter", "A program that counts up and down.")
 };
 
 static G_COUNTER: Description = Description {
+    arguments: &[("add", (0, 5))],
     functions: &["add"],
+    standard_functions: &["read"],
     promises: Some(&["progress"]),
     ..program("g-counter", "A program that only counts up.")
 };
 
 static LIN_KV: Description = Description {
+    standard_functions: &["read", "write", "cas"],
     promises: Some(&["linearizability", "progress"]),
     ..program("lin-kv", "A program that is a linearizable key-value store.")
 };
@@ -130,7 +141,9 @@ static TXN: Description = Description {
 };
 
 static TXN_REGISTERS: Description = Description {
-    functions: &["txn"],
+    functions: &["txn-rw"],
+    // In a script, each transaction is a `txn`.
+    standard_functions: &["txn"],
     promises: Some(&["strict-serializable", "progress"]),
     ..program("txn-rw-register", "A program that executes transactions on registers.")
 };
@@ -164,10 +177,7 @@ pub static WORKLOADS: &[Workload] = &[
     Workload {
         description: &BROADCAST,
         clients: || {
-            clients(
-                &json!({ "broadcast": 1, "read": 1 }),
-                &json!({ "keys": 1, "limit": LIMIT, "arguments": { "broadcast": [0, 1_000_000] } }),
-            )
+            clients(&json!({ "broadcast": 1, "read": 1 }), &json!({ "keys": 1, "limit": LIMIT }))
         },
         protocol: Protocol::Broadcast,
         checkers: || vec![Box::new(Union::of("all-messages-arrive", "broadcast"))],
@@ -175,33 +185,20 @@ pub static WORKLOADS: &[Workload] = &[
     Workload {
         description: &G_SET,
         clients: || {
-            clients(
-                &json!({ "add-element": 1, "read": 1 }),
-                &json!({ "keys": 1, "limit": LIMIT, "arguments": { "add-element": [0, 1_000_000] } }),
-            )
+            clients(&json!({ "add-element": 1, "read": 1 }), &json!({ "keys": 1, "limit": LIMIT }))
         },
         protocol: Protocol::Plain,
         checkers: || vec![Box::new(Union::of("all-elements-stay", "add-element"))],
     },
     Workload {
         description: &PN_COUNTER,
-        clients: || {
-            clients(
-                &json!({ "add": 1, "read": 1 }),
-                &json!({ "keys": 1, "limit": LIMIT, "arguments": { "add": [-5, 5] } }),
-            )
-        },
+        clients: || clients(&json!({ "add": 1, "read": 1 }), &json!({ "keys": 1, "limit": LIMIT })),
         protocol: Protocol::Plain,
         checkers: || vec![Box::new(Sum::default())],
     },
     Workload {
         description: &G_COUNTER,
-        clients: || {
-            clients(
-                &json!({ "add": 1, "read": 1 }),
-                &json!({ "keys": 1, "limit": LIMIT, "arguments": { "add": [0, 5] } }),
-            )
-        },
+        clients: || clients(&json!({ "add": 1, "read": 1 }), &json!({ "keys": 1, "limit": LIMIT })),
         protocol: Protocol::Plain,
         checkers: || vec![Box::new(Sum::default())],
     },
@@ -224,12 +221,7 @@ pub static WORKLOADS: &[Workload] = &[
     },
     Workload {
         description: &ECHO,
-        clients: || {
-            clients(
-                &json!({ "echo": 1 }),
-                &json!({ "keys": 1, "arguments": { "echo": [0, 1_000_000] } }),
-            )
-        },
+        clients: || clients(&json!({ "echo": 1 }), &json!({ "keys": 1 })),
         protocol: Protocol::Plain,
         checkers: || vec![Box::new(Echo::default())],
     },

@@ -29,6 +29,9 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
         }
         text.push('\n');
     }
+    if let Some(stop) = &shrunk.report.stopped {
+        text += &story_text(&[stop.to_string()], style.width);
+    }
     let runs = shrunk.runs;
     let end = if shrunk.complete {
         "no fault and no operation can be left out"

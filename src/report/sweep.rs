@@ -157,6 +157,9 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         if let Some(rule) = &example.first_broken {
             indented(&format!("first broken rule: {rule}"), page);
         }
+        if let Some(stop) = &example.stopped {
+            indented(&stop.to_string(), page);
+        }
         page.line(&format!("  {}", style.colors.paint(TextColor::Bold, &example.replay)));
         if style.detail == Detail::Verbose {
             other_failures(sweep, group, page);

@@ -251,6 +251,12 @@ fn verdict(run: &RunReport, story: Option<&Story>, style: Style, page: &mut Page
             page.wrapped_line(&run.with_names(reason));
         }
     }
+    if let Some(stop) = &run.stopped
+        && run.verdict == RunVerdict::Violation
+        && style.detail != Detail::Verbose
+    {
+        page.wrapped_line(&stop.to_string());
+    }
     if run.verdict == RunVerdict::Ok || style.detail == Detail::Verbose {
         passed_checks(run, style, page);
     }

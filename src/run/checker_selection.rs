@@ -10,13 +10,14 @@ use crate::checkers::{
 use crate::kernel::ids::{ClientId, NodeId};
 use crate::kernel::random::Probability;
 use crate::run::RunError;
+use crate::run::warnings::why_times_cannot_work;
 use crate::scenario::Scenario;
 use crate::scenario::expectations::Checks;
 use crate::simulation::PANIC;
 use crate::system::{Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds};
 use crate::world::assumptions::Budget;
 use crate::world::cluster::Cluster;
-use crate::world::fault::{Fault, Target};
+use crate::world::fault::{Fault, MachineFault, Target};
 use crate::world::nemesis::HealScope;
 
 /// The checkers of a run.
@@ -127,14 +128,15 @@ fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOptions {
         Budget::Unlimited => Bounds::none(),
     };
     // A timestamp may come from the upper end of a clock's uncertainty interval.
-    bounds.clock += 2 * scenario.clock.error_max(scenario.duration + scenario.quiet);
+    bounds.clock += 2 * clock_error_max(scenario);
     CheckerOptions {
         nodes: cluster.size(),
         voters: (!reconfigured).then(|| voters(scenario, config).len()),
         progress_within: within,
         once: scenario.workload.once,
         bounds,
-        lossless: is_lossless(scenario),
+        // To a node whose time limits are too short, a late message is a lost one.
+        lossless: is_lossless(scenario) && why_times_cannot_work(scenario, config).is_none(),
         staleness_bound: time_bounds(scenario, config).staleness,
         service_level: scenario.service_level,
         watch: scenario.watch.as_ref().map(|watch| {
@@ -145,9 +147,21 @@ fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOptions {
                 clients: clients_near(scenario, &nodes),
                 nodes,
                 messages_max: watch.messages_max,
+                refused_within: scenario.workload.timeout.max(3 * scenario.workload.retry),
             }
         }),
     }
+}
+
+/// The greatest error that a clock may have or state, in the scenario's settings or during a fault.
+fn clock_error_max(scenario: &Scenario) -> Duration {
+    let in_faults = scenario.faults.iter().filter_map(|scheduled| match scheduled.fault {
+        Fault::Machine { effect: MachineFault::Clock(clock), .. } => clock.bound,
+        _ => None,
+    });
+    in_faults
+        .chain(scenario.clock.bound)
+        .fold(scenario.clock.error_max(scenario.length()), Duration::max)
 }
 
 /// Whether every message arrives while no fault is active.
@@ -191,10 +205,11 @@ fn time_bounds(scenario: &Scenario, config: &SystemConfig) -> TimeBounds {
     let delays = delays.chain([scenario.network.link.delay]).map(|delay| delay.upper_bound());
     let delay = delays.max().expect("there is at least the default link");
     let write = scenario.disk.sync.upper_bound() + scenario.disk.access.upper_bound();
-    (scenario.system.description.times)(
-        config,
-        LatencyBounds { nodes: scenario.cluster.size(), round_trip: 2 * delay, write },
-    )
+    let (nodes, handler) = (scenario.cluster.size(), scenario.cpu.handler);
+    let clock_error = clock_error_max(scenario);
+    let latencies =
+        LatencyBounds { nodes, round_trip: 2 * (delay + handler), write, handler, clock_error };
+    (scenario.system.description.times)(config, latencies)
 }
 
 /// The nodes that a target can match. Targets that are resolved during the run can match any node.

@@ -22,7 +22,7 @@ pub struct RunOptions {
     /// Stops at the first violation of this checker, without running the others. Searches use it: they only need to know whether
     /// the violation still occurs. A checker that decides at the end of a run stops nothing early.
     pub stop_at: Option<String>,
-    /// The maximal number of events; `None`: no limit. A run that reaches it is *unknown*.
+    /// Stops the run after this number of events, even if the `limits` of the scenario allow more.
     pub events_max: Option<u64>,
     /// Updated during the run.
     pub progress: Progress,

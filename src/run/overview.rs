@@ -5,12 +5,15 @@ use crate::kernel::sorted::SortedMap;
 use std::mem::take;
 use std::time::Duration;
 
-use crate::checkers::{Evidence, Observation, registry};
+use crate::checkers::registry::PropertyKind;
+use crate::checkers::{Evidence, Observation, Severity, registry};
 use crate::kernel::time::nanos;
 use crate::run::assumptions::{broken_by, excuses};
 use crate::run::report::{
-    Latency, MessageCounts, Overview, RunRecording, RunReport, RunVerdict, ViolationReport,
+    EarlyStop, Latency, MessageCounts, Overview, RunRecording, RunReport, RunVerdict,
+    ViolationReport,
 };
+use crate::run::warnings::Warning;
 use crate::scenario::Scenario;
 use crate::scenario::expectations::Expectation;
 use crate::simulation::outcome::{FaultSpan, Outcome};
@@ -38,10 +41,15 @@ pub(super) struct RunContext<'a> {
     /// The generators that a swarm drew, one per line.
     pub swarm: Vec<String>,
     pub assumptions: Assumptions,
+    /// A setting with which even a correct system may never answer.
+    pub cannot_work: Option<Warning>,
 }
 
 pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport {
     let scenario = context.scenario;
+    if let Some(warning) = &context.cannot_work {
+        withdraw_missed_deadlines(&mut outcome, warning);
+    }
     let overview = overview(&context, &mut outcome);
     let broken = broken_by(&context.assumptions, &overview.faults, &outcome.silent_losses);
     let violations = violations(&outcome, &overview, broken.as_ref());
@@ -51,7 +59,12 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         .iter()
         .map(|broken| format!("assumption broken: {}", overview.with_names(&broken.reason)))
         .collect();
-    unknown_because.append(&mut unknown_reasons(&context, &outcome, &overview));
+    let stopped = EarlyStop::of(&outcome, &overview);
+    match &stopped {
+        // All that it has not reached may have come later.
+        Some(stop) => unknown_because.push(stop.to_string()),
+        None => unknown_because.append(&mut unknown_reasons(&context, &outcome, &overview)),
+    }
     let verdict = if !conclusive.is_empty() {
         RunVerdict::Violation
     } else if unknown_because.is_empty() {
@@ -79,6 +92,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         as_expected,
         violations,
         unknown_because,
+        stopped,
         held: outcome.ok.iter().map(|checker| (*checker).to_owned()).collect(),
         nothing_to_check: nothing_to_check.collect(),
         digest: format!("{:016x}", outcome.digest),
@@ -110,6 +124,28 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
             texts: outcome.texts,
             history: outcome.history,
         },
+    }
+}
+
+/// Turns the violations that only say "too late" into unknown verdicts: those of liveness, and the internal work that checkers
+/// find unfinished at the end. Wrong answers, lost writes and rules that broke during the run stay violations.
+fn withdraw_missed_deadlines(outcome: &mut Outcome, warning: &Warning) {
+    for (position, (checker, violation)) in take(&mut outcome.violations).into_iter().enumerate() {
+        let is_late = registry::entry(checker).is_some_and(|entry| {
+            let is_unfinished =
+                position >= outcome.found_under_way && entry.severity == Severity::InternalRule;
+            entry.kind == PropertyKind::Liveness || is_unfinished
+        });
+        if is_late {
+            let Warning { paths, message } = warning;
+            let reason = format!(
+                "{}, but these times cannot work ({}: {message})",
+                violation.message, paths[0]
+            );
+            outcome.unknown.push((checker, reason));
+        } else {
+            outcome.violations.push((checker, violation));
+        }
     }
 }
 
@@ -209,6 +245,9 @@ fn unknown_reasons(
                 if has_begun =>
             {
                 "there is no link between the nodes that it named"
+            }
+            Some(ScheduledFault { fault: Fault::Reconfigure { .. }, .. }) => {
+                "too many earlier changes were still unanswered, or no node matched"
             }
             _ => "no matching node was up",
         };

@@ -17,6 +17,7 @@ use crate::kernel::ids::{ClientId, NodeId};
 use crate::kernel::time::Instant;
 pub use crate::node::disk::{DiskAction, DiskError};
 pub use crate::node::note::{Note, NoteKind};
+pub use crate::run::stop::{Busy, Deed, EarlyStop, StopCause};
 pub use crate::scenario::expectations::Expectation;
 pub use crate::simulation::outcome::{
     Downtime, FaultSpan, HeldBackFault, LeaderSpan, OperationCounts, RunPhase, TimelineStep,
@@ -48,6 +49,9 @@ pub struct RunReport {
     pub violations: Vec<ViolationReport>,
     /// Reasons why the verdict is unknown, and checkers that could not decide.
     pub unknown_because: Vec<String>,
+    /// Why the run was stopped before its end, if it was. Then it is unknown, unless it has a violation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<EarlyStop>,
     /// The checkers that had something to check and found nothing wrong.
     pub held: Vec<String>,
     /// The checkers that had nothing to check, with the reason.
@@ -182,7 +186,7 @@ pub struct Overview {
     pub leaders: Vec<LeaderSpan>,
     /// The names of the client groups: a region, or `clients`.
     pub groups: Vec<String>,
-    /// The group of each client. The administrator has the next id, and no group.
+    /// The group of each client. The administrators have the next ids, and no group.
     pub clients: Vec<usize>,
     /// For each group, the operations that ended in each step.
     pub timeline: Vec<Vec<TimelineStep>>,
@@ -243,6 +247,12 @@ impl RunReport {
         self.violations.iter().filter(|violation| !violation.excused)
     }
 
+    /// Whether the run was stopped for this reason.
+    #[must_use]
+    pub fn was_stopped_by(&self, cause: StopCause) -> bool {
+        self.stopped.as_ref().is_some_and(|stop| stop.cause == cause)
+    }
+
     /// The beginning of the audit; `Instant::MAX` if the run did not reach it.
     #[must_use]
     pub fn audit(&self) -> Instant {
@@ -250,7 +260,7 @@ impl RunReport {
         audit.map_or(Instant::MAX, |audit| audit.from)
     }
 
-    /// The operations that clients invoked before the audit, with their positions in the history. Excludes the administrator's,
+    /// The operations that clients invoked before the audit, with their positions in the history. Excludes the administrators',
     /// which are in the fault schedule.
     pub fn invoked(&self) -> impl Iterator<Item = (usize, &HistoryEvent)> {
         let (clients, until) = (self.overview.clients.len(), self.audit());
@@ -312,7 +322,7 @@ impl Overview {
         Endpoint(self.cluster.size() as u32 + client.0)
     }
 
-    /// The name of an endpoint: a node's name, `c0`, `c1` ..., or `administrator`.
+    /// The name of an endpoint: a node's name, `c0`, `c1` ..., or `administrator`, `administrator-2` ...
     #[must_use]
     pub fn endpoint_name(&self, endpoint: Endpoint) -> String {
         self.words().endpoint(endpoint)

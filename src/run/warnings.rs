@@ -1,11 +1,10 @@
 //! Settings of a scenario that defeat its purpose. The scenario is valid and runs, but its author has probably made a mistake.
 //!
 //! A time limit gets a warning only if it is too short even for fast messages, so a scenario can still test a slow
-//! network.
+//! network. With such a limit, a system that answers late or never is not to blame, and the run is *unknown*.
 
 use std::time::Duration;
 
-use crate::kernel::distribution::Distribution;
 use crate::kernel::random::Probability;
 use crate::run::checker_selection::progress_within;
 use crate::scenario::{Scenario, duration_text};
@@ -30,11 +29,9 @@ pub struct Warning {
 pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
     let config = scenario.system.config(&scenario.without);
     let (Ok(config), None) = (config, &scenario.failure) else { return Vec::new() };
-    let mut warnings = Warnings(Vec::new());
-    let latencies = fast_latencies(scenario);
-    config.too_low(latencies).iter().for_each(|option| warnings.check_option(option));
+    let mut warnings = Warnings::about_times(scenario, &config);
     if !scenario.workload.clients.is_empty() {
-        warnings.check_clients(scenario, latencies.round_trip);
+        warnings.check_pauses(scenario);
         warnings.check_quiet_phase(scenario, &config);
     }
     warnings.check_scheduled_faults(scenario);
@@ -42,28 +39,38 @@ pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
     warnings.0
 }
 
-/// The latencies of fast messages and fast disk writes.
-fn fast_latencies(scenario: &Scenario) -> LatencyBounds {
-    let regions = scenario.network.regions.iter().filter_map(|region| region.change.delay);
-    let delays = regions.chain([scenario.network.link.delay]).map(|delay| tenth_percentile(&delay));
-    LatencyBounds {
-        nodes: scenario.cluster.size(),
-        round_trip: 2 * delays.min().expect("there is at least the default link"),
-        write: tenth_percentile(&scenario.disk.sync) + tenth_percentile(&scenario.disk.access),
-    }
+/// The first setting with which even a correct system may never answer, if there is one.
+pub(super) fn why_times_cannot_work(scenario: &Scenario, config: &SystemConfig) -> Option<Warning> {
+    Warnings::about_times(scenario, config).0.into_iter().next()
 }
 
-fn tenth_percentile(distribution: &Distribution) -> Duration {
-    // A sample is a function of one random word. This word is the tenth percentile both by its value and by the sum of its
-    // bytes, which log-normal samples use.
-    const WORD: u64 = 0x1a68_6868_6868_6868;
-    // Some distributions grow with the word, and others shrink.
-    distribution.sample(WORD).min(distribution.sample(!WORD))
+/// The latencies of fast messages and fast disk writes, and the error bound that clocks state at the start.
+fn fast_latencies(scenario: &Scenario) -> LatencyBounds {
+    let Scenario { network, disk, clock, cpu, .. } = scenario;
+    LatencyBounds {
+        nodes: scenario.cluster.size(),
+        round_trip: 2 * network.fast_delay(),
+        write: disk.sync.tenth_percentile() + disk.access.tenth_percentile(),
+        handler: cpu.handler,
+        clock_error: clock.bound.unwrap_or(clock.error_max(Duration::ZERO)),
+    }
 }
 
 struct Warnings(Vec<Warning>);
 
 impl Warnings {
+    /// The settings that leave the system no way to answer in time.
+    fn about_times(scenario: &Scenario, config: &SystemConfig) -> Self {
+        let mut warnings = Self(Vec::new());
+        let latencies = fast_latencies(scenario);
+        config.too_low(latencies).iter().for_each(|option| warnings.check_option(option));
+        if !scenario.workload.clients.is_empty() {
+            warnings.check_clients(scenario, latencies.round_trip);
+            warnings.check_updates(scenario, latencies);
+        }
+        warnings
+    }
+
     fn add(&mut self, paths: &[&str], message: String) {
         let paths = paths.iter().map(|path| (*path).to_owned()).collect();
         self.0.push(Warning { paths, message });
@@ -73,13 +80,18 @@ impl Warnings {
         let TooLow { option, value, bound, threshold } = *too_low;
         let path = |name| format!("system.options.{name}");
         let (value, threshold) = (duration_text(value), rounded_text(threshold));
+        let times = |count, what| match count {
+            1 => format!("a {what}"),
+            count => format!("{count} {what}s"),
+        };
         let (other_path, name, effect) = match bound {
             LowerBound::Option(name, effect) => (path(name), format!("`{name}`"), effect),
-            LowerBound::RoundTrips(1, effect) => {
-                ("network.delay".to_owned(), "a round trip".to_owned(), effect)
-            }
             LowerBound::RoundTrips(count, effect) => {
-                ("network.delay".to_owned(), format!("{count} round trips"), effect)
+                ("network.delay".into(), times(count, "round trip"), effect)
+            }
+            LowerBound::Syncs(count, effect) => ("disk".into(), times(count, "sync"), effect),
+            LowerBound::Handlers(count, effect) => {
+                ("cpu.handler".into(), times(count, "handler"), effect)
             }
         };
         let message =
@@ -88,7 +100,7 @@ impl Warnings {
     }
 
     fn check_clients(&mut self, scenario: &Scenario, round_trip: Duration) {
-        let Scenario { workload, service_level, duration, network, .. } = scenario;
+        let Scenario { workload, service_level, network, .. } = scenario;
         let within = service_level.map(|level| level.within);
         let times = [
             (
@@ -111,7 +123,37 @@ impl Warnings {
                 self.add(&[path, "network.delay"], message);
             }
         }
-        let think = tenth_percentile(&workload.think);
+        if network.link.loss == Probability::ALWAYS && network.regions.is_empty() {
+            let message = "every message is lost: no client is ever answered".to_owned();
+            self.add(&["network.loss"], message);
+        }
+    }
+
+    fn check_updates(&mut self, scenario: &Scenario, latencies: LatencyBounds) {
+        let (system, timeout) = (scenario.system.description, scenario.workload.timeout);
+        let update = (system.update_time)(latencies);
+        // A shorter timeout has its own warning.
+        if timeout <= latencies.round_trip || update < timeout {
+            return;
+        }
+        let exact_clocks = LatencyBounds { clock_error: Duration::ZERO, ..latencies };
+        let (cause, path) = if (system.update_time)(exact_clocks) < timeout {
+            ("the error of these clocks", "clock")
+        } else {
+            ("this network and these disks", "disk")
+        };
+        let message = format!(
+            "with {cause}, an update of {} takes {}, and `workload.timeout` is {}: clients give up before they are answered",
+            system.name,
+            rounded_text(update),
+            duration_text(timeout)
+        );
+        self.add(&["workload.timeout", path, "network.delay"], message);
+    }
+
+    fn check_pauses(&mut self, scenario: &Scenario) {
+        let Scenario { workload, duration, .. } = scenario;
+        let think = workload.think.tenth_percentile();
         if workload.script.is_none() && think >= *duration {
             let message = format!(
                 "clients pause for {} after each operation, and the run lasts {}: each client invokes at most one operation",
@@ -119,10 +161,6 @@ impl Warnings {
                 duration_text(*duration)
             );
             self.add(&["workload.think", "duration"], message);
-        }
-        if network.link.loss == Probability::ALWAYS && network.regions.is_empty() {
-            let message = "every message is lost: no client is ever answered".to_owned();
-            self.add(&["network.loss"], message);
         }
     }
 
@@ -168,7 +206,7 @@ impl Warnings {
         }
         let Nemesis::Generators(generators) = &scenario.nemesis else { return };
         for (index, generator) in generators.iter().enumerate() {
-            let every = tenth_percentile(&generator.every);
+            let every = generator.every.tenth_percentile();
             if every > window {
                 let (every, window) = (rounded_text(every), duration_text(window));
                 let message = format!(

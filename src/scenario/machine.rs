@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
-use crate::scenario::codec::{Codec, DURATION, FLAG, NANOS, PROBABILITY, SIZE};
+use crate::scenario::codec::{Codec, DURATION, FLAG, NANOS, ORDINAL, PROBABILITY, SIZE};
 use crate::scenario::distribution::{DISTRIBUTION, value_or_range};
 use crate::scenario::keys::{Keys, Object};
 use crate::scenario::schema::{self, reference};
 use crate::scenario::values::{integer, signed_duration, signed_duration_text};
-use crate::world::options::{ClockOptions, CpuOptions, DiskOptions};
+use crate::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits};
 
 /// The maximal drift, in parts per million: a clock that runs at one and a half times the true speed.
 pub const DRIFT_MAX: i64 = 500_000;
@@ -82,5 +82,19 @@ impl Object for CpuOptions {
         keys.object("the processor", "How long a node computes. Default: no time at all.");
         keys.key("handler", "how long each handler keeps its node busy")
             .defaulted(&mut self.handler, DURATION);
+    }
+}
+
+impl Object for Limits {
+    fn blank() -> Self {
+        Self::default()
+    }
+
+    fn keys(&mut self, keys: &mut Keys<'_>) {
+        keys.object("the limits", "The budget of a run. Default: derived from the scenario.");
+        keys.key("events", "the number of events of a run").optional(&mut self.events, ORDINAL);
+        keys.key("memory", "the estimated memory for undelivered messages and queued events")
+            .optional(&mut self.memory, SIZE);
+        keys.key("trace", "the number of events in a trace").optional(&mut self.trace, ORDINAL);
     }
 }

@@ -16,7 +16,7 @@ use crate::scenario::keys::{Context, Keys, Object};
 use crate::scenario::schema::{self, reference};
 use crate::scenario::target;
 use crate::scenario::values::{count32, duration, duration_text, list_of, text};
-use crate::scenario::workload::function_names;
+use crate::scenario::workload::{check_served, function_names};
 
 pub(super) const SCRIPT: Codec<Vec<ScriptedOperation>> = Codec { read, ..objects() };
 
@@ -69,7 +69,11 @@ const TO: Codec<NodeId> = Codec::new(
 );
 const FUNCTION: Codec<Cow<'static, str>> = Codec::new(
     || reference("function"),
-    |json, context| context.functions.get().read(json.id, text(json)?),
+    |json, context| {
+        let function = context.functions.get().read(json.id, text(json)?)?;
+        check_served(json.id, &function, context.system.get())?;
+        Ok(function)
+    },
     |function, _| json!(function),
 );
 const KEY: Codec<Value> = Codec::new(

@@ -64,9 +64,13 @@ impl Object for Workload {
         keys.object("the workload", "What the clients do. Default: no clients.");
         keys.key("clients", "the clients, in groups").defaulted(&mut self.clients, GROUPS);
         keys.publish(|context| context.client_count.set(count_clients(&self.clients)));
-        keys.key("operations", "the functions they call, with weights; default: write 1, read 1")
-            .synonyms(&["ops", "functions", "mix"])
-            .defaulted(&mut self.operations, OPERATIONS);
+        keys.publish(|context| self.operations = default_operations(context.system.get()));
+        keys.key(
+            "operations",
+            "the functions they call, with weights; default: write 1, read 1, or the system's own",
+        )
+        .synonyms(&["ops", "functions", "mix"])
+        .defaulted(&mut self.operations, OPERATIONS);
         keys.key(
             "arguments",
             "for the system's own functions: the minimal and the maximal argument",
@@ -99,6 +103,11 @@ impl Object for Workload {
             .defaulted(&mut self.routing, word());
         keys.key("script", "a list of all operations, instead of random ones")
             .optional(&mut self.script, SCRIPT);
+        keys.check(|json, context| {
+            let is_used =
+                self.script.is_none() && self.clients.iter().any(|it| it.operations.is_empty());
+            if is_used { check_operations(json, context.system.get()) } else { Ok(()) }
+        });
     }
 }
 
@@ -118,6 +127,7 @@ impl Object for ClientGroup {
             .omit_default(&mut self.operations, OPERATIONS);
         keys.key("routing", "their own routing instead of the workload's")
             .optional(&mut self.routing, word());
+        keys.check(|json, context| check_operations(json, context.system.get()));
     }
 }
 
@@ -207,6 +217,38 @@ impl Functions {
             }
         }
     }
+}
+
+/// The functions that a system serves: its own, then the standard ones.
+fn served_by(system: &Description) -> impl Iterator<Item = &'static str> {
+    system.functions.iter().chain(system.standard_functions).copied()
+}
+
+/// Writes and reads. A system without writes gets its own functions instead.
+fn default_operations(system: &Description) -> Vec<(String, u32)> {
+    let serves = |function: &&str| system.standard_functions.contains(function);
+    let own = if serves(&functions::WRITE) { &[] } else { system.functions };
+    let standard = [functions::WRITE, functions::READ].into_iter().filter(serves);
+    let names: Vec<&str> = own.iter().copied().chain(standard).collect();
+    let names = if names.is_empty() { system.standard_functions } else { &names };
+    names.iter().map(|name| ((*name).to_owned(), 1)).collect()
+}
+
+/// Rejects the `operations` of this object if the system lacks one of them.
+fn check_operations(object: &Json, system: &Description) -> Decoded<()> {
+    let Some(operations) = object.get("operations") else { return Ok(()) };
+    let entries = entries(operations, "functions with their weights")?;
+    entries.iter().try_for_each(|entry| check_served(entry.id, &entry.key, system))
+}
+
+/// Rejects a standard function that the system lacks: no call of it could succeed. Errors refer to the value or key with this id.
+pub(super) fn check_served(id: u32, name: &str, system: &Description) -> Decoded<()> {
+    if !functions::STANDARD.contains(&name) || served_by(system).any(|served| served == name) {
+        return Ok(());
+    }
+    let problem = format!("{} has no function `{name}`", system.name);
+    let served: Vec<&str> = served_by(system).collect();
+    Err(Problem::at_id(id, problem).hint(format!("use {}", suggest::one_of(&served))))
 }
 
 fn count_clients(groups: &[ClientGroup]) -> u64 {

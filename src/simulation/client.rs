@@ -93,7 +93,7 @@ pub(crate) struct Client {
     source: OperationSource,
     routing: Routing,
     sessions: SessionSupport,
-    /// Set from the quiet phase on, and always for the administrator.
+    /// Set from the quiet phase on, and always for an administrator.
     retries_forever: bool,
     /// An operation that ended without a definite reply while `retries_forever` was set. It is the next one invoked.
     to_reinvoke: Option<Operation>,
@@ -139,12 +139,13 @@ struct ClientOptions {
     once: bool,
 }
 
-/// The clients of a workload, followed by the administrator, a client that only sends reconfigurations.
+/// The clients of a workload, followed by the administrators: clients that only send reconfigurations.
 pub(crate) fn create_clients(
     seed: u64,
     cluster: &Cluster,
     workload: &Workload,
     sessions: SessionSupport,
+    administrators: usize,
 ) -> Vec<Client> {
     let total: u64 = workload.clients.iter().map(|group| u64::from(group.count)).sum();
     let mut clients = Vec::new();
@@ -156,7 +157,7 @@ pub(crate) fn create_clients(
             client.generator = OperationGenerator::new(id, operations, workload);
             client.routing = group.routing.unwrap_or(workload.routing);
             client.sessions = sessions;
-            client.process_stride = total + 1;
+            client.process_stride = total + administrators as u64;
             client.order_nodes(cluster, group.near);
             if let Some(script) = &workload.script {
                 let entries = script.iter().filter(|entry| entry.client == id.0);
@@ -165,15 +166,17 @@ pub(crate) fn create_clients(
             clients.push(client);
         }
     }
-    let id = ClientId(clients.len() as u32);
-    let mut administrator = Client::new(seed, id, cluster, workload);
-    administrator.source = OperationSource::List(Vec::new());
-    administrator.state = State::Done;
-    administrator.retries_forever = true;
-    administrator.options.once = false;
-    administrator.process_stride = total + 1;
-    administrator.order_nodes(cluster, None);
-    clients.push(administrator);
+    for _ in 0..administrators {
+        let id = ClientId(clients.len() as u32);
+        let mut administrator = Client::new(seed, id, cluster, workload);
+        administrator.source = OperationSource::List(Vec::new());
+        administrator.state = State::Done;
+        administrator.retries_forever = true;
+        administrator.options.once = false;
+        administrator.process_stride = total + administrators as u64;
+        administrator.order_nodes(cluster, None);
+        clients.push(administrator);
+    }
     clients
 }
 
@@ -277,16 +280,12 @@ impl Client {
         }
     }
 
-    /// Adds an operation to the administrator's list.
-    pub fn enqueue(&mut self, operation: Operation, now: Instant, actions: &mut Vec<Action>) {
-        let OperationSource::List(operations) = &mut self.source else {
-            unreachable!("the administrator has a list");
-        };
-        operations.insert(0, operation);
-        if self.state == State::Done {
-            self.state = State::Thinking;
-            actions.push(Action::Wake(now));
-        }
+    /// Makes an administrator without an unfinished operation invoke this one now.
+    pub fn request(&mut self, operation: Operation, now: Instant, actions: &mut Vec<Action>) {
+        assert_eq!(self.remaining_operations(), 0, "a client has one operation at a time");
+        self.source = OperationSource::List(vec![operation]);
+        self.state = State::Thinking;
+        actions.push(Action::Wake(now));
     }
 
     /// The number of unfinished operations in its list, including the current one.

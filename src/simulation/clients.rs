@@ -59,17 +59,24 @@ impl Simulation {
         });
     }
 
-    /// Makes the administrator repeat this operation until it succeeds.
-    pub(super) fn enqueue_admin_operation(&mut self, operation: Operation, cause: u64) {
-        let administrator = self.clients.len() - 1;
+    /// The first administrator that waits for no answer.
+    pub(super) fn idle_administrator(&self) -> Option<usize> {
+        let first = self.options.workload.groups().count();
+        (first..self.clients.len())
+            .find(|&index| self.clients[index].client.remaining_operations() == 0)
+    }
+
+    /// Makes an administrator send this operation now, and repeat it until it succeeds.
+    pub(super) fn request_as_administrator(&mut self, operation: Operation, cause: u64) {
+        let administrator = self.idle_administrator().expect("the fault has waited for one");
         self.with_client(administrator, cause, |client, now, actions| {
-            client.enqueue(operation, now, actions);
+            client.request(operation, now, actions);
         });
     }
 
     /// Distributes the final reads of all keys among the clients.
     pub(super) fn begin_audit(&mut self) {
-        let count = self.clients.len() - 1;
+        let count = self.options.workload.groups().count();
         if count == 0 {
             self.ended = true;
             return;

@@ -101,9 +101,13 @@ impl Simulation {
         }
     }
 
-    /// Begins a fault, or holds it back if it would violate an assumption. Returns false if its target does not exist now.
+    /// Begins a fault, or holds it back if it would violate an assumption. Returns false if its target does not exist now,
+    /// or if no administrator is free to send it.
     fn begin_fault(&mut self, index: ScheduleIndex) -> bool {
         let Some((fault, nodes)) = self.resolve_targets(index) else { return false };
+        if matches!(fault, Fault::Reconfigure { .. }) && self.idle_administrator().is_none() {
+            return false;
+        }
         if self.try_hold_back(index, &nodes) {
             return true;
         }
@@ -178,7 +182,7 @@ impl Simulation {
             Fault::Reconfigure { .. } => {
                 let members = nodes.iter().map(|node| Value::Int(i64::from(node.0)));
                 let operation = Operation::new("reconfigure", Value::Nil, Value::list(members));
-                self.enqueue_admin_operation(operation, self.cause);
+                self.request_as_administrator(operation, self.cause);
             }
             Fault::Heal { target } => match target {
                 Target::All => self.heal_everything(),

@@ -230,6 +230,9 @@ impl Simulation {
         if fired {
             let cause = self.record(set_by, Some(node), Fact::TimerFired { timer: digest });
             self.describe(node, |host, text| host.describe_timer(node, timer, text));
+            if self.observer.tally.is_some() {
+                self.count_timer(node, timer);
+            }
             self.deliver_input(node, cause, Input::Timer(timer));
         }
     }

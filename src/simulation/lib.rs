@@ -25,7 +25,9 @@
 //!
 //! `machine` holds the state of one node; `handlers` runs node code and performs its effects; `delivery` moves messages; `links`
 //! keeps connections between nodes; `faults` executes the fault schedule; `clients` runs the clients; `observe` passes facts to
-//! trace and checkers; `outcome` is the result of a run.
+//! trace and checkers; `limits` stops a run that would not end; `outcome` is the result of a run.
+
+use std::ops::ControlFlow;
 
 use elara_checkers as checkers;
 use elara_core::{claim, history, kernel, node, system, trace};
@@ -37,6 +39,7 @@ mod delivery;
 mod faults;
 mod handlers;
 pub mod latency;
+mod limits;
 mod links;
 mod machine;
 mod observe;
@@ -56,6 +59,7 @@ use crate::kernel::queue::EventQueue;
 use crate::kernel::slab::Slab;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
+use crate::limits::Budget;
 use crate::links::OrderedStreams;
 use crate::machine::SimulatedMachine;
 use crate::node::Node;
@@ -71,13 +75,6 @@ use crate::trace::{Endpoint, Fact};
 use crate::world::clock::Clocks;
 use crate::world::nemesis::swizzle;
 use crate::world::network::Network;
-
-/// The number of events between two progress reports.
-const EVENTS_PER_PROGRESS_REPORT: u64 = 4_096;
-
-/// The maximum number of events at one instant. Without it, nodes that message themselves, or timers without delay, could loop
-/// forever. Simultaneous broadcasts of a thousand nodes still fit.
-const EVENTS_PER_INSTANT_MAX: u64 = 1_000_000;
 
 /// An event in the queue. It is small and `Copy`: payloads wait in a slab.
 #[derive(Clone, Copy, Debug)]
@@ -148,7 +145,7 @@ pub struct Simulation {
     /// The trace event that caused what the simulation is doing now (a fault's start or end, a new phase); 0 if none.
     cause: u64,
     events: u64,
-    events_at_instant_start: u64,
+    budget: Budget,
 }
 
 impl Simulation {
@@ -173,8 +170,13 @@ impl Simulation {
         swizzle::expand(&mut options.faults, options.seed, &options.cluster, end);
         let cluster = &options.cluster;
         let seed = options.seed;
-        let clients =
-            crate::client::create_clients(seed, cluster, &options.workload, options.sessions);
+        let clients = crate::client::create_clients(
+            seed,
+            cluster,
+            &options.workload,
+            options.sessions,
+            options.administrators(),
+        );
         let machines = cluster.nodes().map(|node| SimulatedMachine::new(node, &options)).collect();
         Self {
             network: Network::new(seed, cluster, &options.network, &options.client_locations()),
@@ -198,7 +200,7 @@ impl Simulation {
             ended: false,
             cause: 0,
             events: 0,
-            events_at_instant_start: 0,
+            budget: Budget::new(&options),
             options,
         }
     }
@@ -206,73 +208,31 @@ impl Simulation {
     /// Runs all phases.
     #[must_use]
     pub fn run(self) -> Outcome {
-        self.run_with_progress(&mut |_| {})
+        self.run_with_progress(&mut |_| ControlFlow::Continue(()))
     }
 
-    /// Runs all phases, and regularly calls `on_progress` with the current time.
+    /// Runs all phases, and regularly calls `on_progress` with the current time. If it breaks, the run is stopped.
     #[must_use]
-    pub fn run_with_progress(mut self, on_progress: &mut dyn FnMut(Instant)) -> Outcome {
+    pub fn run_with_progress(
+        mut self,
+        on_progress: &mut dyn FnMut(Instant) -> ControlFlow<()>,
+    ) -> Outcome {
         if let Err(panic) = catch_node_panic(|| self.run_events(on_progress)) {
             self.observer.record_panic(self.now, &panic);
         }
         self.finish()
     }
 
-    fn run_events(&mut self, on_progress: &mut dyn FnMut(Instant)) {
+    fn run_events(&mut self, on_progress: &mut dyn FnMut(Instant) -> ControlFlow<()>) {
         self.begin();
         while !self.ended && !self.observer.stopped {
-            let Some((at, event)) = self.queue.pop() else { break };
-            if at > self.now {
-                self.now = at;
-                self.events_at_instant_start = self.events;
-            }
-            self.events += 1;
-            if self.events.is_multiple_of(EVENTS_PER_PROGRESS_REPORT) {
-                on_progress(at);
-            }
-            if let Some(reason) = self.exceeded_limit(&event) {
-                self.observer.exceeded_limit = Some(reason);
+            if self.events >= self.budget.next_check && self.check_limits(on_progress).is_break() {
                 break;
             }
+            let Some((at, event)) = self.queue.pop() else { break };
+            self.now = at;
+            self.events += 1;
             self.dispatch(event);
-        }
-    }
-
-    /// The reason to end the run before this event, if a limit is exceeded.
-    #[inline]
-    fn exceeded_limit(&self, event: &QueuedEvent) -> Option<String> {
-        if let Some(max) = self.options.events_max
-            && self.events > max
-        {
-            return Some(format!("the limit of {max} events was reached"));
-        }
-        if self.events - self.events_at_instant_start <= EVENTS_PER_INSTANT_MAX {
-            return None;
-        }
-        let node = self.node_of_event(event);
-        let on_node = node.map(|node| format!(", on node {}", self.options.cluster.name(node)));
-        Some(format!(
-            "time stands still at {}{}: more than {EVENTS_PER_INSTANT_MAX} events at one instant",
-            self.now,
-            on_node.unwrap_or_default()
-        ))
-    }
-
-    /// The node whose handler this event may run.
-    fn node_of_event(&self, event: &QueuedEvent) -> Option<NodeId> {
-        match *event {
-            QueuedEvent::Arrive(packet) => self.node_of(self.packets.get(packet).to),
-            QueuedEvent::Timer { node, .. }
-            | QueuedEvent::Effects(node)
-            | QueuedEvent::Disk { node, .. }
-            | QueuedEvent::LinkTimeout { node, .. }
-            | QueuedEvent::PowerOff { node, .. }
-            | QueuedEvent::Start { node, .. } => Some(node),
-            QueuedEvent::Client { .. }
-            | QueuedEvent::FaultDue(_)
-            | QueuedEvent::FaultEnds(_)
-            | QueuedEvent::FaultFlaps(_)
-            | QueuedEvent::Phase(_) => None,
         }
     }
 

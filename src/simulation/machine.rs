@@ -18,7 +18,7 @@ use crate::panics::run_node_code;
 use crate::world::disk::{Interruption, SimulatedDisk};
 
 /// The capacity of a busy or paused node's mailbox. Further messages and requests are dropped, as by a full socket buffer.
-const MAILBOX_MAX: usize = 16_384;
+pub(super) const MAILBOX_MAX: usize = 16_384;
 
 pub(super) struct QueuedInput {
     pub cause: u64,

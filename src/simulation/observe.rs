@@ -4,13 +4,16 @@ use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
 
 use crate::Simulation;
-use crate::checkers::{Checkers, PANIC, Verdict, Violation};
+use crate::checkers::{Checkers, PANIC, Severity, Verdict, Violation};
 use crate::claim::{Claim, Role};
 use crate::history::{HistoryEvent, Operation, Phase, functions};
 use crate::kernel::ids::{GroupId, NodeId};
 use crate::kernel::time::Instant;
+use crate::limits::Tally;
 use crate::options::{RecordingLevel, SimulationOptions};
-use crate::outcome::{Downtime, LeaderSpan, OperationCounts, Outcome, RunPhase, TimelineStep};
+use crate::outcome::{
+    Cutoff, Downtime, LeaderSpan, OperationCounts, Outcome, RunPhase, TimelineStep,
+};
 use crate::panics::NodePanic;
 use crate::trace::{Event, Fact, FactOrigin, Interest, Stop, Trace};
 use crate::world::network::NetworkStatistics;
@@ -23,6 +26,8 @@ pub(super) struct Observer {
     checkers: Checkers,
     /// The classes of facts that the trace, the checkers or the summary need.
     interest: Interest,
+    /// The same without those that only the tally needs.
+    usual_interest: Interest,
     outcome: Outcome,
     pub delivered: u64,
     /// Messages that reached the end of their link, but not their receiver.
@@ -31,8 +36,9 @@ pub(super) struct Observer {
     pub misaddressed: u64,
     /// Messages of nodes to themselves, which do not use the network.
     pub loopback: u64,
-    /// The limit that ended the run early, if one did, for the report.
-    pub exceeded_limit: Option<String>,
+    /// Counts who does what, while the run is near a limit.
+    pub tally: Option<Tally>,
+    pub cutoff: Option<Cutoff>,
     stop_at: Option<String>,
     /// Whether the checker `stop_at` has found a violation, which ends the run.
     pub stopped: bool,
@@ -54,6 +60,7 @@ impl Observer {
         Self {
             trace: if is_traced { Trace::kept() } else { Trace::default() },
             interest: wanted.and(checkers.interest),
+            usual_interest: wanted.and(checkers.interest),
             checkers,
             outcome: Outcome {
                 step,
@@ -64,14 +71,23 @@ impl Observer {
             dropped_at_receiver: 0,
             misaddressed: 0,
             loopback: 0,
-            exceeded_limit: None,
+            tally: None,
+            cutoff: None,
             stop_at: options.stop_at.clone(),
             stopped: false,
             recording: options.recording,
-            invoked_at: vec![Instant::ZERO; client_groups.len() + 1],
+            invoked_at: vec![Instant::ZERO; client_groups.len()],
             client_groups,
             open_downtimes: SortedMap::new(),
         }
+    }
+
+    /// Begins or ends a tally.
+    pub fn set_tally(&mut self, tally: Option<Tally>) {
+        let needed =
+            if tally.is_some() { Interest::SENT.and(Interest::DISK) } else { Interest::NONE };
+        self.interest = self.usual_interest.and(needed);
+        self.tally = tally;
     }
 
     /// Whether a checker or the trace sees messages.
@@ -126,7 +142,11 @@ impl Observer {
             }
             Fact::Paused => self.begin_downtime(event, "pause", ""),
             Fact::Started { .. } | Fact::Resumed => self.end_downtime(event),
-            _ => {}
+            _ => {
+                if let Some(tally) = &mut self.tally {
+                    tally.observe(event);
+                }
+            }
         }
     }
 
@@ -172,7 +192,7 @@ impl Observer {
         if self.recording >= RecordingLevel::History {
             self.outcome.history.push(event.clone());
         }
-        let Some(&group) = self.client_groups.get(client) else { return }; // the administrator
+        let Some(&group) = self.client_groups.get(client) else { return }; // an administrator
         if event.phase == Phase::Invoke {
             self.invoked_at[client] = event.at;
             return;
@@ -231,7 +251,16 @@ impl Observer {
     pub fn into_outcome(mut self, end: Instant, network: NetworkStatistics) -> Outcome {
         self.end_phase(end);
         // If a violation stopped the run early, unfinished work proves nothing.
-        let verdicts = if self.stopped { Vec::new() } else { self.checkers.finish(end) };
+        let mut verdicts = if self.stopped { Vec::new() } else { self.checkers.finish(end) };
+        if self.cutoff.is_some() {
+            // Checkers take the end of the run for the time at which all work is done. Only a wrong answer stays wrong, whatever
+            // would have followed.
+            verdicts.retain(|(name, verdict)| {
+                matches!(verdict, Verdict::Violation(_))
+                    && Severity::of(name) == Severity::WrongAnswer
+            });
+        }
+        self.outcome.found_under_way = self.outcome.violations.len();
         for (name, verdict) in verdicts {
             match verdict {
                 Verdict::Ok => self.outcome.ok.push(name),
@@ -240,9 +269,10 @@ impl Observer {
                 Verdict::Unknown(reason) => self.outcome.unknown.push((name, reason)),
             }
         }
-        if let Some(reason) = self.exceeded_limit {
-            self.outcome.unknown.push(("budget", reason));
+        if self.cutoff.is_some() {
+            self.outcome.unknown.push(("limits", "the run was stopped before its end".to_owned()));
         }
+        self.outcome.cutoff = self.cutoff;
         if self.stopped
             && let Some(checker) = self.stop_at
         {

@@ -6,10 +6,13 @@ use crate::client::workload::Workload;
 use crate::system::SessionSupport;
 use crate::world::assumptions::Assumptions;
 use crate::world::cluster::Cluster;
-use crate::world::fault::ScheduledFault;
+use crate::world::fault::{Fault, ScheduledFault};
 use crate::world::nemesis::HealScope;
 use crate::world::network::endpoints::ClientLocation;
-use crate::world::options::{ClockOptions, CpuOptions, DiskOptions, NetworkOptions};
+use crate::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits, NetworkOptions};
+
+/// The maximum number of changes of the members that are requested and not yet answered.
+pub const ADMINISTRATORS_MAX: usize = 8;
 
 /// All parameters of a run, except the nodes' code and the checkers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +45,9 @@ pub struct SimulationOptions {
     pub quiet: Duration,
     /// The time limit of the audit. It is extended as long as each unfinished client completes final reads within it.
     pub audit_max: Duration,
-    /// The maximum number of events; `None`: no limit. A run that reaches the limit is *unknown*.
+    /// The budget of the run.
+    pub limits: Limits,
+    /// The number of events after which the run is stopped, even if its budget allows more.
     pub events_max: Option<u64>,
     /// The checker whose first violation ends the run, without a verdict from the others; `None`: no early end.
     pub stop_at: Option<String>,
@@ -67,6 +72,7 @@ impl Default for SimulationOptions {
             duration: Duration::from_secs(10),
             quiet: Duration::from_secs(5),
             audit_max: Duration::from_secs(10),
+            limits: Limits::default(),
             events_max: None,
             stop_at: None,
             recording: RecordingLevel::Digest,
@@ -89,11 +95,17 @@ pub enum RecordingLevel {
 }
 
 impl SimulationOptions {
-    /// The clients as the network sees them, the administrator last.
+    /// The number of administrators. A client has one operation at a time, so each change of the members may need its own.
+    pub(super) fn administrators(&self) -> usize {
+        let changes = self.faults.iter().filter(|it| matches!(it.fault, Fault::Reconfigure { .. }));
+        changes.count().clamp(1, ADMINISTRATORS_MAX)
+    }
+
+    /// The clients as the network sees them, the administrators last.
     pub(super) fn client_locations(&self) -> Vec<ClientLocation> {
         let regions = self.workload.groups().map(|group| self.workload.clients[group].near);
         (0..)
-            .zip(regions.chain([None]))
+            .zip(regions.chain(std::iter::repeat_n(None, self.administrators())))
             .map(|(stream_name, region)| ClientLocation { region, stream_name })
             .collect()
     }

@@ -3,14 +3,14 @@
 use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::checkers::Violation;
 use crate::history::{HistoryEvent, Phase};
 use crate::kernel::ids::{Generation, GroupId, NodeId};
 use crate::kernel::time::Instant;
 use crate::latency::Latencies;
-use crate::trace::Event;
+use crate::trace::{Endpoint, Event};
 use crate::world::assumptions::SilentLoss;
 use crate::world::disk::DiskStatistics;
 use crate::world::fault::Fault;
@@ -21,6 +21,10 @@ use crate::world::network::NetworkStatistics;
 pub struct Outcome {
     /// The violations in the order in which they were found, each with its checker.
     pub violations: Vec<(&'static str, Violation)>,
+    /// How many of them were found while the run was under way. The checkers found the others at its end.
+    pub found_under_way: usize,
+    /// Why the run was stopped before its end, if it was.
+    pub cutoff: Option<Cutoff>,
     /// The checkers without a verdict, with the reason.
     pub unknown: Vec<(&'static str, String)>,
     /// The checkers that had nothing to check, with the reason.
@@ -77,6 +81,59 @@ pub struct Outcome {
     pub trace: Vec<Event>,
     /// The nodes' descriptions of some of these events, by event number: the content of a message, the name of a timer.
     pub texts: SortedMap<u64, String>,
+}
+
+/// The stop of a run before its end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cutoff {
+    /// The reason.
+    pub cause: StopCause,
+    /// The number of last events that `busiest` covers.
+    pub counted_events: u64,
+    /// The commonest actions in these events, with their counts, the most frequent first.
+    pub busiest: Vec<(RepeatedAction, u64)>,
+}
+
+/// Why a run was stopped before its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StopCause {
+    /// It reached a stated number of events.
+    Events,
+    /// It had far more events per virtual time than its scenario explains.
+    Pace,
+    /// Undelivered messages and queued events filled its memory.
+    Memory,
+    /// Its trace was full.
+    Trace,
+    /// Its caller stopped it: by Ctrl-C, or at a limit of real time.
+    Interrupted,
+}
+
+/// Something that a node or a client does repeatedly.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RepeatedAction {
+    /// It sends a message.
+    Sent {
+        /// The sender.
+        from: Endpoint,
+        /// The receiver.
+        to: Endpoint,
+        /// The type of the message.
+        kind: &'static str,
+    },
+    /// One of its timers fires.
+    Timer {
+        /// The node.
+        node: NodeId,
+        /// The timer, in the node's words.
+        name: String,
+    },
+    /// It uses its disk.
+    Disk {
+        /// The node.
+        node: NodeId,
+    },
 }
 
 /// Counts of operations, by result.

@@ -96,13 +96,16 @@ pub(crate) const ELECTION_TIMEOUT: OptionSchema = OptionSchema {
     exceeds: &[
         LowerBound::Option("heartbeat", "followers start elections although their leader is alive"),
         LowerBound::RoundTrips(1, "a candidate gets its votes after the next election has begun"),
+        LowerBound::Syncs(1, "a vote is on disk after the next election has begun"),
     ],
 };
+/// The effect of a period that is too short for the processor.
+pub(crate) const OVERLOADED: &str = "periodic messages leave nodes no time for clients";
 pub(crate) const HEARTBEAT: OptionSchema = OptionSchema {
     name: "heartbeat",
     kind: OptionKind::Duration(millis(60)),
     about: "how often a leader sends a heartbeat if it has nothing else to send",
-    exceeds: &[],
+    exceeds: &[LowerBound::Handlers(2, OVERLOADED)],
 };
 const BATCH_LINGER: OptionSchema = OptionSchema {
     name: "batch-linger",

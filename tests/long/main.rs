@@ -18,6 +18,7 @@ mod gossip_membership;
 mod histories;
 mod membership_mutants;
 mod nemesis;
+mod options;
 mod ordered_links;
 mod own_nodes;
 mod partition_mutants;

@@ -1,7 +1,7 @@
 //! **Quiet minority**: nodes that are partitioned from the majority wait, and do nothing else.
 //!
 //! In the watched period they keep their generation and vote in no other, their logs do not grow, they send each peer a bounded
-//! number of messages per second, and each write of a client on their side is rejected explicitly within [`REFUSED_WITHIN`].
+//! number of messages per second, and each write of a client on their side is rejected explicitly within a stated time.
 //! Without an answer, a client cannot distinguish the minority from a slow majority: it would wait instead of trying another
 //! node. A refused write may have an unknown outcome, if an earlier attempt was lost on the way. A refusal may also take longer
 //! while a watched node is down or paused.
@@ -9,8 +9,6 @@
 //! Nothing is checked while no partition is active: a minority that can reach the others need not wait, and a write that was
 //! invoked during the partition may complete after it. The period should begin when the nodes have had time to notice the
 //! partition. Source: Ongaro 2014 (dissertation), sections 6.2 (a leader steps down) and 9.6 (pre-vote).
-
-use std::time::Duration;
 
 use crate::checker_set::BuiltInChecker;
 use crate::claim::Claim;
@@ -43,9 +41,6 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 };
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
-
-/// The time limit for refusing a write. It equals the default timeout of clients.
-pub const REFUSED_WITHIN: Duration = Duration::from_secs(1);
 
 /// A pending write of a client on the minority's side.
 #[derive(Clone, Debug)]
@@ -122,7 +117,7 @@ impl QuietMinority {
             return Ok(());
         }
         let Some(pending) = self.pending.remove(&client) else { return Ok(()) };
-        pending.check_refusal(history.at, client, watch.to)?;
+        pending.check_refusal(history.at, client, watch)?;
         let outcome = match (history.phase, history.ended_by) {
             _ if history.at > watch.to => return Ok(()),
             (Phase::Ok, _) => "succeeds",
@@ -143,15 +138,15 @@ impl PendingWrite {
         &self,
         now: Instant,
         client: ClientId,
-        watch_end: Instant,
+        watch: &PartitionedMinority,
     ) -> Result<(), Violation> {
-        let deadline = self.at.at + REFUSED_WITHIN;
-        if now < deadline || watch_end < deadline || self.may_hang {
+        let deadline = self.at.at + watch.refused_within;
+        if now < deadline || watch.to < deadline || self.may_hang {
             return Ok(());
         }
         let operation = &self.operation;
         let message = format!("{client} is cut off and gets no answer to {operation}");
-        let waits = format_args!("is still waiting after {REFUSED_WITHIN:?}");
+        let waits = format!("is still waiting after {:?}", watch.refused_within);
         Err(Violation::new(deadline, message)
             .because(Evidence::new(self.at, client, "invokes the write"))
             .because(Evidence::at(deadline, client, waits))
@@ -169,7 +164,7 @@ impl BuiltInChecker for QuietMinority {
                 if self.active_partitions == 0 {
                     let pending = std::mem::take(&mut self.pending);
                     pending.iter().try_for_each(|(client, pending)| {
-                        pending.check_refusal(event.at, *client, watch.to)
+                        pending.check_refusal(event.at, *client, watch)
                     })?;
                 }
             }
@@ -188,7 +183,7 @@ impl BuiltInChecker for QuietMinority {
         let action = match event.fact {
             Fact::Stopped(_) | Fact::Paused => {
                 for (client, pending) in &mut self.pending {
-                    pending.check_refusal(event.at, *client, watch.to)?;
+                    pending.check_refusal(event.at, *client, watch)?;
                     pending.may_hang = true;
                 }
                 return Ok(());
@@ -221,7 +216,7 @@ impl BuiltInChecker for QuietMinority {
             return Verdict::Vacuous("the scenario names no minority to watch".into());
         };
         for (&client, pending) in &self.pending {
-            if let Err(violation) = pending.check_refusal(end, client, watch.to) {
+            if let Err(violation) = pending.check_refusal(end, client, watch) {
                 return Verdict::Violation(violation);
             }
         }
@@ -258,6 +253,7 @@ mod tests {
             nodes: vec![NodeId(2)],
             clients: vec![ClientId(9)],
             messages_max: 2,
+            refused_within: std::time::Duration::from_secs(1),
         };
         script.check_with(NAME, &CheckerOptions { watch: Some(watch), ..CheckerOptions::new(3) })
     }

@@ -129,6 +129,7 @@ mod tests {
             nodes: vec![NodeId(2)],
             clients: Vec::new(),
             messages_max: 0,
+            refused_within: std::time::Duration::ZERO,
         };
         let options = CheckerOptions { watch: Some(watch), ..CheckerOptions::new(3) };
         script.at(end).check_with(NAME, &options)

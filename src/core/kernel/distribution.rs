@@ -96,6 +96,16 @@ impl Distribution {
         self.sample(stream.word())
     }
 
+    /// A duration that nine samples in ten reach.
+    #[must_use]
+    pub fn tenth_percentile(&self) -> Duration {
+        // A sample is a function of one random word. This word is the tenth percentile both by its value and by the sum of its
+        // bytes, which log-normal samples use.
+        const WORD: u64 = 0x1a68_6868_6868_6868;
+        // Some distributions grow with the word, and others shrink.
+        self.sample(WORD).min(self.sample(!WORD))
+    }
+
     /// A duration that samples never exceed (constant, uniform, Pareto) or rarely do (exponential, log-normal: about
     /// once in a thousand). Liveness bounds are computed from it.
     #[must_use]

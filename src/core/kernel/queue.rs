@@ -69,6 +69,12 @@ impl<T: Copy> EventQueue<T> {
         self.buckets[bucket].push((at, item));
     }
 
+    /// The number of items. It is computed in each call, so that a push and a pop count nothing.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.buckets.iter().map(Vec::len).sum::<usize>() - self.front
+    }
+
     /// Removes the first item by (time, order of insertion).
     #[inline]
     pub fn pop(&mut self) -> Option<(Instant, T)> {

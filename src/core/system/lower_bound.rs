@@ -1,7 +1,7 @@
 //! Lower bounds for the values of options, declared with the option.
 //!
 //! A scenario that breaks a bound is valid and runs, because its author may want to see the effect. But it is usually a mistake,
-//! so elara warns about it.
+//! so elara warns about it, and does not blame the system if it is too slow then.
 
 use std::time::Duration;
 
@@ -14,6 +14,10 @@ pub enum LowerBound {
     Option(&'static str, &'static str),
     /// This many round trips between two nodes.
     RoundTrips(u32, &'static str),
+    /// This many durable writes, one after the other.
+    Syncs(u32, &'static str),
+    /// The processor time of this many handlers.
+    Handlers(u32, &'static str),
 }
 
 /// An option that does not exceed one of its bounds.
@@ -40,6 +44,8 @@ impl SystemConfig {
                 let threshold = match bound {
                     LowerBound::Option(other, _) => self.min_and_max(other).map(|(_, max)| max),
                     LowerBound::RoundTrips(count, _) => Some(count * latencies.round_trip),
+                    LowerBound::Syncs(count, _) => Some(count * latencies.write),
+                    LowerBound::Handlers(count, _) => Some(count * latencies.handler),
                 };
                 if let Some(threshold) = threshold.filter(|threshold| value <= *threshold) {
                     too_low.push(TooLow { option: option.name, value, bound, threshold });

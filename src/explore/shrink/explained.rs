@@ -3,9 +3,9 @@
 use crate::explore::shrink::runner::violation_by;
 use crate::explore::shrink::{ShrinkError, violated_checkers};
 use crate::run::options::RunOptions;
-use crate::run::report::RunReport;
-use crate::run::run_valid;
+use crate::run::report::{RunReport, StopCause};
 use crate::run::systems::System;
+use crate::run::{RunError, run_valid};
 use crate::scenario::Scenario;
 use crate::story::Story;
 
@@ -21,14 +21,17 @@ pub struct ExplainedRun {
 /// Runs a scenario in which this checker finds a violation.
 ///
 /// # Errors
-/// If the scenario cannot be run, or the checker finds no violation.
+/// If the scenario cannot be run, its trace is full before the end, or the checker finds no violation.
 pub fn explain(
     system: &dyn System,
     scenario: &Scenario,
     checker: &str,
 ) -> Result<ExplainedRun, ShrinkError> {
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let report = run_valid(system, scenario, &options).map_err(ShrinkError::Run)?;
+    let report = run_valid(system, scenario, &options, &|| false).map_err(ShrinkError::Run)?;
+    if let Some(stop) = report.stopped.as_ref().filter(|stop| stop.cause == StopCause::Trace) {
+        return Err(ShrinkError::Run(RunError { message: stop.to_string() }));
+    }
     let Some(found) = violation_by(&report, checker) else {
         return Err(ShrinkError::DoesNotFail {
             seed: scenario.seed,

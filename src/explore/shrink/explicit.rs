@@ -63,7 +63,9 @@ pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System
         return false;
     }
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let Ok(run) = run_valid(system, &random.scenario, &options) else { return false };
+    let Ok(run) = run_valid(system, &random.scenario, &options, shrinker.options.stop) else {
+        return false;
+    };
     let mut explicit = network.without_randomness(delay);
     explicit.fates = fates_from_trace(&run.recording.trace, random.scenario.cluster.size());
     if !shrinker.apply_all(vec![edit(move |scenario| scenario.network = explicit.clone())]) {

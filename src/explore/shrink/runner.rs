@@ -9,7 +9,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use crate::explore::shrink::{ShrinkError, ShrinkOptions};
 use crate::kernel::digest::Digest;
 use crate::run::options::RunOptions;
-use crate::run::report::{RunReport, Severity, ViolationReport};
+use crate::run::report::{RunReport, Severity, StopCause, ViolationReport};
 use crate::run::run_valid;
 use crate::run::systems::System;
 use crate::scenario::Scenario;
@@ -183,6 +183,10 @@ impl<'a> CandidateRunner<'a> {
                         && self.run(without_ablations(&failing.scenario)).is_some()) =>
             {
                 match self.fails_in_other_program(&failing.scenario) {
+                    // The run with all patterns on may have been stopped before its violation.
+                    Ok(false) if self.needs_ablations && (self.options.stop)() => {
+                        Break(SearchEnd::OutOfBudget)
+                    }
                     Ok(false) => Break(SearchEnd::Found(index, Box::new(failing))),
                     Ok(true) => Continue(Some(digest)),
                     // Ctrl-C may have stopped the other program too.
@@ -205,7 +209,7 @@ impl<'a> CandidateRunner<'a> {
             stop_at: Some(self.checker.clone()),
             ..RunOptions::default()
         };
-        run_valid(self.system, scenario, &options).expect("it has run before")
+        run_valid(self.system, scenario, &options, self.options.stop).expect("it has run before")
     }
 
     /// Runs a scenario up to the violation. `None` if there is none, or if a broken assumption explains it.
@@ -216,7 +220,10 @@ impl<'a> CandidateRunner<'a> {
             events_max: self.events_max,
             ..RunOptions::default()
         };
-        let report = run_valid(self.system, &scenario, &options).ok()?;
+        let report = run_valid(self.system, &scenario, &options, self.options.stop).ok()?;
+        if report.was_stopped_by(StopCause::Interrupted) {
+            return None;
+        }
         violation_by(&report, &self.checker)?;
         let failing = FailingRun { scenario, report };
         (!self.stays_lost || !failing.is_still_read(&self.checker)).then_some(failing)

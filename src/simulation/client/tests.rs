@@ -11,7 +11,7 @@ fn client() -> Client {
         operations: vec![("write".into(), 1)],
         ..Workload::default()
     };
-    create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Opened).swap_remove(0)
+    create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Opened, 1).swap_remove(0)
 }
 
 fn sent(actions: &[Action]) -> &Request {
@@ -203,7 +203,7 @@ fn a_repetition_in_the_script_is_invoked_once() {
 /// A client of one node without sessions, which has sent its first operation with this token.
 fn waiting() -> (Client, ReplyToken) {
     let workload = Workload { clients: vec![ClientGroup::of(1)], ..Workload::default() };
-    let mut clients = create_clients(1, &Cluster::of_size(1), &workload, SessionSupport::None);
+    let mut clients = create_clients(1, &Cluster::of_size(1), &workload, SessionSupport::None, 1);
     let (mut client, mut actions) = (clients.swap_remove(0), Vec::new());
     client.wake(at(0), &mut actions);
     assert_eq!(ended(&actions), (Phase::Invoke, EndedBy::Nothing));

@@ -25,6 +25,15 @@ pub struct NetworkOptions {
 }
 
 impl NetworkOptions {
+    /// The delay of a fast message on the fastest link.
+    #[must_use]
+    pub fn fast_delay(&self) -> Duration {
+        let regions = self.regions.iter().filter_map(|region| region.change.delay);
+        regions
+            .map(|delay| delay.tenth_percentile())
+            .fold(self.link.delay.tenth_percentile(), Duration::min)
+    }
+
     /// The same network without randomness: each message takes `delay`, and none is lost, duplicated or damaged, unless it has an
     /// explicit fate.
     #[must_use]
@@ -137,4 +146,15 @@ impl ClockOptions {
 pub struct CpuOptions {
     /// The processor time of each handler, without its disk operations.
     pub handler: Duration,
+}
+
+/// The budget of a run. A run that exceeds it is stopped. `None`: the limit is derived from the rest of the scenario.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Limits {
+    /// The number of events of the whole run. The derived limit is one of events per virtual time instead.
+    pub events: Option<u64>,
+    /// The memory for undelivered messages and queued events, in bytes. It is estimated from their numbers.
+    pub memory: Option<u64>,
+    /// The number of events in the trace, if one is kept.
+    pub trace: Option<u64>,
 }

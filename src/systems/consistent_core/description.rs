@@ -6,11 +6,12 @@ use crate::components::engine::EngineOptions;
 use crate::components::{core_state, fenced_store, raft, storage};
 use crate::consistent_core::ablations;
 use crate::consistent_core::{ConsistentCoreNode, Settings, data_node};
+use crate::history::functions;
 use crate::kernel::ids::NodeId;
 use crate::options;
 use crate::system::{
-    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig,
-    TimeBounds,
+    Ablation, Assumption, Description, LatencyBounds, LowerBound, OptionKind, OptionSchema,
+    SystemConfig, TimeBounds,
 };
 
 /// The description of the system.
@@ -57,6 +58,8 @@ pub static DESCRIPTION: Description = Description {
         staleness: Duration::ZERO,
     },
     marks: &[storage::MARKS, raft::MARKS, core_state::MARKS, fenced_store::MARKS, data_node::MARKS],
+    standard_functions: &functions::OF_KEYS,
+    update_time: LatencyBounds::replicated_update,
     ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("consistent-core")
 };
@@ -84,7 +87,10 @@ const OPTIONS: [OptionSchema; 8] = [
         name: "lease",
         kind: OptionKind::Duration(Duration::from_secs(1)),
         about: "how long a silent data node keeps its partitions",
-        exceeds: &[LowerBound::RoundTrips(1, "a lease ends before it can be renewed")],
+        exceeds: &[
+            LowerBound::RoundTrips(1, "a lease ends before it can be renewed"),
+            LowerBound::Syncs(15, "the core cannot write the renewals of all leases in time"),
+        ],
     },
     OptionSchema {
         name: "changes-kept",
@@ -98,6 +104,7 @@ const OPTIONS: [OptionSchema; 8] = [
     },
     OptionSchema {
         about: "how often the leader of the core sends a heartbeat if it has nothing else to send",
+        exceeds: &[LowerBound::Handlers(4, options::OVERLOADED)],
         ..options::HEARTBEAT
     },
     OptionSchema {

@@ -7,9 +7,11 @@ use crate::components::membership::detector::DetectorOptions;
 use crate::components::membership::options::{Settings, TimeoutRule};
 use crate::gossip_membership::GossipMembership;
 use crate::gossip_membership::ablations;
+use crate::history::functions;
 use crate::kernel::ids::NodeId;
 use crate::system::{
-    Ablation, Assumption, Description, OptionKind, OptionSchema, SystemConfig, TimeBounds,
+    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig,
+    TimeBounds,
 };
 
 /// The description of the system.
@@ -55,6 +57,13 @@ pub static DESCRIPTION: Description = Description {
         TimeBounds { recovery, staleness: dissemination }
     },
     marks: &[membership::MARKS],
+    standard_functions: &[
+        functions::READ,
+        functions::READ_BOUNDED,
+        functions::READ_SESSION,
+        functions::WRITE,
+    ],
+    quiet: Duration::from_secs(40),
     ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("gossip-membership")
 };
@@ -70,7 +79,7 @@ const OPTIONS: [OptionSchema; 7] = [
         name: "period",
         kind: OptionKind::Duration(Duration::from_millis(100)),
         about: "the time from one round of gossip and pings to the next; at least three times the longest round trip",
-        exceeds: &[],
+        exceeds: &[LowerBound::Handlers(2, "nodes answer pings too late, and are suspected")],
     },
     OptionSchema {
         name: "fan-out",

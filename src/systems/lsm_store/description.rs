@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use crate::components::lsm::{self, LsmOptions};
 use crate::components::storage;
+use crate::history::functions;
 use crate::kernel::ids::NodeId;
 use crate::lsm_store::ablations;
 use crate::lsm_store::{LsmStoreNode, Settings};
 use crate::system::{
-    Ablation, Assumption, Description, OptionKind, OptionSchema, SystemConfig, TimeBounds,
+    Ablation, Assumption, Description, LatencyBounds, OptionKind, OptionSchema, SystemConfig,
+    TimeBounds,
 };
 
 /// The description of the system.
@@ -58,6 +60,8 @@ pub static DESCRIPTION: Description = Description {
         staleness: Duration::ZERO,
     },
     marks: &[storage::MARKS, lsm::MARKS],
+    standard_functions: &functions::OF_KEYS,
+    update_time: LatencyBounds::exchange,
     ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("lsm-store")
 };

@@ -7,7 +7,7 @@ use crate::kernel::ids::NodeId;
 use crate::options;
 use crate::partition_log::ablations;
 use crate::partition_log::{MARKS, PartitionLog, Settings};
-use crate::system::{Ablation, Assumption, Description, SystemConfig, TimeBounds};
+use crate::system::{Ablation, Assumption, Description, LatencyBounds, SystemConfig, TimeBounds};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
@@ -77,6 +77,8 @@ pub static DESCRIPTION: Description = Description {
         staleness: 2 * config.duration("heartbeat") + latencies.round_trip,
     },
     marks: &[storage::MARKS, raft::MARKS, MARKS],
+    standard_functions: &[],
+    update_time: LatencyBounds::replicated_update,
     ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("partition-log")
 };

@@ -5,11 +5,14 @@ use crate::components::paxos::{self, PaxosSettings};
 use crate::components::replicated::sessions::Sessions;
 use crate::components::replicated::{self, ServiceRules, ServiceSettings};
 use crate::components::storage;
+use crate::history::functions;
 use crate::kernel::ids::NodeId;
 use crate::options;
 use crate::paxos_kv::ablations;
 use crate::paxos_kv::{PaxosKv, Settings};
-use crate::system::{Ablation, Assumption, Description, SessionSupport, SystemConfig, TimeBounds};
+use crate::system::{
+    Ablation, Assumption, Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds,
+};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
@@ -53,6 +56,8 @@ pub static DESCRIPTION: Description = Description {
         staleness: config.duration("staleness-bound"),
     },
     marks: &[storage::MARKS, paxos::MARKS, replicated::MARKS, lsm::MARKS],
+    standard_functions: &functions::OF_KEYS,
+    update_time: LatencyBounds::replicated_update,
     ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("paxos-kv")
 };

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use crate::components::storage::READ_RETRY_INTERVAL;
+use crate::history::functions;
 use crate::kernel::ids::NodeId;
 use crate::options;
 use crate::quorum_kv::ablations;
 use crate::quorum_kv::{QuorumKv, Settings, object};
 use crate::system::{
-    Ablation, Assumption, Description, OptionKind, OptionSchema, SystemConfig, TimeBounds,
+    Ablation, Assumption, Description, LatencyBounds, LowerBound, OptionKind, OptionSchema,
+    SystemConfig, TimeBounds,
 };
 
 /// The description of the system.
@@ -26,13 +28,17 @@ pub static DESCRIPTION: Description = Description {
     options: &[
         OptionSchema {
             about: "how long a client waits for a majority",
+            exceeds: &[
+                LowerBound::RoundTrips(2, "clients are refused before other nodes can answer"),
+                LowerBound::Syncs(4, "clients are refused while replicas wait for their disks"),
+            ],
             ..options::REQUEST_DEADLINE
         },
         OptionSchema {
             name: "compare-every",
             kind: OptionKind::Duration(Duration::from_millis(100)),
             about: "how often a node compares its objects with those of another one",
-            exceeds: &[],
+            exceeds: &[LowerBound::Handlers(4, options::OVERLOADED)],
         },
     ],
     promises: Some(&["linearizability", "progress"]),
@@ -63,6 +69,8 @@ pub static DESCRIPTION: Description = Description {
             + 8 * latencies.exchange(),
         staleness: Duration::ZERO,
     },
+    standard_functions: &[functions::READ, functions::WRITE],
+    update_time: LatencyBounds::replicated_update,
     ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("quorum-kv")
 };

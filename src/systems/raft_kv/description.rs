@@ -7,13 +7,15 @@ use crate::components::raft::{self, RaftSettings};
 use crate::components::replicated::sessions::{SessionCommand, Sessions};
 use crate::components::replicated::{self, Replicated, ServiceOptions, ServiceSettings};
 use crate::components::storage;
+use crate::history::functions;
 use crate::kernel::ids::NodeId;
 use crate::options;
 use crate::raft_kv::ablations;
 use crate::raft_kv::every_node_orders::EveryNodeOrders;
 use crate::raft_kv::{RaftKv, Settings};
 use crate::system::{
-    Ablation, Description, OptionKind, OptionSchema, SessionSupport, SystemConfig, TimeBounds,
+    Ablation, Description, LatencyBounds, OptionKind, OptionSchema, SessionSupport, SystemConfig,
+    TimeBounds,
 };
 
 /// The description of the system.
@@ -59,6 +61,8 @@ pub static DESCRIPTION: Description = Description {
         staleness: config.duration("staleness-bound"),
     },
     marks: &[storage::MARKS, raft::MARKS, replicated::MARKS, lsm::MARKS],
+    standard_functions: &functions::OF_KEYS,
+    update_time: LatencyBounds::replicated_update,
     ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("raft-kv")
 };

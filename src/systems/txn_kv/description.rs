@@ -64,13 +64,18 @@ pub static DESCRIPTION: Description = Description {
         staleness: Duration::ZERO,
     },
     marks: &[storage::MARKS, raft::MARKS, txn_kv::MARKS],
+    // A timestamp is the latest possible time, and the answer waits until it is before the earliest possible time.
+    update_time: |latencies| {
+        latencies.replicated_update().max(latencies.round_trip + 2 * latencies.clock_error)
+    },
     ablations: &Ablation::list(&ablations::TABLE),
     ..Description::new("txn-kv")
 };
 
 const OPTIONS: [OptionSchema; 14] = [
     options::ELECTION_TIMEOUT,
-    options::HEARTBEAT,
+    // Each node is in three groups.
+    OptionSchema { exceeds: &[LowerBound::Handlers(9, options::OVERLOADED)], ..options::HEARTBEAT },
     options::BATCH_MAX,
     options::WINDOW,
     options::SEGMENT_BYTES,
@@ -111,7 +116,13 @@ const OPTIONS: [OptionSchema; 14] = [
         name: "transaction-deadline",
         kind: OptionKind::Duration(Duration::from_millis(500)),
         about: "how long a coordinator waits for the groups; after twice this time, other nodes finish the transaction",
-        exceeds: &[LowerBound::RoundTrips(1, "coordinators give up before the groups can answer")],
+        exceeds: &[
+            LowerBound::RoundTrips(2, "coordinators give up before the groups can answer"),
+            LowerBound::Syncs(
+                10,
+                "coordinators give up while the groups wait for the disks that they share",
+            ),
+        ],
     },
 ];
 

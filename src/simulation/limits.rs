@@ -1,0 +1,219 @@
+//! Stops a run that would not end, or would fill the memory, and tells what kept it busy.
+//!
+//! The event loop compares one counter for each event, and calls [`Simulation::check_limits`] once in [`CHECK_INTERVAL`] events.
+//! Who sends what is counted only while a run has used more than half of a limit, so other runs do not pay for it.
+//!
+//! Events and memory are counted, not measured, and in the same way with and without a trace. So each repetition of a run stops
+//! at the same event, unless its trace is full before.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use crate::Simulation;
+use crate::kernel::ids::NodeId;
+use crate::kernel::sorted::SortedMap;
+use crate::kernel::time::Instant;
+use crate::machine::MAILBOX_MAX;
+use crate::node::timers::TimerKey;
+use crate::options::SimulationOptions;
+use crate::outcome::{Cutoff, RepeatedAction, StopCause};
+use crate::panics::run_node_code;
+use crate::trace::excerpt::TraceText;
+use crate::trace::{Event, Fact};
+
+/// The number of events between two checks.
+const CHECK_INTERVAL: u64 = 1_024;
+
+/// The events that any run may have at one instant.
+const BURST_MIN: u64 = 1_000_000;
+/// The events of one node per second: more than ten times those of the busiest shipped scenario.
+const NODE_EVENTS_PER_SECOND: u64 = 100_000;
+/// A client that neither pauses nor waits for the network counts as one that needs this time for an operation.
+const OPERATION_TIME_MIN: Duration = Duration::from_micros(10);
+
+/// The estimated size of an undelivered message, whatever its content, in bytes.
+const MESSAGE_BYTES: u64 = 256;
+/// The estimated size of a queued event, in bytes.
+const EVENT_BYTES: u64 = 32;
+/// The undelivered messages that any run may have.
+const MESSAGES_MIN: u64 = 200_000;
+/// The events that any trace may have.
+const TRACE_MIN: u64 = 10_000_000;
+
+/// The number of activities that a report names.
+const BUSIEST_MAX: usize = 3;
+
+/// The limits of a run.
+pub(super) struct Budget {
+    /// The number of events after which the next check is due.
+    pub next_check: u64,
+    events_max: u64,
+    /// `None` if the scenario limits the number of events instead.
+    pace: Option<Pace>,
+    memory_max: u64,
+    trace_max: u64,
+}
+
+/// A leaky bucket: events fill it, and virtual time drains it. So a storm is stopped as soon in a long run as in a short one.
+struct Pace {
+    capacity: u64,
+    per_second: u64,
+    level: u64,
+    /// The time and the number of events at the last check.
+    checked: (Instant, u64),
+}
+
+impl Pace {
+    fn of(options: &SimulationOptions) -> Self {
+        let (nodes, workload) = (options.cluster.size() as u64, &options.workload);
+        let operation_events = 20 + 10 * nodes;
+        let think = if workload.script.is_some() {
+            Duration::ZERO
+        } else {
+            workload.think.tenth_percentile()
+        };
+        let operation_time = think + 2 * options.network.fast_delay();
+        let operations =
+            1_000_000_000_u128.div_ceil(operation_time.max(OPERATION_TIME_MIN).as_nanos());
+        let clients = workload.groups().count() as u64;
+        // Each node may also exchange messages with each other one, a hundred times a second.
+        let of_nodes = nodes * (NODE_EVENTS_PER_SECOND + 200 * nodes);
+        Self {
+            capacity: BURST_MIN + 4 * nodes * nodes + clients * operation_events,
+            per_second: of_nodes + clients * operations as u64 * operation_events,
+            level: 0,
+            checked: (Instant::ZERO, 0),
+        }
+    }
+
+    fn advance(&mut self, now: Instant, events: u64) {
+        let (then, before) = std::mem::replace(&mut self.checked, (now, events));
+        let drained = now.since(then).as_nanos() * u128::from(self.per_second) / 1_000_000_000;
+        self.level = u128::from(self.level + events - before).saturating_sub(drained) as u64;
+    }
+}
+
+impl Budget {
+    pub fn new(options: &SimulationOptions) -> Self {
+        let (nodes, limits) = (options.cluster.size() as u64, options.limits);
+        let clients = options.workload.groups().count() as u64;
+        // Some full mailboxes, and a few messages on each link.
+        let messages =
+            MESSAGES_MIN + nodes.min(16) * MAILBOX_MAX as u64 + 4 * nodes * nodes + 1_000 * clients;
+        Self {
+            next_check: 0,
+            events_max: limits
+                .events
+                .into_iter()
+                .chain(options.events_max)
+                .min()
+                .unwrap_or(u64::MAX),
+            pace: limits.events.is_none().then(|| Pace::of(options)),
+            memory_max: limits.memory.unwrap_or(messages * MESSAGE_BYTES),
+            trace_max: limits.trace.unwrap_or(TRACE_MIN + 20 * nodes * nodes),
+        }
+    }
+}
+
+/// The actions of nodes and clients since the run used half of a limit.
+pub(super) struct Tally {
+    /// The number of events before the first one that was counted.
+    after: u64,
+    counts: SortedMap<RepeatedAction, u64>,
+}
+
+impl Tally {
+    #[cold]
+    pub fn observe(&mut self, event: &Event) {
+        match (&event.fact, event.node) {
+            (&Fact::Sent { from, to, kind, .. }, _) => {
+                self.add(RepeatedAction::Sent { from, to, kind })
+            }
+            (Fact::Disk { .. }, Some(node)) => self.add(RepeatedAction::Disk { node }),
+            _ => {}
+        }
+    }
+
+    fn add(&mut self, activity: RepeatedAction) {
+        *self.counts.entry(activity).or_default() += 1;
+    }
+
+    fn busiest(self) -> Vec<(RepeatedAction, u64)> {
+        let mut counts: Vec<_> = self.counts.into_iter().collect();
+        counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        counts.truncate(BUSIEST_MAX);
+        counts
+    }
+}
+
+impl Simulation {
+    /// Ends the run if it has spent its budget, or if `on_progress` says so.
+    #[cold]
+    pub(super) fn check_limits(
+        &mut self,
+        on_progress: &mut dyn FnMut(Instant) -> ControlFlow<()>,
+    ) -> ControlFlow<()> {
+        if on_progress(self.now).is_break() {
+            self.observer.set_tally(None);
+            return self.cut_off(StopCause::Interrupted);
+        }
+        let (events, memory, budget) = (self.events, self.memory(), &mut self.budget);
+        let pace = budget.pace.as_mut().map(|pace| {
+            pace.advance(self.now, events);
+            (StopCause::Pace, pace.level, pace.capacity)
+        });
+        let usages = [
+            Some((StopCause::Events, events, budget.events_max)),
+            pace,
+            Some((StopCause::Memory, memory, budget.memory_max)),
+            Some((StopCause::Trace, self.observer.trace.kept_count() as u64, budget.trace_max)),
+        ];
+        let mut usages = usages.into_iter().flatten();
+        let is_counting = self.observer.tally.is_some();
+        // A run that jumps over a limit goes on until the next check, so that the report can name the cause. The number of events
+        // is exact.
+        let is_spent = |&(cause, used, max): &(StopCause, u64, u64)| {
+            used >= max && (is_counting || cause == StopCause::Events)
+        };
+        // A trace must not change where the other limits stop a run, so it starts no count.
+        let is_full =
+            |&(cause, used, max): &(StopCause, u64, u64)| cause == StopCause::Trace && used >= max;
+        if let Some((cause, ..)) = usages.clone().find(|usage| is_spent(usage) || is_full(usage)) {
+            return self.cut_off(cause);
+        }
+        let is_near = usages.any(|(cause, used, max)| cause != StopCause::Trace && used >= max / 2);
+        if is_near != is_counting {
+            self.observer
+                .set_tally(is_near.then(|| Tally { after: events, counts: SortedMap::new() }));
+        }
+        let marks = [budget.events_max / 2, budget.events_max, events + CHECK_INTERVAL];
+        let next = marks.into_iter().filter(|mark| *mark > events).min();
+        budget.next_check = next.expect("the interval ends later");
+        ControlFlow::Continue(())
+    }
+
+    /// The estimated memory of undelivered messages and queued events, in bytes.
+    fn memory(&self) -> u64 {
+        let at_machines = self.machines.iter().map(|it| it.mailbox.len() + it.pending.len());
+        let messages = self.packets.len() + at_machines.sum::<usize>();
+        messages as u64 * MESSAGE_BYTES + self.queue.count() as u64 * EVENT_BYTES
+    }
+
+    fn cut_off(&mut self, cause: StopCause) -> ControlFlow<()> {
+        let tally = self.observer.tally.take();
+        let counted_events = tally.as_ref().map_or(0, |tally| self.events - tally.after);
+        let busiest = tally.map(Tally::busiest).unwrap_or_default();
+        self.observer.cutoff = Some(Cutoff { cause, counted_events, busiest });
+        ControlFlow::Break(())
+    }
+
+    #[cold]
+    pub(super) fn count_timer(&mut self, node: NodeId, timer: TimerKey) {
+        let mut name = TraceText::default();
+        // The write fails when the excerpt is full.
+        let _ = run_node_code(node, || self.host.describe_timer(node, timer, &mut name));
+        if let Some(tally) = &mut self.observer.tally {
+            tally.add(RepeatedAction::Timer { node, name: name.into() });
+        }
+    }
+}

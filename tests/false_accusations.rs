@@ -1,0 +1,148 @@
+//! A correct system is not accused because of its scenario: of its clocks, its time limits, its workload or its administrators.
+
+use elara::history::{Phase, functions};
+use elara::run::options::RunOptions;
+use elara::run::report::{RunReport, RunVerdict};
+use elara::run::warnings::warnings;
+use elara::scenario::{Scenario, ScenarioError};
+
+fn parse(system: &str, set: &[&str]) -> Result<Scenario, ScenarioError> {
+    let text = format!(
+        r#"{{ "elara": 1, "name": "correct", "system": {{ "kind": "{system}" }}, "cluster": {{ "nodes": 3 }},
+            "network": {{ "delay": "1ms" }}, "workload": {{ "clients": [{{ "count": 1 }}], "think": "100ms" }},
+            "duration": "1s" }}"#
+    );
+    let set: Vec<String> = set.iter().map(ToString::to_string).collect();
+    Scenario::parse("correct.json", text.as_bytes(), &set)
+}
+
+/// The warnings before a run, and the run.
+fn run(system: &str, set: &[&str]) -> (Vec<String>, RunReport) {
+    let scenario = parse(system, set).unwrap_or_else(|error| panic!("{error}"));
+    let options = RunOptions { keep_history: true, ..RunOptions::default() };
+    let warnings = warnings(&scenario).into_iter().map(|warning| warning.message).collect();
+    (warnings, elara::run::run(&scenario, &options).expect("it can be run"))
+}
+
+#[test]
+fn timestamps_may_be_ahead_by_the_bound_that_clocks_state() {
+    let patient = [
+        "system.options.transaction-deadline=5s",
+        "workload.timeout=10s",
+        "workload.retry=5s",
+        "quiet=30s",
+    ];
+    let in_a_fault = r#"faults=[{"at":"0.1s","clock":{"nodes":"all","bound":"700ms"}}]"#;
+    // A fault that sets the bound may also make it a wrong one, which breaks an assumption.
+    for (bound, verdict) in
+        [("clock.bound=500ms", RunVerdict::Ok), (in_a_fault, RunVerdict::Unknown)]
+    {
+        let (warnings, run) = run("txn-kv", &[&patient[..], &[bound, "duration=3s"]].concat());
+        assert_eq!((warnings, run.verdict), (Vec::new(), verdict), "{run}");
+        assert!(run.held.contains(&"clock-bounds".to_owned()), "{:?}", run.held);
+    }
+}
+
+#[test]
+fn times_that_cannot_work_get_a_warning_and_no_accusation() {
+    for (system, set, expected) in [
+        (
+            "txn-kv",
+            r#"clock.offset={"uniform":["-500ms","500ms"]}"#,
+            "an update of txn-kv takes 1002ms",
+        ),
+        ("txn-kv", "disk.sync=100ms", "10 syncs"),
+        ("partition-log", "workload.timeout=3ms", "an update of partition-log takes 4ms"),
+        ("partition-log", "cpu.handler=100ms", "2 handlers"),
+        ("paxos-kv", "network.delay=400ms", "a round trip"),
+    ] {
+        let (warnings, run) = run(system, &[set]);
+        assert!(warnings.iter().any(|it| it.contains(expected)), "{set}: {warnings:?}");
+        assert_eq!(run.verdict, RunVerdict::Unknown, "{set}: {run}");
+        assert!(
+            run.unknown_because.iter().any(|it| it.contains("these times cannot work")),
+            "{run}"
+        );
+    }
+}
+
+#[test]
+fn times_that_cannot_work_excuse_no_wrong_answer() {
+    let cut = r#"faults=[{"at":"1s","partition":["n1",["n2","n3"]],"for":"2s"}]"#;
+    let wrong =
+        [r#"without=["majority-quorum"]"#, cut, "duration=4s", "workload.clients[0].count=3"];
+    let (warnings, run) =
+        run("raft-kv", &[&wrong[..], &["system.options.staleness-bound=1ms"]].concat());
+    assert_eq!((warnings.len(), run.verdict), (1, RunVerdict::Violation), "{run}");
+}
+
+#[test]
+fn a_minority_has_as_long_to_refuse_as_its_clients_wait() {
+    let mut scenario = crate::common::load("scenarios/west-coast-partition.json");
+    let seconds = std::time::Duration::from_secs;
+    (scenario.workload.timeout, scenario.workload.backoff) = (seconds(10), seconds(2));
+    scenario.workload.think = elara::kernel::distribution::Distribution::Constant(seconds(1));
+    let run = crate::common::run(&scenario, 1, &[]);
+    assert!(run.held.contains(&"quiet-minority".to_owned()), "{run}");
+}
+
+#[test]
+fn the_default_workload_of_a_log_sends_and_polls() {
+    let (_, run) = run("partition-log", &[]);
+    assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+}
+
+#[test]
+fn a_function_that_the_system_lacks_is_bad_input() {
+    for (system, set, expected) in [
+        (
+            "partition-log",
+            r#"workload.operations={"write":1}"#,
+            "no function `write`; use `send` or `poll`",
+        ),
+        ("partition-log", r#"workload.operations={"txn":1}"#, "no function `txn`"),
+        (
+            "quorum-kv",
+            r#"workload.clients[0].operations={"cas":1}"#,
+            "quorum-kv has no function `cas`",
+        ),
+        (
+            "gossip-membership",
+            r#"workload.script=[{"client":0,"at":"1s","do":"delete","key":1}]"#,
+            "no function `delete`",
+        ),
+    ] {
+        let error = parse(system, &[set]).expect_err(set).to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+/// The times of the changes of members in the report, and those of their requests in the history, in milliseconds.
+fn changes_in_a_partition(count: u64) -> (Vec<u64>, Vec<u64>) {
+    let change = |index| {
+        let members = [r#"["n1","n2","n3","n4"]"#, r#"["n2","n3","n4","n5"]"#][index as usize % 2];
+        format!(r#"{{"at":"{}ms","reconfigure":{members}}}"#, 3_000 + 100 * index)
+    };
+    let changes: Vec<String> = (0..count).map(change).collect();
+    let cut = r#"{"at":"1s","partition":[["n1"],["n2"],["n3"],["n4"],["n5"]],"for":"5s"}"#;
+    let faults = format!("faults=[{cut},{}]", changes.join(","));
+    let (_, run) = run("raft-kv", &["cluster.nodes=5", "duration=8s", &faults]);
+    assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+    let history = run.recording.history.iter();
+    let requests = history
+        .filter(|it| it.phase == Phase::Invoke && it.operation.function == functions::RECONFIGURE);
+    let reported = run.overview.faults[1..].iter().map(|span| span.from.as_nanos() / 1_000_000);
+    (reported.collect(), requests.map(|it| it.at.as_nanos() / 1_000_000).collect())
+}
+
+#[test]
+fn changes_of_the_members_overlap() {
+    assert_eq!(changes_in_a_partition(2), (vec![3_000, 3_100], vec![3_000, 3_100]));
+}
+
+#[test]
+fn a_change_that_waits_for_an_administrator_is_reported_when_it_is_sent() {
+    let (reported, sent) = changes_in_a_partition(9);
+    assert_eq!(reported, sent);
+    assert!(sent[7] == 3_700 && sent[8] > 6_000, "{sent:?}");
+}

@@ -1,0 +1,249 @@
+//! Every run ends: a storm is stopped and named, and so is a run that is under way when the time is up.
+
+use std::process::Command;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use elara::explore::failure::failure_scenario;
+use elara::explore::seeds::Seeds;
+use elara::explore::shrink::{ShrinkError, ShrinkOptions, shrink};
+use elara::explore::summary::Stopped;
+use elara::explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
+use elara::prelude::*;
+use elara::run::options::RunOptions;
+use elara::run::report::{Deed, RunReport, RunVerdict, StopCause};
+use elara::run::{run_on, run_until, systems};
+use elara::system::DEFAULT_DESCRIPTION;
+use temp_dir::TempDir;
+
+use crate::common;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Storm {
+    /// Both nodes lead one generation, and answer each message with two.
+    TwoLeaders,
+    /// Nodes answer each message with two.
+    Messages,
+    /// A timer of the second node fires each nanosecond.
+    Timer,
+    /// Nodes answer clients at once.
+    Answers,
+}
+
+#[derive(Clone, Debug, Hash)]
+struct Flood;
+
+impl Message for Flood {}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Again;
+
+impl Node for Storm {
+    type Message = Flood;
+    type Timer = Again;
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        if *self == Self::TwoLeaders {
+            ctx.claim_role(Generation(1), Role::Leader);
+        }
+        match self {
+            Self::TwoLeaders | Self::Messages => ctx.send(NodeId(1 - ctx.id().0), Flood),
+            Self::Timer if ctx.id() == NodeId(1) => self.on_timer(Again, ctx),
+            Self::Timer | Self::Answers => {}
+        }
+    }
+
+    fn on_message(&mut self, from: NodeId, _: Flood, ctx: &mut Context<'_, Self>) {
+        ctx.note(|| "answers twice");
+        ctx.send(from, Flood);
+        ctx.send(from, Flood);
+    }
+
+    fn on_timer(&mut self, _: Again, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer(Again, Duration::from_nanos(1));
+    }
+
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        ctx.reply(request.token, Reply::ok(Value::Nil));
+    }
+}
+
+fn storm(set: &[&str]) -> Scenario {
+    let text = r#"{ "elara": 1, "name": "storm", "system": { "kind": "own" }, "cluster": { "nodes": 2 },
+        "network": { "delay": "1ms" }, "duration": "1s" }"#;
+    let set: Vec<String> = set.iter().map(ToString::to_string).collect();
+    let scenario = Scenario::parse_with(&[&DEFAULT_DESCRIPTION], "storm", text.as_bytes(), &set);
+    scenario.unwrap_or_else(|error| panic!("{error}"))
+}
+
+fn run(nodes: Storm, set: &[&str], keep_trace: bool) -> RunReport {
+    let options = RunOptions { keep_trace, ..RunOptions::default() };
+    run_on(&OwnSystem::new(move |_| nodes), &storm(set), &options).expect("it can be run")
+}
+
+const LITTLE_MEMORY: &str = "limits.memory=1MiB";
+
+#[test]
+fn a_storm_is_stopped_and_its_violation_reported() {
+    let run = run(Storm::TwoLeaders, &[], false);
+    assert_eq!(
+        (run.verdict, &*run.violations[0].checker),
+        (RunVerdict::Violation, "election-safety")
+    );
+    let stop = run.stopped.expect("it never ends");
+    assert_eq!(stop.cause, StopCause::Memory);
+    assert!(stop.events < 500_000, "{stop}");
+    let sent: u64 = stop.busiest.iter().map(|busy| busy.times).sum();
+    assert_eq!(sent, 2 * stop.counted_events, "{stop}");
+    let text = stop.to_string();
+    for part in
+        ["stopped after ", "n1 sent `flood` to n2 ", "n2 sent `flood` to n1 ", "limits.memory"]
+    {
+        assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn a_storm_without_a_violation_is_unknown() {
+    let run = run(Storm::Messages, &[LITTLE_MEMORY], false);
+    assert_eq!(run.verdict, RunVerdict::Unknown);
+    assert_eq!(run.unknown_because, [run.stopped.expect("it never ends").to_string()]);
+}
+
+#[test]
+fn a_traced_storm_stops_at_the_same_event() {
+    let [plain, traced] = [false, true].map(|keep| run(Storm::TwoLeaders, &[LITTLE_MEMORY], keep));
+    assert!(plain.was_stopped_by(StopCause::Memory));
+    assert_eq!((plain.stopped, plain.digest), (traced.stopped, traced.digest));
+}
+
+#[test]
+fn a_full_trace_stops_a_run() {
+    let run = run(Storm::Messages, &["limits.trace=10000"], true);
+    assert!(run.was_stopped_by(StopCause::Trace));
+    assert!((10_000..20_000).contains(&run.recording.trace.len()));
+}
+
+#[test]
+fn a_timer_that_hardly_waits_is_named() {
+    let stop = run(Storm::Timer, &["duration=10h"], false).stopped.expect("it takes years");
+    assert_eq!(stop.cause, StopCause::Pace);
+    let [busy] = &stop.busiest[..] else { panic!("{stop}") };
+    assert_eq!(
+        (&*busy.who, &busy.did, busy.times),
+        ("n2", &Deed::Timer("Again".into()), stop.counted_events)
+    );
+}
+
+#[test]
+fn a_client_that_never_waits_is_named() {
+    let busy = r#"workload={"clients":[{"count":1}],"think":"0s","operations":{"ask":1}}"#;
+    let run = run(Storm::Answers, &[busy, "network.delay=0s", "limits.events=3000"], false);
+    let stop = run.stopped.expect("time stands still");
+    assert_eq!((stop.cause, stop.events), (StopCause::Events, 3_000));
+    assert!(stop.to_string().contains("c0 sent `request` to n"), "{stop}");
+}
+
+#[test]
+fn sweeps_and_shrinking_report_the_violation_of_a_storm() {
+    let (system, scenario) = (OwnSystem::new(|_| Storm::TwoLeaders), storm(&[LITTLE_MEMORY]));
+    let options = SweepOptions { seeds: Seeds { from: 1, to: 2 }, ..SweepOptions::default() };
+    let swept = sweep(&system, &scenario, &options).expect("it can be run");
+    assert_eq!(swept.failures.len(), 2);
+    assert!(swept.failures.iter().all(|failure| failure.stopped.is_some()));
+    let shrunk = shrink(&system, &scenario, &ShrinkOptions::default()).expect("it fails");
+    assert_eq!(shrunk.checker, "election-safety");
+}
+
+/// At any point, writes are unfinished, replicas differ, and marks are not reached yet.
+#[test]
+fn a_run_that_is_cut_short_accuses_nobody() {
+    for file in ["patterns/31-request-batch", "partition-log/isolated-leader", "patterns/26-lease"]
+    {
+        let mut scenario = common::load(&format!("scenarios/{file}.json"));
+        for events in [100, 500, 1_500, 4_000] {
+            scenario.limits.events = Some(events);
+            let run = common::run(&scenario, 1, &[]);
+            assert_eq!((run.verdict, run.events), (RunVerdict::Unknown, events), "{run}");
+            assert!(run.held.is_empty() && run.unknown_because.len() == 1, "{run}");
+        }
+    }
+}
+
+/// True from the third call on.
+fn soon() -> impl Fn() -> bool + Sync {
+    let calls = AtomicU64::new(0);
+    move || calls.fetch_add(1, Ordering::Relaxed) >= 2
+}
+
+#[test]
+fn an_interrupted_failure_is_replayed_up_to_the_same_event() {
+    let (system, scenario) = (OwnSystem::new(|_| Storm::TwoLeaders), storm(&[]));
+    let options = RunOptions::default();
+    let run = run_until(&system, &scenario, &options, &soon()).expect("it can be run");
+    assert!(run.was_stopped_by(StopCause::Interrupted));
+    let record = failure_scenario(&scenario, &run).expect("it has failed");
+    assert_eq!(run_on(&system, &record, &options).expect("it can be run").digest, run.digest);
+}
+
+#[test]
+fn the_end_of_a_sweep_or_of_shrinking_stops_the_run_that_is_under_way() {
+    let mut scenario = common::load("scenarios/west-coast-partition.json");
+    scenario.quiet = Duration::from_secs(36_000);
+    let system = systems::shipped(&scenario.system).expect("it is shipped");
+    let is_late = soon();
+    let mut observer =
+        SweepObserver { stop: &|| is_late().then_some(Stopped::Time), ended: &mut |_| {} };
+    let swept = sweep_with_observer(system, &scenario, &SweepOptions::default(), &mut observer);
+    let swept = swept.expect("it can be run");
+    assert_eq!((swept.stopped, swept.runs), (Some(Stopped::Time), 0));
+    let shrunk =
+        shrink(system, &scenario, &ShrinkOptions { stop: &soon(), ..ShrinkOptions::default() });
+    assert_eq!(shrunk.err(), Some(ShrinkError::Stopped));
+}
+
+#[test]
+fn the_text_of_a_violation_says_that_the_run_was_stopped() {
+    let file = "scenarios/without/previous-entry-check.json";
+    let scenario = common::load(file);
+    let limit = format!("limits.events={}", common::run(&scenario, scenario.seed, &[]).events - 1);
+    let folder = TempDir::new().expect("there is room");
+    for command in [&["run"][..], &["sweep", "--seeds", &format!("{0}..={0}", scenario.seed)]] {
+        let mut elara = Command::new(env!("CARGO_BIN_EXE_elara"));
+        elara
+            .current_dir(folder.path())
+            .args(command)
+            .arg(format!("{}/{file}", env!("CARGO_MANIFEST_DIR")));
+        let output = elara.args(["--set", &limit, "--set", "expect=ok"]).output().expect("it runs");
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(1), "{text}");
+        assert!(text.contains("the run was stopped after"), "{text}");
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn ctrl_c_ends_a_run_that_is_under_way() {
+    use std::process::Stdio;
+    /// The bit of `SIGINT` in a mask of signals.
+    const SIGINT: u64 = 1 << 1;
+
+    for (command, code) in [("run", 3), ("compare --seed 2", 2), ("ablate", 3)] {
+        let mut elara = Command::new(env!("CARGO_BIN_EXE_elara"));
+        elara.args(command.split(' ')).args(["west-coast-partition", "--set", "quiet=10h"]);
+        let child = elara.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
+        let id = child.id().to_string();
+        let catches_it = || {
+            let status = std::fs::read_to_string(format!("/proc/{id}/status")).expect("it runs");
+            assert!(!status.contains("zombie"), "{command} has ended");
+            let mask =
+                status.lines().find_map(|line| line.strip_prefix("SigCgt:")).expect("a mask");
+            u64::from_str_radix(mask.trim(), 16).expect("a number") & SIGINT != 0
+        };
+        while !catches_it() {
+            std::thread::yield_now();
+        }
+        Command::new("kill").args(["-INT", &id]).status().expect("there is a kill");
+        let output = child.wait_with_output().expect("it ends");
+        assert_eq!(output.status.code(), Some(code), "{command}: {}", common::stderr(&output));
+    }
+}
