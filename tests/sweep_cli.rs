@@ -282,7 +282,9 @@ fn a_scenario_that_cannot_run_is_refused_before_the_first_sweep() {
 #[test]
 fn a_sweep_ends_when_its_time_is_up() {
     let place = Place::new();
-    let (documents, code) = place.document("sweep calm.json calm.json --for 4s --format json");
+    // The runs are short, because one that is under way at the end does not count.
+    let sweep = "sweep calm.json calm.json --set workload.think=1s --for 4s --format json";
+    let (documents, code) = place.document(sweep);
     assert_eq!(code, Some(0));
     for document in documents.as_array().expect("a list") {
         assert_eq!((&document["stopped"], &document["seeds"]["from"]), (&"time".into(), &1.into()));
