@@ -127,7 +127,7 @@ impl Tally {
     pub fn observe(&mut self, event: &Event) {
         match (&event.fact, event.node) {
             (&Fact::Sent { from, to, kind, .. }, _) => {
-                self.add(RepeatedAction::Sent { from, to, kind })
+                self.add(RepeatedAction::Sent { from, to, kind });
             }
             (Fact::Disk { .. }, Some(node)) => self.add(RepeatedAction::Disk { node }),
             _ => {}
