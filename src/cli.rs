@@ -19,6 +19,7 @@ mod files;
 mod interrupt;
 mod merge;
 mod new;
+mod next;
 mod node;
 mod other_program;
 mod program;

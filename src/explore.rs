@@ -12,6 +12,7 @@
 //! Paired runs (`ablate.rs`) repeat a sweep with a pattern on and off.
 
 pub mod ablate;
+pub mod account;
 pub mod causes;
 pub mod failure;
 pub mod merge;

@@ -207,7 +207,7 @@ fn paired_runs_show_that_a_pattern_is_needed() {
     assert_eq!((&row["pattern"], &row["as-expected"]), (&"paxos".into(), &true.into()));
     // The command that it names shows what it found.
     let replay = row["off-result"]["replay"].as_str().expect("a command line");
-    let arguments: Vec<&str> = replay.split(' ').skip(1).chain(["-q"]).collect();
+    let arguments: Vec<&str> = replay.split(' ').skip(1).collect();
     let shown = elara(&arguments);
     assert_eq!(shown.status.code(), Some(1));
     assert!(out(&shown).contains(row["off-result"]["checker"].as_str().expect("a name")));
@@ -256,7 +256,7 @@ fn random_faults_of_a_seed_are_shown_and_can_be_saved_as_a_scenario() {
     let file = folder.join("drawn.json");
     let file = file.to_str().expect("a path in UTF-8");
     let swarm = ["run", "-", "--seed", "5", "--set", "nemesis=\"swarm\"", "--without", "pre-vote"];
-    let shown = elara_reading(&[&swarm[..], &["--drawn", file]].concat(), SMALL);
+    let shown = elara_reading(&[&swarm[..], &["--drawn", file, "-v"]].concat(), SMALL);
     assert!(out(&shown).contains("Drawn by the seed"), "{}", stderr(&shown));
     let digest = |output: &Output| {
         let json: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");

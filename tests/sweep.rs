@@ -110,10 +110,11 @@ fn threads_and_shards_change_nothing() {
     assert!(whole.run_twice > 0 && whole.not_deterministic.is_empty());
     let failure = &whole.failures[0];
     assert_eq!(failure.checker, "never-twice");
-    assert!(failure.message.contains(" gave out "), "{}", failure.message);
     assert_eq!(failure.replay, format!("elara run counting.json --seed {}", failure.seed));
     let [cause] = &whole.causes[..] else { panic!("one bug has one cause: {:?}", whole.causes) };
     assert_eq!((&*cause.cause, cause.runs), ("never-twice", whole.failures.len() as u64));
+    assert!(cause.message.contains(" gave out "), "{}", cause.message);
+    assert!(cause.story.iter().any(|step| step.contains("power fails")), "{:?}", cause.story);
     let never_twice = &whole.checkers["never-twice"];
     assert_eq!((never_twice.failed, never_twice.held), (cause.runs, 60 - cause.runs));
     let document = render_sweeps(&[whole]);

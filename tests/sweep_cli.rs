@@ -127,7 +127,7 @@ fn every_format_says_what_was_found_and_how_to_run_it_again() {
     assert!(report.contains("3 runs; the clearest: "), "they have one cause: {report}");
     let verbose = text(&place.elara("sweep split.json --seeds 3 --no-remember -v"));
     assert_eq!(verbose.matches("  seed ").count(), 2, "{verbose}");
-    assert!(report.contains("3 of 3 runs failed"), "{report}");
+    assert!(report.starts_with("3 of 3 runs failed; for example: "), "{report}");
     let junit = place.elara("sweep split.json --seeds 3 --no-remember --format junit");
     let log = String::from_utf8_lossy(&junit.stderr);
     assert!(log.contains("elara run split.json --seed "), "the document goes to a file: {log}");
@@ -165,6 +165,32 @@ fn a_failure_that_was_kept_is_replayed_elsewhere() {
     assert_eq!((&replayed["digest"], code), (&failure["digest"], Some(1)));
     let mut violations = replayed["violations"].as_array().expect("a list").iter();
     assert!(violations.any(|it| it["checker"] == failure["checker"]), "{replayed}");
+}
+
+#[test]
+fn the_next_command_of_a_run_works_when_it_is_pasted() {
+    let place = Place::new();
+    let next = |command: &str| {
+        let report = text(&place.elara(command));
+        let last = report.lines().last().and_then(|line| line.strip_prefix("Next         elara "));
+        last.unwrap_or_else(|| panic!("{command}:\n{report}")).to_owned()
+    };
+    assert_eq!(next("run calm.json --seed 2 --set quiet=5s"), "sweep calm.json --set quiet=5s");
+    let shrink = next("run calm.json --seed 2 --set quiet=5s --without majority-quorum");
+    assert_eq!(shrink, "shrink calm.json --without majority-quorum --set quiet=5s --seed 2");
+    let shrunk = place.elara(&format!("{shrink} --runs 10 -o short.json"));
+    assert_eq!(shrunk.status.code(), Some(0), "{}", stderr(&shrunk));
+    place.elara(&next("replay short.json"));
+    assert!(place.path("run.html").exists(), "what is short already is better looked at");
+    place.elara("sweep split.json --seeds 1 --keep found");
+    let kept = "found/split-seed-1-without-majority-quorum.json";
+    assert_eq!(next(&format!("replay {kept}")), format!("shrink {kept}"));
+    // `shrink` would look for the recorded violation, which this run does not have.
+    let mut changed: Value = serde_json::from_str(&place.read(kept)).expect("it is JSON");
+    changed["checks"] = serde_json::json!(["leader-append-only", "state-machine-safety"]);
+    place.write("changed.json", &changed.to_string());
+    let other = next("run changed.json");
+    assert!(other.ends_with(" --seed 1 --checker state-machine-safety"), "{other}");
 }
 
 #[test]

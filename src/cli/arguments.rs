@@ -260,7 +260,7 @@ pub struct Verbosity {
     /// Print only the verdict
     #[arg(short, long, conflicts_with = "verbose")]
     pub quiet: bool,
-    /// Print every event, all evidence and all counts
+    /// Also print every step, the phases, all evidence, coverage and all counts
     #[arg(short, long)]
     pub verbose: bool,
 }

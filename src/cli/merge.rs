@@ -30,7 +30,7 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
         sweep::print_text(&report, &arguments.output, program)?;
         merged.push(report);
     }
-    sweep::finish(&merged, None, &arguments.output)
+    sweep::finish(&merged, &[], &arguments.output)
 }
 
 fn read(path: &Path) -> Result<Vec<ShardReport>, Failure> {

@@ -96,7 +96,18 @@ impl<'a> Program<'a> {
 
     /// Like [`run_command`](Self::run_command), for arguments that are already quoted for a shell.
     pub fn run_command_for(&self, target: &str, without: &[String], set: &[String]) -> String {
-        let mut command = format!("{} run {target}", self.name);
+        self.command_for("run", target, without, set)
+    }
+
+    /// Like [`run_command_for`](Self::run_command_for), for any command that takes these options.
+    pub fn command_for(
+        &self,
+        verb: &str,
+        target: &str,
+        without: &[String],
+        set: &[String],
+    ) -> String {
+        let mut command = format!("{} {verb} {target}", self.name);
         for pattern in without {
             command += &format!(" --without {pattern}");
         }

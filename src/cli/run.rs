@@ -8,6 +8,7 @@ use std::time::Instant as WallClock;
 use serde::Serialize;
 
 use crate::cli::arguments::{Format, OutputArguments, ReplayArguments, RunArguments, TraceFile};
+use crate::cli::next::{self, ScenarioSource};
 use crate::cli::program::Program;
 use crate::cli::terminal::Terminal;
 use crate::cli::{Failure, files, interrupt, other_program, progress};
@@ -33,6 +34,7 @@ struct Job<'a> {
     options: RunOptions,
     /// The command that repeats the run.
     command: String,
+    origin: ScenarioSource<'a>,
     /// Whether to run twice and compare.
     check_determinism: bool,
 }
@@ -52,9 +54,9 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
     let mut exit = Exit::AsExpected;
     for job in &jobs {
         write_drawn(job, arguments)?;
-        let (report, job_exit) = run_and_report(job, &arguments.output, program)?;
+        let (explained, job_exit) = run_and_report(job, &arguments.output, program)?;
         exit = exit.more_severe(job_exit);
-        reports.push(report);
+        reports.push(explained);
         if interrupt::is_interrupted() && reports.len() < jobs.len() {
             exit = exit.more_severe(Exit::Unknown);
             break;
@@ -76,10 +78,13 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
     let options = run_options(&arguments.output);
     let command = program.replay_command(name);
     let check_determinism = arguments.output.check_determinism;
-    let job = Job { name: name.clone(), system, scenario, options, command, check_determinism };
+    let origin = ScenarioSource::Record(name);
+    let job =
+        Job { name: name.clone(), system, scenario, options, command, origin, check_determinism };
     interrupt::catch_interrupts();
-    let (report, exit) = run_and_report(&job, &arguments.output, program)?;
-    print_document(std::slice::from_ref(&report), &arguments.output)?;
+    let (explained, exit) = run_and_report(&job, &arguments.output, program)?;
+    print_document(std::slice::from_ref(&explained), &arguments.output)?;
+    let (report, _) = explained;
     if is_partial(&report) {
         return Ok(exit.more_severe(Exit::Unknown));
     }
@@ -144,24 +149,25 @@ fn program_job<'a>(
     let loaded = program.parse_scenario(workload, text.as_bytes(), set)?;
     let target = format!("--node {} --workload {workload} --nodes {nodes}", quoted(node));
     let command = program.run_command_for(&target, without, set);
-    let job = new_job(workload, loaded, &command, arguments);
+    let job = new_job(workload, ScenarioSource::Program, loaded, &command, arguments);
     // A program that is tried for the first time may not be deterministic, so it runs twice.
     Ok(Job { check_determinism: job.check_determinism || arguments.seed.is_none(), ..job })
 }
 
 fn scenario_job<'a>(
-    name: &str,
-    arguments: &RunArguments,
+    name: &'a str,
+    arguments: &'a RunArguments,
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
     let loaded = program.load_scenario(name, &arguments.set)?;
     let command = program.run_command(name, &arguments.without, &arguments.set);
-    Ok(new_job(name, loaded, &command, arguments))
+    Ok(new_job(name, ScenarioSource::Scenario(name, arguments), loaded, &command, arguments))
 }
 
 /// The job for a scenario. `command` runs it without its seed.
 fn new_job<'a>(
     name: &str,
+    origin: ScenarioSource<'a>,
     (scenario, system): (Scenario, &'a dyn System),
     command: &str,
     arguments: &RunArguments,
@@ -171,7 +177,7 @@ fn new_job<'a>(
     let without = arguments.without.clone();
     let options = RunOptions { seed, without, ..run_options(&arguments.output) };
     let check_determinism = arguments.output.check_determinism;
-    Job { name: name.to_owned(), system, scenario, options, command, check_determinism }
+    Job { name: name.to_owned(), system, scenario, options, command, origin, check_determinism }
 }
 
 fn run_options(output: &OutputArguments) -> RunOptions {
@@ -187,20 +193,21 @@ fn run_and_report(
     job: &Job<'_>,
     output: &OutputArguments,
     program: &Program<'_>,
-) -> Result<(RunReport, Exit), Failure> {
+) -> Result<((RunReport, Option<Story>), Exit), Failure> {
     let mut report = run_job(job, &job.options)?;
     report.replay.clone_from(&job.command);
     let story = build_story(job, &mut report, program)?;
     write_files(job, &report, story.as_ref(), output)?;
     if output.format == Format::Text {
         let style = program.terminal.style(output.verbosity.detail());
-        Terminal::print(&report::text::render(&report, story.as_ref(), style))?;
+        let next = next::command(job.origin, &job.scenario, &report, program);
+        Terminal::print(&report::text::render(&report, story.as_ref(), next.as_deref(), style))?;
     }
     let mut exit = Exit::of(&report);
     if job.check_determinism {
         exit = exit.more_severe(check_determinism(job, &report, program)?);
     }
-    Ok((report, exit))
+    Ok(((report, story), exit))
 }
 
 fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
@@ -337,10 +344,13 @@ fn has_extension(path: &Path, expected: &str) -> bool {
 }
 
 /// Prints the JSON or XML document.
-fn print_document(reports: &[RunReport], output: &OutputArguments) -> Result<(), Failure> {
+fn print_document(
+    runs: &[(RunReport, Option<Story>)],
+    output: &OutputArguments,
+) -> Result<(), Failure> {
     match output.format {
         Format::Text => Ok(()),
-        Format::Json => Terminal::print(&report::json::render(reports)),
-        Format::Junit => Terminal::print(&report::junit::render(reports)),
+        Format::Json => Terminal::print(&report::json::render(runs.iter().map(|(run, _)| run))),
+        Format::Junit => Terminal::print(&report::junit::render(runs)),
     }
 }

@@ -15,7 +15,6 @@ use crate::cli::shard::ShardChoice;
 use crate::cli::terminal::Terminal;
 use crate::cli::{Failure, files, interrupt};
 use crate::explore;
-use crate::explore::causes::CauseReport;
 use crate::explore::failure::{failure_scenario, file_name, sanitize_file_name};
 use crate::explore::pool::Pool;
 use crate::explore::seeds::Seeds;
@@ -27,7 +26,7 @@ use crate::report::page::{RunPage, SweepPage};
 use crate::report::scene::Scene;
 use crate::report::{self, Exit};
 use crate::run::options::RunOptions;
-use crate::run::report::{RunReport, StopCause};
+use crate::run::report::{RunRecording, RunReport, StopCause};
 use crate::run::run_on;
 use crate::run::systems::System;
 use crate::scenario::Scenario;
@@ -71,13 +70,14 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         }
         reports.push(report);
     }
-    let worst =
-        jobs.iter().zip(&reports).find_map(|(job, report)| Some((job, report.causes.first()?)));
-    let first = match worst.filter(|_| arguments.output.report.is_some()) {
-        Some((job, cause)) => Some(trace_failure(job, &cause.example)?),
-        None => None,
-    };
-    finish(&reports, first.as_ref(), &arguments.output)
+    let mut examples = Vec::new();
+    if arguments.output.report.is_some() {
+        for (job, report) in jobs.iter().zip(&reports) {
+            let traced = report.causes.iter().map(|cause| trace_failure(job, &cause.example));
+            examples.push(traced.collect::<Result<_, _>>()?);
+        }
+    }
+    finish(&reports, &examples, &arguments.output)
 }
 
 /// Runs a failure again, with its trace.
@@ -94,6 +94,8 @@ fn trace_failure(
     let run = run.map_err(|error| Failure::cannot_run(&job.name, &error))?;
     let run = RunReport { replay: failure.replay.clone(), ..run };
     let scene = scene(&job.scenario, &run);
+    // The scene has what the page shows. The whole traces of many causes may not fit in memory.
+    let run = RunReport { recording: RunRecording::default(), ..run };
     Ok(TracedFailure { scenario_json: job.scenario.to_json(), run, scene })
 }
 
@@ -211,8 +213,9 @@ pub fn print_text(
 /// Prints the worst causes as notices, because JSON and XML output usually goes to a file.
 fn print_cause_notices(report: &SweepReport, program: &Program<'_>) {
     let scenario = &report.scenario;
-    for CauseReport { example, .. } in report.causes.iter().take(NOTICES_MAX) {
-        let (seed, headline, replay) = (example.seed, example.headline(), &example.replay);
+    for cause in report.causes.iter().take(NOTICES_MAX) {
+        let (seed, headline, replay) =
+            (cause.example.seed, cause.headline(), &cause.example.replay);
         program.terminal.notice(&format!("{scenario} seed {seed}: {headline}\n  {replay}"));
     }
     let more = report.causes.len().saturating_sub(NOTICES_MAX);
@@ -221,26 +224,28 @@ fn print_cause_notices(report: &SweepReport, program: &Program<'_>) {
     }
 }
 
-/// The failure that the page of a sweep shows.
+/// A failure that the page of a sweep shows.
 pub struct TracedFailure {
     scenario_json: String,
     run: RunReport,
     scene: Scene,
 }
 
+impl TracedFailure {
+    fn page(&self) -> RunPage<'_> {
+        RunPage { run: &self.run, scene: &self.scene, scenario: &self.scenario_json }
+    }
+}
+
 /// Writes the page, writes and prints the documents, and returns the exit code.
 pub fn finish(
     reports: &[SweepReport],
-    first: Option<&TracedFailure>,
+    examples: &[Vec<TracedFailure>],
     output: &SweepOutput,
 ) -> Result<Exit, Failure> {
     if let Some(path) = &output.report {
-        let first = first.map(|TracedFailure { scenario_json, run, scene }| RunPage {
-            run,
-            scene,
-            scenario: scenario_json,
-        });
-        write_page(path, &SweepPage { sweep: reports, first })?;
+        let pages = examples.iter().map(|runs| runs.iter().map(TracedFailure::page).collect());
+        write_page(path, &SweepPage { sweep: reports, examples: pages.collect() })?;
     }
     if let Some(path) = &output.out {
         files::write_atomically(path, &report::json::render_sweeps(reports))?;

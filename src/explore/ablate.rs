@@ -14,6 +14,7 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use serde::Serialize;
 
+use crate::explore::account::traced;
 use crate::explore::pool::Pool;
 use crate::explore::seeds::Seeds;
 use crate::explore::summary::{Stopped, SweepReport};
@@ -24,6 +25,7 @@ use crate::run::systems::System;
 use crate::run::{RunError, run_until};
 use crate::scenario::Scenario;
 use crate::scenario::expectations::{Expectation, PairedRun};
+use crate::story::Story;
 
 /// The default number of seeds to run with every pattern on.
 pub const SEEDS_DEFAULT: u64 = 20;
@@ -125,7 +127,7 @@ pub struct RunWithoutPattern {
     pub seed: u64,
     /// The checker that found the violation.
     pub checker: String,
-    /// The checker's message.
+    /// The violation, in one sentence.
     pub message: String,
     /// The command that repeats it; empty if there is none.
     pub replay: String,
@@ -182,8 +184,8 @@ fn run_with_all_patterns(
 }
 
 fn first_problem(sweep: &SweepReport) -> String {
-    if let Some(failure) = sweep.failures.first() {
-        return format!("seed {}: {}: {}", failure.seed, failure.checker, failure.message);
+    if let Some(cause) = sweep.causes.first() {
+        return format!("seed {}: {}", cause.example.seed, cause.headline());
     }
     if let Some((seed, difference)) = sweep.differences.first_key_value() {
         return format!("seed {seed} is not deterministic: {difference}");
@@ -236,7 +238,7 @@ fn run_without_patterns(
         naive: naive.map(|ablation| ablation.about).collect::<Vec<_>>().join(" "),
         violates: pair.violates.clone(),
         within_seeds: pair.within_seeds,
-        off_result: run.map(|run| describe(&run, pair, &options.command)),
+        off_result: run.map(|run| describe(system, scenario, &run, pair, &options.command)),
         also,
         ..AblationRow::default()
     })
@@ -246,8 +248,21 @@ fn expected_violation<'a>(run: &'a RunReport, pair: &PairedRun) -> Option<&'a Vi
     run.conclusive_violations().find(|violation| pair.violates.contains(&violation.checker))
 }
 
-fn describe(run: &RunReport, pair: &PairedRun, command: &str) -> RunWithoutPattern {
-    let violation = expected_violation(run, pair).expect("the run was chosen for it");
+fn describe(
+    system: &dyn System,
+    scenario: &Scenario,
+    run: &RunReport,
+    pair: &PairedRun,
+    command: &str,
+) -> RunWithoutPattern {
+    let traced = traced(system, scenario, run);
+    let violation = expected_violation(traced.as_ref().unwrap_or(run), pair)
+        .expect("the run was chosen for it");
+    let told = traced.as_ref().map(|run| match Story::of(scenario, run, violation) {
+        story if story.checker == violation.checker => story.violation,
+        // The story is about a worse violation.
+        _ => run.words().resolve(&violation.found.message),
+    });
     let off = pair.off.join(" --without ");
     let replay = format!("{command} --without {off} --seed {}", run.seed);
     RunWithoutPattern {
@@ -255,7 +270,7 @@ fn describe(run: &RunReport, pair: &PairedRun, command: &str) -> RunWithoutPatte
         runs_to_find: run.seed,
         seed: run.seed,
         checker: violation.checker.clone(),
-        message: run.with_names(&violation.message),
+        message: told.unwrap_or_else(|| violation.message.clone()),
         replay: if command.is_empty() { String::new() } else { replay },
     }
 }

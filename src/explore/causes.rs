@@ -23,7 +23,8 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
-use crate::checkers::{PANIC, Severity};
+use crate::checkers::Severity;
+use crate::explore::account::Account;
 use crate::explore::failure::Failure;
 use crate::kernel::sorted::SortedMap;
 use crate::run::report::ViolationReport;
@@ -41,40 +42,72 @@ pub struct CauseReport {
     pub runs: u64,
     /// The clearest of these failures: clients notice it, few other rules are broken, and it goes wrong early.
     pub example: Failure,
+    /// The violation of the example, in one sentence.
+    pub message: String,
+    /// The first rule that the example broke, after the name of its checker, if that is another violation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_broken: Option<String>,
+    /// The story of the example, one sentence each.
+    pub story: Vec<String>,
 }
 
-/// Groups failures by cause, the worst first. The order of the failures does not matter.
-#[must_use]
-pub fn group(failures: &[Failure]) -> Vec<CauseReport> {
-    let mut groups: SortedMap<&str, Vec<&Failure>> = SortedMap::new();
-    for failure in failures {
-        groups.entry(&failure.cause).or_default().push(failure);
+impl CauseReport {
+    /// The cause of this many runs, with an example and its account.
+    #[must_use]
+    pub fn new(runs: u64, example: Failure, account: Account) -> Self {
+        let Account { message, first_broken, story } = account;
+        Self { cause: example.cause.clone(), runs, example, message, first_broken, story }
     }
-    // Where many rules are broken, a lost write may be the result of another bug.
-    let clarity = |failure: &&&Failure| {
-        let severity = Severity::of(&failure.checker).max(Severity::WrongAnswer);
-        (severity, failure.also.len(), failure.at_ns, failure.seed)
-    };
-    let reports = groups.into_iter().map(|(cause, failures)| {
-        let example = failures.iter().min_by_key(clarity).expect("a group has a failure");
-        let (cause, runs) = (cause.to_owned(), failures.len() as u64);
-        CauseReport { cause, runs, example: (*example).clone() }
-    });
-    let mut reports: Vec<CauseReport> = reports.collect();
-    reports.sort_by_key(|report| (Severity::of(&report.example.checker), Reverse(report.runs)));
-    reports
+
+    /// The violation of the example, and its checker.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        format!("{} ({})", self.message, self.example.checker)
+    }
+}
+
+/// Failures by cause. Of each cause it keeps the clearest, with a `T` that belongs to it. The order of the failures does not
+/// matter, so the clearest of a whole sweep is also the clearest of its shard.
+pub(super) struct Causes<T>(SortedMap<String, (u64, Failure, T)>);
+
+impl<T> Causes<T> {
+    pub const fn new() -> Self {
+        Self(SortedMap::new())
+    }
+
+    /// Adds this many runs that have the cause of this failure.
+    pub fn add(&mut self, runs: u64, failure: &Failure, data: impl FnOnce() -> T) {
+        // Where many rules are broken, a lost write may be the result of another bug.
+        let clarity = |failure: &Failure| {
+            let severity = Severity::of(&failure.checker).max(Severity::WrongAnswer);
+            (severity, failure.also.len(), failure.at_ns, failure.seed)
+        };
+        let group = match self.0.remove(&failure.cause) {
+            Some((known, example, kept)) if clarity(&example) <= clarity(failure) => {
+                (known + runs, example, kept)
+            }
+            other => (other.map_or(0, |(known, ..)| known) + runs, failure.clone(), data()),
+        };
+        self.0.insert(failure.cause.clone(), group);
+    }
+
+    /// The causes, the worst first.
+    pub fn into_reports(self, account: impl Fn(T) -> Account) -> Vec<CauseReport> {
+        let report = |(_, (runs, example, data))| CauseReport::new(runs, example, account(data));
+        let mut reports: Vec<CauseReport> = self.0.into_iter().map(report).collect();
+        reports.sort_by_key(|report| (Severity::of(&report.example.checker), Reverse(report.runs)));
+        reports
+    }
 }
 
 /// The cause of a failure whose first broken rule is this one.
 #[must_use]
-pub(super) fn cause(ViolationReport { checker, message, .. }: &ViolationReport) -> String {
-    if Severity::of(checker) == Severity::WrongAnswer {
-        return WRONG_ANSWER.to_owned();
-    }
-    match message.rsplit_once(", at ") {
+pub(super) fn cause(ViolationReport { checker, location, .. }: &ViolationReport) -> String {
+    match location {
         // The rule is an assertion in the code, so its location names it.
-        Some((_, location)) if checker == PANIC => format!("{checker} at {location}"),
-        _ => checker.clone(),
+        Some(location) => format!("{checker} at {location}"),
+        None if Severity::of(checker) == Severity::WrongAnswer => WRONG_ANSWER.to_owned(),
+        None => checker.clone(),
     }
 }
 
@@ -84,17 +117,20 @@ mod tests {
 
     #[test]
     fn a_cause_is_a_rule_or_wrong_answers_or_the_location_of_a_panic() {
-        let cause_of = |checker: &str, message: &str| {
-            let (checker, message) = (checker.to_owned(), message.to_owned());
-            cause(&ViolationReport { checker, message, ..ViolationReport::default() })
+        let cause_of = |checker: &str, location: Option<&str>| {
+            cause(&ViolationReport {
+                checker: checker.to_owned(),
+                message: "n1 has no entry, at key 7".to_owned(),
+                location: location.map(str::to_owned),
+                ..ViolationReport::default()
+            })
         };
-        assert_eq!(cause_of("log-matching", "n1 and n2 differ, at index 7"), "log-matching");
+        assert_eq!(cause_of("log-matching", None), "log-matching");
         for checker in ["linearizability", "session-guarantees"] {
-            assert_eq!(cause_of(checker, "read k1 of c2 is answered with 7"), WRONG_ANSWER);
+            assert_eq!(cause_of(checker, None), WRONG_ANSWER);
         }
-        let text = "n1 panicked: no entry, at key 7, at src/node.rs:12:5";
-        assert_eq!(cause_of(PANIC, text), "panic at src/node.rs:12:5");
-        assert_eq!(cause_of(PANIC, "n1 panicked: no entry"), "panic");
+        assert_eq!(cause_of("panic", Some("src/node.rs:12:5")), "panic at src/node.rs:12:5");
+        assert_eq!(cause_of("panic", None), "panic", "its message is no location");
     }
 
     #[test]
@@ -115,7 +151,15 @@ mod tests {
             failure(6, "linearizability", "twice", 60),
             Failure { also: vec!["panic".into()], ..failure(7, "durability", "twice", 1) },
         ];
+        let group = |failures: &[Failure]| {
+            let mut causes = Causes::new();
+            for failure in failures {
+                causes.add(1, failure, || failure.seed.to_string());
+            }
+            causes.into_reports(|message| Account { message, ..Account::default() })
+        };
         let groups = group(&failures);
+        assert!(groups.iter().all(|it| it.message == it.example.seed.to_string()));
         let summary: Vec<_> =
             groups.iter().map(|it| (&*it.cause, it.runs, it.example.seed)).collect();
         assert_eq!(summary, [("no majority", 2, 2), ("twice", 5, 4)]);

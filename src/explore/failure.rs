@@ -18,14 +18,9 @@ pub struct Failure {
     pub seed: u64,
     /// The checker whose violation harms clients most, or the expected checker if it found none.
     pub checker: String,
-    /// The checker's message.
-    pub message: String,
     /// The other checkers that found violations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also: Vec<String>,
-    /// The first broken rule and the message of its checker, if that is another violation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub first_broken: Option<String>,
     /// When the first rule was broken, in nanoseconds of virtual time.
     pub at_ns: u64,
     /// The cause, which this failure shares with others of the same bug.
@@ -56,35 +51,27 @@ impl Failure {
             ..Self::default()
         };
         let violations = violations_by_harm(run);
-        // The first broken internal rule; if there is none, the first violation.
-        let first_broken =
-            violations.iter().min_by_key(|it| (it.severity() != Severity::InternalRule, it.at_ns));
-        let Some((worst, first_broken)) = violations.first().zip(first_broken) else {
+        let Some((worst, first_broken)) = violations.first().zip(first_broken(run)) else {
             let Expectation::Violation(checker) = &run.overview.expect else {
                 unreachable!("a run with an unexpected verdict has a violation, or misses one");
             };
-            let message = "the expected violation was not found".to_owned();
             let cause = format!("no violation of {checker}");
-            return Some(Self { checker: checker.clone(), message, cause, ..base });
+            return Some(Self { checker: checker.clone(), cause, ..base });
         };
-        let differs = first_broken.checker != worst.checker;
         Some(Self {
             checker: worst.checker.clone(),
-            message: worst.message.clone(),
             also: violations[1..].iter().map(|other| other.checker.clone()).collect(),
-            first_broken: differs
-                .then(|| format!("{}: {}", first_broken.checker, first_broken.message)),
             at_ns: first_broken.at_ns,
             cause: cause(first_broken),
             ..base
         })
     }
+}
 
-    /// The violation, after the name of its checker.
-    #[must_use]
-    pub fn headline(&self) -> String {
-        format!("{}: {}", self.checker, self.message)
-    }
+/// The first broken internal rule; if there is none, the first violation.
+pub(super) fn first_broken(run: &RunReport) -> Option<&ViolationReport> {
+    let violations = violations_by_harm(run).into_iter();
+    violations.min_by_key(|it| (it.severity() != Severity::InternalRule, it.at_ns))
 }
 
 /// The violations that no broken assumption explains: lost writes first, then wrong answers, then the others in the order of
@@ -169,7 +156,7 @@ mod tests {
     fn the_worst_conclusive_violation_names_the_failure_and_the_first_broken_rule_its_cause() {
         let failure = |violations| Failure::of(&run_with_violations(violations)).expect("it fails");
         let inside = failure(&[("durability", true), ("panic", false)]);
-        assert_eq!((&*inside.checker, inside.first_broken), ("panic", None));
+        assert_eq!((&*inside.checker, &*inside.cause), ("panic", "panic"));
         let seen = failure(&[
             ("linearizability", false),
             ("log-matching", false),
@@ -177,7 +164,6 @@ mod tests {
             ("durability", false),
         ]);
         assert_eq!((&*seen.checker, &*seen.cause), ("durability", "log-matching"));
-        assert_eq!(seen.first_broken.as_deref(), Some("log-matching: "));
         assert_eq!(seen.also, ["linearizability", "log-matching", "election-safety"]);
     }
 
@@ -187,7 +173,7 @@ mod tests {
         run.overview.expect = Expectation::Violation("durability".into());
         let failure = Failure::of(&run).expect("a failure");
         assert_eq!(failure.checker, "durability");
-        assert!(failure.message.contains("was not found"));
+        assert_eq!(failure.cause, "no violation of durability");
         run.verdict = RunVerdict::Unknown;
         assert_eq!(Failure::of(&run), None);
         run = run_with_violations(&[("panic", false)]);

@@ -5,7 +5,8 @@
 
 use crate::kernel::sorted::SortedMap;
 
-use crate::explore::causes;
+use crate::explore::account::Account;
+use crate::explore::causes::{CauseReport, Causes};
 use crate::explore::seeds::Shard;
 use crate::explore::summary::SweepReport;
 
@@ -36,7 +37,13 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
     for other in others {
         add_shard(&mut merged, &other.report);
     }
-    merged.causes = causes::group(&merged.failures);
+    let mut causes = Causes::new();
+    for cause in reports.iter().flat_map(|shard| &shard.report.causes) {
+        causes.add(cause.runs, &cause.example, || cause.clone());
+    }
+    merged.causes = causes.into_reports(|CauseReport { message, first_broken, story, .. }| {
+        Account { message, first_broken, story }
+    });
     Ok(merged)
 }
 

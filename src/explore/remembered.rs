@@ -15,7 +15,7 @@ pub struct Remembered {
     pub seed: u64,
     /// The checker that found the violation.
     pub checker: String,
-    /// The checker's message.
+    /// A note for people; a sweep writes none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The version of elara that found it.
@@ -27,7 +27,7 @@ impl Remembered {
         Self {
             seed: failure.seed,
             checker: failure.checker.clone(),
-            message: Some(failure.message.clone()),
+            message: None,
             elara: env!("CARGO_PKG_VERSION").to_owned(),
         }
     }
@@ -71,9 +71,8 @@ pub fn with_failures(entries: &[Remembered], failures: &[Failure]) -> Vec<Rememb
 mod tests {
     use super::*;
 
-    fn failure(seed: u64, message: &str) -> Failure {
-        let (checker, message) = ("durability".into(), message.into());
-        Failure { seed, checker, message, ..Failure::default() }
+    fn failure(seed: u64, checker: &str) -> Failure {
+        Failure { seed, checker: checker.into(), ..Failure::default() }
     }
 
     #[test]
@@ -82,7 +81,7 @@ mod tests {
         let again = with_failures(&first, &[failure(9, "second"), failure(10, "new")]);
         let seeds: Vec<u64> = again.iter().map(|entry| entry.seed).collect();
         assert_eq!(seeds, [4, 9, 10]);
-        assert_eq!(again[1].message.as_deref(), Some("first"));
+        assert_eq!(again[1].checker, "first");
         assert_eq!(parse(&render(&again)), Ok(again));
     }
 

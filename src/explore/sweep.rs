@@ -4,7 +4,7 @@
 //! limit, interruption, enough failures) cuts that order at one point.
 //!
 //! About one seed in twenty is run twice, to check that runs are deterministic. The choice depends on the seed only, so every
-//! shard and every repetition chooses the same seeds.
+//! shard and every repetition chooses the same seeds. At the end, the example of each cause is run again for its story.
 
 use crate::kernel::sorted::SortedSet;
 use std::any::Any;
@@ -12,7 +12,8 @@ use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::explore::causes;
+use crate::explore::account::Account;
+use crate::explore::causes::Causes;
 use crate::explore::failure::Failure;
 use crate::explore::pool::Pool;
 use crate::explore::queue::{QueuedRun, SeedQueue};
@@ -118,6 +119,7 @@ pub fn sweep_with_observer(
         }
     };
     let mut new_failures = 0;
+    let mut causes = Causes::new();
     let end = options.pool.in_order(queue.positions(), work, |_, finished| {
         let Some(finished) = finished else { return ControlFlow::Continue(()) };
         let mut failure = Failure::of(&finished.run);
@@ -126,15 +128,18 @@ pub fn sweep_with_observer(
         // Known failures do not count, so that the sweep goes on to find others.
         new_failures +=
             u64::from(failure.is_some() && !options.remembered.contains(&finished.queued.seed));
+        if let Some(failure) = &failure {
+            causes.add(1, failure, || finished.run.clone());
+        }
         record(&mut report, finished, failure);
         match options.failures_max {
             Some(max) if new_failures >= max.get() => ControlFlow::Break(Ok(Stopped::MaxFailures)),
             _ => ControlFlow::Continue(()),
         }
     });
-    report.causes = causes::group(&report.failures);
     report.checkers.retain(|_, runs| runs.held + runs.failed + runs.nothing_to_check > 0);
     report.stopped = end.break_value().transpose()?;
+    report.causes = causes.into_reports(|run| Account::repeating(system, scenario, &run));
     // If the last run reaches the limit, the sweep is complete, not stopped.
     let is_complete = report.runs + report.remembered.runs == queue.runs();
     report.stopped = report.stopped.filter(|_| !is_complete);

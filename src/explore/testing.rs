@@ -18,6 +18,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::{fmt, fs, io, process, thread};
 
+use crate::explore::account::Account;
 use crate::explore::failure::{failure_scenario, file_name};
 use crate::explore::seeds::Seeds;
 use crate::explore::summary::SweepReport;
@@ -30,7 +31,6 @@ use crate::run::{RunError, run_on};
 use crate::scenario::Scenario;
 use crate::scenario::expectations::Expectation;
 use crate::scenario::systems::is_built_in;
-use crate::story::Story;
 use crate::system::Description;
 use crate::systems::descriptions;
 
@@ -119,8 +119,8 @@ fn first_problem(system: &dyn System, scenario: &Scenario, report: &SweepReport)
     let (name, runs) = (&report.scenario, report.runs);
     if let Some(run) = &report.first_failure {
         let failed = report.failures.len();
-        let story = story_text(system, scenario, run);
-        return Some(format!("{failed} of {runs} runs failed; the first:\n{run}\n{story}"));
+        let first = failure_text(system, scenario, run);
+        return Some(format!("{first}\n{failed} of {runs} runs failed; this is the first"));
     }
     if let Some((seed, difference)) = report.differences.first_key_value() {
         return Some(format!(
@@ -165,15 +165,19 @@ pub fn hold(system: &dyn System, scenario: &Scenario) -> Result<RunReport, HoldE
         return Ok(run);
     }
     record_failure(scenario, &mut run);
-    Err(HoldError { message: format!("{run}\n{}", story_text(system, scenario, &run)) })
+    Err(HoldError { message: failure_text(system, scenario, &run) })
 }
 
-/// The story of the first violation; empty if there is none. Repeats the run, because the story needs its trace.
-fn story_text(system: &dyn System, scenario: &Scenario, run: &RunReport) -> String {
-    let options = RunOptions { seed: Some(run.seed), keep_trace: true, ..RunOptions::default() };
-    let Ok(traced) = run_on(system, scenario, &options) else { return String::new() };
-    let story = Story::of_first(scenario, &traced);
-    story.map(|story| story.lines().join("\n")).unwrap_or_default()
+/// The story of a run that has a violation, then which run it was, and how to repeat it.
+fn failure_text(system: &dyn System, scenario: &Scenario, run: &RunReport) -> String {
+    let mut lines = Account::repeating(system, scenario, run).story;
+    let without = match &run.without[..] {
+        [] => String::new(),
+        off => format!(" without {}", off.join(", ")),
+    };
+    lines.push(format!("run: {} seed {}{without}", run.scenario, run.seed));
+    lines.extend((!run.replay.is_empty()).then(|| format!("replay: {}", run.replay)));
+    lines.join("\n")
 }
 
 /// Replays a recorded failure on the system in which it was found.
@@ -193,7 +197,11 @@ pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
         let traced = RunOptions { keep_trace: true, ..RunOptions::default() };
         let reason = explain_replay_mismatch(&run, recorded, || run_on(system, &scenario, &traced));
         let reason = reason.expect("it has run before");
-        panic!("this is not the run that {file} records: {reason}\n{run}");
+        let now = match run.verdict {
+            RunVerdict::Violation => failure_text(system, &scenario, &run),
+            RunVerdict::Ok | RunVerdict::Unknown => run.to_string(),
+        };
+        panic!("this is not the run that {file} records: {reason}\n{now}");
     }
     run
 }

@@ -10,8 +10,8 @@ use crate::run::report::RunReport;
 
 /// One run as a JSON object; several as a list of them.
 #[must_use]
-pub fn render(reports: &[RunReport]) -> String {
-    let named: Vec<RunReport> = reports.iter().map(named).collect();
+pub fn render<'a>(reports: impl IntoIterator<Item = &'a RunReport>) -> String {
+    let named: Vec<RunReport> = reports.into_iter().map(named).collect();
     document(&named)
 }
 

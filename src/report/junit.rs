@@ -7,20 +7,21 @@
 //! Readers of this format differ. GitLab shows the text of a failure but not its `message`, so the text repeats it. It also keeps
 //! only one case of each name, so names are unique. Jenkins takes the part before the last dot of a class for its package.
 
-use std::fmt::Write;
-
 use crate::explore::ablate::AblationReport;
+use crate::explore::account::Account;
 use crate::explore::causes::CauseReport;
 use crate::explore::failure::Failure;
 use crate::explore::summary::SweepReport;
 use crate::report::xml::escaped;
 use crate::run::report::{RunReport, RunVerdict};
+use crate::story::Story;
 
 const HEAD: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n";
 
-/// The test suite of these runs.
+/// The test suite of these runs, each with the story of its violation if there is one.
 #[must_use]
-pub fn render(reports: &[RunReport]) -> String {
+pub fn render(runs: &[(RunReport, Option<Story>)]) -> String {
+    let reports: Vec<&RunReport> = runs.iter().map(|(run, _)| run).collect();
     let count =
         |verdict| reports.iter().filter(|run| !run.as_expected && outcome(run) == verdict).count();
     let (failures, errors) = (count(Outcome::Failure), count(Outcome::Error));
@@ -29,8 +30,8 @@ pub fn render(reports: &[RunReport]) -> String {
     let totals = format!("tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\"", reports.len());
     xml += &format!("<testsuites {totals} time=\"{}\">\n", in_seconds(wall_ns));
     xml += &format!("  <testsuite name=\"elara\" {totals} time=\"{}\">\n", in_seconds(wall_ns));
-    for run in reports {
-        case(run, &mut xml);
+    for (run, story) in runs {
+        case(run, story.as_ref(), &mut xml);
     }
     xml + "  </testsuite>\n</testsuites>\n"
 }
@@ -126,13 +127,12 @@ fn sweep_cases(sweep: &SweepReport, xml: &mut String) {
             problem((tag, "sweep"), &message, &message, xml);
         }
     }
-    for CauseReport { cause, runs, example } in &sweep.causes {
+    for CauseReport { cause, runs, example, message, first_broken, story } in &sweep.causes {
         *xml += &format!("{}>\n", head(cause));
-        let Failure { checker, message, first_broken, replay, .. } = example;
         let rule = first_broken.as_ref().map(|rule| format!("\nfirst broken rule: {rule}"));
-        let rule = rule.unwrap_or_default();
-        let text = format!("{message}{rule}\nruns: {runs}\nreplay: {replay}");
-        problem(("failure", checker), message, &text, xml);
+        let (story, rule) = (story.join("\n"), rule.unwrap_or_default());
+        let text = format!("{story}{rule}\nruns: {runs}\nreplay: {}", example.replay);
+        problem(("failure", &example.checker), message, &text, xml);
     }
     for (reason, occurrences) in &sweep.unknown_because {
         *xml += &format!("{}>\n", head(&format!("unknown: {reason}")));
@@ -162,7 +162,7 @@ const fn outcome(run: &RunReport) -> Outcome {
     }
 }
 
-fn case(run: &RunReport, xml: &mut String) {
+fn case(run: &RunReport, story: Option<&Story>, xml: &mut String) {
     let name = escaped(&format!("{} seed {}", title(&run.scenario, &run.without), run.seed));
     let head = format!(
         "    <testcase classname=\"{}\" name=\"{name}\" time=\"{}\"",
@@ -174,31 +174,18 @@ fn case(run: &RunReport, xml: &mut String) {
         return;
     }
     let tag = if outcome(run) == Outcome::Error { "error" } else { "failure" };
-    let (kind, message) = headline(run);
+    let (kind, message, lines) = if run.verdict == RunVerdict::Unknown {
+        let reasons = run.with_names(&run.unknown_because.join("; "));
+        let story = story.map(Story::lines).unwrap_or_default();
+        ("unknown".to_owned(), reasons.clone(), [vec![reasons], story].concat())
+    } else {
+        let Account { message, story, .. } = Account::of(run, story);
+        let found = Failure::of(run).filter(|_| run.verdict == RunVerdict::Violation);
+        (found.map_or_else(|| "missing-violation".into(), |it| it.checker), message, story)
+    };
     *xml += &format!("{head}>\n");
-    let text = if run.violations.is_empty() { format!("{message}\n") } else { String::new() };
-    let text = run.with_names(&(text + &details(run)));
-    problem((tag, kind), &run.with_names(&message), &text, xml);
-}
-
-fn headline(run: &RunReport) -> (&str, String) {
-    match (run.verdict, run.violations.first()) {
-        (RunVerdict::Unknown, _) => ("unknown", run.unknown_because.join("; ")),
-        (_, Some(violation)) => (&violation.checker, violation.message.clone()),
-        (_, None) => ("missing-violation", "the expected violation was not found".into()),
-    }
-}
-
-fn details(run: &RunReport) -> String {
-    let mut text = String::new();
-    for violation in &run.violations {
-        writeln!(text, "{}: {}", violation.checker, violation.message)
-            .expect("writing to a string cannot fail");
-        for fact in &violation.evidence {
-            writeln!(text, "  {fact}").expect("writing to a string cannot fail");
-        }
-    }
-    text + &format!("replay: {}", run.replay)
+    let text = format!("{}\nreplay: {}", lines.join("\n"), run.replay);
+    problem((tag, &kind), &message, &text, xml);
 }
 
 /// The name of a scenario, with the patterns that were off. Otherwise CI would merge the results with and without a pattern.
@@ -226,7 +213,7 @@ mod tests {
         let expected = include_str!("golden/junit.xml");
         let mut good = sample::split_brain();
         good.as_expected = true;
-        assert_eq!(render(&[sample::split_brain(), good]), expected);
+        assert_eq!(render(&[(sample::split_brain(), None), (good, None)]), expected);
     }
 
     #[test]
@@ -235,10 +222,11 @@ mod tests {
         let totals = r#"tests="4" failures="2" errors="2" time="4.000000""#;
         assert_eq!(xml.matches(totals).count(), 2, "{xml}");
         assert_eq!(xml.matches("<testcase ").count(), 4, "{xml}");
-        let lost = "the write k1 &lt;7&gt; is lost";
+        let lost = escaped("c0's write of <7> is lost");
         let rule = "first broken rule: election-safety: e1 and w1 both lead generation 2";
-        let text =
-            format!("{lost}\n{rule}\nruns: 2\nreplay: elara run coast.json --seed 7</failure>");
+        let text = format!(
+            "Violation: {lost} (durability).\n{rule}\nruns: 2\nreplay: elara run coast.json --seed 7</failure>"
+        );
         let failure = format!("<failure type=\"durability\" message=\"{lost}\">{text}");
         assert!(xml.contains(&failure), "{xml}");
         let name = r#"name="coast election-safety""#;
@@ -264,7 +252,7 @@ mod tests {
     fn names_include_the_patterns_that_were_off() {
         let (mut run, mut sweep) = (sample::split_brain(), sample::sweep());
         (run.without, sweep.without) = (vec!["lease".into()], vec!["lease".into()]);
-        assert!(render(&[run]).contains(" without lease seed "));
+        assert!(render(&[(run, None)]).contains(" without lease seed "));
         let xml = render_sweeps(&[sweep]);
         assert!(xml.contains(r#"<testsuite name="coast without lease" "#), "{xml}");
         assert!(xml.contains(r#"name="coast without lease election-safety""#), "{xml}");
@@ -285,6 +273,6 @@ mod tests {
         let mut run = sample::split_brain();
         run.verdict = RunVerdict::Unknown;
         run.unknown_because = vec!["vacuous".into()];
-        assert!(render(&[run]).contains(r#"<error type="unknown" message="vacuous">"#));
+        assert!(render(&[(run, None)]).contains(r#"<error type="unknown" message="vacuous">"#));
     }
 }

@@ -78,8 +78,8 @@ pub struct ComparePage<'a> {
 pub struct SweepPage<'a> {
     /// The result for each scenario.
     pub sweep: &'a [SweepReport],
-    /// The run of the clearest failure, if there was one.
-    pub first: Option<RunPage<'a>>,
+    /// For each scenario, the run of each cause's example, in the order of the causes. Empty if the runs are not at hand.
+    pub examples: Vec<Vec<RunPage<'a>>>,
 }
 
 /// The data of the page of a recorded history.
@@ -205,7 +205,7 @@ mod tests {
             failures: [7, u64::MAX].map(|seed| Failure { seed, ..Failure::default() }).to_vec(),
             ..SweepReport::default()
         };
-        let data = data(&SweepPage { sweep: &[sweep], first: None });
+        let data = data(&SweepPage { sweep: &[sweep], examples: Vec::new() });
         let data: serde_json::Value = serde_json::from_str(&data).expect("it is JSON");
         let sweep = &data["sweep"][0];
         assert_eq!(sweep["scenario"], r#""seed":18446744073709551615"#);

@@ -4,7 +4,8 @@ use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
 
 use crate::explore::ablate::{AblationReport, AblationRow, RunWithoutPattern, RunsWithPattern};
-use crate::explore::causes::group;
+use crate::explore::account::Account;
+use crate::explore::causes::CauseReport;
 use crate::explore::failure::Failure;
 use crate::explore::seeds::Seeds;
 use crate::explore::summary::{CheckerRuns, Stopped, SweepReport, UnknownReason};
@@ -84,16 +85,20 @@ pub fn sweep() -> SweepReport {
         stopped: None,
         seed,
         checker: "durability".into(),
-        message: "the write k1 <7> is lost".into(),
         also: vec!["election-safety".into()],
-        first_broken: Some("election-safety: e1 and w1 both lead generation 2".into()),
         at_ns: seed * 1_000_000_000,
         cause: "election-safety".into(),
+        stopped: None,
         digest: "00c0ffee00c0ffee".into(),
         file: file.map(str::to_owned),
         replay: format!("elara run coast.json --seed {seed}"),
     };
     let failures = vec![failure(7, Some("kept/coast-seed-7.json")), failure(80, None)];
+    let account = Account {
+        message: "c0's write of <7> is lost".into(),
+        first_broken: Some("election-safety: e1 and w1 both lead generation 2".into()),
+        story: vec!["Violation: c0's write of <7> is lost (durability).".into()],
+    };
     let held = CheckerRuns { held: 80, ..CheckerRuns::default() };
     let failed = CheckerRuns { held: 77, failed: 2, ..CheckerRuns::default() };
     let why = Some("no request was repeated".to_owned());
@@ -111,7 +116,7 @@ pub fn sweep() -> SweepReport {
         ok: 77,
         violations: 2,
         unknown: 1,
-        causes: group(&failures),
+        causes: vec![CauseReport::new(2, failures[0].clone(), account)],
         failures,
         checkers: SortedMap::from([
             ("at-most-once".into(), idle),
@@ -171,7 +176,7 @@ fn overview() -> Overview {
     let west = [100, 0, 0, 0, 0, 0, 0, 200, 200];
     let counts =
         |ok| OperationCounts { ok, fail: if ok == 0 { 20 } else { 0 }, info: u64::from(ok == 0) };
-    let step = |ok| TimelineStep { ended: counts(ok), has_waited: false };
+    let step = |ok| TimelineStep { ended: counts(ok), ..TimelineStep::default() };
     Overview {
         about:
             "The link between the coasts is cut for a minute. The West must refuse writes and wait."

@@ -1,5 +1,6 @@
 //! The report of a sweep as text: a summary of all runs, and for each cause of failures an example with the command that replays
-//! it. Failures are not explained here, because a report of hundreds of runs must fit on a page.
+//! it. The first line is the verdict. Of a story only the headline is here, because a report of hundreds of runs must fit on
+//! a page.
 
 use crate::kernel::sorted::SortedMap;
 
@@ -7,7 +8,8 @@ use crate::explore::causes::CauseReport;
 use crate::explore::failure::Failure;
 use crate::explore::summary::{Stopped, SweepReport};
 use crate::report::text::{
-    Detail, Page, Style, TextColor, comma_list, count_of, span, with_thousands_separators, wrapped,
+    Detail, Page, Style, TextColor, comma_list, count_of, one_line, span,
+    with_thousands_separators, wrapped,
 };
 
 /// The maximal number of listed causes, of listed failures of one cause, and of listed reasons for unknown verdicts.
@@ -25,6 +27,7 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
         }
         return page.text;
     }
+    page.text = format!("{}\n", outcome(sweep, style));
     title(sweep, &mut page);
     runs(sweep, &mut page);
     if style.detail == Detail::Verbose {
@@ -45,7 +48,6 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
     checkers(sweep, style, &mut page);
     unknown_reasons(sweep, &mut page);
     failures(sweep, style, &mut page);
-    page.field("Verdict", &outcome(sweep, style));
     let (virtual_time, events) = (span(sweep.virtual_ns), with_thousands_separators(sweep.events));
     let wall = span(sweep.wall_ns);
     page.field("Sweep", &format!("{virtual_time} of virtual time in {wall}, {events} events"));
@@ -147,14 +149,14 @@ fn checkers(sweep: &SweepReport, style: Style, page: &mut Page) {
 
 fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
     for (index, group) in sweep.causes.iter().take(LISTED_MAX).enumerate() {
-        let CauseReport { runs, example, .. } = group;
+        let CauseReport { runs, example, first_broken, .. } = group;
         let name = if index == 0 { "Failures" } else { "" };
         let clearest = if *runs == 1 { "" } else { "; the clearest" };
         page.wrapped_field(
             name,
-            &format!("{}{clearest}: {}", count_of(*runs, "run"), example.headline()),
+            &format!("{}{clearest}: {}", count_of(*runs, "run"), group.headline()),
         );
-        if let Some(rule) = &example.first_broken {
+        if let Some(rule) = first_broken {
             indented(&format!("first broken rule: {rule}"), page);
         }
         if let Some(stop) = &example.stopped {
@@ -171,11 +173,12 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
     }
 }
 
-/// The failures of a cause besides its example.
+/// The failures of a cause besides its example, each with the checkers that found violations.
 fn other_failures(sweep: &SweepReport, group: &CauseReport, page: &mut Page) {
     let is_other = |it: &&Failure| it.cause == group.cause && it.seed != group.example.seed;
     for failure in sweep.failures.iter().filter(is_other).take(LISTED_MAX) {
-        indented(&format!("seed {}: {}", failure.seed, failure.headline()), page);
+        let checkers = comma_list([&failure.checker].into_iter().chain(&failure.also));
+        indented(&format!("seed {}: {checkers}", failure.seed), page);
     }
     let more = (group.runs - 1).saturating_sub(LISTED_MAX as u64);
     if more > 0 {
@@ -199,13 +202,17 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
         let different = with_thousands_separators(sweep.not_deterministic.len() as u64);
         let twice = with_thousands_separators(sweep.run_twice);
         (TextColor::Red, format!("not deterministic: {different} of {twice} repeated runs differ"))
-    } else if !sweep.failures.is_empty() {
+    } else if let Some(worst) = sweep.causes.first() {
         let failures = with_thousands_separators(sweep.failures.len() as u64);
         let causes = match sweep.causes.len() {
-            1 => String::new(),
-            causes => format!(", with {causes} causes"),
+            1 if sweep.failures.len() == 1 => String::new(),
+            1 => "; for example".to_owned(),
+            causes => format!(", with {causes} causes; the worst"),
         };
-        (TextColor::Red, format!("{failures} of {total} runs failed{causes}"))
+        (
+            TextColor::Red,
+            format!("{failures} of {total} runs failed{causes}: {}", one_line(&worst.headline())),
+        )
     } else if sweep.is_untried() {
         (TextColor::Yellow, "unknown, because it ended before the first run".to_owned())
     } else if !sweep.as_expected() && sweep.unknown == 0 {
@@ -226,7 +233,7 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::explore::causes::group;
+    use crate::explore::account::Account;
     use crate::report::sample;
 
     #[test]
@@ -241,12 +248,15 @@ mod tests {
         let mut sweep = sample::sweep();
         let failure = |seed: u64| Failure {
             seed,
+            checker: "at-most-once".into(),
             cause: if seed < 25 { "twice".into() } else { format!("cause {seed}") },
             replay: format!("run {seed}"),
             ..Failure::default()
         };
         sweep.failures = (1..=50).map(failure).collect();
-        sweep.causes = group(&sweep.failures);
+        let cause = |runs, seed| CauseReport::new(runs, failure(seed), Account::default());
+        sweep.causes =
+            [cause(24, 1)].into_iter().chain((25..=50).map(|seed| cause(1, seed))).collect();
         let text = render(&sweep, Style::default());
         let replays = text.lines().filter(|line| line.contains("  run ")).count();
         assert_eq!(replays, LISTED_MAX, "{text}");
@@ -264,8 +274,8 @@ mod tests {
         let style = Style { detail: Detail::Quiet, ..Style::default() };
         let mut sweep = sample::sweep();
         sweep.not_deterministic.clear();
-        let expected =
-            "coast seeds 1 to 100: 2 of 80 runs failed\n  replay: elara run coast.json --seed 7\n";
+        let expected = "coast seeds 1 to 100: 2 of 80 runs failed; for example: c0's write of <7> is lost (durability)\n  \
+                        replay: elara run coast.json --seed 7\n";
         assert_eq!(render(&sweep, style), expected);
         sweep.failures.clear();
         sweep.causes.clear();

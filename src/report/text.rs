@@ -1,13 +1,16 @@
-//! The report of a run as text, in reading order: the scenario, the phases and the timeline, the verdict with its reasons, and
-//! the command that replays the run.
+//! The report of a run as text, in reading order: the verdict in one sentence, the story, the timeline, and the next command. A
+//! verbose report also has the scenario, the phases, all counts, and the checkers' own evidence.
 
+mod course;
+mod numbers;
 mod phases;
+mod steps;
 
-use crate::kernel::sorted::SortedMap;
+use crate::explore::account::also_violated;
 use crate::kernel::time::Instant;
 use crate::report::shrink::story_text;
-use crate::report::{chaos, operations, timeline};
-use crate::run::report::{Expectation, RunReport, RunVerdict, ViolationReport};
+use crate::report::{chaos, timeline};
+use crate::run::report::{Expectation, RunReport, RunVerdict};
 use crate::story::Story;
 pub(super) use crate::story::with_thousands_separators;
 pub(super) use crate::words::count_of;
@@ -88,39 +91,50 @@ impl ColorMode {
 pub const WIDTH: usize = 80;
 /// The width of the names of fields.
 const NAME_COLUMNS: usize = 12;
-/// The maximal number of events in a phase, and of facts of evidence, unless the report is verbose.
-const SHOWN_MAX: usize = 12;
+/// The number of rows of a terminal in which a report should fit, unless it is verbose.
+pub const ROWS_MAX: usize = 35;
 
-/// The report of one run, with the story of its violation if there is one.
+/// The report of one run, with the story of its violation and the next command if there are any. The first line is the verdict.
+/// It is not wrapped, so that scripts get all of it.
 #[must_use]
-pub fn render(run: &RunReport, story: Option<&Story>, style: Style) -> String {
+pub fn render(run: &RunReport, story: Option<&Story>, next: Option<&str>, style: Style) -> String {
     if style.detail == Detail::Quiet {
-        return quiet(run, style.colors);
+        return quiet(run, story, style.colors);
     }
-    let mut text = String::new();
-    title(run, style, &mut text);
-    text += &chaos::swarm_generators(run);
-    phases::render(run, style, &mut text);
-    text += &timeline::render(&run.overview, run.virtual_ns, style);
-    let mut page = Page { text, colors: style.colors, width: style.width };
-    statistics(run, style, &mut page);
-    page.field_lines("Held back", &chaos::held_back(run, page.value_width()));
-    page.field_lines("Quiet phase", chaos::healed_nodes(run).as_slice());
-    coverage(run, style, &mut page);
-    verdict(run, story, style, &mut page);
-    // The real duration is unknown if the run was one of many.
-    let wall = if run.wall_ns == 0 { String::new() } else { format!(" in {}", span(run.wall_ns)) };
-    let events = with_thousands_separators(run.events);
-    let virtual_time = span(run.virtual_ns);
-    page.field("Run", &format!("{virtual_time} of virtual time{wall}, {events} events"));
-    page.line(&format!("digest {}", run.digest));
-    page.field("Replay", &page.colors.paint(TextColor::Bold, &run.replay));
-    page.text
+    let (head, tail) = (head(run, story, style), tail(run, next, style));
+    let middle = match story {
+        _ if style.detail == Detail::Verbose => everything(run, story, style),
+        Some(story) => {
+            let used = rows(&head, style.width) + rows(&tail, style.width);
+            steps::render(run, story, ROWS_MAX.saturating_sub(used), style.width)
+        }
+        None => course::render(run, style.width),
+    };
+    head + &middle + &tail
 }
 
-fn quiet(run: &RunReport, colors: ColorMode) -> String {
-    let (color, outcome) = outcome(run);
-    let outcome = colors.paint(color, &outcome);
+/// The number of rows that a text takes in a terminal with `width` columns. Colours take no room.
+#[must_use]
+pub fn rows(text: &str, width: usize) -> usize {
+    let columns = |line: &str| -> usize {
+        let mut parts = line.split('\x1b');
+        let first = parts.next().into_iter();
+        let others = parts.map(|part| part.split_once('m').map_or(part, |(_, text)| text));
+        first.chain(others).map(|part| part.chars().count()).sum()
+    };
+    text.lines().map(|line| columns(line).div_ceil(width).max(1)).sum()
+}
+
+fn quiet(run: &RunReport, story: Option<&Story>, colors: ColorMode) -> String {
+    let expected = expectation(run);
+    let outcome = match (run.verdict, violation(run, story)) {
+        (RunVerdict::Violation, Some((checker, problem))) => {
+            format!("violation of {checker}, {expected}: {problem}")
+        }
+        (RunVerdict::Ok, _) => format!("ok, {expected}"),
+        _ => format!("unknown, {expected}: {}", first_doubt(run)),
+    };
+    let outcome = colors.paint(color(run), &one_line(&outcome));
     let mut text = format!("{} seed {}: {outcome}\n", run.scenario, run.seed);
     if !run.as_expected {
         text += &format!("  replay: {}\n", run.replay);
@@ -128,21 +142,109 @@ fn quiet(run: &RunReport, colors: ColorMode) -> String {
     text
 }
 
-fn title(run: &RunReport, style: Style, text: &mut String) {
-    let mut parts = vec![run.system.clone(), format!("{} nodes", run.overview.cluster.size())];
+/// The checker and the problem of the violation that the report is about.
+fn violation<'a>(run: &'a RunReport, story: Option<&'a Story>) -> Option<(&'a str, String)> {
+    let told = story.map(|story| (&*story.checker, story.violation.clone()));
+    let first = run.conclusive_violations().next();
+    told.or_else(|| first.map(|found| (&*found.checker, run.with_names(&found.message))))
+}
+
+fn first_doubt(run: &RunReport) -> String {
+    run.with_names(run.unknown_because.first().map_or("no reason is known", String::as_str))
+}
+
+/// The verdict in one sentence.
+fn answer(run: &RunReport, story: Option<&Story>) -> String {
+    let checked = || {
+        let operations = match run.operations.total() {
+            0 => String::new(),
+            total => format!(" over {}", count_of(total, "operation")),
+        };
+        format!("{} held{operations}", count_of(run.held.len() as u64, "check"))
+    };
+    one_line(&match (run.verdict, violation(run, story), &run.overview.expect) {
+        (RunVerdict::Violation, Some((checker, problem)), _) => {
+            let told = story.and_then(|story| story.summary().into_iter().next());
+            told.unwrap_or_else(|| format!("Violation: {problem} ({checker})."))
+        }
+        (RunVerdict::Ok, _, Expectation::Violation(checker)) => {
+            format!("Not as expected: no violation of {checker} was found; {}.", checked())
+        }
+        (RunVerdict::Ok, ..) if run.without.is_empty() => format!("Ok: {}.", checked()),
+        (RunVerdict::Ok, ..) => format!("Ok: {}, {}.", checked(), expectation(run)),
+        _ => format!("Unknown: {}.", first_doubt(run)),
+    })
+}
+
+/// The verdict, which run it was, and what the first line has no room for.
+fn head(run: &RunReport, story: Option<&Story>, style: Style) -> String {
+    let mut parts = vec![run.system.clone(), count_of(run.overview.cluster.size() as u64, "node")];
     parts.push(format!("seed {}", run.seed));
-    if !run.without.is_empty() {
+    // A story names the patterns that were off.
+    if !run.without.is_empty() && story.is_none() {
         parts.push(format!("without {}", run.without.join(", ")));
     }
-    let name = style.colors.paint(TextColor::Bold, &run.scenario);
-    *text += &format!("{name}  {}\n", parts.join(" · "));
-    // A scenario describes the run that it expects, which is not this one.
-    let is_ablated = !run.without.is_empty() && !run.as_expected && !run.overview.about.is_empty();
-    let label = if is_ablated { "The scenario expects this: " } else { "" };
-    for line in wrapped(&format!("{label}{}", run.overview.about), style.width) {
-        *text += &format!("{line}\n");
+    if run.verdict != RunVerdict::Ok && run.overview.expect != Expectation::Ok {
+        parts.push(expectation(run));
     }
-    text.push('\n');
+    let mut notes = Vec::new();
+    // These reasons explain an unknown verdict. After any other verdict they matter little, and need -v.
+    if run.verdict == RunVerdict::Unknown || style.detail == Detail::Verbose {
+        let others =
+            run.unknown_because.iter().skip(usize::from(run.verdict == RunVerdict::Unknown));
+        notes.extend(others.map(|reason| format!("Unknown: {}.", run.with_names(reason))));
+    } else if let Some(stop) = &run.stopped {
+        notes.push(format!("Note: {stop}."));
+    }
+    if let Some(story) = story {
+        // The answer has the violation already, unless it is excused.
+        notes.extend(story.summary().into_iter().skip(usize::from(!story.excused)));
+    }
+    notes.extend(violation(run, story).and_then(|(checker, _)| also_violated(run, checker)));
+    format!(
+        "{}\n{}  {}\n{}\n",
+        style.colors.paint(color(run), &answer(run, story)),
+        style.colors.paint(TextColor::Bold, &run.scenario),
+        parts.join(" · "),
+        story_text(&notes, style.width)
+    )
+}
+
+/// The timeline, what was checked, and the commands.
+fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
+    let text = timeline::render(&run.overview, run.virtual_ns, style);
+    let mut page = Page { text, colors: style.colors, width: style.width };
+    let is_verbose = style.detail == Detail::Verbose;
+    if is_verbose {
+        numbers::render(run, &mut page);
+    }
+    if run.verdict != RunVerdict::Violation || is_verbose {
+        passed_checks(run, style, &mut page);
+    }
+    // After a violation, the next command has all options of the run.
+    if run.verdict != RunVerdict::Violation || is_verbose || next.is_none() {
+        page.field("Replay", &run.replay);
+    }
+    if let Some(next) = next {
+        page.field("Next", &page.colors.paint(TextColor::Bold, next));
+    }
+    page.text
+}
+
+/// The whole story, the scenario, and all that happened in each phase.
+fn everything(run: &RunReport, story: Option<&Story>, style: Style) -> String {
+    let mut text =
+        story.map_or_else(String::new, |it| steps::render(run, it, usize::MAX, style.width));
+    // A scenario describes the run that it expects, which is not this one.
+    let is_ablated = !run.without.is_empty() && !run.as_expected;
+    let label = if is_ablated { "The scenario expects this: " } else { "" };
+    if !run.overview.about.is_empty() {
+        text += &wrapped(&format!("{label}{}", run.overview.about), style.width).join("\n");
+        text += "\n\n";
+    }
+    text += &chaos::swarm_generators(run);
+    phases::render(run, style, &mut text);
+    text
 }
 
 /// A text of named fields: the name on the left, and the lines of its value on the right.
@@ -188,128 +290,28 @@ impl Page {
     }
 }
 
-fn statistics(run: &RunReport, style: Style, page: &mut Page) {
-    let latency = run.latency_ns;
-    let (p50, p99, max) = (span(latency.p50), span(latency.p99), span(latency.max));
-    page.field("Operations", &operations::outcome_counts(run.operations));
-    let latency = format!("latency: p50 {p50}, p99 {p99}, max {max}");
-    let latency = if run.operations.ok == 0 { String::new() } else { latency };
-    for text in [operations::failure_reasons(run), latency] {
-        page.wrapped_line(&text);
-    }
-    let messages = run.messages;
-    let [sent, delivered, lost, cut] =
-        [messages.sent, messages.delivered, messages.lost, messages.cut]
-            .map(with_thousands_separators);
-    page.wrapped_field(
-        "Messages",
-        &format!("{sent} sent, {delivered} delivered, {lost} lost, {cut} dropped by partitions"),
-    );
-    if style.detail == Detail::Verbose {
-        page.line(&format!("{} duplicated", with_thousands_separators(messages.duplicated)));
-        let disk = run.disk;
-        let [writes, syncs, bytes] =
-            [disk.writes, disk.syncs, disk.bytes].map(with_thousands_separators);
-        page.field("Disks", &format!("{writes} writes, {syncs} syncs, {bytes} bytes"));
-        page.line(&format!(
-            "{} sectors lost, {} torn",
-            with_thousands_separators(disk.lost_sectors),
-            with_thousands_separators(disk.torn_sectors)
-        ));
-        page.field("Faults", &names_with_counts(&run.faults));
-    }
-}
-
-fn coverage(run: &RunReport, style: Style, page: &mut Page) {
-    page.wrapped_field("Coverage", &names_with_counts(&run.coverage));
-    let required = &run.overview.required_but_not_reached;
-    if !required.is_empty() {
-        let missing = format!("required, but never reached: {}", required.join(", "));
-        page.line(&page.colors.paint(TextColor::Yellow, &missing));
-    } else if style.detail == Detail::Verbose && !run.never_reached.is_empty() {
-        let missing = format!("never reached: {}", run.never_reached.join(", "));
-        page.wrapped_line(&missing);
-    } else if !run.never_reached.is_empty() {
-        let marks = match run.never_reached.len() {
-            1 => format!("1 other coverage mark of {} was", run.system),
-            count => format!("{count} other coverage marks of {} were", run.system),
-        };
-        page.wrapped_line(&format!(
-            "{marks} not reached (-v lists them); this scenario does not require them"
-        ));
-    }
-}
-
-fn verdict(run: &RunReport, story: Option<&Story>, style: Style, page: &mut Page) {
-    let (color, outcome) = outcome(run);
-    let lines = wrapped(&outcome, page.value_width());
-    let lines: Vec<String> = lines.iter().map(|line| page.colors.paint(color, line)).collect();
-    page.field_lines("Verdict", &lines);
-    // These reasons explain an unknown verdict. After any other verdict they matter little, and need -v.
-    if run.verdict == RunVerdict::Unknown || style.detail == Detail::Verbose {
-        for reason in &run.unknown_because {
-            page.wrapped_line(&run.with_names(reason));
-        }
-    }
-    if let Some(stop) = &run.stopped
-        && run.verdict == RunVerdict::Violation
-        && style.detail != Detail::Verbose
-    {
-        page.wrapped_line(&stop.to_string());
-    }
-    if run.verdict == RunVerdict::Ok || style.detail == Detail::Verbose {
-        passed_checks(run, style, page);
-    }
-    if let Some(story) = story {
-        page.text += &format!("\n{}\n", story_text(&story.lines(), page.width));
-    }
-    if story.is_none() || style.detail == Detail::Verbose {
-        for violation in &run.violations {
-            evidence(run, violation, style, page);
-        }
-    }
-}
-
-/// The checks that passed, and those that had nothing to check.
+/// The checks that passed; in a verbose report also those that had nothing to check.
 fn passed_checks(run: &RunReport, style: Style, page: &mut Page) {
     page.wrapped_field("Held", &comma_list(&run.held));
-    let nothing = &run.nothing_to_check;
     if style.detail == Detail::Verbose {
-        for (checker, reason) in nothing {
+        for (checker, reason) in &run.nothing_to_check {
             page.wrapped_line(&format!("nothing to check for {checker}: {reason}"));
         }
-    } else if !nothing.is_empty() {
-        page.line(&format!("{} checkers had nothing to check (-v shows why)", nothing.len()));
     }
 }
 
-fn evidence(run: &RunReport, violation: &ViolationReport, style: Style, page: &mut Page) {
-    let message = format!("{}: {}", violation.checker, run.with_names(&violation.message));
-    page.wrapped_line(&message);
-    let limit = if style.detail == Detail::Verbose { usize::MAX } else { SHOWN_MAX };
-    for fact in violation.evidence.iter().take(limit) {
-        page.line(&format!("  {}", run.with_names(fact)));
-    }
-    if violation.evidence.len() > limit {
-        page.line(&format!("  and {} more (-v shows all)", violation.evidence.len() - limit));
-    }
-}
-
-/// The verdict, and whether it was expected, in a few words and with a colour.
-fn outcome(run: &RunReport) -> (TextColor, String) {
-    let mut checkers: Vec<&str> = run.violations.iter().map(|v| v.checker.as_str()).collect();
-    checkers.dedup();
-    let verdict = match run.verdict {
-        RunVerdict::Ok => "ok".into(),
-        RunVerdict::Violation => format!("violation of {}", checkers.join(", ")),
-        RunVerdict::Unknown => "unknown".into(),
-    };
-    let color = match (run.as_expected, run.verdict) {
+/// The colour of the verdict.
+const fn color(run: &RunReport) -> TextColor {
+    match (run.as_expected, run.verdict) {
         (true, _) => TextColor::Green,
         (false, RunVerdict::Unknown) => TextColor::Yellow,
         (false, _) => TextColor::Red,
-    };
-    (color, format!("{verdict}, {}", expectation(run)))
+    }
+}
+
+/// A text in one line. The message of a panic may have several.
+pub(super) fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Compares the verdict with the one that the scenario expects, and names the patterns that were off where that matters.
@@ -328,11 +330,6 @@ pub(super) fn expectation(run: &RunReport) -> String {
         (Expectation::Ok, false) => "not as expected".into(),
         (Expectation::Violation(name), false) => format!("expected a violation of {name}"),
     }
-}
-
-fn names_with_counts(counts: &SortedMap<String, u64>) -> String {
-    let entry = |(name, count): (_, &u64)| format!("{name} {}", with_thousands_separators(*count));
-    comma_list(counts.iter().map(entry))
 }
 
 pub(super) fn comma_list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {

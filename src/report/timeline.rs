@@ -167,7 +167,7 @@ impl Chart<'_> {
 
     fn activity(&self, group: usize, cell: Range<u64>, count_max: u64) -> Cell {
         const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-        let TimelineStep { ended, has_waited } = self.busiest_step(group, &cell);
+        let TimelineStep { ended, has_waited, .. } = self.busiest_step(group, &cell);
         if ended.total() == 0 && !has_waited {
             return (' ', None);
         }

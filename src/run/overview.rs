@@ -6,7 +6,7 @@ use std::mem::take;
 use std::time::Duration;
 
 use crate::checkers::registry::PropertyKind;
-use crate::checkers::{Evidence, Observation, Severity, registry};
+use crate::checkers::{Evidence, Observation, PANIC, Severity, registry};
 use crate::kernel::time::nanos;
 use crate::run::assumptions::{broken_by, excuses};
 use crate::run::report::{
@@ -176,6 +176,7 @@ fn violations(
             at_ns: found.at.as_nanos(),
             message: words.resolve(&found.message),
             evidence: found.evidence.iter().map(|fact| fact.line(&words)).collect(),
+            location: outcome.panic_location.clone().filter(|_| *checker == PANIC),
             excused: is_excused(checker, found.at),
             found,
         }
@@ -297,6 +298,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         faults: take(&mut outcome.faults),
         held_back: take(&mut outcome.held_back),
         downtimes: take(&mut outcome.downtimes),
+        replayed: take(&mut outcome.replayed),
         leaders: take(&mut outcome.leaders),
         timeline: take(&mut outcome.timeline),
     }

@@ -115,6 +115,9 @@ pub struct ViolationReport {
     pub message: String,
     /// The evidence, in order.
     pub evidence: Vec<String>,
+    /// For a panic: its file, line and column, if they are known.
+    #[serde(skip)]
+    pub location: Option<String>,
     /// Whether a broken assumption explains it, so that it proves nothing about the system.
     #[serde(skip)]
     pub excused: bool,
@@ -182,6 +185,8 @@ pub struct Overview {
     pub held_back: Vec<HeldBackFault>,
     /// The times when nodes did not run.
     pub downtimes: Vec<Downtime>,
+    /// The nodes that started with a log on their disk, and when they last finished replaying it.
+    pub replayed: SortedMap<NodeId, Instant>,
     /// The leaders over time.
     pub leaders: Vec<LeaderSpan>,
     /// The names of the client groups: a region, or `clients`.

@@ -132,6 +132,9 @@ impl Observer {
                     self.outcome.leaders.push(span);
                 }
             }
+            Fact::Claimed(Claim::Recovered { last, .. }) if last.0 > 0 => {
+                self.outcome.replayed.insert(event.node.expect("only nodes make claims"), event.at);
+            }
             Fact::Stopped(stop) => {
                 let (reason, message) = match stop {
                     Stop::Crash => ("crash", ""),
@@ -205,6 +208,12 @@ impl Observer {
             steps.resize(last + 1, TimelineStep::default());
         }
         steps[last].ended.add(event.phase);
+        let function = &*event.operation.function;
+        if functions::is_read(function)
+            || [functions::POLL, functions::BALANCES].contains(&function)
+        {
+            steps[last].reads.add(event.phase);
+        }
         steps[last.min(first + 1)..last].iter_mut().for_each(|step| step.has_waited = true);
         self.outcome.operations.add(event.phase);
         if let Some(phase) = self.outcome.phases.last_mut() {
@@ -243,7 +252,10 @@ impl Observer {
         if self.has_panicked() {
             return;
         }
-        let violation = Violation::new(at, format!("{} panicked: {}", panic.node, panic.message));
+        let NodePanic { node, message, location } = panic;
+        let place = location.as_ref().map(|it| format!(", at {it}")).unwrap_or_default();
+        let violation = Violation::new(at, format!("{node} panicked: {message}{place}"));
+        self.outcome.panic_location.clone_from(location);
         self.stopped |= self.stop_at.as_deref() == Some(PANIC);
         self.outcome.violations.push((PANIC, violation));
     }

@@ -25,6 +25,8 @@ pub struct Outcome {
     pub found_under_way: usize,
     /// Why the run was stopped before its end, if it was.
     pub cutoff: Option<Cutoff>,
+    /// File, line and column of the panic among the violations, if they are known.
+    pub panic_location: Option<String>,
     /// The checkers without a verdict, with the reason.
     pub unknown: Vec<(&'static str, String)>,
     /// The checkers that had nothing to check, with the reason.
@@ -69,6 +71,8 @@ pub struct Outcome {
     pub leaders: Vec<LeaderSpan>,
     /// When nodes were down or paused.
     pub downtimes: Vec<Downtime>,
+    /// The nodes that started with a log on their disk, and when they last finished replaying it.
+    pub replayed: SortedMap<NodeId, Instant>,
     /// Operations over time, for each group of clients.
     pub timeline: Vec<Vec<TimelineStep>>,
     /// The duration of one step of the timeline.
@@ -168,6 +172,8 @@ impl OperationCounts {
 pub struct TimelineStep {
     /// The operations that ended in this step.
     pub ended: OperationCounts,
+    /// The reads among them.
+    pub reads: OperationCounts,
     /// Whether a client waited for an answer during the whole step.
     pub has_waited: bool,
 }

@@ -5,7 +5,6 @@
 //! [`catch_node_panic`]: one `catch_unwind` for each run, not for each message. A panic outside node code is a bug in elara or a
 //! checker, and is passed on.
 
-use std::any::Any;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind};
 use std::sync::Once;
@@ -23,8 +22,9 @@ thread_local! {
 #[derive(Debug)]
 pub(super) struct NodePanic {
     pub node: NodeId,
-    /// The panic's message and location.
     pub message: String,
+    /// File, line and column, if they are known.
+    pub location: Option<String>,
 }
 
 #[inline]
@@ -43,7 +43,9 @@ pub(super) fn catch_node_panic<R>(run: impl FnOnce() -> R) -> Result<R, NodePani
     let result = catch_unwind(AssertUnwindSafe(run));
     let running = RUNNING.replace(outer);
     result.map_err(|panic| match running {
-        Some(node) => NodePanic { node, message: panic_message(&*panic) },
+        Some(node) => {
+            NodePanic { node, message: panic_text(&*panic).to_owned(), location: LOCATION.take() }
+        }
         None => resume_unwind(panic),
     })
 }
@@ -62,9 +64,4 @@ fn install_hook() {
             }
         }));
     });
-}
-
-fn panic_message(panic: &(dyn Any + Send)) -> String {
-    let text = panic_text(panic);
-    LOCATION.take().map_or_else(|| text.to_owned(), |location| format!("{text}, at {location}"))
 }

@@ -30,6 +30,7 @@ mod quorum_mutants;
 mod raft_mutants;
 mod raft_properties;
 mod recovery;
+mod reports;
 mod service_mutants;
 mod shrink;
 mod shrink_causes;

@@ -54,10 +54,11 @@ fn a_failing_file_is_reported_with_the_command_that_runs_it_again() {
     fs::write(&path, scenario.to_json()).expect("there is room");
     let file = path.to_str().expect("it is text");
     let message = failure_of(|| expect_ok(file, 3..=3));
-    let head = "1 of 1 runs failed; the first:\nwest-coast-partition seed 3 without majority-quorum: violation\n";
-    assert!(message.starts_with(head), "{message}");
+    assert!(message.starts_with("Violation: "), "{message}");
+    let run = "\nrun: west-coast-partition seed 3 without majority-quorum\n";
+    assert!(message.contains(run), "{message}");
     assert!(message.contains(&format!("replay: elara run {file} --seed 3\n")), "{message}");
-    assert!(message.contains("\nViolation: "), "{message}");
+    assert!(message.ends_with("\n1 of 1 runs failed; this is the first"), "{message}");
 }
 
 #[test]
@@ -84,7 +85,7 @@ fn a_test_without_a_seed_fails() {
 fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     expect_ok_on(&counters::counters(), &calm(), 1..=5);
     let message = failure_of(|| expect_ok_on(&counters::counters(), &counters::scenario(), 1..=30));
-    assert!(message.contains("never-twice at "), "{message}");
+    assert!(message.contains("(never-twice)"), "{message}");
     assert!(message.contains("loses 1 sector that it had not synced"), "{message}");
     assert!(
         message.contains("replay: cargo test own_nodes::a_failing_run_of_ones_own"),

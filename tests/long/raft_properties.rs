@@ -57,7 +57,10 @@ fn without_a_majority_quorum_the_property_fails_and_shrinks() {
     };
     assert!(shrunk.faults.len() <= 3, "not shrunk: {:?}", shrunk.faults);
     let failure = reason.message();
-    assert!(failure.contains(" without majority-quorum: violation"), "{failure}");
+    assert!(
+        failure.contains("Violation: ") && failure.contains(" without majority-quorum\n"),
+        "{failure}"
+    );
     let (_, replay) = failure.split_once("replay: elara run ").expect("it can be run again");
     let file = replay.lines().next().expect("a file");
     let report = common::run(&load(file), shrunk.seed, &[]);

@@ -254,8 +254,8 @@ fn a_story_is_the_same_with_and_without_a_trace() {
         let mut program = Command::new(env!("CARGO_BIN_EXE_elara"));
         let run = program.args(["replay", "without/swim"]).args(options).output();
         let text = String::from_utf8(run.expect("the program starts").stdout).expect("it is text");
-        let (_, story) = text.split_once("\nViolation: ").expect("it has a story");
-        story.split_once("\nRun ").expect("the numbers follow").0.to_owned()
+        assert!(text.starts_with("Violation: "), "{text}");
+        text
     };
     assert_eq!(story(&[]), story(&["--trace".as_ref(), trace.as_os_str()]));
 }

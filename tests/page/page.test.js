@@ -29,6 +29,10 @@ const PAGES = {
   calm: ["run", "patterns/09-generation-clock"],
   check: ["check", "docs/examples/histories/register.edn", "--model", "register"],
   sweep: ["sweep", "west-coast-partition", "--without", "majority-quorum", "--seeds", "1"],
+  causes: [
+    ...["sweep", "raft-kv/swarm", "--without", "idempotent-receiver", "--without", "majority-quorum", "--seeds", "8..=9"],
+    ...["--set", "duration=6s", "--set", "quiet=6s"],
+  ],
   compare: ["compare", "without/majority-quorum"],
   shrink: ["shrink", "tests/page/runs/pre-vote.json", "-o", join(folder, "shrunk.json")],
 };
@@ -342,4 +346,22 @@ test("the modules can be shown again with new data, and hooks add buttons to eve
   }, dataOf("vote"));
   assert.deepEqual(dropped, ["vote-reply"]);
   await page.close();
+});
+
+test("the page of a sweep opens an example of each cause", async (context) => {
+  const page = await open(context, "causes");
+  const causes = dataOf("causes").sweep.flatMap((sweep) => sweep.causes);
+  const buttons = page.getByRole("button", { name: /^Show seed / });
+  assert.ok(new Set(causes.map(({ cause }) => cause)).size > 1, "there are several causes");
+  assert.equal(await buttons.count(), causes.length);
+  for (const [index, { cause, example, message }] of causes.entries()) {
+    // The first one is open from the start.
+    if (index > 0) await buttons.nth(index).click();
+    assert.equal(await page.locator(".example > h2").textContent(), `An example of ${cause}: seed ${example.seed}`);
+    const headline = await page.locator(".example h1").textContent();
+    assert.ok(headline.toLowerCase().includes(message.toLowerCase()), `${headline} is not ${message}`);
+    assert.equal(await page.locator(".example header code").textContent(), example.replay);
+    assert.equal(await page.locator(".opens[aria-current=true]").count(), 1);
+    assert.equal(await buttons.nth(index).getAttribute("aria-current"), "true");
+  }
 });

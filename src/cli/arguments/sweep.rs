@@ -87,8 +87,8 @@ pub struct SweepOutput {
     /// Write the JSON document to this file, whatever the form of the report
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// Write a page that shows the result and the clearest failure, as one self-contained HTML file, or only its data if the name
-    /// ends in .json
+    /// Write a page that shows the result and an example of each cause, as one self-contained HTML file, or only its data if the
+    /// name ends in .json
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
     #[command(flatten)]

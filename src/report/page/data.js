@@ -45,16 +45,15 @@ import { firstWhere } from "./dom.js";
  * @typedef {{ index: number, ended: number | null, process: number, from: number, to: number | null, label: string,
  *   outcome: string }} Recorded
  * @typedef {{ check: Check, operations: Recorded[], omitted: number }} CheckPage
- * @typedef {{ seed: number | string, checker: string, message: string, "first-broken"?: string, cause: string,
- *   file: string | null, replay: string }} Failure
- * @typedef {{ cause: string, runs: number, example: Failure }} Cause
+ * @typedef {{ seed: number | string, checker: string, cause: string, file: string | null, replay: string }} Failure
+ * @typedef {{ cause: string, runs: number, example: Failure, message: string, "first-broken"?: string }} Cause
  * @typedef {{ held: number, failed: number, "nothing-to-check": number, why?: string }} CheckerRuns
  * @typedef {{ scenario: string, system: string, without: string[], runs: number, ok: number, violations: number,
  *   unknown: number, causes: Cause[], failures: Failure[], checkers: Record<string, CheckerRuns>,
  *   "unknown-because": Record<string, { runs: number, "first-seed": number | string }>,
  *   "not-deterministic": number[], events: number, "virtual-ns": number, coverage: Record<string, number>,
  *   faults: Record<string, number>, "never-reached": string[] }} Sweep
- * @typedef {{ sweep: Sweep[], first: RunPage | null }} SweepPage
+ * @typedef {{ sweep: Sweep[], examples: RunPage[][] }} SweepPage
  * @typedef {RunPage | ComparePage | CheckPage | SweepPage} Page
  */
 

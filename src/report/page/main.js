@@ -6,8 +6,8 @@
 //
 // - `element` gets the page as its content. Its document needs `style.css`, whose rules all apply to the class `elara`.
 //   `show` sets this class.
-// - `data` is what `page.rs` embeds: `{ run, scene, scenario }` for a run, `{ sweep, first }` for a sweep with the run of its
-//   clearest failure, `{ compare, pictures, runs }` for two runs, `{ check, operations }` for a recorded history. Without
+// - `data` is what `page.rs` embeds: `{ run, scene, scenario }` for a run, `{ sweep, examples }` for a sweep with a run of
+//   each cause, `{ compare, pictures, runs }` for two runs, `{ check, operations }` for a recorded history. Without
 //   `scenario`, the page does not show the scenario file.
 // - `hooks` is optional, and so is each hook:
 //   `onEvent(event)` returns the buttons for the details of this event, as `[{ label, act }]`. An event has the fields

@@ -48,25 +48,52 @@ export function checkPage(element, page) {
  * @param {AbortSignal} signal
  */
 export function sweepPage(element, page, hooks, signal) {
-  for (const sweep of page.sweep) {
+  const shownExample = make("div", { class: "example" });
+  /** @type {HTMLElement[]} */
+  const buttons = [];
+  /** @type {(() => void) | undefined} */
+  let openFirst;
+  let ends = new AbortController();
+  signal.addEventListener("abort", () => ends.abort());
+  /** Shows the run of an example instead of the one before. @param {import("./data.js").RunPage} run @param {string} cause */
+  const opener = (run, cause) => {
+    const open = () => {
+      ends.abort();
+      ends = new AbortController();
+      for (const other of buttons) other.setAttribute("aria-current", String(other === button));
+      const content = make("div", { class: "page" });
+      shownExample.replaceChildren(make("h2", {}, `An example of ${cause}: seed ${run.run.seed}`), content);
+      runPage(content, run, hooks, ends.signal);
+    };
+    const click = () => {
+      open();
+      shownExample.scrollIntoView();
+    };
+    const button = make("button", { type: "button", class: "opens", click }, `Show seed ${run.run.seed}`);
+    buttons.push(button);
+    openFirst ??= open;
+    return button;
+  };
+  for (const [position, sweep] of page.sweep.entries()) {
+    const examples = page.examples[position] ?? [];
     const { causes, failures } = sweep;
     const verdict = failures.length > 0 ? "violation" : sweep.unknown > 0 ? "unknown" : "ok";
+    const one = failures.length > 1 ? "; for example" : "";
     const what =
       failures.length > 0
-        ? `${counted(failures.length, "seed")} of ${grouped(sweep.runs)} failed`
+        ? `${counted(failures.length, "seed")} of ${grouped(sweep.runs)} failed${one}: ${causes[0].message}`
         : `${counted(sweep.runs, "run")}, and none failed`;
     const without = sweep.without.length > 0 ? ` · without ${sweep.without.join(", ")}` : "";
-    const replay = causes[0]?.example.replay ?? "";
-    element.append(heading(verdict, what, [` · ${sweep.scenario} · ${sweep.system}${without}`], replay));
+    element.append(heading(verdict, what, [` · ${sweep.scenario} · ${sweep.system}${without}`], ""));
     const rows = causes
       .slice(0, ROWS_MAX)
-      .map(({ runs, example }) =>
+      .map(({ cause, runs, example, message, "first-broken": rule }, index) =>
         make(
           "tr",
           {},
           make("th", { scope: "row" }, grouped(runs)),
-          make("td", {}, `${example.checker}: ${example.message}`),
-          make("td", {}, example["first-broken"] ?? ""),
+          make("td", {}, `${message} (${example.checker}) `, ...(examples[index] ? [opener(examples[index], cause)] : [])),
+          make("td", {}, rule ?? ""),
           make("td", {}, make("code", {}, example.replay)),
         ),
       );
@@ -110,10 +137,9 @@ export function sweepPage(element, page, hooks, signal) {
       ),
     );
   }
-  if (page.first) {
-    const first = make("div", { class: "page" });
-    element.append(make("h2", {}, `The clearest failure: seed ${page.first.run.seed}`), first);
-    runPage(first, page.first, hooks, signal);
+  if (openFirst) {
+    element.append(shownExample);
+    openFirst();
   }
 }
 

@@ -1,9 +1,9 @@
-//! The part "What happened" of a report: each phase of the run, with its faults, leaders and failed checks.
+//! The part "What happened" of a verbose report: each phase of the run, with its faults, leaders and failed checks.
 
 use crate::kernel::ids::GroupId;
 use crate::kernel::time::{Instant, nanos};
 use crate::report::operations;
-use crate::report::text::{Detail, SHOWN_MAX, Style, TextColor, precise, span, wrapped};
+use crate::report::text::{Style, TextColor, course, precise, span, wrapped};
 use crate::run::report::{RunReport, Severity};
 use crate::story::faults;
 
@@ -11,7 +11,7 @@ use crate::story::faults;
 const TIME_COLUMNS: usize = 15;
 
 pub(super) fn render(run: &RunReport, style: Style, text: &mut String) {
-    let events = events(run);
+    let events = course::with_effects(run);
     *text += &format!("{}\n", style.colors.paint(TextColor::Bold, "What happened"));
     for (index, phase) in run.overview.phases.iter().enumerate() {
         // As precise as the times of the events, so that none of them seems to be outside its phase.
@@ -29,23 +29,25 @@ pub(super) fn render(run: &RunReport, style: Style, text: &mut String) {
         let is_last = index + 1 == run.overview.phases.len();
         let within = |at: Instant| phase.from <= at && (at < phase.to || is_last);
         let in_phase: Vec<_> = events.iter().filter(|(at, _)| within(*at)).collect();
-        let limit = if style.detail == Detail::Verbose { usize::MAX } else { SHOWN_MAX };
-        for (at, event) in in_phase.iter().take(limit) {
-            for (index, line) in wrapped(event, style.width - TIME_COLUMNS).iter().enumerate() {
-                let at = if index == 0 { precise(*at) } else { String::new() };
-                *text += &format!("    {at:>9}  {line}\n");
-            }
-        }
-        if in_phase.len() > limit {
-            *text +=
-                &format!("    {:>9}  and {} more (-v shows all)\n", "...", in_phase.len() - limit);
+        for (at, event) in in_phase {
+            *text += &event_lines(*at, event, style.width);
         }
     }
     text.push('\n');
 }
 
+/// An event after its time.
+pub(super) fn event_lines(at: Instant, event: &str, width: usize) -> String {
+    let mut text = String::new();
+    for (index, line) in wrapped(event, width - TIME_COLUMNS).iter().enumerate() {
+        let at = if index == 0 { precise(at) } else { String::new() };
+        text += &format!("    {at:>9}  {line}\n");
+    }
+    text
+}
+
 /// The notable events, in order of time.
-fn events(run: &RunReport) -> Vec<(Instant, String)> {
+pub(super) fn events(run: &RunReport) -> Vec<(Instant, String)> {
     let overview = &run.overview;
     let end = Instant::from_nanos(run.virtual_ns);
     let faults = overview.faults.iter().map(|it| (it.from, faults::describe(overview, it, end)));
@@ -59,7 +61,7 @@ fn events(run: &RunReport) -> Vec<(Instant, String)> {
     });
     let violations = run.violations.iter().map(|violation| {
         let mut text = format!("{} check fails", violation.checker);
-        // The story below explains the violations that clients notice.
+        // The story explains the violations that clients notice.
         if violation.severity() == Severity::InternalRule {
             text = format!("{text}: {}", run.with_names(&violation.message));
         }

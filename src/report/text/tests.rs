@@ -2,75 +2,145 @@
 
 use super::*;
 use crate::report::sample;
+use crate::story::{StepSeverity, StoryStep};
+
+const NEXT: Option<&str> =
+    Some("elara shrink west-coast-partition --without majority-quorum --seed 7");
+
+fn verbose() -> Style {
+    Style { detail: Detail::Verbose, ..Style::default() }
+}
+
+/// A story with this many steps, of which the second is the root cause.
+fn story(steps: u64) -> Story {
+    let step = |number| StoryStep {
+        at: Instant::from_nanos(number * 1_000_000_000),
+        text: format!("e1 does thing {number}"),
+        severity: if number == 2 { StepSeverity::RootCause } else { StepSeverity::None },
+        ..StoryStep::default()
+    };
+    Story {
+        violation: "e1 and w1 applied different writes".into(),
+        checker: "state-machine-safety".into(),
+        at: Instant::from_nanos(steps * 1_000_000_000),
+        off: vec!["Without majority-quorum: Each side decides alone.".into()],
+        steps: (1..=steps).map(step).collect(),
+        ..Story::default()
+    }
+}
 
 #[test]
 fn the_report_has_its_parts_in_order() {
-    let expected = include_str!("../golden/split_brain.txt");
-    let text = render(&sample::split_brain(), None, Style::default());
-    assert_eq!(text, expected, "\n{text}");
+    for (style, expected) in [
+        (Style::default(), include_str!("../golden/split_brain.txt")),
+        (verbose(), include_str!("../golden/split_brain_verbose.txt")),
+    ] {
+        let text = render(&sample::split_brain(), Some(&story(3)), NEXT, style);
+        assert_eq!(text, expected, "\n{text}");
+    }
+}
+
+#[test]
+fn the_first_line_is_the_answer() {
+    let first = |run: &RunReport| {
+        render(run, None, None, Style::default()).lines().next().map(str::to_owned).expect("a line")
+    };
+    let mut run = sample::split_brain();
+    run.violations[0].message = "e1 panicked: they differ\n  left: 1\n right: 2".into();
+    assert_eq!(
+        first(&run),
+        "Violation: e1 panicked: they differ left: 1 right: 2 (state-machine-safety)."
+    );
+    (run.verdict, run.unknown_because) =
+        (RunVerdict::Unknown, vec!["node#2 never answered".into()]);
+    assert_eq!(first(&run), "Unknown: w1 never answered.");
+    (run.verdict, run.as_expected, run.violations) = (RunVerdict::Ok, true, Vec::new());
+    assert!(
+        first(&run)
+            .starts_with("Ok: 1 check held over 8,626 operations, though majority-quorum is off")
+    );
+    run.without.clear();
+    assert_eq!(first(&run), "Ok: 1 check held over 8,626 operations.");
+    (run.as_expected, run.overview.expect) = (false, Expectation::Violation("progress".into()));
+    assert!(first(&run).starts_with("Not as expected: no violation of progress was found"));
 }
 
 #[test]
 fn a_quiet_report_is_the_verdict_and_the_replay() {
     let style = Style { detail: Detail::Quiet, ..Style::default() };
-    let expected = "west-coast-partition seed 7: violation of state-machine-safety, with majority-quorum off\n  \
+    let expected = "west-coast-partition seed 7: violation of state-machine-safety, with majority-quorum off: \
+                    e1 and w1 applied different writes\n  \
                     replay: elara run west-coast-partition --seed 7 --without majority-quorum\n";
-    assert_eq!(render(&sample::split_brain(), None, style), expected);
+    assert_eq!(render(&sample::split_brain(), Some(&story(3)), NEXT, style), expected);
     let mut good = sample::split_brain();
     good.as_expected = true;
-    assert_eq!(render(&good, None, style).lines().count(), 1);
+    assert_eq!(render(&good, None, NEXT, style).lines().count(), 1);
 }
 
 #[test]
 fn colours_only_add_escape_sequences() {
-    let coloured =
-        render(&sample::split_brain(), None, Style { colors: ColorMode::Ansi, ..Style::default() });
+    let report = |colors| {
+        render(&sample::split_brain(), Some(&story(30)), NEXT, Style { colors, ..Style::default() })
+    };
+    let coloured = report(ColorMode::Ansi);
     let mut plain = String::new();
     for (index, part) in coloured.split('\x1b').enumerate() {
         let end = if index == 0 { Some(0) } else { part.find('m').map(|end| end + 1) };
         plain.push_str(&part[end.expect("an escape ends with m")..]);
     }
     assert!(coloured.contains("\x1b[1;31m"));
-    assert_eq!(plain, render(&sample::split_brain(), None, Style::default()));
+    assert_eq!(plain, report(ColorMode::Plain));
 }
 
 #[test]
-fn long_lists_are_cut_unless_the_report_is_verbose() {
-    let mut run = sample::split_brain();
-    run.violations[0].evidence = (0..30).map(|n| format!("fact {n}")).collect();
-    let normal = render(&run, None, Style::default());
-    assert!(normal.contains("fact 11") && !normal.contains("fact 12"));
-    assert!(normal.contains("and 18 more (-v shows all)"));
-    let verbose = render(&run, None, Style { detail: Detail::Verbose, ..Style::default() });
-    assert!(verbose.contains("fact 29"));
+fn a_long_story_keeps_its_root_cause_and_its_end_unless_the_report_is_verbose() {
+    let (run, story) = (sample::split_brain(), story(40));
+    let text = render(&run, Some(&story), NEXT, Style::default());
+    assert_eq!(rows(&text, WIDTH), ROWS_MAX, "{text}");
+    assert!(text.contains("root cause: e1 does thing 2.") && text.contains("\n40. "), "{text}");
+    let more = 40 - text.matches("e1 does thing").count();
+    assert!(text.contains(&format!("\n-v shows {more} more steps.\n")), "{text}");
+    assert_eq!(render(&run, Some(&story), NEXT, verbose()).matches("e1 does thing").count(), 40);
 }
 
 #[test]
-fn reasons_for_an_unknown_verdict_come_first_and_a_violation_needs_none() {
+fn an_unknown_verdict_has_all_its_reasons_and_a_violation_needs_none() {
     let mut run = sample::split_brain();
-    run.unknown_because = vec!["a doubt ".repeat(20)];
-    assert!(!render(&run, None, Style::default()).contains("a doubt"));
+    run.unknown_because = vec!["a doubt".into(), "one more ".repeat(20)];
+    assert!(!render(&run, None, None, Style::default()).contains("a doubt"));
     run.verdict = RunVerdict::Unknown;
-    let text = render(&run, None, Style::default());
-    let (reason, found) = (text.find("a doubt"), text.find("was applied with two contents"));
+    run.violations[0].excused = true;
+    let story = Story { excused: true, ..story(3) };
+    let text = render(&run, Some(&story), None, Style::default());
+    assert!(text.starts_with("Unknown: a doubt.\n"), "{text}");
+    let (reason, found) = (text.find("one more"), text.find("applied different writes"));
     assert!(reason.is_some() && reason < found, "{text}");
-    assert!(text.lines().all(|line| !line.contains("doubt") || line.len() <= WIDTH), "{text}");
+    assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
 }
 
 #[test]
-fn long_verdicts_and_stories_are_wrapped() {
+fn an_outage_is_told_only_while_no_write_succeeds() {
     let mut run = sample::split_brain();
-    let found = run.violations[0].clone();
-    let checker = |number| format!("checker-{number}");
-    run.violations = (0..12)
-        .map(|number| ViolationReport { checker: checker(number), ..found.clone() })
-        .collect();
-    let story = Story { violation: "so it was ".repeat(30), ..Story::default() };
-    let text = render(&run, Some(&story), Style::default());
-    let (_, verdict) = text.split_once("Verdict ").expect("there is one");
-    let (verdict, _) = verdict.split_once("\nRun ").expect("the numbers follow");
-    assert!(verdict.contains("checker-11, with majority-quorum off"), "{text}");
-    assert!(verdict.lines().all(|line| line.len() <= WIDTH), "{text}");
+    (run.verdict, run.violations) = (RunVerdict::Ok, Vec::new());
+    let text = |run: &RunReport| one_line(&render(run, None, None, Style::default()));
+    assert!(
+        text(&run).contains("10.000s the clients in west wait for at least 60s"),
+        "{}",
+        text(&run)
+    );
+    let step = &mut run.overview.timeline[1][2];
+    (step.ended.ok, step.reads.ok) = (3, 3);
+    let reads = "for at least 60s: 120 fail, 6 end unknown, and only reads succeed (3)";
+    assert!(text(&run).contains(reads), "{}", text(&run));
+    run.overview.timeline[1][2].ended.ok = 4;
+    assert!(
+        text(&run).contains("30.000s the clients in west wait for at least 40s"),
+        "{}",
+        text(&run)
+    );
+    assert!(!text(&run).contains("clients in east"));
+    run.overview.faults.clear();
+    assert!(!text(&run).contains("clients in west"));
 }
 
 #[test]

@@ -1,0 +1,71 @@
+//! The command that a reader of a run's report most likely wants next. It works when it is pasted.
+
+use crate::cli::arguments::RunArguments;
+use crate::cli::program::Program;
+use crate::command_line::quoted;
+use crate::explore::failure::file_name;
+use crate::run::report::{RunReport, RunVerdict};
+use crate::scenario::Scenario;
+use crate::scenario::expectations::Checks;
+
+/// Where the scenario of a run comes from.
+#[derive(Clone, Copy)]
+pub enum ScenarioSource<'a> {
+    /// `run` with the name of a scenario.
+    Scenario(&'a str, &'a RunArguments),
+    /// `run --node`. Other commands need a file.
+    Program,
+    /// `replay` with the name of a file.
+    Record(&'a str),
+}
+
+/// The next command after this run, if there is one. The run must have its `replay` command.
+pub fn command(
+    origin: ScenarioSource<'_>,
+    scenario: &Scenario,
+    run: &RunReport,
+    program: &Program<'_>,
+) -> Option<String> {
+    let with_options = |verb, name, RunArguments { without, set, .. }: &RunArguments| {
+        program.command_for(verb, &quoted(name), without, set)
+    };
+    let shrink = |file: &str| program.command_for("shrink", &quoted(file), &[], &[]);
+    match (run.verdict, origin) {
+        (RunVerdict::Ok, ScenarioSource::Scenario(name, options)) => {
+            Some(with_options("sweep", name, options))
+        }
+        (RunVerdict::Ok, _) => None,
+        (RunVerdict::Unknown, _) => Some(format!("{} --report run.html", run.replay)),
+        (RunVerdict::Violation, _) if is_shrunk(scenario, run) => {
+            Some(format!("{} --report run.html", run.replay))
+        }
+        (RunVerdict::Violation, ScenarioSource::Scenario(name, options)) => {
+            let command = with_options("shrink", name, options);
+            Some(format!("{command} --seed {}{}", run.seed, other_checker(scenario, run)))
+        }
+        (RunVerdict::Violation, ScenarioSource::Record(name)) => {
+            Some(shrink(name) + &other_checker(scenario, run))
+        }
+        (RunVerdict::Violation, ScenarioSource::Program) => {
+            let file = file_name(run);
+            Some(format!("{} --drawn {} -q; {}", run.replay, quoted(&file), shrink(&file)))
+        }
+    }
+}
+
+/// Whether the run is one that `shrink` has recorded. Such a record runs at most one of elara's checkers.
+fn is_shrunk(scenario: &Scenario, run: &RunReport) -> bool {
+    let is_recorded = scenario.failure.as_ref().is_some_and(|it| it.digest == run.digest);
+    is_recorded && matches!(&scenario.checks, Checks::Only(names) if names.len() <= 1)
+}
+
+/// `shrink` looks for the recorded violation, so it needs an option if the run has only others.
+fn other_checker(scenario: &Scenario, run: &RunReport) -> String {
+    let is_found = |checker: &str| run.conclusive_violations().any(|it| it.checker == checker);
+    match (&scenario.failure, run.conclusive_violations().next()) {
+        (Some(recorded), Some(found)) if !is_found(&recorded.checker) => {
+            format!(" --checker {}", found.checker)
+        }
+        _ => String::new(),
+    }
+}

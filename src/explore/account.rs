@@ -1,0 +1,93 @@
+//! A failure in the words of its story.
+//!
+//! Checkers name requests and entries by their ids. Only the trace says whose write an id is, and a search keeps no traces. So
+//! the few runs that a report shows are repeated with one.
+
+use crate::explore::failure::{first_broken, violations_by_harm};
+use crate::run::options::RunOptions;
+use crate::run::report::{RunReport, StopCause, ViolationReport};
+use crate::run::run_on;
+use crate::run::systems::System;
+use crate::scenario::Scenario;
+use crate::story::Story;
+
+/// The problem of a run that was expected to have a violation.
+const NOT_FOUND: &str = "the expected violation was not found";
+
+/// The sentences of a report about a run that failed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Account {
+    /// The violation that harms clients most, in one sentence.
+    pub message: String,
+    /// The first broken rule after the name of its checker, if that is another violation.
+    pub first_broken: Option<String>,
+    /// The sentences of the story, then the other checkers that found violations, and why the run was stopped, if it was.
+    pub story: Vec<String>,
+}
+
+impl Account {
+    /// The account of a run of this scenario. Repeats the run with its trace. If it then fails in another way, as nodes that are
+    /// not deterministic may, the account has the checkers' own words.
+    #[must_use]
+    pub fn repeating(system: &dyn System, scenario: &Scenario, run: &RunReport) -> Self {
+        let Some(traced) = traced(system, scenario, run) else { return Self::of(run, None) };
+        Self::of(&traced, Story::of_first(scenario, &traced).as_ref())
+    }
+
+    /// The account of a run with its trace and its story. Without a story, it has the checkers' own words.
+    #[must_use]
+    pub fn of(run: &RunReport, story: Option<&Story>) -> Self {
+        let violations = violations_by_harm(run);
+        let Some((worst, first)) = violations.first().zip(first_broken(run)) else {
+            let story = vec![NOT_FOUND.to_owned()];
+            return Self { message: NOT_FOUND.to_owned(), first_broken: None, story };
+        };
+        let words = |violation: &ViolationReport| match story {
+            Some(_) => run.words().resolve(&violation.found.message),
+            None => run.with_names(&violation.message),
+        };
+        let (checker, message, mut lines) = if let Some(story) = story {
+            (&story.checker, story.violation.clone(), story.lines())
+        } else {
+            let head = format!("{}: {}", worst.checker, words(worst));
+            let facts = worst.evidence.iter().map(|fact| format!("  {}", run.with_names(fact)));
+            (&worst.checker, words(worst), [head].into_iter().chain(facts).collect())
+        };
+        lines.extend(also_violated(run, checker));
+        lines.extend(run.stopped.as_ref().map(|stop| format!("Note: {stop}.")));
+        let first_broken =
+            (first.checker != *checker).then(|| format!("{}: {}", first.checker, words(first)));
+        Self { message, first_broken, story: lines }
+    }
+}
+
+/// A sentence that names the other checkers with a violation, in the order of time; `None` if there are none.
+#[must_use]
+pub fn also_violated(run: &RunReport, checker: &str) -> Option<String> {
+    let mut others: Vec<&str> = Vec::new();
+    for violation in run.conclusive_violations() {
+        if violation.checker != checker && !others.contains(&&*violation.checker) {
+            others.push(&violation.checker);
+        }
+    }
+    (!others.is_empty()).then(|| format!("Also violated: {}.", others.join(", ")))
+}
+
+/// Repeats a run of this scenario with its trace. `None` if it has no violation, or not the same ones again.
+pub(super) fn traced(
+    system: &dyn System,
+    scenario: &Scenario,
+    run: &RunReport,
+) -> Option<RunReport> {
+    run.conclusive_violations().next()?;
+    let (seed, without) = (Some(run.seed), run.without.clone());
+    // A run that was interrupted must end at the same event again.
+    let events_max = run.was_stopped_by(StopCause::Interrupted).then_some(run.events);
+    let options =
+        RunOptions { seed, without, keep_events: true, events_max, ..RunOptions::default() };
+    let traced = run_on(system, scenario, &options).ok()?;
+    let found = |run: &RunReport| -> Vec<(String, u64)> {
+        run.conclusive_violations().map(|it| (it.checker.clone(), it.at_ns)).collect()
+    };
+    (found(&traced) == found(run)).then(|| RunReport { stopped: run.stopped.clone(), ..traced })
+}

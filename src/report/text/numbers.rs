@@ -1,0 +1,79 @@
+//! The part of a verbose report that counts operations, messages and coverage, and has the checkers' own evidence.
+
+use crate::kernel::sorted::SortedMap;
+use crate::report::text::{Page, TextColor, comma_list, span, with_thousands_separators};
+use crate::report::{chaos, operations};
+use crate::run::report::{RunReport, ViolationReport};
+
+/// All counts of a run, and the evidence of each violation.
+pub(super) fn render(run: &RunReport, page: &mut Page) {
+    statistics(run, page);
+    page.field_lines("Held back", &chaos::held_back(run, page.value_width()));
+    page.field_lines("Quiet phase", chaos::healed_nodes(run).as_slice());
+    coverage(run, page);
+    // The real duration is unknown if the run was one of many.
+    let wall = if run.wall_ns == 0 { String::new() } else { format!(" in {}", span(run.wall_ns)) };
+    let events = with_thousands_separators(run.events);
+    let virtual_time = span(run.virtual_ns);
+    page.field("Run", &format!("{virtual_time} of virtual time{wall}, {events} events"));
+    page.line(&format!("digest {}", run.digest));
+    for (index, violation) in run.violations.iter().enumerate() {
+        evidence(run, violation, if index == 0 { "Evidence" } else { "" }, page);
+    }
+}
+
+fn statistics(run: &RunReport, page: &mut Page) {
+    let latency = run.latency_ns;
+    let (p50, p99, max) = (span(latency.p50), span(latency.p99), span(latency.max));
+    page.field("Operations", &operations::outcome_counts(run.operations));
+    let latency = format!("latency: p50 {p50}, p99 {p99}, max {max}");
+    let latency = if run.operations.ok == 0 { String::new() } else { latency };
+    for text in [operations::failure_reasons(run), latency] {
+        page.wrapped_line(&text);
+    }
+    let messages = run.messages;
+    let [sent, delivered, lost, cut] =
+        [messages.sent, messages.delivered, messages.lost, messages.cut]
+            .map(with_thousands_separators);
+    page.wrapped_field(
+        "Messages",
+        &format!("{sent} sent, {delivered} delivered, {lost} lost, {cut} dropped by partitions"),
+    );
+    page.line(&format!("{} duplicated", with_thousands_separators(messages.duplicated)));
+    let disk = run.disk;
+    let [writes, syncs, bytes] =
+        [disk.writes, disk.syncs, disk.bytes].map(with_thousands_separators);
+    page.field("Disks", &format!("{writes} writes, {syncs} syncs, {bytes} bytes"));
+    page.line(&format!(
+        "{} sectors lost, {} torn",
+        with_thousands_separators(disk.lost_sectors),
+        with_thousands_separators(disk.torn_sectors)
+    ));
+    page.wrapped_field("Faults", &names_with_counts(&run.faults));
+}
+
+fn coverage(run: &RunReport, page: &mut Page) {
+    page.wrapped_field("Coverage", &names_with_counts(&run.coverage));
+    let required = &run.overview.required_but_not_reached;
+    if !required.is_empty() {
+        let missing = format!("required, but never reached: {}", required.join(", "));
+        page.line(&page.colors.paint(TextColor::Yellow, &missing));
+    } else if !run.never_reached.is_empty() {
+        page.wrapped_line(&format!("never reached: {}", run.never_reached.join(", ")));
+    }
+}
+
+fn evidence(run: &RunReport, violation: &ViolationReport, name: &str, page: &mut Page) {
+    page.wrapped_field(
+        name,
+        &format!("{}: {}", violation.checker, run.with_names(&violation.message)),
+    );
+    for fact in &violation.evidence {
+        page.line(&format!("  {}", run.with_names(fact)));
+    }
+}
+
+fn names_with_counts(counts: &SortedMap<String, u64>) -> String {
+    let entry = |(name, count): (_, &u64)| format!("{name} {}", with_thousands_separators(*count));
+    comma_list(counts.iter().map(entry))
+}

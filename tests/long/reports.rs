@@ -1,0 +1,127 @@
+//! What people read after a failure, for every pattern that can be switched off: it is short, and it has no ids.
+
+use std::process::Command;
+
+use elara::explore::ablate::{AblateOptions, AblationReport, ablate};
+use elara::explore::seeds::Seeds;
+use elara::explore::sweep::{SweepOptions, sweep};
+use elara::explore::testing::hold;
+use elara::report::text::{Detail, Style};
+use elara::report::{self, junit};
+use elara::run::systems::shipped;
+use elara::scenario::Scenario;
+use elara::scenario::expectations::{Checks, Expectation, PairedRun};
+
+use crate::common;
+
+/// The files of the shortest failure without each pattern.
+fn records() -> Vec<String> {
+    let entries = std::fs::read_dir("scenarios/without").expect("there is a folder");
+    let paths = entries.map(|entry| entry.expect("a file").path().display().to_string());
+    let mut files: Vec<String> = paths.collect();
+    files.sort();
+    assert!(files.len() > 40, "{files:?}");
+    files
+}
+
+fn elara(arguments: &str) -> String {
+    let output = Command::new(env!("CARGO_BIN_EXE_elara")).args(arguments.split(' ')).output();
+    String::from_utf8(output.expect("the program starts").stdout).expect("it is text")
+}
+
+fn assert_short(command: &str) {
+    let text = elara(command);
+    let rows: usize = text.lines().map(|line| line.chars().count().div_ceil(80).max(1)).sum();
+    assert!(rows <= 35, "{command} takes {rows} rows:\n{text}");
+    assert!(text.starts_with("Violation: ") && text.contains("\nTimeline\n"), "{text}");
+    assert!(text.lines().last().is_some_and(|line| line.starts_with("Next ")), "{text}");
+    let has_root_cause = |text: &str| text.contains(", root cause: ");
+    assert!(has_root_cause(&text) || !has_root_cause(&elara(&format!("{command} -v"))), "{text}");
+}
+
+#[test]
+fn a_recorded_failure_fits_in_35_rows() {
+    records().iter().for_each(|file| assert_short(&format!("replay {file}")));
+}
+
+#[test]
+fn the_failures_of_the_two_stories_fit_in_35_rows() {
+    assert_short("run west-coast-partition --without majority-quorum");
+    assert_short("run total-power-failure --without write-ahead-log");
+}
+
+#[test]
+fn the_two_stories_say_what_happened_if_all_goes_well() {
+    for (name, told) in [
+        ("west-coast-partition", "the clients in west get no write acknowledged for at least 60s"),
+        ("total-power-failure", "every node has restarted and replayed its log"),
+    ] {
+        let text = elara(&format!("run {name}"));
+        assert!(text.starts_with("Ok: ") && text.lines().count() <= 35, "{text}");
+        let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(words.contains(told) && words.contains("durability"), "{text}");
+        assert_eq!(words.contains("replayed"), told.contains("replayed"), "{text}");
+    }
+}
+
+/// The first word that is the id of a node or of a request (`s12.3`), or a digest.
+fn first_id(text: &str) -> Option<&str> {
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+    let words = text.split(|it: char| !it.is_alphanumeric() && !".#".contains(it));
+    words.map(|word| word.trim_end_matches('.').trim_start_matches("0x")).find(|word| {
+        let request = word.strip_prefix('s').and_then(|rest| rest.split_once('.'));
+        word.contains("node#")
+            || request.is_some_and(|(session, number)| is_number(session) && is_number(number))
+            || word.len() == 16 && word.bytes().all(|it| it.is_ascii_hexdigit())
+    })
+}
+
+/// Everything that a search or a test prints about the failure of this scenario with its seed.
+fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
+    let system = shipped(&scenario.system).expect("it comes with elara");
+    let verbose = Style { detail: Detail::Verbose, ..Style::default() };
+    let seeds = Seeds { from: scenario.seed, to: scenario.seed };
+    let swept = sweep(system, scenario, &SweepOptions { seeds, ..SweepOptions::default() });
+    let swept = [swept.expect("it runs")];
+    assert_eq!(swept[0].causes.len(), 1, "{}", scenario.name);
+    let json = report::json::render_sweeps(&swept);
+    let pair = PairedRun {
+        off: scenario.without.clone(),
+        violates: vec![checker.to_owned()],
+        within_seeds: scenario.seed,
+    };
+    let paired = Scenario { without: Vec::new(), ablations: vec![pair], ..scenario.clone() };
+    let rows = ablate(system, &paired, &AblateOptions { seeds: 1, ..AblateOptions::default() });
+    let ablated = AblationReport { rows: rows.expect("it runs"), ..AblationReport::default() };
+    assert!(ablated.rows[0].off_result.is_some(), "{}", scenario.name);
+    vec![
+        report::sweep::render(&swept[0], verbose),
+        json.lines().filter(|line| !line.contains("digest\": ")).collect(),
+        junit::render_sweeps(&swept),
+        report::ablate::render(&ablated, verbose),
+        hold(system, scenario).expect_err("it fails").message,
+    ]
+}
+
+#[test]
+fn no_report_of_a_search_or_a_test_has_an_id() {
+    let (mut wrong, mut raw) = (Vec::new(), 0);
+    for file in records() {
+        let mut scenario = common::load(&file);
+        let checker = scenario.failure.take().expect("it records a failure").checker;
+        scenario.expect = Expectation::Ok;
+        // With all checkers there are first broken rules too.
+        let all = Scenario { checks: Checks::default(), ..scenario.clone() };
+        let run = common::run(&all, all.seed, &[]);
+        raw += run.violations.iter().filter(|it| first_id(&it.message).is_some()).count();
+        let is_found = run.conclusive_violations().any(|it| it.checker == checker);
+        let mut texts = reports(if is_found { &all } else { &scenario }, &checker);
+        texts.push(elara(&format!("run {file} --set expect=ok --format junit")));
+        assert!(texts[texts.len() - 1].contains("<failure "), "{file}");
+        wrong.extend(
+            texts.iter().filter_map(|text| Some(format!("{} in\n{text}", first_id(text)?))),
+        );
+    }
+    assert!(raw > 5, "only {raw} messages of checkers have an id, so this tests little");
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
