@@ -275,7 +275,7 @@ fn build_story(
         return Ok(None);
     }
     if report.recording.trace.is_empty() {
-        let traced = run_job(job, &traced_options(job))?;
+        let traced = run_job(job, &RunOptions { keep_events: true, ..job.options.clone() })?;
         if let Some(stop) = traced.stopped.as_ref().filter(|_| is_partial(&traced)) {
             if stop.cause == StopCause::Trace {
                 program.terminal.notice(&format!("the violation cannot be explained: {stop}"));

@@ -88,7 +88,6 @@ pub fn sweep() -> SweepReport {
         also: vec!["election-safety".into()],
         at_ns: seed * 1_000_000_000,
         cause: "election-safety".into(),
-        stopped: None,
         digest: "00c0ffee00c0ffee".into(),
         file: file.map(str::to_owned),
         replay: format!("elara run coast.json --seed {seed}"),

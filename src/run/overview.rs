@@ -165,7 +165,11 @@ fn violations(
     broken: Option<&BrokenAssumption>,
 ) -> Vec<ViolationReport> {
     let is_excused = |checker: &str, at| broken.is_some_and(|broken| excuses(broken, checker, at));
-    let words = overview.words();
+    let mut words = overview.words();
+    // Only the trace says which operation a request is.
+    if !outcome.violations.is_empty() && !outcome.trace.is_empty() {
+        words = words.with_trace(&outcome.trace, &outcome.texts);
+    }
     let to_report = |(checker, violation): &(&str, crate::checkers::Violation)| {
         let mut found = violation.clone();
         if *checker == PROGRESS {

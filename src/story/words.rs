@@ -9,7 +9,7 @@ use crate::words::{format_duration, join_list};
 use crate::world::cluster::Cluster;
 use crate::world::fault::{
     ClockFault, DiskFault, Fault, LinkChange, LinkFault, MachineFault, Partition, PartitionMode,
-    PartitionShape, Target,
+    PartitionShape, PowerFailure, Target,
 };
 
 /// Describes a fault on these nodes as a clause, with its duration if it has one.
@@ -54,6 +54,9 @@ pub(super) fn describe_fault(
         }
         Fault::Crash { .. } if nodes.len() > 1 => format!("{names} crash{lasts}"),
         Fault::Crash { .. } => format!("{names} crashes{lasts}"),
+        Fault::PowerFailure(PowerFailure { within, .. }) if !within.is_zero() => {
+            format!("power fails within {} at {names}{lasts}", format_duration(*within))
+        }
         Fault::PowerFailure(_) => format!("power fails at {names}{lasts}"),
         Fault::Restart { .. } => format!("{each} is started"),
         Fault::Wipe { .. } => format!("the disk of {each} is replaced by an empty one"),
@@ -75,7 +78,9 @@ pub(super) fn describe_fault(
                 format!("the clock of {each} {}{lasts}", clock_effect(effect))
             }
         },
-        Fault::Reconfigure { .. } => format!("the administrator changes the members to {names}"),
+        Fault::Reconfigure { .. } => {
+            format!("the administrator asks to change the members to {names}")
+        }
         Fault::Heal { .. } => format!("all faults on {names} end"),
     }
 }

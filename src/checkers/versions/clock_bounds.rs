@@ -19,8 +19,8 @@ use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::{Instant, WallTime};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest, Moment};
-use crate::{Evidence, Verdict, Violation};
+use crate::trace::{Event, Interest};
+use crate::{Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     name: "clock-bounds",
@@ -38,7 +38,7 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 
 #[derive(Debug, Default)]
 struct ClockBounds {
-    last_stamps: SortedMap<NodeId, (Stamp, Moment)>,
+    last_stamps: SortedMap<NodeId, (Stamp, Event)>,
     has_checked: bool,
     /// The last node whose own clock was too far off to check its stamp, and when.
     wrong_clock: Option<(NodeId, Instant)>,
@@ -60,12 +60,11 @@ impl BuiltInChecker for ClockBounds {
             return Ok(()); // a purely logical clock
         }
         let bound = run.options.bounds.clock;
-        let previous = self.last_stamps.insert(node, (stamp, event.moment()));
-        if let Some((last, at)) = previous.filter(|(last, _)| *last >= stamp) {
+        let previous = self.last_stamps.insert(node, (stamp, event.clone()));
+        if let Some((last, stamped)) = previous.filter(|(last, _)| *last >= stamp) {
             let message = format!("the hybrid clock of {node} goes back from {last} to {stamp}");
             let violation = Violation::new(event.at, message);
-            let stamped = Evidence::new(at, node, format_args!("stamps {last}"));
-            return Err(violation.because(stamped).because(event));
+            return Err(violation.because(&stamped).because(event));
         }
         if exceeds_bound(clock, event.at, bound) {
             self.wrong_clock = Some((node, event.at));
@@ -150,7 +149,7 @@ mod tests {
         let script = Script::new().at(1000).hybrid(0, (1000, 3), 1000).stop(0).start(0);
         let verdict = script.clone().hybrid(0, (1000, 2), 1000).check(NAME);
         assert_violation(&verdict, "the hybrid clock of node#0 goes back from 1.000 s + 3");
-        assert_violation(&verdict, "node#0 stamps 1.000 s + 3");
+        assert_violation(&verdict, "node#0 issues timestamp 1.000 s + 3");
         assert_violation(&script.clone().hybrid(0, (1000, 3), 1000).check(NAME), "goes back");
         assert_ok(&script.hybrid(1, (1000, 2), 1000).check(NAME));
     }

@@ -37,7 +37,7 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 
 #[derive(Debug, Default)]
 struct ClockCondition {
-    last_stamps: SortedMap<NodeId, (Stamp, Moment)>,
+    last_stamps: SortedMap<NodeId, (Stamp, Event)>,
     causality: Causality,
     /// The request, the node and the time of each version's write.
     written: Recent<Version, (RequestId, NodeId, Moment)>,
@@ -53,12 +53,11 @@ impl ClockCondition {
         after: Stamp,
     ) -> Result<(), Violation> {
         self.has_checked = true;
-        let previous = self.last_stamps.insert(node, (stamp, event.moment()));
-        if let Some((last, at)) = previous.filter(|(last, _)| *last >= stamp) {
+        let previous = self.last_stamps.insert(node, (stamp, event.clone()));
+        if let Some((last, stamped)) = previous.filter(|(last, _)| *last >= stamp) {
             let message = format!("the clock of {node} gives out {stamp} after {last}");
             let violation = Violation::new(event.at, message);
-            let stamped = Evidence::new(at, node, format_args!("stamps {last}"));
-            return Err(violation.because_both(stamped, event).blaming(event.moment()));
+            return Err(violation.because_both(&stamped, event).blaming(event.moment()));
         }
         if after != Stamp::NONE && after >= stamp {
             let message =
@@ -179,7 +178,7 @@ mod tests {
             &verdict,
             "the clock of node#0 gives out 0.000000080 s + 9 after 0.000000090 s + 5",
         );
-        assert_violation(&verdict, "node#0 stamps 0.000000090 s + 5");
+        assert_violation(&verdict, "node#0 issues timestamp 0.000000090 s + 5");
         assert_violation(
             &script.stamps(0, (90, 5), (0, 0)).check(NAME),
             "0.000000090 s + 5 after 0.000000090 s + 5",

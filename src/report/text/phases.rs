@@ -1,10 +1,9 @@
 //! The part "What happened" of a verbose report: each phase of the run, with its faults, leaders and failed checks.
 
-use crate::kernel::ids::GroupId;
 use crate::kernel::time::{Instant, nanos};
 use crate::report::operations;
 use crate::report::text::{Style, TextColor, course, precise, span, wrapped};
-use crate::run::report::{RunReport, Severity};
+use crate::run::report::{Claim, Fact, Role, RunReport, Severity, Stop};
 use crate::story::faults;
 
 /// The width of the time before an event.
@@ -50,14 +49,15 @@ pub(super) fn event_lines(at: Instant, event: &str, width: usize) -> String {
 pub(super) fn events(run: &RunReport) -> Vec<(Instant, String)> {
     let overview = &run.overview;
     let end = Instant::from_nanos(run.virtual_ns);
+    let words = overview.words();
     let faults = overview.faults.iter().map(|it| (it.from, faults::describe(overview, it, end)));
     let leaders = overview.leaders.iter().map(|leader| {
-        // A node may belong to several groups (replicated logs), each with its own leader.
-        let group = match leader.group {
-            GroupId(0) => String::new(),
-            group => format!(" ({group})"),
-        };
-        (leader.from, format!("{}{group} leads {}", overview.name(leader.node), leader.generation))
+        let elected =
+            Claim::Role { generation: leader.generation, role: Role::Leader, reason: None };
+        (
+            leader.from,
+            format!("{} {}", words.replica(leader.node, leader.group), words.claim(&elected)),
+        )
     });
     let violations = run.violations.iter().map(|violation| {
         let mut text = format!("{} check fails", violation.checker);
@@ -73,8 +73,8 @@ pub(super) fn events(run: &RunReport) -> Vec<(Instant, String)> {
         } else {
             "it does not come back".to_owned()
         };
-        let name = overview.name(exit.node);
-        (exit.from, format!("{name} stops itself: {}; {back}", exit.exit_reason))
+        let stops = words.predicate(&Fact::Stopped(Stop::Exit(exit.exit_reason)));
+        (exit.from, format!("{} {stops}; {back}", words.node(exit.node)))
     });
     let mut events: Vec<(Instant, String)> =
         faults.chain(exits).chain(leaders).chain(violations).collect();

@@ -55,7 +55,7 @@ enum Part {
 /// The positions of the steps: the root cause, then evidence, faults and others in turn, so that no kind crowds out the rest.
 /// Within a kind, mistakes come first, and then the steps that are nearest to the root cause or to the violation.
 fn by_importance(run: &RunReport, story: &Story) -> Vec<(Part, usize)> {
-    let root_cause = story.steps.iter().find(|step| step.severity == StepSeverity::RootCause);
+    let root_cause = story.root_cause();
     let distance = |step: &StoryStep| {
         let anchors = root_cause.iter().map(|it| it.at).chain([story.at]);
         anchors.map(|at| at.as_nanos().abs_diff(step.at.as_nanos())).min()
@@ -88,7 +88,7 @@ fn part(run: &RunReport, story: &Story, step: &StoryStep) -> Part {
         Part::RootCause
     } else if events().any(|event| matches!(event.fact, Fact::FaultBegan { .. })) {
         Part::Fault
-    } else if is_evidence {
+    } else if is_evidence || step.events.is_empty() {
         Part::Evidence
     } else {
         Part::Other
