@@ -40,7 +40,7 @@ fn a_recorded_failure_is_compared_with_the_run_that_has_the_pattern() {
     assert_eq!(comparison["runs"][0]["report"]["violations"], Value::Array(Vec::new()));
     assert_eq!(comparison["runs"][1]["report"]["verdict"], "violation");
     let then = &comparison["divergence"]["then"];
-    assert!(then[0].as_str().is_some_and(|text| text.contains("syncs its disk")), "{then}");
+    assert!(then[0].as_str().is_some_and(|text| text.contains("syncs a file")), "{then}");
     let steps = comparison["steps"].as_array().expect("it has steps");
     let causes: Vec<_> = steps.iter().filter(|step| step["is-root-cause"] == true).collect();
     assert!(causes.iter().all(|step| step["run"] == "second") && causes.len() == 1, "{causes:?}");

@@ -6,6 +6,7 @@
 pub mod excerpt;
 pub mod index;
 mod interest;
+pub mod latest;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -18,7 +19,9 @@ use crate::kernel::digest::Digest;
 use crate::kernel::ids::{GroupId, NodeId, RequestId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::node::disk::{DiskAction, DiskError};
+use crate::kernel::traced::Traced;
+use crate::node::Reply;
+use crate::node::disk::{DiskAction, DiskError, DiskFile};
 use crate::node::note::Note;
 pub use crate::trace::interest::Interest;
 
@@ -136,6 +139,8 @@ pub enum Fact {
         to: Endpoint,
         /// The digest of the reply.
         digest: u64,
+        /// The reply.
+        reply: Traced<Reply>,
     },
     /// A disk operation completed.
     Disk {
@@ -145,6 +150,8 @@ pub enum Fact {
         bytes: u64,
         /// The error, if it failed.
         error: Option<DiskError>,
+        /// The file.
+        file: Traced<DiskFile>,
     },
     /// A power failure decided which unsynced sectors of a disk survived.
     DiskLost {
@@ -392,7 +399,7 @@ impl Trace {
         }
     }
 
-    /// Adds a description of the last fact: the content of a message, the name of a timer, or the file of a disk operation.
+    /// Adds a description of the last fact: the content of a message, or the name of a timer.
     pub fn describe(&mut self, text: impl Into<String>) {
         self.descriptions.insert(self.last_number, text.into());
     }

@@ -14,6 +14,7 @@
 mod claims;
 mod facts;
 pub mod operations;
+pub mod pictures;
 
 use std::fmt;
 use std::time::Duration;

@@ -4,7 +4,6 @@
 
 mod divergence;
 pub mod text;
-mod words;
 
 use serde::Serialize;
 
@@ -26,11 +25,11 @@ pub struct ComparedRun<'a> {
 /// Two runs, compared: the JSON document of `elara compare`.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Comparison {
+pub struct Comparison<'a> {
     /// The version of elara.
     pub elara: String,
     /// The two runs.
-    pub runs: [RunSummary; 2],
+    pub runs: [RunSummary<'a>; 2],
     /// Where they diverge; `None` if they are the same.
     pub divergence: Option<Divergence>,
     /// The steps of both, in order of time.
@@ -40,7 +39,7 @@ pub struct Comparison {
 /// The result of one of the runs.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct RunSummary {
+pub struct RunSummary<'a> {
     /// Its name in the comparison.
     pub label: String,
     /// The violation that matters most, in a sentence, or that there is none.
@@ -48,7 +47,7 @@ pub struct RunSummary {
     /// The patterns that were off, each with its naive replacement.
     pub off: Vec<String>,
     /// The report, as `elara run --format json` prints it.
-    pub report: RunReport,
+    pub report: &'a RunReport,
 }
 
 /// A step of one run or of both.
@@ -77,10 +76,10 @@ pub enum Side {
     Second,
 }
 
-impl Comparison {
+impl<'a> Comparison<'a> {
     /// Compares two runs.
     #[must_use]
-    pub fn of(runs: [ComparedRun<'_>; 2]) -> Self {
+    pub fn of(runs: [ComparedRun<'a>; 2]) -> Self {
         Self {
             elara: env!("CARGO_PKG_VERSION").to_owned(),
             divergence: Divergence::of(runs.map(|compared| compared.run)),
@@ -90,7 +89,7 @@ impl Comparison {
     }
 }
 
-fn summary(ComparedRun { label, run, story }: ComparedRun<'_>) -> RunSummary {
+fn summary(ComparedRun { label, run, story }: ComparedRun<'_>) -> RunSummary<'_> {
     let result = match run.verdict {
         _ if !story.violation.is_empty() => format!("{} ({})", story.violation, story.checker),
         RunVerdict::Ok => "all checks passed".to_owned(),
@@ -99,12 +98,7 @@ fn summary(ComparedRun { label, run, story }: ComparedRun<'_>) -> RunSummary {
             None => "unknown".to_owned(),
         },
     };
-    RunSummary {
-        label: label.to_owned(),
-        result,
-        off: story.off.clone(),
-        report: super::json::named(run),
-    }
+    RunSummary { label: label.to_owned(), result, off: story.off.clone(), report: run }
 }
 
 /// The steps of two stories, in order of time. A step that both runs have is there once, also if only one story selected it.

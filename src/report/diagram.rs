@@ -20,6 +20,7 @@ use crate::report::diagram::canvas::{Anchor, Canvas, wrapped};
 use crate::report::diagram::style::STYLE;
 use crate::report::scene::Scene;
 use crate::report::xml::escaped;
+use crate::run::report::RunVerdict;
 
 /// The width and the margin of the picture, in pixels.
 const WIDTH: i32 = 1000;
@@ -67,7 +68,8 @@ fn draw(scene: &Scene) -> (Canvas, i32, i32) {
 /// Whether the run is drawn as an overview: it has many operations, is long, and goes on for long after the first fault.
 fn is_long(scene: &Scene) -> bool {
     let end = if scene.violation.is_empty() { scene.length_ns } else { scene.focus_ns };
-    let first_fault = scene.faults.iter().chain(&scene.absences).map(|span| span.from_ns).min();
+    let absences = scene.absences.iter().map(|it| it.from_ns);
+    let first_fault = scene.faults.iter().map(|it| it.from_ns).chain(absences).min();
     let since_first_fault = first_fault.map_or(0, |from| scene.length_ns.saturating_sub(from));
     scene.operations.len() > OPERATIONS_MAX
         && end > LENGTH_MAX_NS
@@ -78,9 +80,11 @@ fn is_long(scene: &Scene) -> bool {
 fn heading(scene: &Scene, canvas: &mut Canvas, width: i32) -> i32 {
     let mut y = EDGE + 10;
     canvas.text((EDGE, y), ("step dim", 13), Anchor::Start, &scene.title);
-    let headline = match &*scene.violation {
-        "" => "All checks passed".into(),
-        violation => format!("{violation} ({})", scene.checker),
+    let headline = match scene.verdict {
+        _ if !scene.violation.is_empty() => format!("{} ({})", scene.violation, scene.checker),
+        RunVerdict::Ok => "All checks passed".into(),
+        RunVerdict::Unknown => "The verdict is unknown".into(),
+        RunVerdict::Violation => "A check fails".into(),
     };
     for line in wrapped(&headline, 17, width - 2 * EDGE, 3) {
         y += 23;

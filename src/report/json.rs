@@ -11,8 +11,7 @@ use crate::run::report::RunReport;
 /// One run as a JSON object; several as a list of them.
 #[must_use]
 pub fn render<'a>(reports: impl IntoIterator<Item = &'a RunReport>) -> String {
-    let named: Vec<RunReport> = reports.into_iter().map(named).collect();
-    document(&named)
+    document(&Vec::from_iter(reports))
 }
 
 /// One sweep as a JSON object; several as a list of them.
@@ -29,7 +28,7 @@ pub fn render_ablation(report: &AblationReport) -> String {
 
 /// Two runs, compared, as a JSON object.
 #[must_use]
-pub fn render_comparison(comparison: &Comparison) -> String {
+pub fn render_comparison(comparison: &Comparison<'_>) -> String {
     document(std::slice::from_ref(comparison))
 }
 
@@ -45,21 +44,6 @@ fn document<T: Serialize>(reports: &[T]) -> String {
         many => serde_json::to_string_pretty(many),
     };
     text.expect("a report is plain data with text keys") + "\n"
-}
-
-/// The report with names instead of the ids of nodes.
-pub(super) fn named(report: &RunReport) -> RunReport {
-    let mut named = report.clone();
-    for violation in &mut named.violations {
-        violation.message = report.with_names(&violation.message);
-        for fact in &mut violation.evidence {
-            *fact = report.with_names(fact);
-        }
-    }
-    for reason in &mut named.unknown_because {
-        *reason = report.with_names(reason);
-    }
-    named
 }
 
 #[cfg(test)]
@@ -82,7 +66,6 @@ mod tests {
         assert_eq!(value["disk"]["lost-sectors"], 4);
         assert_eq!(value["verdict"], "violation");
         assert_eq!(value["violations"][0]["at-ns"], 31_500_000_000_u64);
-        assert!(text.contains("w1 applied") && !text.contains("node#"));
     }
 
     #[test]

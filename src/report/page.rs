@@ -6,22 +6,23 @@
 use crate::kernel::sorted::SortedSet;
 
 use miniz_oxide::deflate::compress_to_vec_zlib;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::explore::summary::SweepReport;
 use crate::report::compare::Comparison;
-use crate::report::scene::Scene;
+use crate::report::scene::{Rank, Scene, SceneEvent};
+use crate::report::trace::{EXACT_INTEGER_MAX, Record};
 use crate::run::check::{CheckReport, OperationReport};
 use crate::run::report::RunReport;
+use crate::words::Sentence;
 
 const TEMPLATE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/style.css");
 
 /// The modules of the script, each after those that it imports.
-const MODULES: [&str; 19] = [
+const MODULES: [&str; 18] = [
     include_str!("page/dom.js"),
     include_str!("page/data.js"),
-    include_str!("page/words.js"),
     include_str!("page/layout.js"),
     include_str!("page/bands.js"),
     include_str!("page/picture.js"),
@@ -51,8 +52,6 @@ const COMPRESSION_LEVEL: u8 = 6;
 const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 /// The data of the page of a run.
-#[derive(Serialize)]
-#[serde(rename_all = "kebab-case")]
 pub struct RunPage<'a> {
     /// The report, as `--format json` prints it.
     pub run: &'a RunReport,
@@ -62,11 +61,71 @@ pub struct RunPage<'a> {
     pub scenario: &'a str,
 }
 
+impl Serialize for RunPage<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct SceneData<'a> {
+            #[serde(flatten)]
+            scene: &'a Scene,
+            events: Vec<Record>,
+        }
+        #[derive(Serialize)]
+        struct Data<'a> {
+            run: &'a RunReport,
+            scene: SceneData<'a>,
+            scenario: &'a str,
+        }
+        let Self { run, scene, scenario } = *self;
+        let mut events: Vec<Record> =
+            scene.events.iter().map(|it| record(it, run, scene)).collect();
+        if !scene.violation.is_empty() {
+            events.insert(violation_position(scene), violation_record(scene));
+        }
+        let scene = SceneData { scene, events };
+        Data { run, scene, scenario }.serialize(serializer)
+    }
+}
+
+/// An event for the page: its fields as in a trace, its words, and its importance. The page's default for a field is left out.
+fn record(it: &SceneEvent, run: &RunReport, scene: &Scene) -> Record {
+    let Record(mut fields) = Record::of(&it.event, run);
+    let Sentence { subject, clause, detail } = &it.sentence;
+    if it.lane.is_none_or(|lane| scene.lanes[lane].name != *subject) {
+        fields.push(("subject", subject.as_str().into()));
+    }
+    fields.push(("clause", clause.as_str().into()));
+    fields.extend((!detail.is_empty()).then(|| ("detail", detail.as_str().into())));
+    fields.extend(it.label.as_deref().map(|label| ("label", label.into())));
+    fields.extend((it.rank != Rank::Detail).then(|| ("rank", (it.rank as u8).into())));
+    fields.extend(it.is_late.then(|| ("late", true.into())));
+    Record(fields)
+}
+
+/// On the page, the violation is an event too, so that the reader can step to it.
+fn violation_record(scene: &Scene) -> Record {
+    Record(vec![
+        ("event", 0.into()),
+        ("at-ns", scene.focus_ns.into()),
+        ("kind", "violation".into()),
+        ("clause", scene.violation.as_str().into()),
+        ("rank", (Rank::Key as u8).into()),
+    ])
+}
+
+/// The violation comes right after its root cause and its evidence, but not before its time.
+fn violation_position(scene: &Scene) -> usize {
+    let last = scene.causes.iter().copied().chain(scene.evidence_events()).max();
+    match last.and_then(|last| scene.event(last)).filter(|it| it.at_ns() >= scene.focus_ns) {
+        Some(last) => scene.events.partition_point(|it| it.number() <= last.number()),
+        None => scene.events.partition_point(|it| it.at_ns() <= scene.focus_ns),
+    }
+}
+
 /// The data of the page of two runs that are compared.
 #[derive(Serialize)]
 pub struct ComparePage<'a> {
     /// The comparison.
-    pub compare: &'a Comparison,
+    pub compare: &'a Comparison<'a>,
     /// The diagrams of both runs, as SVG.
     pub pictures: [String; 2],
     /// The pages of both runs.
@@ -116,8 +175,6 @@ impl<'a> CheckPage<'a> {
     }
 }
 
-const JS_EXACT_INTEGER_MAX: u64 = 1 << 53;
-
 /// The data of a page as JSON, also for other pages that show runs. A seed that JavaScript would round is written as a string.
 #[must_use]
 pub fn data(page: &impl Serialize) -> String {
@@ -126,7 +183,7 @@ pub fn data(page: &impl Serialize) -> String {
     let quote_if_large = |part: &str| {
         let digits = part.bytes().take_while(u8::is_ascii_digit).count();
         let (seed, rest) = part.split_at(digits);
-        let is_rounded = seed.parse().is_ok_and(|seed: u64| seed > JS_EXACT_INTEGER_MAX);
+        let is_rounded = seed.parse().is_ok_and(|seed: u64| seed > EXACT_INTEGER_MAX);
         if is_rounded { format!("\"{seed}\"{rest}") } else { part.to_owned() }
     };
     json.split(SEED_KEY_SUFFIX).map(quote_if_large).collect::<Vec<_>>().join(SEED_KEY_SUFFIX)

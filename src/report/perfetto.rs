@@ -232,7 +232,7 @@ impl TraceWriter<'_> {
             }
             if let Fact::Claimed(Claim::Role { generation, role, .. }) = &event.fact {
                 let args = json!({ "generation": generation });
-                let name = format!("{role:?}").to_lowercase();
+                let name = role.name().to_owned();
                 let slice = Slice { from: at, to: at, name, args };
                 let thread_count = threads.len();
                 let (_, current) = threads.entry((node.0, event.group.0)).or_insert_with(|| {

@@ -13,8 +13,8 @@ use crate::kernel::ids::{Generation, GroupId, NodeId};
 use crate::kernel::time::Instant;
 use crate::run::options::RunOptions;
 use crate::run::report::{
-    DiskStatistics, Downtime, FaultSpan, Latency, LeaderSpan, MessageCounts, OperationCounts,
-    Overview, RunPhase, RunReport, RunVerdict, TimelineStep, ViolationReport,
+    DiskStatistics, Downtime, Event, Fact, FaultSpan, Latency, LeaderSpan, MessageCounts,
+    OperationCounts, Overview, RunPhase, RunReport, RunVerdict, TimelineStep, ViolationReport,
 };
 use crate::run::run;
 use crate::scenario::Scenario;
@@ -40,8 +40,8 @@ pub fn split_brain() -> RunReport {
             at_ns: 31_500_000_000,
             message: "index 812 was applied with two contents".into(),
             evidence: vec![
-                "31.500000s node#0 applied 812 (write k3 <40>)".into(),
-                "31.500000s node#2 applied 812 (write k3 <41>)".into(),
+                "31.500000s e1 applied 812 (write k3 <40>)".into(),
+                "31.500000s w1 applied 812 (write k3 <41>)".into(),
             ],
             ..ViolationReport::default()
         }],
@@ -268,4 +268,15 @@ pub fn traced() -> RunReport {
     let scenario = Scenario::parse("traced", scenario, &[]).expect("it is valid");
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     run(&scenario, &options).expect("it can be run")
+}
+
+/// The run of [`split_brain`], with a trace of these facts of `e2`. Each has its time in nanoseconds, and its cause.
+pub fn with_trace(facts: impl IntoIterator<Item = (u64, u64, Fact)>) -> RunReport {
+    let event = |(number, (at, cause, fact))| {
+        let (at, node) = (Instant::from_nanos(at), Some(NodeId(1)));
+        Event { at, number, cause, node, group: GroupId(0), fact }
+    };
+    let mut run = split_brain();
+    run.recording.trace = (1..).zip(facts).map(event).collect();
+    run
 }

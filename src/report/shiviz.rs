@@ -7,15 +7,14 @@ use crate::kernel::sorted::SortedMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::report::trace::record;
+use crate::report::trace::{Record, kind};
 use crate::run::report::{Endpoint, Event, RunReport};
+use crate::words::Words;
 
 /// How `ShiViz` reads an event: two lines, the first of which has the clock.
 const EXPRESSION: &str = r"(?<host>\S*) (?<clock>{.*})\n(?<time>\S*) (?<event>.*)";
 /// The host of faults and phases, which do not happen on a node.
 const WORLD: &str = "world";
-/// Fields that are left out of an event's `name value` pairs: they are written elsewhere, or the vector clock implies them.
-const UNLISTED_FIELDS: [&str; 6] = ["event", "at-ns", "cause", "on", "kind", "text"];
 
 /// A vector clock: the number of events on each host up to and including an event.
 type Clock = SortedMap<Option<Endpoint>, u64>;
@@ -25,6 +24,7 @@ type Clock = SortedMap<Option<Endpoint>, u64>;
 pub fn render(run: &RunReport) -> String {
     let endpoints: Vec<_> =
         run.recording.trace.iter().map(|event| run.endpoint_of(event)).collect();
+    let words = run.words();
     let mut last_uses = last_uses(run, &endpoints);
     let mut hosts: SortedMap<Option<Endpoint>, Clock> = SortedMap::new();
     let mut cause_clocks: SortedMap<u64, Clock> = SortedMap::new();
@@ -37,7 +37,7 @@ pub fn render(run: &RunReport) -> String {
         }
         *clock.entry(endpoint).or_default() += 1;
         text += &format!("{} {}\n", host_name(run, endpoint), clock_value(run, clock));
-        text += &format!("{} {}\n", event.at, describe(event, run));
+        text += &format!("{} {}\n", event.at, describe(event, run, &words));
         if last_uses.contains_key(&event.number) {
             cause_clocks.insert(event.number, clock.clone());
         }
@@ -73,18 +73,19 @@ fn clock_value(run: &RunReport, clock: &Clock) -> Value {
 }
 
 /// Describes an event in one line: its kind, its fields and its text.
-fn describe(event: &Event, run: &RunReport) -> String {
-    let record = record(event, run);
-    let to_text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let mut line = to_text(&record["kind"]);
-    for (name, value) in record.iter().filter(|(name, _)| !UNLISTED_FIELDS.contains(&name.as_str()))
-    {
-        // `phase calm` is clear without the name of the field.
-        let name = if record["kind"] == **name { String::new() } else { format!(" {name}") };
-        line += &format!("{name} {}", to_text(value));
-    }
-    if let Some(text) = record.get("text") {
-        line += &format!(": {}", to_text(text));
+fn describe(event: &Event, run: &RunReport, words: &Words<'_>) -> String {
+    let kind = kind(&event.fact);
+    let mut line = kind.to_owned();
+    for (name, value) in Record::with_text(event, run, words).0 {
+        let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        line += &match name {
+            // These are written elsewhere, or the vector clock implies them.
+            "event" | "at-ns" | "cause" | "on" | "kind" => continue,
+            "text" => format!(": {value}"),
+            // `phase calm` is clear without the name of the field.
+            _ if name == kind => format!(" {value}"),
+            _ => format!(" {name} {value}"),
+        };
     }
     line.split_whitespace().collect::<Vec<_>>().join(" ")
 }

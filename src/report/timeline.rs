@@ -1,13 +1,16 @@
 //! The timeline of a run as text: a row for the faults, one for each node, and one for each group of clients.
 //!
+//! If several groups (replicated logs) have leaders, a leader's row shows the number of its group, so that the leaders of
+//! different groups do not look like a split brain.
+//!
 //! It is as wide as the page, and has at most 24 rows for nodes. Further nodes are counted.
 
 use std::ops::Range;
 
-use crate::kernel::ids::NodeId;
+use crate::kernel::ids::{GroupId, NodeId};
 use crate::kernel::time::Instant;
 use crate::report::text::{ColorMode, Style, TextColor, span};
-use crate::run::report::{Overview, TimelineStep};
+use crate::run::report::{LeaderSpan, Overview, TimelineStep};
 
 /// The number of labels on the axis.
 const TICKS: u64 = 5;
@@ -16,9 +19,8 @@ const NAME_WIDTHS: (usize, usize) = (10, 20);
 /// The maximal number of nodes with a row.
 const NODES_MAX: usize = 24;
 
-/// The meaning of the characters.
-const LEGEND: [&str; 7] =
-    ["█ leads", "─ up", "╌ cut off", "░ paused", "· down", "▼═ fault", "× none ok"];
+/// The meaning of the characters, besides those of leaders.
+const LEGEND: [&str; 6] = ["─ up", "╌ cut off", "░ paused", "· down", "▼═ fault", "× none ok"];
 
 /// The timeline of a run with this length; empty if the length is zero.
 #[must_use]
@@ -33,7 +35,8 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
     let name_width = longest.clamp(NAME_WIDTHS.0, NAME_WIDTHS.1);
     // Each label has the same, even number of columns.
     let columns = (style.width - name_width - 3) as u64 / (2 * TICKS) * (2 * TICKS);
-    let chart = Chart { overview, length_ns, colors, name_width, columns };
+    let has_groups = overview.leaders.windows(2).any(|pair| pair[0].group != pair[1].group);
+    let chart = Chart { overview, length_ns, colors, name_width, columns, has_groups };
     let mut text = colors.paint(TextColor::Bold, "Timeline");
     text.push('\n');
     text += &chart.axis();
@@ -49,16 +52,21 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
     for (group, name) in groups.iter().enumerate() {
         text += &chart.row(name, |cell| chart.activity(group, cell, count_max));
     }
-    for line in legend(style.width) {
+    let leads = match (has_groups, text.contains('+')) {
+        (false, _) => "█ leads",
+        (true, false) => "1 leads group 1",
+        (true, true) => "1 leads group 1  + leads several",
+    };
+    for line in legend(style.width, leads) {
         text += &format!("{}\n", colors.paint(TextColor::Dim, &line));
     }
     text + "\n"
 }
 
 /// The legend, in lines of at most `width` columns.
-fn legend(width: usize) -> Vec<String> {
+fn legend(width: usize, leads: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
-    for entry in LEGEND {
+    for entry in [leads].into_iter().chain(LEGEND) {
         let last = lines.last_mut().expect("there is a first line");
         if last.chars().count() + 2 + entry.chars().count() <= width {
             *last += &format!("  {entry}");
@@ -87,6 +95,8 @@ struct Chart<'a> {
     name_width: usize,
     /// The number of columns for the time.
     columns: u64,
+    /// Whether several groups have leaders.
+    has_groups: bool,
 }
 
 /// A character, and its colour if it has one.
@@ -150,19 +160,32 @@ impl Chart<'_> {
         let downtimes = overview.downtimes.iter().filter(|downtime| downtime.node == node);
         let mut downtimes = downtimes.filter(|it| overlaps(it.from, it.to, &cell)).peekable();
         if downtimes.peek().is_some() {
-            let down = downtimes.any(|downtime| downtime.reason != "pause");
+            let down = downtimes.any(|downtime| !downtime.is_pause());
             return (if down { '·' } else { '░' }, Some(TextColor::Red));
         }
         let mut cuts = overview.faults.iter().filter(|fault| fault.cut_off.contains(&node));
         let is_cut_off = cuts.any(|fault| overlaps(fault.from, fault.to, &cell));
-        let mut leaderships = overview.leaders.iter().filter(|leader| leader.node == node);
-        let is_leader = leaderships.any(|leader| overlaps(leader.from, leader.to, &cell));
-        match (is_cut_off, is_leader) {
-            (true, true) => ('█', Some(TextColor::Yellow)),
-            (true, false) => ('╌', Some(TextColor::Yellow)),
-            (false, true) => ('█', Some(TextColor::Green)),
-            (false, false) => ('─', None),
+        match (is_cut_off, self.leadership(node, &cell)) {
+            (true, sign) => (sign.unwrap_or('╌'), Some(TextColor::Yellow)),
+            (false, Some(sign)) => (sign, Some(TextColor::Green)),
+            (false, None) => ('─', None),
         }
+    }
+
+    /// The sign of a node that leads. For several groups it is `+`, unless one of them has a second leader: that matters more.
+    fn leadership(&self, node: NodeId, cell: &Range<u64>) -> Option<char> {
+        let leaders = self.overview.leaders.iter().filter(|it| overlaps(it.from, it.to, cell));
+        let (own, others): (Vec<&LeaderSpan>, Vec<_>) = leaders.partition(|it| it.node == node);
+        let first = own.first()?.group;
+        let digit = |group: GroupId| char::from_digit(group.0, 36).unwrap_or('+');
+        let has_rival = |own: &&&LeaderSpan| {
+            others.iter().any(|it| it.group == own.group && it.from < own.to && own.from < it.to)
+        };
+        Some(match () {
+            () if !self.has_groups => '█',
+            () if own.iter().all(|it| it.group == first) => digit(first),
+            () => own.iter().find(has_rival).map_or('+', |it| digit(it.group)),
+        })
     }
 
     fn activity(&self, group: usize, cell: Range<u64>, count_max: u64) -> Cell {
@@ -210,6 +233,27 @@ mod tests {
         assert!(render(&run).contains("ok east    ███████             ███"));
         run.overview.timeline[0][1].has_waited = true;
         assert!(render(&run).contains("ok east    ███████×××××××      ███"), "{}", render(&run));
+    }
+
+    #[test]
+    fn a_leader_has_the_number_of_its_group_if_several_groups_have_leaders() {
+        let mut run = sample::split_brain();
+        let row = |run: &RunReport, name: &str| {
+            let text = render(&run.overview, run.virtual_ns, Style::default());
+            let row = text.lines().find_map(|line| line.trim().strip_prefix(name));
+            let mut signs: Vec<char> = row.expect("it has a row").trim().chars().collect();
+            signs.dedup();
+            String::from_iter(signs)
+        };
+        assert_eq!([row(&run, "e1"), row(&run, "w1")], ["█", "─╌█─·"]);
+        let west = run.overview.leaders[1];
+        run.overview.leaders[1].group = GroupId(2);
+        assert_eq!([row(&run, "e1"), row(&run, "w1")], ["0", "─╌2─·"]);
+        run.overview.leaders.push(LeaderSpan { group: GroupId(1), ..west });
+        assert_eq!(row(&run, "w1"), "─╌+─·");
+        // A split brain in one group is not hidden by the others.
+        run.overview.leaders.push(west);
+        assert_eq!([row(&run, "e1"), row(&run, "w1")], ["0", "─╌0─·"]);
     }
 
     #[test]

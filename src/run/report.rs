@@ -11,18 +11,27 @@ use std::time::Duration;
 use serde::Serialize;
 
 pub use crate::checkers::{Actor, Evidence, Observation, Severity, Violation};
-pub use crate::claim::{Claim, Role};
+pub use crate::claim::agreement::{Agreement, CommitVote, Decision};
+pub use crate::claim::delivery::{ChannelFrame, Delivery};
+pub use crate::claim::membership::{Membership, Opinion};
+pub use crate::claim::ownership::{KeyRange, Ownership};
+pub use crate::claim::versioning::{Stamp, VersionId, Versioning};
+pub use crate::claim::{Claim, Role, RoleEvent};
 pub use crate::history::{HistoryEvent, Phase, Value, functions};
 use crate::kernel::ids::{ClientId, NodeId};
 use crate::kernel::time::Instant;
-pub use crate::node::disk::{DiskAction, DiskError};
+pub use crate::kernel::traced::Traced;
+pub use crate::node::Reply;
+pub use crate::node::disk::{DiskAction, DiskError, DiskFile};
 pub use crate::node::note::{Note, NoteKind};
 pub use crate::run::stop::{Busy, Deed, EarlyStop, StopCause};
 pub use crate::scenario::expectations::Expectation;
 pub use crate::simulation::outcome::{
     Downtime, FaultSpan, HeldBackFault, LeaderSpan, OperationCounts, RunPhase, TimelineStep,
 };
-pub use crate::trace::{Endpoint, Event, Fact, LossReason, Stop, first_difference};
+pub use crate::trace::index::{TraceIndex, TracedOperation};
+pub use crate::trace::latest::latest_claims;
+pub use crate::trace::{Endpoint, Event, Fact, Interest, LossReason, Stop, first_difference};
 pub use crate::words::Words;
 use crate::world::cluster::Cluster;
 pub use crate::world::disk::DiskStatistics;

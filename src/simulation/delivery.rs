@@ -4,6 +4,7 @@ use std::fmt::{self, Write};
 
 use crate::kernel::digest::Digest;
 use crate::kernel::ids::NodeId;
+use crate::kernel::traced::Traced;
 use crate::node::host::{Host, Input, MessageHandle, MessageKey};
 use crate::node::{Reply, ReplyToken, Request};
 use crate::observe::Observer;
@@ -73,7 +74,8 @@ impl Simulation {
             assert!(is_client, "it replies to a client that does not exist in this run");
         });
         let digest = Digest::of(&reply);
-        self.record(cause, Some(from), Fact::Replied { to, digest });
+        let traced = Traced::when(self.observer.trace.is_kept(), || reply.clone());
+        self.record(cause, Some(from), Fact::Replied { to, digest, reply: traced });
         let envelope = Envelope { from: from.into(), to, kind: "reply", size: REQUEST_BYTES };
         self.transmit(envelope, digest, PacketContent::Reply(token, Box::new(reply)), cause);
     }

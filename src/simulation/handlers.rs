@@ -191,10 +191,7 @@ impl Simulation {
                     machine.last_disk_change = Some((cause, change));
                 }
                 machine.disk_has_failed |= error.is_some() && !is_quiet;
-                self.record(cause, Some(node), Fact::Disk { action, bytes, error });
-                if let Some(file) = file {
-                    self.observer.trace.describe(file);
-                }
+                self.record(cause, Some(node), Fact::Disk { action, bytes, error, file });
                 self.count_down_to_power_failure(node);
                 self.check_disk_triggers(node);
             }
@@ -252,11 +249,8 @@ impl Simulation {
             return;
         }
         machine.disk_has_failed |= result.is_err();
-        let fact = Fact::Disk { action: DiskAction::Sync, bytes: 0, error: result.err() };
+        let fact = Fact::Disk { action: DiskAction::Sync, bytes: 0, error: result.err(), file };
         let cause = self.record(begun_by, Some(node), fact);
-        if let Some(file) = file {
-            self.observer.trace.describe(file);
-        }
         self.count_down_to_power_failure(node);
         self.check_disk_triggers(node);
         // Either of these may have stopped the node.

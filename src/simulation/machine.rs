@@ -9,7 +9,8 @@ use crate::faults::FaultId;
 use crate::kernel::ids::{Generation, GroupId, NodeId};
 use crate::kernel::random::{Purpose, Stream};
 use crate::kernel::time::Instant;
-use crate::node::disk::DiskTicket;
+use crate::kernel::traced::Traced;
+use crate::node::disk::{DiskFile, DiskTicket};
 use crate::node::effects::Effect;
 use crate::node::host::{Host, Input, MessageHandle};
 use crate::node::timers::Timers;
@@ -95,7 +96,7 @@ pub(super) struct SimulatedMachine {
     /// The trace event of the last stop.
     pub last_stop_event: u64,
     /// The cause and the file of each running background sync. Empty unless a trace is kept.
-    pub sync_causes: SortedMap<DiskTicket, (u64, Option<Box<str>>)>,
+    pub sync_causes: SortedMap<DiskTicket, (u64, Traced<DiskFile>)>,
     pub power_countdown: Option<PowerCountdown>,
     /// The number of consecutive power failures during recovery.
     pub repeated_outages: u32,

@@ -13,7 +13,7 @@ use crate::latency::Latencies;
 use crate::trace::{Endpoint, Event};
 use crate::world::assumptions::SilentLoss;
 use crate::world::disk::DiskStatistics;
-use crate::world::fault::Fault;
+use crate::world::fault::{Fault, MachineFault};
 use crate::world::network::NetworkStatistics;
 
 /// The result of a run.
@@ -208,6 +208,19 @@ pub struct FaultSpan {
     pub to: Instant,
 }
 
+impl FaultSpan {
+    /// Whether the fault stops or pauses nodes.
+    #[must_use]
+    pub const fn stops_nodes(&self) -> bool {
+        matches!(
+            self.fault,
+            Fault::Crash { .. }
+                | Fault::PowerFailure(_)
+                | Fault::Machine { effect: MachineFault::Pause, .. }
+        )
+    }
+}
+
 /// A scheduled fault that never took effect before the quiet phase. For example, there was no leader to target, its nodes were
 /// already down, or it matched no link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -259,4 +272,12 @@ pub struct Downtime {
     pub from: Instant,
     /// When it ended.
     pub to: Instant,
+}
+
+impl Downtime {
+    /// Whether the node was only paused, and so kept its memory.
+    #[must_use]
+    pub fn is_pause(&self) -> bool {
+        self.reason == "pause"
+    }
 }

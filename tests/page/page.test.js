@@ -27,6 +27,7 @@ const PAGES = {
   reads: ["replay", "tests/page/runs/follower-reads.json"],
   power: ["run", "total-power-failure"],
   calm: ["run", "patterns/09-generation-clock"],
+  groups: ["run", "patterns/21-two-phase-commit", "--set", "duration=1s"],
   check: ["check", "docs/examples/histories/register.edn", "--model", "register"],
   sweep: ["sweep", "west-coast-partition", "--without", "majority-quorum", "--seeds", "1"],
   causes: [
@@ -125,7 +126,7 @@ test("it opens where the run went wrong, with what led to it in view", async (co
   assert.match(await current(page), /n3 votes for n1/);
   assert.match(await page.locator("header .wrong").innerText(), /^Root cause, at 0\.304 s: n3 votes for n1 /);
   const rows = await page.locator(".row.past").allInnerTexts();
-  for (const voted of ["n1 sends vote to n3", "n3 gets vote from n1", "n3 votes for n1"]) {
+  for (const voted of ["n1 sends message vote to n3", "n3 receives message vote from n1", "n3 votes for n1"]) {
     assert.ok(
       rows.some((row) => row.includes(voted)),
       `${voted}: ${rows.join("\n")}`,
@@ -138,11 +139,11 @@ test("keys, buttons and the slider step through the events", async (context) => 
   await page.keyboard.press("v");
   assert.match(await current(page), /both lead generation 1/);
   await page.keyboard.press("ArrowUp");
-  assert.match(await current(page), /n2 is leader in generation 1/);
+  assert.match(await current(page), /n2 becomes leader of generation 1/);
   await page.keyboard.press("ArrowRight");
   assert.match(await current(page), /both lead generation 1/);
   await page.getByRole("button", { name: "The previous event" }).click();
-  assert.match(await current(page), /n2 is leader in generation 1/);
+  assert.match(await current(page), /n2 becomes leader of generation 1/);
   await page.keyboard.press("Home");
   const first = await page.locator(".details .when").innerText();
   assert.match(first, /^0\.000000 s/);
@@ -245,11 +246,11 @@ test("an event shows its fields, its cause and its effects, and leads to them", 
   const page = await open(context, "vote");
   const details = page.locator(".details");
   await page.keyboard.press("v");
-  await page.locator(".row", { hasText: "n3 sends vote-reply to n2" }).click();
+  await page.locator(".row", { hasText: "n3 sends message vote-reply to n2" }).click();
   assert.match(await details.innerText(), /message\s+vote-reply/);
   assert.match(await details.innerText(), /n3 has written to its disk and not synced it since/);
-  await details.getByRole("button", { name: "n3 gets vote from n2" }).click();
-  assert.match(await current(page), /n3 gets vote from n2, 60 ms later/);
+  await details.getByRole("button", { name: "n3 receives message vote from n2" }).click();
+  assert.match(await current(page), /n3 receives message vote from n2, 60 ms later/);
   await details.getByRole("button", { name: "n3 votes for n2" }).click();
   assert.match(await current(page), /n3 votes for n2/);
 });
@@ -268,7 +269,7 @@ test("a node shows what it had claimed by then, and nothing once it stopped", as
 
 test("nodes, kinds of events and types of messages can be left out", async (context) => {
   const page = await open(context, "vote");
-  const votes = page.locator(".row", { hasText: "sends vote to" });
+  const votes = page.locator(".row", { hasText: "sends message vote to" });
   const lanes = page.locator(".heads button");
   const [before, many] = [await votes.count(), await lanes.count()];
   assert.ok(before > 0);
@@ -291,7 +292,7 @@ test("nodes, kinds of events and types of messages can be left out", async (cont
     .locator(".filter")
     .getByLabel(/^what nodes claim/)
     .uncheck();
-  assert.equal(await page.locator(".row", { hasText: "n1 is Leader" }).count(), 0);
+  assert.equal(await page.locator(".row", { hasText: "n1 becomes leader" }).count(), 0);
 });
 
 test("the strip of the whole run draws operations with their length, and leaves out a long nothing", async (context) => {
@@ -302,6 +303,13 @@ test("the strip of the whole run draws operations with their length, and leaves 
   // Here nothing but an election happens in the first 470 of 567 ms.
   const reads = await open(context, "reads");
   assert.ok((await width(reads, ".leader")) > 600);
+});
+
+test("the leaders of each group have a row of their own", async (context) => {
+  const page = await open(context, "groups");
+  await page.waitForSelector(".overview .leader");
+  const rows = await page.locator(".overview .label").allTextContents();
+  assert.deepEqual(rows.filter((row) => /^(group|leader)/.test(row)), ["group 0", "group 1", "group 2"]);
 });
 
 test("a click into the whole run moves the window", async (context) => {
@@ -340,7 +348,7 @@ test("the modules can be shown again with new data, and hooks add buttons to eve
     for (let times = 0; times < 2; times++) show(here, structuredClone(data), { onEvent });
     await new Promise((done) => setTimeout(done, 200));
     if (document.querySelectorAll("h1").length !== 1) return "the old page is still there";
-    [...document.querySelectorAll(".row")].find((row) => row.textContent.includes("sends vote-reply")).click();
+    [...document.querySelectorAll(".row")].find((row) => row.textContent.includes("sends message vote-reply")).click();
     [...document.querySelectorAll(".details button")].find((button) => button.textContent === "Drop").click();
     return found;
   }, dataOf("vote"));

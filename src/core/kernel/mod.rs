@@ -13,3 +13,4 @@ pub mod role;
 pub mod slab;
 pub mod sorted;
 pub mod time;
+pub mod traced;

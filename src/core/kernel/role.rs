@@ -1,9 +1,12 @@
 //! The role of a node in the pattern *Leader and Followers*, and the reasons for its changes. Checkers and reports use both.
 
+use serde::Serialize;
+
 use crate::kernel::ids::NodeId;
 
 /// A node's role in its generation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Role {
     /// Replicates from a leader, or waits for one.
     Follower,
@@ -13,6 +16,19 @@ pub enum Role {
     Leader,
     /// Replicates, but has no vote.
     Learner,
+}
+
+impl Role {
+    /// The name of the role, in lower case.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Follower => "follower",
+            Self::Candidate => "candidate",
+            Self::Leader => "leader",
+            Self::Learner => "learner",
+        }
+    }
 }
 
 /// Why a role changes.

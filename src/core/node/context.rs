@@ -8,8 +8,9 @@ use crate::claim::{Claim, Role};
 use crate::kernel::ids::{Generation, GroupId, NodeId};
 use crate::kernel::random::Stream;
 use crate::kernel::time::{ClockLine, LocalTime, WallReading};
+use crate::kernel::traced::Traced;
 use crate::node::disk::{
-    DiskAction, DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult,
+    DiskAction, DiskDriver, DiskError, DiskFile, DiskTicket, FileId, OpenMode, TimedResult,
 };
 use crate::node::effects::{Effect, Effects, Outbox};
 use crate::node::note::Note;
@@ -493,14 +494,17 @@ impl<'a> Disk<'a> {
     }
 
     /// Describes a file for the trace, if one is kept.
-    fn describe(&self, file: Subject<'_>) -> Option<Box<str>> {
-        self.effects.tracing.then(|| match file {
-            Subject::Path(path) => path.into(),
-            Subject::Open(file) => {
-                let (path, length) = self.driver.describe(file);
-                format!("{path} ({length} bytes)").into()
-            }
-            Subject::Renamed(from, to) => format!("{from} -> {to}").into(),
+    fn describe(&self, file: Subject<'_>) -> Traced<DiskFile> {
+        Traced::when(self.effects.tracing, || {
+            let (path, length, new_path) = match file {
+                Subject::Path(path) => (path.into(), None, None),
+                Subject::Open(file) => {
+                    let (path, length) = self.driver.describe(file);
+                    (path, Some(length), None)
+                }
+                Subject::Renamed(from, to) => (from.into(), None, Some(to.into())),
+            };
+            DiskFile { path, length, new_path }
         })
     }
 }

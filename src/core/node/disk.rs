@@ -137,6 +137,17 @@ impl DiskAction {
     }
 }
 
+/// The file or the directory of a disk operation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DiskFile {
+    /// Its path; after a rename, the old one.
+    pub path: String,
+    /// For an operation on an open file, its length afterwards, in bytes. For a background sync, its length at the beginning.
+    pub length: Option<u64>,
+    /// The path that a rename gives it.
+    pub new_path: Option<String>,
+}
+
 /// The outcome of a disk operation and the virtual time that it took.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimedResult<T> {

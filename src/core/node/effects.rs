@@ -12,7 +12,8 @@ use std::fmt;
 use crate::claim::Claim;
 use crate::kernel::ids::{GroupId, NodeId};
 use crate::kernel::time::Instant;
-use crate::node::disk::{DiskAction, DiskError, DiskTicket};
+use crate::kernel::traced::Traced;
+use crate::node::disk::{DiskAction, DiskError, DiskFile, DiskTicket};
 use crate::node::host::MessageHandle;
 use crate::node::note::Note;
 use crate::node::{Reply, ReplyToken};
@@ -38,11 +39,11 @@ pub enum Effect {
         bytes: u64,
         /// The error, if it failed.
         error: Option<DiskError>,
-        /// The path of the file, and its length; only while a trace is kept.
-        file: Option<Box<str>>,
+        /// The file.
+        file: Traced<DiskFile>,
     },
     /// A background sync was started; it completes at this time. The file is described as for other operations.
-    Background(DiskTicket, Instant, Option<Box<str>>),
+    Background(DiskTicket, Instant, Traced<DiskFile>),
     /// The node stops itself, like a process that exits. It restarts only if the scenario says so.
     Stop(&'static str),
 }

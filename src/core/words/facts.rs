@@ -1,6 +1,7 @@
 //! The sentence and the label of each kind of event.
 
 use crate::history::{HistoryEvent, Phase};
+use crate::node::Reply;
 use crate::node::disk::{DiskAction, DiskError};
 use crate::node::note::NoteKind;
 use crate::trace::{Event, Fact, LossReason, Stop};
@@ -69,8 +70,12 @@ impl Words<'_> {
             }
             Fact::TimerFired { .. } => "fires".into(),
             Fact::Requested(request) => format!("receives {}", self.request(*request)),
-            Fact::Replied { to, .. } => format!("answers {}", self.endpoint(*to)),
-            Fact::Disk { action, bytes, error } => disk(*action, *bytes, *error),
+            Fact::Replied { to, reply, .. } => {
+                let reply =
+                    reply.get().map_or_else(String::new, |it| format!(": {}", self.reply(it)));
+                format!("answers {}{reply}", self.endpoint(*to))
+            }
+            Fact::Disk { action, bytes, error, .. } => disk(*action, *bytes, *error),
             Fact::DiskLost { was_reported_durable: true, .. } => {
                 "loses data that its disk had reported as synced".into()
             }
@@ -97,6 +102,18 @@ impl Words<'_> {
             }
         };
         Sentence { subject: String::new(), clause, detail }
+    }
+
+    fn reply(&self, reply: &Reply) -> String {
+        match *reply {
+            Reply::Ok { .. } => "ok".into(),
+            Reply::Fail(reason) => format!("failed ({reason})"),
+            Reply::Refused(reason) => format!("refused ({reason})"),
+            Reply::NotLeader(Some(leader)) => format!("not leader, ask {}", self.node(leader)),
+            Reply::NotLeader(None) => "not leader".into(),
+            Reply::SessionExpired => "the session has expired".into(),
+            Reply::Unknown(reason) => format!("outcome unknown ({reason})"),
+        }
     }
 
     fn operation_event(&self, history: &HistoryEvent) -> String {

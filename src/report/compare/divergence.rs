@@ -6,23 +6,24 @@
 //! ```text
 //! n2 receives message append-reply from n1. Then
 //!   with majority-quorum:     n2 takes no such step
-//!   without majority-quorum:  n2 knows index 2 to be committed; answers c0: ok
+//!   without majority-quorum:  n2 counts index 2 as committed; answers c0: ok
 //! ```
+
+use std::mem::discriminant;
 
 use serde::Serialize;
 
-use crate::kernel::sorted::SortedMap;
-use crate::report::compare::words::{sentence, split_camel_case};
+use crate::kernel::sorted::SortedSet;
 use crate::report::text::span;
-use crate::run::report::{Claim, DiskAction, Event, Fact, RunReport, first_difference};
-use crate::story;
+use crate::run::report::{Claim, DiskAction, Endpoint, Event, Fact, RunReport, first_difference};
+use crate::words::{Sentence, Words, pictures};
 
 /// The maximal number of consequences that are named.
 const SHOWN_MAX: usize = 3;
-/// The maximal number of characters in an excerpt of a message.
-const EXCERPT_MAX: usize = 60;
-
-const CLOSING: [char; 3] = [')', ']', '}'];
+/// The maximal number of consequences of one event that are compared.
+const COMPARED_MAX: usize = 2_000;
+/// The maximal number of characters in an excerpt.
+const EXCERPT_MAX: usize = 40;
 
 /// Where two runs diverge.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -38,13 +39,6 @@ pub struct Divergence {
     pub then: [String; 2],
 }
 
-/// An event in words, and its importance.
-struct Consequence {
-    subject: String,
-    clause: String,
-    weight: u8,
-}
-
 impl Divergence {
     /// Where two runs diverge; `None` if they are the same.
     pub(super) fn of(runs: [&RunReport; 2]) -> Option<Self> {
@@ -52,61 +46,72 @@ impl Divergence {
         let first = [one, other];
         let events = first.into_iter().flatten();
         let number = events.clone().map(|event| event.number).min()?;
-        let mut cause = events.clone().map(|event| event.cause).max().unwrap_or(0);
-        let contents = runs.map(story::contents);
-        let words = |side: usize, event: &Event| sentence(runs[side], event, &contents[side]);
-        let all = [0, 1].map(|side| consequences(runs[side], cause, number, &contents[side]));
-        let only = [0, 1].map(|side| only_in(&all[side], &all[1 - side]));
-        let top_weight = only.each_ref().map(|it| it.iter().map(|it| it.weight).max().unwrap_or(0));
-        // A coverage mark is not worth showing if the other run does something.
-        let is_silent = |side: usize| top_weight[side] == 0 && top_weight[1 - side] > 0;
-        let mut then = [0, 1].map(|side| {
-            if is_silent(side) {
-                String::new()
-            } else {
-                format_consequences(&only[side], top_weight[side])
-            }
+        let cause = events.clone().map(|event| event.cause).max().unwrap_or(0);
+        let mut cause = runs[0].recording.event(cause);
+        let words = runs.map(RunReport::words);
+        let all = runs.map(|run| consequences(run, cause, number));
+        let only = [0, 1].map(|side| {
+            let is_own = |it: &&Event| !all[1 - side].iter().any(|other| are_alike(it, other));
+            all[side].iter().copied().filter(is_own).collect::<Vec<_>>()
         });
-        if then.iter().all(String::is_empty) {
-            then = differing_events(runs, first, words);
+        let top =
+            only.each_ref().map(|all| all.iter().map(|it| weight(&it.fact)).max().unwrap_or(0));
+        let mut then = [0, 1].map(|side| {
+            // A coverage mark is not worth showing if the other run does something.
+            let is_shown =
+                |it: &&Event| weight(&it.fact) == top[side] && (top[side] > 0 || top == [0, 0]);
+            in_words(&only[side].iter().copied().filter(is_shown).collect::<Vec<_>>(), &words[side])
+        });
+        if then[0] == then[1] {
+            then = differing_events(runs, first, &words);
             // The cause of only one of the two events does not explain the other one.
-            if events.clone().any(|event| event.cause != cause) {
-                cause = 0;
-            }
+            cause = cause.filter(|cause| events.clone().all(|event| event.cause == cause.number));
         } else if let Some(silent) = then.iter().position(String::is_empty) {
-            let actor = runs[0].recording.event(cause).and_then(|event| runs[0].endpoint_of(event));
-            let actor = actor.map(|actor| runs[0].overview.endpoint_name(actor));
-            then[silent] =
-                format!("{} takes no such step", actor.unwrap_or_else(|| "the node".into()));
+            let actor = cause.and_then(|cause| words[0].endpoint_of(cause));
+            let actor = actor.map_or_else(|| "the node".into(), |actor| words[0].endpoint(actor));
+            then[silent] = format!("{actor} takes no such step");
         }
-        let cause = runs[0].recording.event(cause).map(|event| words(0, event));
         Some(Self {
             at_ns: events.map(|event| event.at.as_nanos()).min()?,
             same_events: number - 1,
-            cause: cause.map(|(subject, clause)| format!("{subject} {clause}")).unwrap_or_default(),
+            cause: cause.map(|cause| brief(cause, &words[0]).to_string()).unwrap_or_default(),
             then,
         })
     }
 }
 
+/// An event in words, without its details.
+fn brief(event: &Event, words: &Words<'_>) -> Sentence {
+    Sentence { detail: String::new(), ..words.sentence(event) }
+}
+
 /// The events from `number` on that one event caused directly.
-fn consequences(
-    run: &RunReport,
-    cause: u64,
-    number: u64,
-    contents: &SortedMap<String, String>,
-) -> Vec<Consequence> {
-    let since = run.recording.trace.partition_point(|event| event.number < number);
-    let events =
-        run.recording.trace[since..].iter().filter(|event| cause > 0 && event.cause == cause);
-    let consequences = events.map(|event| {
-        let (subject, mut clause) = sentence(run, event, contents);
-        if matches!(event.fact, Fact::TimerFired { .. }) {
-            clause = format!("fires at {}", span(event.at.as_nanos()));
+fn consequences<'a>(run: &'a RunReport, cause: Option<&Event>, number: u64) -> Vec<&'a Event> {
+    let Some(cause) = cause else { return Vec::new() };
+    let later = run.recording.events_from(number).iter();
+    later.filter(|event| event.cause == cause.number).take(COMPARED_MAX).collect()
+}
+
+/// Whether two events are the same step, though perhaps with other contents. A timer is only the same at the same time.
+fn are_alike(one: &Event, other: &Event) -> bool {
+    let are_alike = match (&one.fact, &other.fact) {
+        (Fact::Sent { to, kind, .. }, Fact::Sent { to: other_to, kind: other_kind, .. }) => {
+            (to, kind) == (other_to, other_kind)
         }
-        Consequence { subject, clause, weight: weight(&event.fact) }
-    });
-    consequences.collect()
+        (Fact::Replied { to, reply, .. }, Fact::Replied { to: other_to, reply: other, .. }) => {
+            (to, reply.get().map(discriminant)) == (other_to, other.get().map(discriminant))
+        }
+        (
+            Fact::Disk { action, bytes, error, .. },
+            Fact::Disk { action: did, bytes: size, error: failed, .. },
+        ) => (action, bytes, error) == (did, size, failed),
+        (Fact::History(one), Fact::History(other)) => {
+            (one.client, one.phase, &one.operation) == (other.client, other.phase, &other.operation)
+        }
+        (Fact::TimerFired { .. }, _) => (one.at, &one.fact) == (other.at, &other.fact),
+        (one, other) => one == other,
+    };
+    are_alike && (one.node, one.group) == (other.node, other.group)
 }
 
 /// Decisions are the most important events, coverage marks the least.
@@ -125,52 +130,45 @@ const fn weight(fact: &Fact) -> u8 {
     }
 }
 
-/// The consequences that the other run does not have.
-fn only_in<'a>(own: &'a [Consequence], others: &[Consequence]) -> Vec<&'a Consequence> {
-    let is_in_both = |it: &&Consequence| {
-        others.iter().any(|other| (&other.subject, &other.clause) == (&it.subject, &it.clause))
+/// The first of these consequences, as a sentence. The same message to several nodes is one clause.
+fn in_words(events: &[&Event], words: &Words<'_>) -> String {
+    let message = |event: &Event| match event.fact {
+        Fact::Sent { from, to, kind, .. } => Some(((from, kind), to)),
+        _ => None,
     };
-    own.iter().filter(|it| !is_in_both(it)).collect()
-}
-
-/// The consequences with this weight, as a sentence.
-fn format_consequences(consequences: &[&Consequence], weight: u8) -> String {
-    let mut sentences: Vec<String> = Vec::new();
-    let mut last = "";
-    for Consequence { subject, clause, .. } in consequences.iter().filter(|it| it.weight == weight)
-    {
-        let text = if subject == last { clause.clone() } else { format!("{subject} {clause}") };
-        // The same message to several nodes is one clause.
-        if let Some((action, receiver)) =
-            text.rsplit_once(" to ").filter(|_| text.starts_with("sends message"))
-            && let Some(previous) =
-                sentences.last_mut().filter(|it| it.contains(&format!("{action} to ")))
-        {
-            *previous = format!("{} and {receiver}", previous.replace(" and ", ", "));
-        } else if !sentences.contains(&text) {
-            sentences.push(text);
+    let mut shown: Vec<Sentence> = Vec::new();
+    for event in events {
+        let mut sentence = brief(event, words);
+        if let Some((sent, _)) = message(event) {
+            let all = events.iter().filter_map(|it| message(it)).filter(|(it, _)| *it == sent);
+            let receivers: SortedSet<Endpoint> = all.map(|(_, to)| to).collect();
+            sentence.clause = words.sends(sent.1, &Vec::from_iter(receivers));
+        } else if let Fact::TimerFired { .. } = event.fact {
+            sentence.clause += &format!(" at {}", span(event.at.as_nanos()));
         }
-        last = subject;
+        if !shown.contains(&sentence) {
+            shown.push(sentence);
+        }
+        if shown.len() == SHOWN_MAX {
+            break;
+        }
     }
-    sentences.truncate(SHOWN_MAX);
-    sentences.join("; ")
+    let texts = shown.iter().enumerate().map(|(index, it)| {
+        let has_same_subject = index > 0 && shown[index - 1].subject == it.subject;
+        if has_same_subject { it.clause.clone() } else { it.to_string() }
+    });
+    texts.collect::<Vec<_>>().join("; ")
 }
 
 /// The first events that differ. If they have the same words, their times or their contents differ.
-fn differing_events<'a>(
-    runs: [&'a RunReport; 2],
+fn differing_events(
+    runs: [&RunReport; 2],
     events: [Option<&Event>; 2],
-    words: impl Fn(usize, &Event) -> (String, String),
+    words: &[Words<'_>; 2],
 ) -> [String; 2] {
-    let texts = [0, 1].map(|side| {
-        events[side].map_or_else(
-            || "the run ends".to_owned(),
-            |event| {
-                let (subject, clause) = words(side, event);
-                format!("{subject} {clause}")
-            },
-        )
-    });
+    let text = |side: usize, event: &Event| words[side].sentence(event).to_string();
+    let texts =
+        [0, 1].map(|side| events[side].map_or_else(|| "the run ends".into(), |it| text(side, it)));
     let [Some(one), Some(other)] = events else { return texts };
     if texts[0] != texts[1] {
         return texts;
@@ -179,66 +177,56 @@ fn differing_events<'a>(
         let at = [one, other].map(|event| span(event.at.as_nanos()));
         return [0, 1].map(|side| format!("{} after {}", texts[side], at[side]));
     }
-    let content = |side: usize, event: &Event| {
-        runs[side].recording.texts.get(&event.number).map_or("", String::as_str)
-    };
-    let contents = [content(0, one), content(1, other)];
-    if contents[0] == contents[1] {
-        // The difference cannot be seen here, but in its consequences.
-        let after = |run: &'a RunReport, event: &Event| {
-            let from = run.recording.trace.partition_point(|it| it.number <= event.number);
-            run.recording.trace[from..].iter()
-        };
-        let mut later = after(runs[0], one).zip(after(runs[1], other));
-        let visible = later.find(|(one, other)| words(0, one) != words(1, other));
-        return visible.map_or(texts, |(one, other)| {
-            [words(0, one), words(1, other)].map(|(subject, clause)| format!("{subject} {clause}"))
+    let contents = [content(runs[0], one), content(runs[1], other)];
+    if contents[0] != contents[1] {
+        return [0, 1].map(|side| {
+            format!("{}: {}", texts[side], excerpt(&contents[side], &contents[1 - side]))
         });
     }
-    let [first, second] = [0, 1].map(|side| {
-        let field = excerpt(contents[side], contents[1 - side]);
-        // The case of quoted text is data, and may be the difference.
-        if field.contains('"') { field } else { split_camel_case(&field) }
-    });
-    [format!("{}: {first}", texts[0]), format!("{}: {second}", texts[1])]
+    // The difference cannot be seen here, but in its consequences.
+    let later = words[0].index().after(one.number).iter().zip(words[1].index().after(other.number));
+    let later = later.filter(|(one, other)| one != other).take(COMPARED_MAX);
+    let mut later = later.map(|(one, other)| [text(0, one), text(1, other)]);
+    later.find(|[one, other]| one != other).unwrap_or(texts)
 }
 
-/// The first field of a text in which it differs from the other text.
+/// The node's description of a message or a timer, or the file of a disk operation.
+fn content(run: &RunReport, event: &Event) -> String {
+    // The next event sends a reply as a message.
+    let number = event.number + u64::from(matches!(event.fact, Fact::Replied { .. }));
+    pictures::file(&event.fact)
+        .or_else(|| run.recording.texts.get(&number).cloned())
+        .unwrap_or_default()
+}
+
+/// The words of a text around the first one in which it differs from the other text. The texts are the nodes' own, of any form.
 fn excerpt(text: &str, other: &str) -> String {
-    let same = text.chars().zip(other.chars()).take_while(|(one, other)| one == other);
-    let same: usize = same.map(|(one, _)| one.len_utf8()).sum();
-    let start = text[..same].rfind(", ").map_or(0, |comma| comma + 2);
-    let rest = &text[start..];
-    let end = rest[same - start..].find(", ").map_or(rest.len(), |comma| same - start + comma);
-    let field: String = rest[..end].chars().take(EXCERPT_MAX).collect();
-    // The brackets around the whole are not part of the field.
-    let count = |text: &str, of: [char; 3]| text.matches(of).count();
-    let mut field = field.trim_end();
-    while let Some(inner) = field.strip_suffix(CLOSING)
-        && count(field, CLOSING) > count(field, ['(', '[', '{'])
-    {
-        field = inner.trim_end();
-    }
-    field.to_owned()
+    let words: Vec<&str> = text.split(' ').collect();
+    let same = words.iter().zip(other.split(' ')).take_while(|(one, other)| *one == other).count();
+    // The word before may say what differs.
+    let from =
+        same.checked_sub(1).filter(|it| words[*it].contains(char::is_alphabetic)).unwrap_or(same);
+    let mut length = 0;
+    let fitting = words[from..].iter().take_while(|word| {
+        length += word.len() + 1;
+        length <= EXCERPT_MAX
+    });
+    let to = (from + fitting.count()).max(same + 1).min(words.len());
+    let dots = |is_cut: bool| if is_cut { "…" } else { "" };
+    format!("{}{}{}", dots(from > 0), words[from..to].join(" "), dots(to < words.len()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kernel::ids::{GroupId, LogIndex, NodeId};
-    use crate::kernel::time::Instant;
+    use crate::kernel::ids::LogIndex;
     use crate::report::sample;
-    use crate::run::report::Endpoint;
+    use crate::run::report::{Reply, Traced};
 
     fn run(facts: Vec<(u64, Fact)>) -> RunReport {
-        let mut run = sample::split_brain();
-        let numbered = facts.into_iter().zip(1..);
-        let event = |((cause, fact), number): ((u64, Fact), u64)| {
-            let (at, node) = (Instant::from_nanos(number * 1_000_000), Some(NodeId(1)));
-            Event { at, number, cause, node, group: GroupId(0), fact }
-        };
-        run.recording.trace = numbered.map(event).collect();
-        run
+        sample::with_trace(
+            (1..).zip(facts).map(|(at, (cause, fact))| (at * 1_000_000, cause, fact)),
+        )
     }
 
     fn delivered() -> (u64, Fact) {
@@ -246,7 +234,7 @@ mod tests {
     }
 
     fn sync() -> (u64, Fact) {
-        (1, Fact::Disk { action: DiskAction::Sync, bytes: 0, error: None })
+        (1, Fact::Disk { action: DiskAction::Sync, bytes: 0, error: None, file: Traced::default() })
     }
 
     fn commit() -> (u64, Fact) {
@@ -266,7 +254,30 @@ mod tests {
         let divergence = Divergence::of([&with, &without]).expect("they differ");
         assert_eq!((divergence.at_ns, divergence.same_events), (2_000_000, 1));
         assert_eq!(divergence.cause, "e2 receives message append-reply from e1");
-        assert_eq!(divergence.then, ["e2 syncs its disk", "e2 takes no such step"]);
+        assert_eq!(divergence.then, ["e2 syncs a file", "e2 takes no such step"]);
+    }
+
+    #[test]
+    fn replies_of_different_kinds_are_different_steps() {
+        let replied = |reply| {
+            (1, Fact::Replied { to: Endpoint(3), digest: 0, reply: Traced::when(true, || reply) })
+        };
+        let one = run(vec![delivered(), replied(Reply::NotLeader(None))]);
+        let other = run(vec![delivered(), commit(), replied(Reply::ok(1))]);
+        let expected =
+            ["e2 answers c0: not leader", "e2 counts index 2 as committed; answers c0: ok"];
+        assert_eq!(Divergence::of([&one, &other]).expect("they differ").then, expected);
+    }
+
+    #[test]
+    fn one_message_to_several_nodes_is_one_clause() {
+        let sent = |to| {
+            let (from, to) = (Endpoint(1), Endpoint(to));
+            (1, Fact::Sent { from, to, number: 1, kind: "hand to and", digest: 0 })
+        };
+        let (one, other) = (run(vec![delivered(), sent(0), sent(2)]), run(vec![delivered()]));
+        let divergence = Divergence::of([&one, &other]).expect("they differ");
+        assert_eq!(divergence.then[0], "e2 sends message hand to and to e1 and w1");
     }
 
     #[test]
@@ -275,7 +286,7 @@ mod tests {
         let (one, other) = (run(vec![delivered(), sync()]), run(vec![delivered(), paused, sync()]));
         let divergence = Divergence::of([&one, &other]).expect("they differ");
         assert_eq!((divergence.same_events, &*divergence.cause), (1, ""));
-        assert_eq!(divergence.then, ["e2 syncs its disk", "e2 is paused"]);
+        assert_eq!(divergence.then, ["e2 syncs a file", "e2 is paused"]);
     }
 
     #[test]
@@ -290,8 +301,8 @@ mod tests {
         other.recording.texts.insert(2, "Vote(Request { round: 1, wants: Nothing })".into());
         let divergence = Divergence::of([&one, &other]).expect("they differ");
         let expected = [
-            "e2 sends message vote to e1: wants: changes after (7)",
-            "e2 sends message vote to e1: wants: nothing",
+            "e2 sends message vote to e1: …wants: ChangesAfter(7) })",
+            "e2 sends message vote to e1: …wants: Nothing })",
         ];
         assert_eq!(divergence.then, expected);
     }

@@ -17,7 +17,7 @@ const SEPARATOR: &str = " │ ";
 
 /// The comparison as text.
 #[must_use]
-pub fn render(comparison: &Comparison, style: Style) -> String {
+pub fn render(comparison: &Comparison<'_>, style: Style) -> String {
     let Comparison { runs, divergence, .. } = comparison;
     let table = Table { style };
     let mut text = table.heading(runs);
@@ -44,7 +44,7 @@ pub fn render(comparison: &Comparison, style: Style) -> String {
 }
 
 /// The numbers that differ.
-fn numbers(runs: &[RunSummary; 2]) -> Vec<(&'static str, [String; 2])> {
+fn numbers(runs: &[RunSummary<'_>; 2]) -> Vec<(&'static str, [String; 2])> {
     type Number = fn(&RunReport) -> String;
     let all: [(&str, Number); 5] = [
         ("Operations", |run| {
@@ -60,7 +60,7 @@ fn numbers(runs: &[RunSummary; 2]) -> Vec<(&'static str, [String; 2])> {
         ("Disk syncs", |run| with_thousands_separators(run.disk.syncs)),
         ("Events", |run| with_thousands_separators(run.events)),
     ];
-    let rows = all.map(|(name, number)| (name, [0, 1].map(|side| number(&runs[side].report))));
+    let rows = all.map(|(name, number)| (name, [0, 1].map(|side| number(runs[side].report))));
     rows.into_iter().filter(|(_, values)| values[0] != values[1]).collect()
 }
 
@@ -75,8 +75,8 @@ impl Table {
         (self.style.width - NAMES - GAP - SEPARATOR.chars().count()) / 2
     }
 
-    fn heading(&self, runs: &[RunSummary; 2]) -> String {
-        let [first, second] = runs.each_ref().map(|run| &run.report);
+    fn heading(&self, runs: &[RunSummary<'_>; 2]) -> String {
+        let [first, second] = runs.each_ref().map(|run| run.report);
         let seed = if first.seed == second.seed {
             format!("seed {}", first.seed)
         } else {
@@ -97,7 +97,7 @@ impl Table {
             )
     }
 
-    fn results(&self, runs: &[RunSummary; 2]) -> String {
+    fn results(&self, runs: &[RunSummary<'_>; 2]) -> String {
         let colours = runs.each_ref().map(|run| match run.report.verdict {
             RunVerdict::Ok => TextColor::Green,
             RunVerdict::Violation => TextColor::Red,
@@ -126,7 +126,7 @@ impl Table {
         lines.collect()
     }
 
-    fn divergence(&self, runs: &[RunSummary; 2], divergence: &Divergence) -> String {
+    fn divergence(&self, runs: &[RunSummary<'_>; 2], divergence: &Divergence) -> String {
         let Divergence { at_ns, same_events, cause, then } = divergence;
         let time = span(*at_ns);
         let text = if *same_events == 0 {
@@ -145,7 +145,7 @@ impl Table {
     }
 
     /// The steps of both runs. Those that only one run has are in its column, beside those of the other run at the same time.
-    fn steps(&self, comparison: &Comparison) -> String {
+    fn steps(&self, comparison: &Comparison<'_>) -> String {
         let mut text = self.style.colors.paint(TextColor::Bold, "What happened") + "\n";
         for steps in comparison.steps.chunk_by(|one, next| one.at_ns == next.at_ns) {
             let mut time = precise(Instant::from_nanos(steps[0].at_ns));

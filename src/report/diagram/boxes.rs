@@ -3,30 +3,14 @@
 use crate::report::diagram::canvas::{Anchor, Canvas, width, wrapped};
 use crate::report::diagram::moments::Layout;
 use crate::report::diagram::time::SpaceNeed;
+use crate::report::scene::Scene;
 use crate::report::scene::selection::{NodeEvent, Selection};
-use crate::report::scene::{Scene, SceneOperation};
 use crate::report::xml::escaped;
-use crate::run::report::functions;
+use crate::run::report::{Agreement, Claim, Phase, Role};
 
 const FONT_SIZE: i32 = 11;
 const LINE_HEIGHT: i32 = 13;
 const PADDING: i32 = 6;
-
-/// The texts for the beginning and the end of an operation.
-fn label(operation: &SceneOperation) -> (String, String) {
-    let repeats_argument = |result: &str| {
-        operation.asked.ends_with(&format!(" {result}"))
-            && !operation.asked.starts_with(functions::INCREMENT)
-    };
-    let end = match (&*operation.outcome, &*operation.result) {
-        ("ok", result) if repeats_argument(result) => "ok".into(),
-        ("ok", result) => format!("ok: {result}"),
-        ("fail", reason) => format!("failed: {reason}"),
-        ("", _) => String::new(),
-        (_, reason) => format!("unknown: {reason}"),
-    };
-    (operation.asked.clone(), end)
-}
 
 /// A box on a lane.
 #[derive(Debug)]
@@ -55,20 +39,41 @@ impl EventBox {
     }
 }
 
-/// Whether one text makes another redundant: a leader was a candidate before, and an applied entry is committed.
-fn implies(one: &str, other: &str) -> bool {
-    let (verb, object) = one.split_once(' ').unwrap_or_default();
-    let (other_verb, other_object) = other.split_once(' ').unwrap_or_default();
-    let implied: &[&str] = match verb {
-        // A node reports "log ends at ..." after a restart. Appends at that moment only replay its log.
-        "log" => return other_verb == "appends",
-        "accepts" => &["proposes"],
-        "leads" => &["candidate"],
-        "applies" => &["appends", "commits", "learns"],
-        _ => &[],
+/// Whether one event makes another redundant: a leader was a candidate before, and an applied entry is committed.
+fn implies(one: &NodeEvent, other: &NodeEvent) -> bool {
+    let (Some((group, one)), Some((other_group, other))) = (one.claim, other.claim) else {
+        return false;
     };
-    let index = object.split(' ').next().unwrap_or_default();
-    implied.contains(&other_verb) && other_object.split(' ').any(|word| word == index)
+    group == other_group
+        && match (one, other) {
+            // Appends at the end of a recovery only replay the log.
+            (Claim::Recovered { .. }, Claim::Append { .. }) => true,
+            (
+                Claim::Agreement(Agreement::Accepted { instance, .. }),
+                Claim::Agreement(Agreement::Proposed { instance: proposed, .. }),
+            ) => instance == proposed,
+            (
+                Claim::Role { role: Role::Leader, generation, .. },
+                Claim::Role { role: Role::Candidate, generation: wanted, .. },
+            ) => generation == wanted,
+            (
+                Claim::Apply { index, .. },
+                Claim::Append { index: other, .. } | Claim::Commit { index: other },
+            ) => index == other,
+            (Claim::Apply { index, .. }, Claim::Agreement(Agreement::Chosen { instance, .. })) => {
+                index.0 == instance
+            }
+            _ => false,
+        }
+}
+
+/// The class of an operation's boxes and band.
+pub(super) const fn outcome_class(outcome: Option<Phase>) -> &'static str {
+    match outcome {
+        Some(Phase::Ok) => "ok",
+        Some(Phase::Fail) => "fail",
+        _ => "info",
+    }
 }
 
 /// All boxes. `distance` is the distance between two lanes.
@@ -77,8 +82,7 @@ pub(super) fn event_boxes(scene: &Scene, selection: &Selection, distance: i32) -
     let mut event_boxes: Vec<EventBox> = Vec::new();
     let simultaneous = selection.node_events.chunk_by(|a, b| (a.at, a.lane) == (b.at, b.lane));
     for events in simultaneous {
-        let is_shown =
-            |event: &&NodeEvent| !events.iter().any(|other| implies(&other.label, &event.label));
+        let is_shown = |event: &&NodeEvent| !events.iter().any(|other| implies(other, event));
         let mut labels: Vec<(&str, usize)> = Vec::new();
         for event in events.iter().filter(is_shown) {
             match labels.iter_mut().find(|(label, _)| *label == event.label) {
@@ -105,21 +109,17 @@ pub(super) fn event_boxes(scene: &Scene, selection: &Selection, distance: i32) -
     }
     for &index in &selection.operations {
         let operation = &scene.operations[index];
-        let (invocation, result) = label(operation);
+        let (invocation, result) = (&operation.asked, &operation.result);
         let event_box = |at, text: &str| EventBox {
-            lane: operation.lane as usize,
+            lane: operation.lane,
             at,
             lines: wrapped(text, FONT_SIZE, width_max, 3),
             title: format!("{invocation}: {result}"),
-            class: match &*operation.outcome {
-                "ok" => "ok",
-                "fail" => "fail",
-                _ => "info",
-            },
+            class: outcome_class(operation.outcome),
         };
-        event_boxes.push(event_box(operation.from_ns, &invocation));
-        if !result.is_empty() && operation.to_ns <= scene.end_ns() {
-            event_boxes.push(event_box(operation.to_ns, &result));
+        event_boxes.push(event_box(operation.from_ns, invocation));
+        if operation.outcome.is_some() && operation.to_ns <= scene.end_ns() {
+            event_boxes.push(event_box(operation.to_ns, result));
         }
     }
     // A client may send its next request as soon as it has an answer. Both texts then share a box.

@@ -3,13 +3,16 @@
 use crate::kernel::sorted::{SortedMap, SortedSet};
 
 use crate::report::diagram::EDGE;
-use crate::report::diagram::canvas::{Anchor, Canvas, wrapped};
+use crate::report::diagram::boxes::outcome_class;
+use crate::report::diagram::canvas::{Anchor, Canvas, area, wrapped};
 use crate::report::diagram::legend::{self, Legend};
 use crate::report::diagram::moments::{LANE, Layout, TIMES};
 use crate::report::diagram::walls::sort_by_side;
 use crate::report::scene::selection::{Message, Selection};
-use crate::report::scene::{Scene, SceneOperation, Span};
+use crate::report::scene::{Absence, Scene, SceneOperation, SceneRole};
 use crate::report::xml::escaped;
+use crate::run::report::{Phase, Role};
+use crate::words::pictures::leader_labels;
 
 /// If there are at most this many nodes, all of them are shown, even idle ones.
 const ALL_SHOWN_MAX: usize = 5;
@@ -34,7 +37,7 @@ pub(super) fn shown(scene: &Scene, selection: &Selection) -> Vec<usize> {
     let mut clients: SortedMap<usize, &SceneOperation> = SortedMap::new();
     for &index in &selection.operations {
         let operation = &scene.operations[index];
-        clients.entry(operation.lane as usize).or_insert(operation);
+        clients.entry(operation.lane).or_insert(operation);
     }
     for (client, operation) in clients {
         let is_answer = |it: &&Message| it.to == client && it.ended == operation.to_ns;
@@ -62,15 +65,14 @@ pub(super) fn draw(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend
             canvas.push(format_args!("<path d=\"M{x} {top}V{end}\" class=\"client\"/>"));
             continue;
         }
-        let is_of_lane = |span: &&Span| span.lanes == [lane as u32];
-        let roles: Vec<&Span> = layout.scene.roles.iter().filter(is_of_lane).collect();
+        let roles: Vec<_> = layout.scene.roles.iter().filter(|it| it.lane == lane).collect();
         if roles.is_empty() {
             band(canvas, (x, top, end), "class=\"up\"");
         }
         for role in roles {
             draw_role(layout, canvas, legend, (x, end), role);
         }
-        for absence in layout.scene.absences.iter().filter(is_of_lane) {
+        for absence in layout.scene.absences.iter().filter(|it| it.lane == lane) {
             draw_absence(layout, canvas, legend, (x, end), absence);
         }
     }
@@ -99,8 +101,8 @@ pub(super) fn draw(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend
 }
 
 /// The middle and half the width of the strip that shows the role of a node in one of its groups.
-fn strip(x: i32, role: &Span) -> (i32, i32) {
-    let (part, count) = role.part.map_or((0, 1), |(part, count)| (part as i32, count as i32));
+fn strip(x: i32, role: &SceneRole) -> (i32, i32) {
+    let (part, count) = (role.part.0 as i32, role.part.1 as i32);
     let half = (HALF_LANE / count).max(1);
     (x - HALF_LANE + half * (2 * part + 1), half)
 }
@@ -121,25 +123,26 @@ fn wide_band(canvas: &mut Canvas, (x, half): (i32, i32), (top, bottom): (i32, i3
 }
 
 /// The top and the bottom of a span in the picture; `None` if it is outside.
-fn vertical_extent(layout: &Layout<'_>, end: i32, span: &Span) -> Option<(i32, i32)> {
+fn vertical_extent(
+    layout: &Layout<'_>,
+    end: i32,
+    (from_ns, to_ns): (u64, u64),
+) -> Option<(i32, i32)> {
     let moments = layout.scale.moments();
     let (first, last) = (moments.first()?.0, moments.last()?.0);
-    if span.to_ns < first || span.from_ns > last {
+    if to_ns < first || from_ns > last {
         return None;
     }
-    let top = if span.from_ns <= first { layout.top - 16 } else { layout.scale.y(span.from_ns) };
-    let bottom = if span.to_ns >= last.min(layout.scene.length_ns) {
-        end
-    } else {
-        layout.scale.y(span.to_ns)
-    };
+    let top = if from_ns <= first { layout.top - 16 } else { layout.scale.y(from_ns) };
+    let bottom =
+        if to_ns >= last.min(layout.scene.length_ns) { end } else { layout.scale.y(to_ns) };
     Some((top, bottom))
 }
 
 /// The style of a lane with this role. The colour shows the generation; it is stronger for a leader.
-pub(super) fn look(role: &Span) -> String {
-    let follower = if role.kind == "leader" { "" } else { " f" };
-    format!("class=\"g{}{follower}\"", role.colour.unwrap_or(0))
+pub(super) fn look(role: &SceneRole) -> String {
+    let follower = if role.role == Role::Leader { "" } else { " f" };
+    format!("class=\"g{}{follower}\"", role.colour)
 }
 
 fn draw_role(
@@ -147,42 +150,46 @@ fn draw_role(
     canvas: &mut Canvas,
     legend: &mut Legend,
     (x, end): (i32, i32),
-    role: &Span,
+    role: &SceneRole,
 ) {
-    let Some((top, bottom)) = vertical_extent(layout, end, role) else { return };
+    let Some((top, bottom)) = vertical_extent(layout, end, (role.from_ns, role.to_ns)) else {
+        return;
+    };
     let look = look(role);
     let strip = strip(x, role);
     wide_band(canvas, strip, (top, bottom), &look);
     let sample = legend::sample(&look);
-    match &*role.kind {
-        "leader" => legend.explain(1, &sample, "leads (the number is the generation)"),
-        "candidate" => {
+    match role.role {
+        Role::Leader if role.group.is_some() => {
+            legend.explain(1, &sample, "leads a group (g1 is group 1)");
+        }
+        Role::Leader => legend.explain(1, &sample, "leads (the number is the generation)"),
+        Role::Candidate => {
             wide_band(canvas, strip, (top, bottom), "fill=\"url(#h)\"");
             let hatched = legend::sample("fill=\"url(#h)\"");
             legend.explain(2, &format!("{sample}{hatched}"), "is a candidate");
         }
-        _ => legend.explain(3, &sample, "follows"),
+        Role::Follower | Role::Learner => legend.explain(3, &sample, "follows"),
     }
 }
 
-/// Writes the generations into the lanes, where boxes leave space.
+/// Writes the generations into the lanes, where boxes leave space. With several groups, a leader's group is beside its lane.
 pub(super) fn label_generations(layout: &Layout<'_>, canvas: &mut Canvas) {
     let end = layout.scale.end.max(layout.top);
-    for role in layout
-        .scene
-        .roles
-        .iter()
-        .filter(|role| role.text.len() <= 2 && role.text != "0" && role.part.is_none())
-    {
-        let lane = role.lanes.first().and_then(|lane| layout.x(*lane as usize));
-        let (Some(x), Some((top, bottom))) = (lane, vertical_extent(layout, end, role)) else {
-            continue;
+    for role in &layout.scene.roles {
+        let extent = vertical_extent(layout, end, (role.from_ns, role.to_ns));
+        let (Some(x), Some((top, bottom))) = (layout.x(role.lane), extent) else { continue };
+        let (x, class) = match (role.role, role.group) {
+            (Role::Leader, Some(_)) => (x + LANE + 3, "small"),
+            _ if role.group.is_some() || !(1..100).contains(&role.generation.0) => continue,
+            (Role::Leader, None) => (x, "on"),
+            _ => (x, "small"),
         };
+        let [.., text] = leader_labels(role.generation, role.group);
         let positions = (top + 12..bottom - 3).step_by(3).map(|y| (x, y));
-        let is_free = |&(x, y): &(i32, i32)| canvas.is_free([x - 8, y - 10, x + 8, y + 2]);
-        if let Some(position) = positions.take(20).find(is_free) {
-            let class = if role.kind == "leader" { "on" } else { "small" };
-            canvas.text(position, (class, 11), Anchor::Middle, &role.text);
+        let is_free = |at: &(i32, i32)| canvas.is_free(area(*at, 13, Anchor::Middle, &text));
+        if let Some(position) = positions.take(60).find(is_free) {
+            canvas.text(position, (class, 11), Anchor::Middle, &text);
         }
     }
 }
@@ -192,12 +199,13 @@ fn draw_absence(
     canvas: &mut Canvas,
     legend: &mut Legend,
     (x, end): (i32, i32),
-    absence: &Span,
+    absence: &Absence,
 ) {
-    let Some((top, bottom)) = vertical_extent(layout, end, absence) else { return };
-    let is_paused = absence.kind.starts_with("pause");
+    let Some((top, bottom)) = vertical_extent(layout, end, (absence.from_ns, absence.to_ns)) else {
+        return;
+    };
     band(canvas, (x, top, bottom), "class=\"card\"");
-    if is_paused {
+    if absence.is_pause {
         band(canvas, (x, top, bottom), "fill=\"url(#p)\"");
         legend.explain(5, &legend::sample("fill=\"url(#p)\""), "is paused");
     } else {
@@ -209,16 +217,16 @@ fn draw_absence(
 fn draw_operations(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend, end: i32) {
     for &index in &layout.selection.operations {
         let operation = &layout.scene.operations[index];
-        let Some(x) = layout.x(operation.lane as usize) else { continue };
+        let Some(x) = layout.x(operation.lane) else { continue };
         let top = layout.scale.y(operation.from_ns);
-        let is_unfinished = operation.outcome.is_empty() || operation.to_ns > layout.scene.end_ns();
+        let is_unfinished = operation.outcome.is_none() || operation.to_ns > layout.scene.end_ns();
         let bottom = if is_unfinished { end } else { layout.scale.y(operation.to_ns) };
-        let (class, order, meaning) = match &*operation.outcome {
-            "ok" => ("ok", 6, "succeeded"),
-            "fail" => ("fail", 7, "failed"),
-            _ => ("info", 8, "outcome unknown"),
+        let (order, meaning) = match operation.outcome {
+            Some(Phase::Ok) => (6, "succeeded"),
+            Some(Phase::Fail) => (7, "failed"),
+            _ => (8, "outcome unknown"),
         };
-        let look = format!("class=\"{class}\"");
+        let look = format!("class=\"{}\"", outcome_class(operation.outcome));
         band(canvas, (x, top, bottom), &look);
         legend.explain(order, &legend::sample(&look), meaning);
     }
@@ -227,8 +235,9 @@ fn draw_operations(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend
 fn draw_walls(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend) {
     let end = layout.scale.end.max(layout.top) + 6;
     for wall in &layout.walls {
-        let span = Span { from_ns: wall.from, to_ns: wall.to, ..Span::default() };
-        let Some((top, bottom)) = vertical_extent(layout, end, &span) else { continue };
+        let Some((top, bottom)) = vertical_extent(layout, end, (wall.from, wall.to)) else {
+            continue;
+        };
         let (x, height, title) = (wall.x - 5, bottom - top, escaped(&wall.text));
         canvas.push(format_args!(
             "<rect x=\"{x}\" y=\"{top}\" width=\"10\" height=\"{height}\" fill=\"url(#w)\"><title>{title}</title></rect>"

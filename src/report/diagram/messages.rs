@@ -41,15 +41,7 @@ pub(super) fn draw(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend
         let Some([x1, y1, x2, y2]) = ends(layout, message) else { continue };
         let class = if message.is_causal { " leads" } else { "" };
         let (arrow_style, order, meaning) = arrow_style(message.fate, message.is_causal);
-        let names = |lane: usize| &layout.scene.lanes[lane].name;
-        let title = format!(
-            "{} from {} to {}: {}",
-            message.kind,
-            names(message.from),
-            names(message.to),
-            message.text.chars().take(120).collect::<String>()
-        );
-        let title = escaped(&title);
+        let title = escaped(&message.text.chars().take(160).collect::<String>());
         canvas.push(format_args!(
             "<path d=\"M{x1} {y1}L{x2} {y2}\" class=\"arrow{class}\" {arrow_style}><title>{title}</title></path>"
         ));

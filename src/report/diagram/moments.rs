@@ -194,7 +194,12 @@ fn draw_divergence(layout: &Layout<'_>, canvas: &mut Canvas, legend: &mut Legend
 fn notes(layout: &Layout<'_>, width: i32) -> Vec<String> {
     let mut notes = Vec::new();
     let room = width.min(WIDTH) - 2 * EDGE;
-    if layout.selection.node_events.iter().any(|event| event.label.contains('(')) {
+    if layout
+        .selection
+        .node_events
+        .iter()
+        .any(|it| it.claim.is_some_and(|it| it.1.entry().is_some()))
+    {
         notes.extend(wrapped("A log entry is shown as: #index (content).", 11, room, 4));
     }
     if layout.selection.routine > 0 {

@@ -7,13 +7,16 @@ use crate::report::diagram::legend::{self, Legend};
 use crate::report::diagram::steps::step_text;
 use crate::report::diagram::walls::{separates, sort_by_side};
 use crate::report::diagram::{EDGE, WIDTH, heading, lanes};
-use crate::report::scene::{Scene, Span};
+use crate::report::scene::{Absence, Scene, SceneFault, SceneRole};
 use crate::report::xml::escaped;
+use crate::run::report::Role;
+use crate::words::pictures::leader_labels;
 
 const NAME_WIDTH: i32 = 76;
-/// The height of a lane, the distance to the next one, and the extra distance for a partition between two of them.
+/// The minimal height of a lane, the height of each of its groups, the gap below it, and the extra gap for a partition.
 const LANE: i32 = 20;
-const LANE_STEP: i32 = 27;
+const GROUP_HEIGHT: i32 = 14;
+const LANE_GAP: i32 = 7;
 const WALL_HEIGHT: i32 = 24;
 const FAULT_ROW_HEIGHT: i32 = 18;
 const FAULT_ROWS_MAX: usize = 6;
@@ -89,8 +92,9 @@ impl Overview<'_> {
         let mut nodes: Vec<usize> = (0..nodes.min(LANES_MAX)).collect();
         sort_by_side(self.scene, &mut nodes);
         for (index, &node) in nodes.iter().enumerate() {
-            let is_wall = |fault: &&Span| index > 0 && separates(fault, nodes[index - 1], node);
-            let walls: Vec<&Span> = self.scene.faults.iter().filter(is_wall).collect();
+            let is_wall =
+                |fault: &&SceneFault| index > 0 && separates(fault, nodes[index - 1], node);
+            let walls: Vec<&SceneFault> = self.scene.faults.iter().filter(is_wall).collect();
             if !walls.is_empty() {
                 for wall in walls {
                     self.wall(wall);
@@ -98,7 +102,6 @@ impl Overview<'_> {
                 self.y += WALL_HEIGHT;
             }
             self.node(node);
-            self.y += LANE_STEP;
         }
         self.faults(&nodes);
     }
@@ -106,10 +109,8 @@ impl Overview<'_> {
     /// Draws the faults that no lane and no partition shows, in as few rows as possible.
     fn faults(&mut self, nodes: &[usize]) {
         let scene = self.scene;
-        let is_visible = |fault: &Span| {
-            let is_wall = nodes.windows(2).any(|pair| separates(fault, pair[0], pair[1]));
-            let stops = ["crash", "power-failure", "pause"].contains(&&*fault.kind);
-            stops || is_wall
+        let is_visible = |fault: &SceneFault| {
+            fault.stops_nodes || nodes.windows(2).any(|pair| separates(fault, pair[0], pair[1]))
         };
         let mut row_ends: Vec<i32> = Vec::new();
         for fault in scene.faults.iter().filter(|fault| !is_visible(fault)) {
@@ -121,8 +122,8 @@ impl Overview<'_> {
             row_ends.resize(row_ends.len().max(row + 1), 0);
             row_ends[row] = to.max(from + 2) + 2;
             let top = self.y + FAULT_ROW_HEIGHT * row as i32;
-            self.rect((from, to), (top, FAULT_ROW_HEIGHT - 4), "class=\"up\"", &fault.kind);
-            self.label((from, to), top + 11, "small", &[&fault.kind]);
+            self.rect((from, to), (top, FAULT_ROW_HEIGHT - 4), "class=\"up\"", fault.kind);
+            self.label((from, to), top + 11, "small", &[fault.kind]);
         }
         if !row_ends.is_empty() {
             self.name(self.y + 12, "faults");
@@ -130,7 +131,7 @@ impl Overview<'_> {
         }
     }
 
-    fn wall(&mut self, wall: &Span) {
+    fn wall(&mut self, wall: &SceneFault) {
         let ends = (self.x(wall.from_ns), self.x(wall.to_ns));
         let text = format!("cut: {}", wall.text);
         self.rect(ends, (self.y + 3, 10), "fill=\"url(#w)\"", &text);
@@ -144,64 +145,58 @@ impl Overview<'_> {
         self.legend.explain(9, sample, "a partition");
     }
 
+    /// Draws the lane of a node, with a row for each of its groups.
     fn node(&mut self, node: usize) {
         let scene = self.scene;
-        self.name(self.y + 15, &scene.lanes[node].name);
-        let is_of_node = |span: &&Span| span.lanes == [node as u32];
-        let mut roles = scene.roles.iter().filter(is_of_node).peekable();
-        if roles.peek().is_none() {
-            self.rect((self.x(0), self.x(scene.length_ns)), (self.y, LANE), "class=\"up\"", "");
+        let roles: Vec<&SceneRole> = scene.roles.iter().filter(|it| it.lane == node).collect();
+        let absences: Vec<&Absence> = scene.absences.iter().filter(|it| it.lane == node).collect();
+        let height = LANE.max(GROUP_HEIGHT * roles.first().map_or(1, |it| it.part.1 as i32));
+        self.name(self.y + height / 2 + 5, &scene.lanes[node].name);
+        if roles.is_empty() {
+            self.rect((self.x(0), self.x(scene.length_ns)), (self.y, height), "class=\"up\"", "");
         }
         for role in roles {
-            self.role(role);
+            // A paused node keeps its role, so the label must end before the pause.
+            let pause = absences.get(absences.partition_point(|it| it.from_ns <= role.from_ns));
+            self.role(role, height, pause.map_or(role.to_ns, |it| it.from_ns));
         }
-        for absence in scene.absences.iter().filter(is_of_node) {
-            self.absence(absence);
+        for absence in absences {
+            self.absence(absence, height);
         }
+        self.y += height + LANE_GAP;
     }
 
-    fn absence(&mut self, absence: &Span) {
+    fn absence(&mut self, absence: &Absence, height: i32) {
         let from = self.x(absence.from_ns);
         let to = self.x(absence.to_ns).max(from + 2);
-        let (top, middle) = (self.y, self.y + LANE / 2);
-        self.rect((from, to), (top, LANE), "class=\"card\"", &absence.kind);
-        if absence.kind.starts_with("pause") {
+        let (top, middle) = (self.y, self.y + height / 2);
+        self.rect((from, to), (top, height), "class=\"card\"", &absence.text);
+        if absence.is_pause {
             let look = "fill=\"url(#p)\"";
-            self.rect((from, to), (top, LANE), look, &absence.kind);
+            self.rect((from, to), (top, height), look, &absence.text);
             self.legend.explain(5, &legend::sample(look), "is paused");
             return;
         }
         self.canvas.push(format_args!("<path d=\"M{from} {middle}H{to}\" class=\"down\"/>"));
-        self.canvas.push(format_args!("<path d=\"M{from} {top}v{LANE}\" class=\"edge-bad\"/>"));
-        let cause = absence.kind.replace('-', " ");
-        self.label((from, to), middle + 4, "halo", &[&cause, "down"]);
+        self.canvas.push(format_args!("<path d=\"M{from} {top}v{height}\" class=\"edge-bad\"/>"));
+        self.label((from, to), middle + 4, "halo", &[&absence.text, "down"]);
         self.legend.explain(4, "<path d=\"M-16 0H16\" class=\"down\"/>", "is down");
     }
 
-    fn role(&mut self, role: &Span) {
+    fn role(&mut self, role: &SceneRole, lane_height: i32, label_end_ns: u64) {
         let ends = (self.x(role.from_ns), self.x(role.to_ns));
-        if ends.0 == ends.1 && role.kind != "leader" {
-            return;
-        }
-        let scene = self.scene;
         let look = lanes::look(role);
-        let (is_leader, generation) = (role.kind == "leader", &role.text);
-        let (part, count) = role.part.map_or((0, 1), |(part, count)| (part as i32, count as i32));
-        let (height, top) = (LANE / count, self.y + LANE / count * part);
-        let title = format!("{} in generation {generation}", role.kind);
+        let height = lane_height / role.part.1 as i32;
+        let top = self.y + height * role.part.0 as i32;
         let sample = legend::sample(&look);
-        if is_leader {
-            self.rect(ends, (top, height), &look, &title);
-            let long = format!("leads generation {generation}");
-            let short = format!("leads {generation}");
-            // A paused node keeps its role, so the label must end before the pause.
-            let breaks = scene.absences.iter().filter(|it| it.lanes == role.lanes);
-            let pause = breaks.map(|it| it.from_ns).filter(|from| *from > role.from_ns).min();
-            let until = ends.1.min(self.x(pause.unwrap_or(role.to_ns)));
-            self.label((ends.0, until), self.y + 14, "on", &[&long, &short, &role.text]);
+        if role.role == Role::Leader {
+            self.rect(ends, (top, height), &look, &role.text);
+            let labels = leader_labels(role.generation, role.group);
+            let room = (ends.0, ends.1.min(self.x(label_end_ns)));
+            self.label(room, top + height / 2 + 4, "on", &labels.each_ref().map(String::as_str));
             self.legend.explain(1, &sample, "leads; the colour shows the generation (term)");
-        } else {
-            self.rect(ends, (top + height / 4, height / 2), &look, &title);
+        } else if ends.0 < ends.1 {
+            self.rect(ends, (top + height / 4, height / 2), &look, &role.text);
             self.legend.explain(3, &sample, "follows");
         }
     }
@@ -268,12 +263,11 @@ impl Overview<'_> {
         if self.scene.violation.is_empty() {
             return;
         }
-        let (focus, wrong) = (self.scene.focus_ns, self.scene.wrong_ns);
-        let x = self.x(wrong);
+        let x = self.x(self.scene.root_cause_ns.unwrap_or(self.scene.focus_ns));
         let (from, to) = (top - 34, self.y - 18);
         self.canvas.push(format_args!("<path d=\"M{x} {from}V{to}\" class=\"edge-bad\"/>"));
         let (text, anchor) = (
-            if wrong < focus { "root cause" } else { "violation" },
+            if self.scene.root_cause_ns.is_some() { "root cause" } else { "violation" },
             if x > WIDTH - 100 { Anchor::End } else { Anchor::Start },
         );
         let side = if anchor == Anchor::End { -6 } else { 6 };

@@ -3,9 +3,8 @@
 use crate::report::diagram::canvas::{Anchor, Canvas, wrapped};
 use crate::report::diagram::moments::{Layout, STEPS};
 use crate::report::diagram::time::SpaceNeed;
-use crate::report::scene::fields::EventFields;
-use crate::report::scene::wording::short;
-use crate::report::scene::{Scene, SceneStep};
+use crate::report::scene::{Scene, SceneEvent, SceneStep};
+use crate::run::report::Fact;
 
 const FONT_SIZE: i32 = 13;
 const LINE_HEIGHT: i32 = 17;
@@ -24,7 +23,7 @@ pub(super) struct Steps {
 /// The text of a step in the picture.
 pub(super) fn step_text(step: &SceneStep) -> String {
     let prefix = if step.is_wrong { "ROOT CAUSE: " } else { "" };
-    format!("{prefix}{}", short(&step.text))
+    format!("{prefix}{}", step.text)
 }
 
 impl Steps {
@@ -103,9 +102,9 @@ impl Steps {
 
 /// The exact time of a step. The time of a step without events is rounded to a microsecond, so it is looked up in the trace.
 fn moment(scene: &Scene, step: &SceneStep) -> u64 {
-    let facts = scene.events.iter().map(|event| EventFields(event).at());
-    let mut same = facts.filter(|at| at / 1_000 == step.at_ns / 1_000);
-    same.find(|_| step.events.is_empty()).unwrap_or(step.at_ns)
+    let first = scene.events.partition_point(|it| it.at_ns() / 1_000 < step.at_ns / 1_000);
+    let at = scene.events.get(first).map(SceneEvent::at_ns);
+    at.filter(|at| step.events.is_empty() && at / 1_000 == step.at_ns / 1_000).unwrap_or(step.at_ns)
 }
 
 fn cross(canvas: &mut Canvas, (x, y): (i32, i32)) {
@@ -123,15 +122,12 @@ pub(super) fn badge(canvas: &mut Canvas, (x, y): (i32, i32), number: usize, is_w
     canvas.text((x, y + 4), ("badge-text", 11), Anchor::Middle, &number.to_string());
 }
 
-/// The lane of the first event of a step. For a fault, that of the node that it stops; without events, that of the subject.
+/// The lane of the first event of a step. For a fault, that of the node that it stops.
 fn lane_of(scene: &Scene, step: &SceneStep) -> Option<usize> {
-    let lane = |name: &str| scene.lanes.iter().position(|lane| lane.name == name);
-    let Some(&first) = step.events.first() else {
-        return lane(step.text.split([' ', '\'']).next()?);
+    let first = scene.event(*step.events.first()?)?;
+    let is_stopped = |it: &&SceneEvent| {
+        it.event.cause == first.number()
+            && matches!(it.event.fact, Fact::Stopped(_) | Fact::Paused | Fact::Wiped)
     };
-    let is_part = |fact: &EventFields<'_>| {
-        fact.event() == first
-            || fact.cause() == first && ["stopped", "paused", "wiped"].contains(&fact.kind())
-    };
-    scene.events.iter().map(EventFields).filter(is_part).find_map(|fact| lane(fact.text("on")))
+    first.lane.or_else(|| scene.events.iter().find(is_stopped)?.lane)
 }

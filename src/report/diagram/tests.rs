@@ -2,16 +2,21 @@
 
 use std::path::Path;
 
-use serde_json::{Map, json};
-
 use super::*;
 use crate::explore::shrink::explained::explain;
+use crate::kernel::ids::{Generation, RequestId};
 use crate::report::diagram::canvas::{overlap, width};
-use crate::report::scene::fields::EventFields;
+use crate::report::sample;
 use crate::report::scene::selection::Selection;
-use crate::report::scene::{Lane, SceneOperation, SceneStep, Span};
+use crate::report::scene::{
+    Lane, Proof, Rank, SceneEvent, SceneFault, SceneOperation, SceneRole, SceneStep,
+};
+use crate::run::options::RunOptions;
+use crate::run::report::{Endpoint, Fact, Phase, Role, RunReport, Value};
+use crate::run::run;
 use crate::run::systems::shipped;
 use crate::scenario::Scenario;
+use crate::story::{StepSeverity, Story};
 
 /// Short failures of different kinds.
 const FAILURES: &[&str] = &[
@@ -29,13 +34,18 @@ const FAILURES: &[&str] = &[
 const BYTES_MAX: usize = 60_000;
 
 fn failure(name: &str) -> Scene {
+    let (run, story) = explained(name);
+    Scene::of(&run, Some(&story))
+}
+
+fn explained(name: &str) -> (RunReport, Story) {
     let file = format!("scenarios/without/{name}.json");
     let bytes = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join(&file)).expect("shipped");
     let scenario = Scenario::parse(&file, &bytes, &[]).expect("it is valid");
     let system = shipped(&scenario.system).expect("it comes with elara");
     let checker = &scenario.failure.as_ref().expect("it records a failure").checker;
     let replay = explain(system, &scenario, checker).expect("it fails");
-    Scene::of(&replay.report, Some(&replay.story))
+    (replay.report, replay.story)
 }
 
 /// A long run with many clients, a partition, and two leaders.
@@ -45,30 +55,26 @@ fn long(events: u64) -> Scene {
     let clients = (0..40).map(|client| lane(format!("c{client}"), "somewhere far away"));
     // In nanoseconds.
     let interval = 10_000_000;
-    let event = |number: u64| {
-        let (from, to) = (number / 2 % 7, (number / 2 + 1) % 7);
-        let mut event = Map::new();
-        event.insert("event".into(), json!(number));
-        event.insert("at-ns".into(), json!(number * interval));
-        let sent = number % 2 == 1;
-        event.insert("kind".into(), json!(if sent { "sent" } else { "delivered" }));
-        event.insert("from".into(), json!(format!("node-with-a-name-{from}")));
-        event.insert("to".into(), json!(format!("node-with-a-name-{to}")));
-        event.insert("message".into(), json!("a <message> & more"));
-        if !sent {
-            event.insert("cause".into(), json!(number - 1));
+    let fact = |number: u64| {
+        let [from, to] = [0, 1].map(|next| Endpoint((number / 2 + next) as u32 % 7));
+        let (at, kind) = (number * interval, "a <message> & more");
+        match number % 2 {
+            1 => (at, 0, Fact::Sent { from, to, number, kind, digest: 0 }),
+            _ => (at, number - 1, Fact::Delivered { from, number, kind }),
         }
-        event
     };
     let length = events * interval;
     let operation = |index: u64| SceneOperation {
-        lane: 7 + (index % 40) as u32,
-        process: index,
+        lane: 7 + index as usize % 40,
+        request: RequestId { session: 1, sequence: index },
+        key: Value::Int(1),
         asked: "write k1 \"<&>\"".into(),
-        outcome: "ok".into(),
+        outcome: Some(Phase::Ok),
+        result: "ok".into(),
+        proves: None,
+        events: Vec::new(),
         from_ns: index * length / 1_000,
         to_ns: (index + 1) * length / 1_000,
-        ..SceneOperation::default()
     };
     let step = |at: u64| SceneStep {
         at_ns: at * length / 12,
@@ -76,13 +82,16 @@ fn long(events: u64) -> Scene {
         events: vec![at],
         is_wrong: at == 3,
     };
-    let role = |node: u32, from: u64| Span {
-        kind: "leader".into(),
-        text: (node + 1).to_string(),
-        lanes: vec![node],
-        from_ns: from,
+    let role = |lane: usize, from_ns: u64| SceneRole {
+        lane,
+        role: Role::Leader,
+        generation: Generation(lane as u64 + 1),
+        group: None,
+        part: (0, 1),
+        colour: 0,
+        text: "a <leader>".into(),
+        from_ns,
         to_ns: length,
-        ..Span::default()
     };
     Scene {
         title: "long".into(),
@@ -91,10 +100,10 @@ fn long(events: u64) -> Scene {
         focus_ns: length / 2,
         story: (0..12).map(step).collect(),
         violation: "something is wrong ".repeat(20),
-        faults: vec![Span { kind: "partition".into(), to_ns: length, ..Span::default() }],
+        faults: vec![SceneFault { kind: "partition", to_ns: length, ..SceneFault::default() }],
         roles: vec![role(0, 0), role(3, length / 3)],
         operations: (0..1_000).map(operation).collect(),
-        events: (1..=events).map(event).collect(),
+        events: Scene::of(&sample::with_trace((1..=events).map(fact)), None).events,
         ..Scene::default()
     }
 }
@@ -127,31 +136,79 @@ fn a_picture_shows_what_is_in_the_trace() {
     for name in FAILURES {
         let scene = failure(name);
         let selection = Selection::of(&scene);
-        let facts = || scene.events.iter().map(EventFields);
-        let lane = |lane: usize| &*scene.lanes[lane].name;
         for drawn in &selection.node_events {
-            let fact =
-                facts().find(|fact| fact.event() == drawn.event).expect("it is in the trace");
-            assert_eq!((fact.at(), fact.text("on")), (drawn.at, lane(drawn.lane)), "{name}");
-            assert_eq!(fact.number("rank"), 3, "{name}: the page shows {} less", drawn.text);
+            let it = scene.event(drawn.event).expect("it is in the trace");
+            assert_eq!((it.at_ns(), it.lane), (drawn.at, Some(drawn.lane)), "{name}");
+            assert_eq!(it.rank, Rank::Key, "{name}: the page shows {} less", drawn.text);
         }
         for message in &selection.messages {
-            let (from, to) = (lane(message.from), lane(message.to));
-            let is_sent = |fact: &EventFields<'_>| {
-                let ends = (fact.kind(), fact.text("from"), fact.text("to"));
-                ends == ("sent", from, to) && fact.at() == message.sent
+            let ends = [message.from, message.to].map(|lane| Endpoint(lane as u32));
+            let is_its_end = |end: &SceneEvent| {
+                end.at_ns() == message.ended && scene.event(end.event.cause).is_some_and(|it| {
+                    let is_sent =
+                        matches!(it.event.fact, Fact::Sent { from, to, .. } if [from, to] == ends);
+                    is_sent && it.at_ns() == message.sent
+                })
             };
-            let ends = |fact: EventFields<'_>| {
-                facts().any(|it| it.cause() == fact.event() && it.at() == message.ended)
-            };
-            let is_there = facts().filter(is_sent).any(ends);
-            assert!(is_there, "{name}: {message:?} from {from} to {to} is not in the trace");
+            assert!(scene.events.iter().any(is_its_end), "{name}: {message:?} is not in the trace");
         }
         let wrong = scene.story.iter().find(|step| step.is_wrong);
         let red =
             selection.node_events.iter().filter(|drawn| drawn.is_cause).map(|drawn| drawn.event);
         let is_wrong = |event: u64| wrong.is_some_and(|step| step.events.contains(&event));
         assert!(red.clone().all(is_wrong), "{name}: something else is red too");
+    }
+}
+
+#[test]
+fn a_picture_marks_no_root_cause_if_the_story_has_none() {
+    let (run, mut story) = explained("durable-vote");
+    let is_marked = |story: &Story| {
+        let scene = Scene::of(&run, Some(story));
+        let overview = overview::draw(&scene).0.into_body();
+        [render(&scene).contains("class=\"box-cause\""), overview.contains(">root cause<")]
+    };
+    assert_eq!(is_marked(&story), [true; 2]);
+    story.steps.iter_mut().for_each(|step| step.severity = StepSeverity::None);
+    assert_eq!(is_marked(&story), [false; 2]);
+}
+
+/// The story may be about other operations, and those may be later.
+#[test]
+fn the_operation_that_the_violation_names_is_drawn() {
+    let mut scene = long(40);
+    scene.operations[3].proves = Some(Proof::Named);
+    for (step, operation) in scene.story.iter().zip(&mut scene.operations[100..]) {
+        operation.events.clone_from(&step.events);
+    }
+    assert!(Selection::of(&scene).operations.contains(&3));
+}
+
+#[test]
+fn only_a_run_that_passed_is_said_to_have_passed() {
+    let says_so = |verdict| render(&Scene { verdict, ..Scene::default() }).contains("passed");
+    let verdicts = [RunVerdict::Ok, RunVerdict::Unknown, RunVerdict::Violation];
+    assert_eq!(verdicts.map(says_so), [true, false, false]);
+}
+
+#[test]
+fn the_leaders_of_several_groups_are_told_apart() {
+    let scenario = br#"{
+      "elara": 1, "name": "groups", "system": { "kind": "txn-kv" }, "cluster": { "nodes": 3 },
+      "network": { "delay": "1ms" }, "duration": "1s",
+      "workload": { "clients": [{ "count": 1 }], "operations": { "write": 1, "read": 1 }, "think": "200ms" },
+      "faults": [{ "at": "900ms", "partition": ["n1", ["n2", "n3"]], "for": "1ms" }]
+    }"#;
+    let scenario = Scenario::parse("groups", scenario, &[]).expect("it is valid");
+    let run = run(&scenario, &RunOptions { keep_trace: true, ..RunOptions::default() });
+    let scene = Scene::of(&run.expect("it runs"), None);
+    check("groups", &scene);
+    let [moments, overview] =
+        [moments::draw, overview::draw].map(|draw| draw(&scene).0.into_body());
+    for group in 0..3 {
+        assert!(moments.contains(&format!(">g{group}<")), "{moments}");
+        assert!(moments.contains(&format!("in\u{a0}group\u{a0}{group}<")), "{moments}");
+        assert!(overview.contains(&format!(">leads group {group}, generation 1<")), "{overview}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Partitions: walls between the lanes of nodes that cannot reach each other.
 
-use crate::report::scene::{Scene, Span};
+use crate::report::scene::{Scene, SceneFault};
 
 /// A wall in the picture: its position, and the time of the partition.
 #[derive(Debug)]
@@ -12,11 +12,11 @@ pub(super) struct Wall {
 }
 
 /// The side of a partition that a lane is on; `None` for clients, and for nodes that reach all sides.
-fn side(partition: &Span, lane: usize) -> Option<usize> {
+fn side(partition: &SceneFault, lane: usize) -> Option<usize> {
     partition.sides.iter().position(|side| side.iter().any(|node| node.index() == lane))
 }
 
-pub(super) fn separates(fault: &Span, one: usize, other: usize) -> bool {
+pub(super) fn separates(fault: &SceneFault, one: usize, other: usize) -> bool {
     side(fault, one).zip(side(fault, other)).is_some_and(|(one, other)| one != other)
 }
 

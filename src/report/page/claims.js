@@ -3,8 +3,8 @@
 import { make } from "./dom.js";
 
 /** @typedef {import("./data.js").Known} Known */
-/** @typedef {{ role: string, generation?: number, end?: number, durable?: number, commit?: number, applied?: number,
- *   others: Map<string, string>, isDown: boolean }} Knowledge */
+/** @typedef {{ on: string, role: string, generation?: number, end?: number, durable?: number, commit?: number,
+ *   applied?: number, others: Map<string, string>, isDown: boolean }} Knowledge */
 
 /** The columns of the table. @type {[keyof Knowledge, string, string][]} */
 const COLUMNS = [
@@ -23,21 +23,18 @@ const COLUMNS = [
 export function claimed({ events, lanes }, at) {
   /** @type {Map<string, Knowledge>} */
   const all = new Map();
-  /** @returns {Knowledge} */
-  const nothing = () => ({ role: "", others: new Map(), isDown: false });
+  /** @param {string} on @returns {Knowledge} */
+  const nothing = (on) => ({ on, role: "", others: new Map(), isDown: false });
   for (const event of events.slice(0, at + 1)) {
-    if (event.on === undefined || !lanes.has(event.on)) continue;
-    if (event.kind === "stopped") {
-      for (const name of all.keys()) if (name.split(" ")[0] === event.on) all.delete(name);
-      all.set(event.on, { ...nothing(), isDown: true });
-    }
-    if (event.kind === "started") all.set(event.on, nothing());
-    const [, whom] = (event.kind === "note" && /^knows of (\S+): /.exec(event.text ?? "")) || [];
-    if (event.kind !== "claim" && !whom) continue;
-    const name = event.group ? `${event.on} group ${event.group}` : event.on;
-    const node = all.get(name) ?? nothing();
+    const { on, kind, group, "knows-of": whom } = event;
+    if (on === undefined || !lanes.has(on)) continue;
+    if (kind === "stopped") for (const [name, node] of all) if (node.on === on) all.delete(name);
+    if (kind === "stopped" || kind === "started") all.set(on, { ...nothing(on), isDown: kind === "stopped" });
+    if (kind !== "claim" && !whom) continue;
+    const name = group ? `${on} group ${group}` : on;
+    const node = all.get(name) ?? nothing(on);
     all.set(name, node);
-    if (whom) node.others.set(`of ${whom}`, event.text ?? "");
+    if (whom) node.others.set(`of ${whom}`, `of ${whom}: ${event.clause}`);
     else learn(node, event);
   }
   return all;
@@ -45,7 +42,7 @@ export function claimed({ events, lanes }, at) {
 
 /** @param {Knowledge} node @param {import("./data.js").Event} event */
 function learn(node, event) {
-  const { claim = "", index = 0, text = "" } = event;
+  const { claim = "", index = 0 } = event;
   switch (claim) {
     case "role":
       Object.assign(node, { role: event.role, generation: event.generation });
@@ -74,10 +71,10 @@ function learn(node, event) {
     default:
   }
   // Deleting the old claim first puts the new one at the end of the map.
-  node.others.delete(claim);
-  // The notes about what a node knows say more than the digest in this claim.
-  if (claim === "holds") return;
-  if (claim !== "recovering") node.others.set(claim, text);
+  const topic = event.protocol ?? `${claim} ${event.name}`;
+  node.others.delete(topic);
+  // The notes about what a node knows say more than the digest in `holds`.
+  if (claim !== "holds" && claim !== "recovering") node.others.set(topic, event.clause);
 }
 
 /**
@@ -88,7 +85,7 @@ function learn(node, event) {
  */
 export function claimsTable(known, view, choose) {
   const all = [...claimed(known, view.at)]
-    .filter(([name]) => !view.off.has(`lane ${name.split(" ")[0]}`))
+    .filter(([, { on }]) => !view.off.has(`lane ${on}`))
     .sort(([one], [other]) => one.localeCompare(other, "en", { numeric: true }));
   const columns = COLUMNS.filter(([key]) => all.some(([, node]) => node[key] !== undefined));
   const head = make(
@@ -98,16 +95,9 @@ export function claimsTable(known, view, choose) {
     ...columns.map(([, name, about]) => make("th", { scope: "col" }, make("abbr", { title: about }, name))),
   );
   const rows = all.flatMap(([name, node]) => {
-    const isChosen = name.split(" ")[0] === view.node;
-    const button = make(
-      "button",
-      { class: "link", "aria-expanded": String(isChosen), click: () => choose(name.split(" ")[0]) },
-      name,
-    );
-    const all = [...node.others.values()];
-    const known = all.filter((text) => text.startsWith("knows of "));
-    const summary = columns.length > 0 ? node.role : known.length > 0 ? known.join("; ") : (all.at(-1) ?? "");
-    const role = node.isDown ? "down" : summary;
+    const isChosen = node.on === view.node;
+    const button = make("button", { class: "link", "aria-expanded": String(isChosen), click: () => choose(node.on) }, name);
+    const role = node.isDown ? "down" : columns.length > 0 ? node.role : ([...node.others.values()].at(-1) ?? "");
     const cells = columns.map(([key]) => make("td", {}, String(node[key] ?? "")));
     const row = make(
       "tr",

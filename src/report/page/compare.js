@@ -1,11 +1,10 @@
 // The page that compares two runs: how each run ended, where they diverge, and a picture of each. Below is the full page of the
 // run that the reader selects.
 
-import { make, moment, span } from "./dom.js";
+import { make, moment, sentence, span } from "./dom.js";
 import { runPage } from "./run.js";
 import { subjectOf } from "./subject.js";
 import { views } from "./views.js";
-import { sentence } from "./words.js";
 
 /** @typedef {import("./data.js").ComparePage} ComparePage */
 
@@ -58,8 +57,7 @@ function pair({ compare, pictures, runs, ...page }, choose) {
       { type: "button", class: `head ${report.verdict}`, click: () => select(side) },
       make("strong", {}, sentence(label)),
       make("span", {}, `${sentence(result)}.`),
-      // The label names the pattern already.
-      ...off.map((text) => make("small", {}, text.replace(/^Without [^:]*: /, ""))),
+      ...off.map((text) => make("small", {}, text)),
     ),
   );
   const long = divergence?.["at-ns"] ? `for ${span(divergence["at-ns"])}` : "at first";

@@ -1,32 +1,34 @@
 // The data of the page: the types of the data that the program writes, and what the page derives from them.
 //
-// `scene.rs` describes the scene, `trace.rs` the fields of events, and `scene/events.rs` ranks the events. The page identifies an
-// event by its index in `events`. The violation is an event too, so the reader can select it and step to it like any other.
+// `scene.rs` describes the scene, and `docs/trace.md` the fields of events. The page decides by these fields. It shows the words
+// of an event (`subject`, which is `on` by default, `clause`, `detail` and `label`) as they are, and never reads them. It
+// identifies an event by its index in `events`. The violation is an event too, so the reader can select it like any other.
 
 import { firstWhere } from "./dom.js";
 
 /**
- * @typedef {{ event: number, "at-ns": number, cause?: number, on?: string, group?: number, kind: string, from?: string,
- *   to?: string, message?: string, number?: number, reason?: string, why?: string, text?: string, claim?: string,
- *   role?: string, generation?: number, index?: number, applied?: number, candidate?: string, action?: string,
- *   bytes?: number, error?: string, file?: string, lost?: number, survived?: number, torn?: number,
- *   incarnation?: number, mark?: string, peer?: string, fault?: string, phase?: string,
- *   operation?: string, process?: number,
- *   request?: string, rank?: number, late?: boolean, "knows-of"?: string, stamp?: string }} Event
+ * @typedef {{ "wall-ns": number | string, counter: number | string, text: string }} Stamp
+ * @typedef {{ event: number, "at-ns": number, cause?: number, on?: string, group?: number, kind: string, subject?: string,
+ *   clause: string, detail?: string, label?: string, rank?: number, late?: boolean, from?: string, to?: string,
+ *   message?: string, number?: number, reason?: string, text?: string, claim?: string, protocol?: string, name?: string,
+ *   role?: string, generation?: number, index?: number, applied?: number, action?: string, error?: string, lost?: number,
+ *   torn?: number, "knows-of"?: string, stamp?: Stamp }} Event
  * @typedef {{ path: string, bytes: number, state: "synced" | "unsynced" | "lost" }} File
  * @typedef {{ lane: number, files: File[], deleted: number }} Files
- * @typedef {{ kind: string, text?: string, lanes?: number[], part?: [number, number], colour?: number,
- *   "from-ns": number, "to-ns": number }} Span
- * @typedef {{ lane: number, process: number, asked: string, outcome: string, result: string, proves?: "bad" | "proof",
- *   "from-ns": number, "to-ns": number }} Operation
+ * @typedef {{ "from-ns": number, "to-ns": number }} Span
+ * @typedef {Span & { kind: string, text: string }} Fault
+ * @typedef {Span & { lane: number, "is-pause": boolean, text: string }} Absence
+ * @typedef {Span & { lane: number, role: string, generation: number, group?: number, part: [number, number], colour: number,
+ *   text: string }} Role
+ * @typedef {Span & { lane: number, key: unknown, asked: string, outcome: string | null, result: string, events: number[],
+ *   proves?: "named" | "involved" | "evidence" }} Operation
  * @typedef {{ "at-ns": number, text: string, events: number[], "is-wrong"?: boolean }} Step
  * @typedef {{ "step-ns": number, groups: [string, [number, number, number][]][], "latency-ns": [number, number][] }} Activity
- * @typedef {{ lanes: { name: string, group?: string }[], "length-ns": number, "focus-ns": number, "wrong-ns": number,
- *   expectation: string, story: Step[],
- *   contradiction?: string, violation: string, causes: number[], off: string[], phases: Span[], faults: Span[],
- *   absences: Span[], roles: Span[], disks: Files[],
- *   operations: Operation[], events: Event[], contents?: Record<string, string>, checker: string,
- *   "is-seen": boolean, "around-ns": number, missing: [number, number][], evidence: [string, number | null][],
+ * @typedef {{ lanes: { name: string, group?: string }[], "length-ns": number, "focus-ns": number,
+ *   "root-cause-ns": number | null, expectation: string, story: Step[], contradiction?: string, violation: string,
+ *   causes: number[], off: string[], faults: Fault[], absences: Absence[], roles: Role[], disks: Files[],
+ *   operations: Operation[], events: Event[], checker: string, "is-seen": boolean, "around-ns": number,
+ *   missing: [number, number][], evidence: [string, number | null][], "also-violated": [number, string][],
  *   activity: Activity }} Scene
  * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[] }} Violation
  * @typedef {{ elara: string, scenario: string, system: string, seed: number | string, without: string[], verdict: string,
@@ -80,11 +82,17 @@ export function groupOf(event) {
   return GROUPS[event.kind] ?? "faults and restarts";
 }
 
+/** An event as a sentence, without its details. @param {Event} event */
+export function said({ subject, on, clause }) {
+  return `${subject ?? on ?? ""} ${clause}`.trim();
+}
+
 /** The maximal length of a chain of causes. */
 const PATH_MAX = 12;
 
 /** Disk operations that a power failure can undo until the next sync. */
 const CHANGES = new Set(["write", "set-length", "rename", "remove"]);
+const SYNCS = new Set(["sync", "sync-directory"]);
 
 /** @typedef {ReturnType<typeof knownOf>} Known */
 
@@ -93,14 +101,7 @@ const CHANGES = new Set(["write", "set-length", "rename", "remove"]);
  * @param {RunPage} page
  */
 export function knownOf({ run, scene }) {
-  const events = scene.events.slice();
-  const { story, evidence } = scene;
-  const found = run.violations.find(({ checker }) => scene.checker === checker);
-  // Readers know the content of an entry, but not its digest.
-  const named = (/** @type {string} */ text) => text.replace(/\b[0-9a-f]{16}\b/g, (digest) => scene.contents?.[digest] ?? digest);
-  events.forEach((event, index) => {
-    if (event.kind === "claim") events[index] = { ...event, text: named(event.text ?? "") };
-  });
+  const { events, story, evidence } = scene;
   const proof = evidence.flatMap(([, event]) => event ?? []);
   const direct = [...new Set([...scene.causes, ...proof])];
   const violation = events.findIndex((event) => event.kind === "violation");
@@ -117,10 +118,9 @@ export function knownOf({ run, scene }) {
     firstWhere(events.length, (index) => events[index]["at-ns"] >= scene["around-ns"]),
   );
   const focus = violation >= 0 ? violation : around;
-  /** The step where the run went wrong, if the story names it. The page opens there. */
-  const wrong = story.find((step) => step["is-wrong"]);
-  const isElsewhere = scene["around-ns"] !== scene["focus-ns"];
-  const opening = isElsewhere ? around : (places.get(wrong?.events.at(-1) ?? -1) ?? focus);
+  /** The last event of the root cause, if the story has one. The page opens there. */
+  const rootCause = places.get(scene.causes[0]);
+  const opening = scene["around-ns"] !== scene["focus-ns"] ? around : (rootCause ?? focus);
   const lanes = new Map(scene.lanes.map(({ name }, lane) => [name, lane]));
   /** The number of the step in the story, from 1, by the number of an event. @type {Map<number, number>} */
   const steps = new Map(story.flatMap((step, number) => step.events.map((event) => [event, number + 1])));
@@ -145,7 +145,6 @@ export function knownOf({ run, scene }) {
   };
   return {
     run,
-    found,
     scene,
     story,
     events,
@@ -154,12 +153,15 @@ export function knownOf({ run, scene }) {
     violation,
     focus,
     opening,
+    rootCause,
     lanes,
     steps,
-    proof,
-    named,
     causes,
     past,
+    /** The details of an event; for a message that arrives, its content. @param {number} index */
+    detail: (index) => events[events[index].kind === "delivered" ? causes(index)[0] : index]?.detail ?? "",
+    /** The index of the first event at this time or later. @param {number} ns */
+    after: (ns) => firstWhere(events.length, (index) => events[index]["at-ns"] >= ns),
     /** The rank of each event: 0 is a detail, 1 is routine, 2 is notable, and 3 helps to explain the violation. */
     ranks: Uint8Array.from(events, ({ rank = 0 }) => rank),
     /** The number of events that are left out, by the index of the event after them. */
@@ -188,9 +190,8 @@ function unsynced(events) {
     if (event.kind === "disk" && !event.error && CHANGES.has(event.action ?? "")) {
       if (from === undefined) since.set(on, index);
     } else if (from !== undefined) {
-      const lost = event.kind === "stopped" && event.reason === "power-failure";
-      if (lost || (event.kind === "disk" && !event.error && event.action?.startsWith("sync"))) {
-        spans.push({ on, from, to: index, lost });
+      if (event.kind === "disk-lost" || (event.kind === "disk" && !event.error && SYNCS.has(event.action ?? ""))) {
+        spans.push({ on, from, to: index, lost: Boolean(event.lost || event.torn) });
         since.delete(on);
       }
     }

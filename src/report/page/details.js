@@ -1,14 +1,14 @@
 // The details of the current event: its fields, its causes and effects, and the claims of all nodes up to then.
 
-import { make, moment } from "./dom.js";
-import { lostClaims, sentence, words } from "./words.js";
+import { make, moment, sentence } from "./dom.js";
+import { said } from "./data.js";
 import { claimsTable } from "./claims.js";
 
 /** @typedef {import("./data.js").Known} Known */
 /** @typedef {import("./layout.js").View} View */
 
 /** Fields that the heading already shows. */
-const IN_HEADING = new Set(["event", "at-ns", "cause", "on", "kind", "text", "rank", "late"]);
+const IN_HEADING = new Set("event at-ns cause on kind text subject clause detail label rank late".split(" "));
 const LINKS_MAX = 8;
 
 /**
@@ -22,14 +22,14 @@ export function details(known, view, actions, hooks) {
   const event = events[view.at];
   if (!event) return make("div", {}, make("p", {}, "Nothing happened."));
   const isViolation = view.at === violation;
+  const about = isViolation ? known.scene.checker : `event ${event.event}`;
   // The title of the page and the picture say what is violated.
-  const [what, more] = isViolation ? ["The violation", ""] : words(known, view.at);
-  const about = isViolation ? (known.found?.checker ?? "") : `event ${event.event}`;
+  const title = isViolation ? ["The violation"] : [make("b", {}, event.subject ?? event.on ?? ""), ` ${event.clause}`];
   const element = make(
     "div",
     {},
     make("p", { class: "when" }, `${moment(event["at-ns"], 6)} s · ${about}`),
-    make("h3", {}, ...(event.on ? [make("b", {}, event.on), " "] : []), what),
+    make("h3", {}, ...title),
   );
   const buttons = isViolation ? [] : (hooks.onEvent?.(event) ?? []);
   if (buttons.length > 0) {
@@ -37,20 +37,22 @@ export function details(known, view, actions, hooks) {
   }
   element.append(...links(known, isViolation ? "Follows from" : "Caused by", known.causes(view.at), actions));
   element.append(...links(known, "Led to", known.effects[view.at], actions));
-  if (event.kind === "disk-lost")
-    element.append(...links(known, "Claimed since its last sync", lostClaims(known, view.at), actions));
-  const dirty = known.unsynced.find((it) => it.on === event.on && it.from < view.at && view.at < it.to);
-  if (dirty && event.kind !== "disk-lost") {
-    const note = `${event.on} has written to its disk and not synced it since.`;
-    element.append(...links(known, note, [dirty.from], actions));
+  const dirty = known.unsynced.find((it) => it.on === event.on && it.from < view.at && view.at <= it.to);
+  if (dirty && dirty.to > view.at) {
+    element.append(...links(known, `${event.on} has written to its disk and not synced it since.`, [dirty.from], actions));
+  } else if (dirty?.lost) {
+    const since = Array.from({ length: dirty.to - dirty.from }, (_, offset) => dirty.from + offset);
+    const claims = since.filter((it) => events[it].on === event.on && events[it].claim && events[it].claim !== "role");
+    element.append(...links(known, "Claimed since its last sync", claims, actions));
   }
   const fields = Object.entries(event).filter(([name]) => !IN_HEADING.has(name));
-  if (!isViolation && fields.length > 0) {
-    element.append(make("dl", {}, ...fields.flatMap(([name, value]) => [make("dt", {}, name), make("dd", {}, String(value))])));
+  if (fields.length > 0) {
+    const plain = (/** @type {unknown} */ value) => (typeof value === "object" ? JSON.stringify(value) : String(value));
+    element.append(make("dl", {}, ...fields.flatMap(([name, value]) => [make("dt", {}, name), make("dd", {}, plain(value))])));
   }
-  const sent = event.kind === "delivered" ? events[known.causes(view.at)[0]] : event;
-  if (sent?.kind === "sent" && sent.text) element.append(make("pre", {}, indented(sent.text)));
-  else if (more) element.append(make("p", {}, sentence(more)));
+  const more = known.detail(view.at);
+  if (more && (event.kind === "sent" || event.kind === "delivered")) element.append(make("pre", {}, more));
+  else if (more && event.kind !== "disk") element.append(make("p", {}, sentence(more)));
   element.append(make("h4", {}, `What nodes claim at ${moment(event["at-ns"])} s`), claimsTable(known, view, actions.node));
   return element;
 }
@@ -64,26 +66,14 @@ export function details(known, view, actions, hooks) {
 function links(known, title, places, actions) {
   if (places.length === 0) return [];
   const items = places.slice(0, LINKS_MAX).map((index) => {
-    const { on, "at-ns": at } = known.events[index];
-    const text = `${on ?? ""} ${words(known, index)[0]}`;
+    const event = known.events[index];
     return make(
       "li",
       {},
-      make("button", { class: "link", click: () => actions.select(index) }, text),
-      make("small", {}, ` ${moment(at, 4)}`),
+      make("button", { class: "link", click: () => actions.select(index) }, said(event)),
+      make("small", {}, ` ${moment(event["at-ns"], 4)}`),
     );
   });
   if (places.length > LINKS_MAX) items.push(make("li", {}, `and ${places.length - LINKS_MAX} more`));
   return [make("h4", {}, title), make("ul", { class: "links" }, ...items)];
-}
-
-/** Formats the `Debug` output of a value with one line for each field. @param {string} text */
-function indented(text) {
-  let depth = 0;
-  const plain = text.replace(/\b[A-Z]\w*\((-?\d+)\)/g, "$1");
-  return plain.replace(/ ?([{}\]]),? ?|, (?=\w+: )|\[(?!\])/g, (found) => {
-    if (found.includes("{")) return ` {\n${"  ".repeat(++depth)}`;
-    if (found.includes("}")) return `\n${"  ".repeat(--depth)}}${found.includes(",") ? `,\n${"  ".repeat(depth)}` : ""}`;
-    return found.startsWith(",") ? `,\n${"  ".repeat(depth)}` : found;
-  });
 }

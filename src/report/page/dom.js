@@ -83,3 +83,8 @@ export function firstWhere(length, holds) {
   }
   return from;
 }
+
+/** Capitalizes the first letter, unless it begins the name of a node or a client. @param {string} text */
+export function sentence(text) {
+  return /^[a-z]+-?\d/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
+}

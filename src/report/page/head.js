@@ -1,19 +1,12 @@
 // The parts around the picture: the verdict, the story, the coverage, and the command that repeats the run.
 
-import { counted, grouped, make, moment, span } from "./dom.js";
-import { sentence } from "./words.js";
+import { counted, grouped, make, moment, sentence, span } from "./dom.js";
 
 /** @typedef {import("./data.js").Known} Known */
 
-/**
- * Formats the names between backticks as code, and keeps the name of a checker at the end on one line.
- * @param {string} text
- * @returns {(string | Node)[]}
- */
+/** Formats the names between backticks as code. @param {string} text */
 function marked(text) {
-  const [, most, checker] = /^(.* )(\([a-z-]+\))$/.exec(text) ?? [text, text, ""];
-  const parts = most.split("`").map((part, index) => (index % 2 === 1 ? make("code", {}, part) : part));
-  return checker === "" ? parts : [...parts, make("span", { class: "checker" }, checker)];
+  return text.split("`").map((part, index) => (index % 2 === 1 ? make("code", {}, part) : part));
 }
 
 /**
@@ -61,21 +54,20 @@ export function copied(command, title = "Run it again") {
  * @param {(index: number) => void} select
  */
 export function runHeading({ run, scene }, known, select) {
-  const [found] = run.violations;
-  const wrong = scene.violation
-    ? `${scene.violation} (${scene.checker})`
-    : found && `${found.checker} is violated: ${found.message}`;
+  const wrong = scene.violation || scene["also-violated"][0]?.[1];
   const what = wrong || (run.verdict === "ok" ? "All checks passed." : (run["unknown-because"][0] ?? "Not checked."));
   // A recorded failure is often named after the pattern that was off.
   const unsaid = run.without.filter((name) => !run.scenario.includes(name));
   const without = unsaid.length > 0 ? ` · without ${unsaid.join(", ")}` : "";
   const about = [`, ${scene.expectation} · `, make("span", {}, `${run.scenario} · ${run.system} · seed ${run.seed}${without}`)];
   const element = heading(run.verdict, what, about, run.replay);
+  if (scene.violation) element.querySelector("h1")?.append(" ", make("span", { class: "checker" }, `(${scene.checker})`));
   // In the story, this step may be below the visible part of the page.
   const mistake = known.story.find((step) => step["is-wrong"]);
+  const click = () => select(known.rootCause ?? known.after(mistake?.["at-ns"] ?? 0));
   const where = mistake && [
     make("strong", {}, `Root cause, at ${moment(mistake["at-ns"])} s: `),
-    make("button", { class: "link", click: () => select(known.opening) }, ...marked(`${mistake.text}.`)),
+    make("button", { class: "link", click }, ...marked(`${mistake.text}.`)),
   ];
   const off = scene.off.map((text) => make("p", { class: "off" }, text));
   element.querySelector("h1")?.after(...(where ? [make("p", { class: "wrong" }, ...where)] : []), ...off);
@@ -105,20 +97,14 @@ function checked(run) {
  * @param {(index: number) => void} select
  */
 export function story(known, select) {
-  const { scene, run, found, events, places, violation } = known;
+  const { scene, run, events, places, violation } = known;
   const element = make("section", { class: "story", "aria-label": "The story" });
   /** @param {number} index @param {(string | Node)[]} content */
   const line = (index, ...content) =>
     make("li", {}, make("button", { "data-index": index, click: () => select(index) }, ...content));
   const steps = known.story.map((step, number) => {
-    const first =
-      places.get(step.events.at(-1) ?? -1) ??
-      Math.max(
-        0,
-        events.findIndex((event) => event["at-ns"] >= step["at-ns"]),
-      );
     return line(
-      first,
+      places.get(step.events.at(-1) ?? -1) ?? known.after(step["at-ns"]),
       make("span", { class: step["is-wrong"] ? "step bad" : "step" }, String(number + 1)),
       make("time", {}, `${moment(step["at-ns"])} s`),
       " ",
@@ -132,30 +118,25 @@ export function story(known, select) {
         violation,
         make("span", { class: "step bad" }, "!"),
         make("time", {}, `${moment(scene["focus-ns"])} s`),
-        ` this violates ${found?.checker ?? "what must hold"}`,
+        ` this violates ${scene.checker}`,
         ...(scene.contradiction ? [make("span", { class: "contradiction" }, `${scene.contradiction}.`)] : []),
       ),
     );
   }
   if (steps.length > 0) element.append(make("h2", {}, "What happened"), make("ol", {}, ...steps));
-  const others = run.violations
-    .filter((it) => it !== found)
-    .map((it) => {
-      const index = events.findIndex((event) => event["at-ns"] >= it["at-ns"]);
-      const text = `${it.checker}: ${it.message}`;
-      const time = make("time", {}, `${moment(it["at-ns"])} s`);
-      return index < 0 ? make("li", {}, make("span", {}, time, " ", text)) : line(index, time, " ", text);
-    });
+  const others = scene["also-violated"].map(([at, text]) => {
+    const [index, time] = [known.after(at), make("time", {}, `${moment(at)} s`)];
+    return index === events.length ? make("li", {}, make("span", {}, time, " ", text)) : line(index, time, " ", text);
+  });
   if (others.length > 0) element.append(make("h2", {}, "Also violated"), make("ul", {}, ...others));
   if (run["unknown-because"].length > 0) {
     const reasons = run["unknown-because"].map((why) => make("li", {}, make("span", {}, why)));
     element.append(make("h2", {}, "Not checked"), make("ul", {}, ...reasons));
   }
-  if (found) {
+  if (scene.evidence.length > 0) {
     const evidence = scene.evidence.map(([text, event]) => {
       const index = places.get(event ?? -1);
-      const shown = known.named(text);
-      return index === undefined ? make("li", {}, make("span", {}, shown)) : line(index, shown);
+      return index === undefined ? make("li", {}, make("span", {}, text)) : line(index, text);
     });
     const title = make("summary", {}, make("h2", {}, "Evidence of the checker"));
     element.append(make("details", {}, title, make("ul", {}, ...evidence)));

@@ -55,10 +55,10 @@ const SYMBOLS = [
     ],
     "a message that led to the current event",
   ],
-  [[["role leader generation-1", "M14,1h15v18h-15Z"]], "a leader, with its generation (term in Raft), which sets the colour"],
+  [[["role leader generation-1", "M14,1h15v18h-15Z"]], "a leader, with its generation (term); g1 marks that of group 1"],
   [[["role candidate generation-1", "M14,1h15v18h-15Z"]], "a candidate"],
   [[["role follower generation-1", "M19,1h5v18h-5Z"]], "a follower"],
-  [[["absence stopped", "M14,1h15v18h-15Z"]], "a node that is down"],
+  [[["absence", "M14,1h15v18h-15Z"]], "a node that is down"],
   [[["absence paused", "M14,1h15v18h-15Z"]], "a node that is paused"],
   [
     [

@@ -7,8 +7,8 @@ import { counted, make, moment } from "./dom.js";
 
 /**
  * An operation. `from` and `to` may have any unit, because only their order matters; `to` is infinite if it never ended.
- * @typedef {{ who: string, from: number, to: number, label: string, outcome: string, proof: "" | "proof" | "bad",
- *   about: () => string, go?: () => void }} Bar
+ * @typedef {{ who: string, key?: string, from: number, to: number, label: string, outcome: string,
+ *   proof: "" | "proof" | "bad", about: () => string, go?: () => void }} Bar
  */
 
 const STEP = 66;
@@ -59,7 +59,8 @@ export function historyView(all, words, at) {
   function update() {
     const wanted = input.value.split(/\s+/).filter((word) => word !== "");
     /** @param {Bar} bar */
-    const has = (bar) => wanted.every((word) => `${bar.who} ${bar.label}`.split(/[\s:,[\]()]+/).includes(word));
+    const has = (bar) =>
+      wanted.every((word) => word === bar.key || `${bar.who} ${bar.label}`.split(/[\s:,[\]()]+/).includes(word));
     const chosen = all.filter(has);
     // If an invocation and an end have the same time, the end comes first.
     const entries = chosen
@@ -118,31 +119,30 @@ export function historyView(all, words, at) {
   return { element, update };
 }
 
+/** The word for which the search field finds the operations on a key. @param {unknown} key */
+export function keyWord(key) {
+  return typeof key === "number" ? `k${key}` : "";
+}
+
 /**
  * The operations of a run; those that the evidence names are marked.
  * @param {import("./data.js").Known} known
  * @param {(index: number) => void} select
  * @returns {Bar[]}
  */
-export function runBars({ scene, events }, select) {
-  /** @type {Map<string, number>} */
-  const ends = new Map();
-  events.forEach((event, index) => {
-    if (event.kind === "operation") ends.set(`${event.process} ${event["at-ns"]}`, index);
-  });
-  return scene.operations.map((operation) => {
-    const { process, asked, result, outcome, proves = "", "from-ns": from, "to-ns": to } = operation;
-    const index = ends.get(`${process} ${to}`) ?? ends.get(`${process} ${from}`);
-    const who = scene.lanes[operation.lane]?.name ?? "administrator";
+export function runBars({ scene, places }, select) {
+  return scene.operations.map(({ lane, key, asked, result, outcome, proves, events, "from-ns": from, "to-ns": to }) => {
+    const index = events.map((event) => places.get(event)).findLast((it) => it !== undefined);
+    const who = scene.lanes[lane]?.name ?? "administrator";
     return {
       who,
+      key: keyWord(key),
       from,
-      to: outcome === "" ? Infinity : to,
-      label: outcome === "ok" ? `${asked}: ${result}` : asked,
-      outcome: outcome || "info",
-      proof: proves,
-      about: () =>
-        `${who} ${asked}\n${moment(from, 6)} s to ${outcome ? `${moment(to, 6)} s` : "?"}: ${outcome || "never ended"} ${result}`,
+      to: outcome ? to : Infinity,
+      label: outcome === "ok" ? `${asked}, ${result}` : asked,
+      outcome: outcome ?? "info",
+      proof: proves === "evidence" ? "proof" : proves ? "bad" : "",
+      about: () => `${who} ${asked}\n${moment(from, 6)} s to ${outcome ? `${moment(to, 6)} s, ${result}` : "the end"}`,
       go: index === undefined ? undefined : () => select(index),
     };
   });

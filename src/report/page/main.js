@@ -10,8 +10,8 @@
 //   each cause, `{ compare, pictures, runs }` for two runs, `{ check, operations }` for a recorded history. Without
 //   `scenario`, the page does not show the scenario file.
 // - `hooks` is optional, and so is each hook:
-//   `onEvent(event)` returns the buttons for the details of this event, as `[{ label, act }]`. An event has the fields
-//   that `--trace` writes, for example `{ event: 17, kind: "sent", from: "e1", to: "w1", number: 3, ... }`.
+//   `onEvent(event)` returns the buttons for the details of this event, as `[{ label, act }]`. An event has its words
+//   and the fields that `--trace` writes, for example `{ event: 17, kind: "sent", from: "e1", to: "w1", number: 3, ... }`.
 //   `controls` is an element that is placed between the pictures of two runs and the run in full.
 //
 // These files are ES modules, so a server and the type checker can use them directly. For a page in one file, `page.rs` joins

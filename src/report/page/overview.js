@@ -31,18 +31,19 @@ export function overview({ scene, events }, go) {
   /** @param {string} text @param {number} y */
   const label = (text, y) => draw("text", { class: "label", x: left - 8, y }, text);
 
-  /** @type {Strip[]} */
-  const faults = scene.faults.map((fault) => {
-    const names = (fault.lanes ?? []).map((lane) => scene.lanes[lane].name).join(", ");
-    const text = `${fault.kind.replaceAll("-", " ")} ${fault.text ?? names}`;
-    return { from: fault["from-ns"], to: fault["to-ns"], text, kind: "fault" };
-  });
-  /** @type {Strip[]} */
-  const leaders = scene.roles
-    .filter(({ kind, lanes }) => kind === "leader" && lanes?.length === 1)
-    .map(({ text, colour, lanes: [lane] = [], "from-ns": from, "to-ns": to }) => {
-      return { from, to, text: `${scene.lanes[lane].name} (${text})`, kind: `role leader generation-${colour}` };
-    });
+  /** The strips by the name of their row: the faults, and the leaders of each group. @type {Map<string, Strip[]>} */
+  const named = new Map();
+  /** @param {string} row @param {import("./data.js").Span} span @param {string} text @param {string} kind */
+  const add = (row, { "from-ns": from, "to-ns": to }, text, kind) => {
+    if (!named.has(row)) named.set(row, []);
+    named.get(row)?.push({ from, to, text, kind });
+  };
+  for (const fault of scene.faults) add("faults", fault, `${fault.kind} ${fault.text}`, "fault");
+  const leaders = scene.roles.filter(({ role }) => role === "leader");
+  for (const it of leaders.sort((one, other) => (one.group ?? 0) - (other.group ?? 0))) {
+    const [row, verb] = it.group === undefined ? ["leader", ""] : [`group ${it.group}`, " leads"];
+    add(row, it, `${scene.lanes[it.lane].name}${verb} (${it.generation})`, `role leader generation-${it.colour}`);
+  }
 
   /**
    * Draws each strip in the first free row, or in the last row if none is free.
@@ -66,6 +67,7 @@ export function overview({ scene, events }, go) {
     // A name that does not fit into its bar is written beside it, if there is room.
     /** @param {typeof bars[number]} own @param {number} at */
     const isFree = (own, at) =>
+      bars.length <= BARS_MAX &&
       at > left &&
       at + own.wide < width &&
       bars.every((it) => it === own || it.row !== own.row || Math.max(it.to, it.end ?? 0) < at || it.from > at + own.wide);
@@ -85,6 +87,7 @@ export function overview({ scene, events }, go) {
    */
   function drawOperations(group, y) {
     const own = scene.operations.filter((operation) => scene.lanes[operation.lane]?.group === group);
+    if (own.length > BARS_MAX) return undefined;
     /** @type {number[]} */
     const ends = [];
     const bars = own.map(({ "from-ns": from, "to-ns": to, outcome, asked }) => {
@@ -94,7 +97,7 @@ export function overview({ scene, events }, go) {
       ends[row] = end;
       return { start, end, row, kind: outcome || "info", asked };
     });
-    if (own.length > BARS_MAX || ends.length > BAR_ROWS_MAX) return undefined;
+    if (ends.length > BAR_ROWS_MAX) return undefined;
     const height = Math.min(9, (ROW - 5) / Math.max(1, ends.length));
     const above = (ROW - 5 - ends.length * height) / 2;
     return bars.map(({ start, end, row, kind, asked }) => {
@@ -154,8 +157,7 @@ export function overview({ scene, events }, go) {
     left = width > 700 ? 118 : 58;
     const strips = [];
     let top = 4;
-    for (const [name, all] of /** @type {[string, Strip[]][]} */ ([["faults", faults], ["leader", leaders]])) {
-      if (all.length === 0) continue;
+    for (const [name, all] of named) {
       const { shown, height } = drawStrips(all, top);
       strips.push(label(name, top + 9), ...shown);
       top += height + 3;
@@ -170,7 +172,7 @@ export function overview({ scene, events }, go) {
     const times = ticks
       .filter((at) => x(at) < width - 20)
       .map((at) => draw("text", { class: "tick", x: x(at), y: height + 14 }, span(at)));
-    const wrong = x(scene["wrong-ns"]);
+    const wrong = x(scene["root-cause-ns"] ?? scene["focus-ns"]);
     const mark = scene.violation
       ? [draw("path", { class: "violation", d: `M${wrong},0V${height}M${wrong - 5},0h10l-5,7Z` })]
       : [];
@@ -210,7 +212,7 @@ export function overview({ scene, events }, go) {
  * @param {import("./data.js").Scene} scene
  */
 function beginning({ faults, roles, operations, "length-ns": length, "focus-ns": focus }) {
-  const leaders = roles.filter(({ kind }) => kind === "leader");
+  const leaders = roles.filter(({ role }) => role === "leader");
   const first = [...faults, ...leaders, ...operations].reduce((least, it) => Math.min(least, it["from-ns"]), focus);
   return first > length / 2 ? first - (length - first) / 10 : 0;
 }

@@ -4,7 +4,7 @@
 // and is drawn again whenever the reader scrolls.
 
 import { counted, draw, firstWhere, make, moment, span } from "./dom.js";
-import { fate, words } from "./words.js";
+import { said } from "./data.js";
 import { MISSING, layout } from "./layout.js";
 import { bands } from "./bands.js";
 
@@ -90,7 +90,7 @@ export function picture(known, view, actions) {
 
   /** @param {Frame} frame */
   function drawBands({ first, last, y, height }) {
-    /** @param {Band[]} all */
+    /** @template {Band} T @param {T[]} all */
     const inView = (all) => all.filter((band) => band.from <= last && band.to >= first);
     const lines = [...shape.order.values()].map((x) => draw("line", { class: "lane", x1: x, x2: x, y1: 0, y2: height }));
     const chosen = across(view.node);
@@ -111,21 +111,27 @@ export function picture(known, view, actions) {
       return [draw("rect", { class: name, x: x - width / 2, y: from, width, height: Math.max(1, to - from), rx: 2 })];
     };
     const roles = inView(lasting.roles).flatMap((band) => {
-      const isWide = band.kind === "leader" || band.kind === "candidate";
-      const width = Math.min(shape.room - 4, isWide ? 15 : 5) / (band.part?.[1] ?? 1);
-      const found = bar(band, width, `role ${band.kind} generation-${band.colour}`);
+      const isWide = band.role === "leader" || band.role === "candidate";
+      const width = Math.min(shape.room - 4, isWide ? 15 : 5) / band.part[1];
+      const found = bar(band, width, `role ${band.role} generation-${band.colour}`);
       const [x, from, to] = [middle(band), Math.max(2, y(band.from)), y(band.to)];
-      if (x !== undefined && isWide && to - from > 18) {
-        found.push(/** @type {any} */ (draw("text", { class: `number ${band.kind}`, x, y: from + 12 }, band.text)));
+      if (x !== undefined && to - from > 18 && (band.group === undefined ? isWide : band.role === "leader")) {
+        // The band of one of several groups is too narrow for a number, so its group is written beside the lane.
+        const beside = { x: (shape.order.get(band.lane) ?? x) + 18, y: from + 12 * (band.part[0] + 1) };
+        const number =
+          band.group === undefined
+            ? draw("text", { class: `number ${band.role}`, x, y: from + 12 }, String(band.generation))
+            : draw("text", { class: "number group", ...beside }, `g${band.group}`);
+        found.push(/** @type {any} */ (number));
       }
       return found;
     });
     const absences = inView(lasting.absences).flatMap((band) =>
-      bar(band, Math.min(shape.room - 4, 15), `absence ${band.kind}`),
+      bar(band, Math.min(shape.room - 4, 15), band["is-pause"] ? "absence paused" : "absence"),
     );
     const operations = inView(lasting.operations)
       .filter((band) => y(band.to) - y(band.from) > 1)
-      .flatMap((band) => bar(band, Math.min(shape.room - 4, 11), `operation ${band.kind}`));
+      .flatMap((band) => bar(band, Math.min(shape.room - 4, 11), `operation ${band.outcome}`));
     const faults = inView(lasting.faults)
       .filter((fault) => fault.lane < FAULTS_MAX)
       .map((fault) => {
@@ -184,7 +190,7 @@ export function picture(known, view, actions) {
         faint += `M${x1},${y1}L${x},${y}${isLost ? "m-2,-2l4,4m0,-4l-4,4" : ""}`;
         continue;
       }
-      const isVain = isLost && known.ranks[message.start] === 3;
+      const isVain = isLost && violation >= 0 && known.ranks[message.start] === 3;
       const name = `message ${message.kind}${isPast ? " past" : ""}${isVain ? " vain" : ""}`;
       strong.push(draw("path", { class: name, d: `M${x1},${y1}L${x},${y}` }));
       if (message.kind === "twice") strong.push(draw("path", { class: name, d: `M${x1},${y1 + 4}L${x},${y + 4}` }));
@@ -239,7 +245,7 @@ export function picture(known, view, actions) {
       }
       if (!plan.hasWords(it)) continue;
       const time = moment(event["at-ns"], shape.time < 60 ? 3 : 4);
-      const [what, more] = words(known, it);
+      const more = known.detail(it);
       const step = known.steps.get(event.event);
       const isPast = view.past.has(it);
       const row = make(
@@ -265,10 +271,8 @@ export function picture(known, view, actions) {
       const isWrong = step !== undefined && known.story[step - 1]["is-wrong"];
       const badge = { class: isWrong ? "step bad" : "step", title: `Step ${step} of the story` };
       if (step !== undefined) row.append(make("span", badge, String(step)));
-      const who = event.on ? [make("b", {}, event.on), " "] : [];
-      row.append(
-        make("span", { class: "words", title: more ? `${what}: ${more}` : what }, ...who, what, " ", make("small", {}, more)),
-      );
+      const words = [make("b", {}, event.subject ?? event.on ?? ""), ` ${event.clause} `, make("small", {}, more)];
+      row.append(make("span", { class: "words", title: more ? `${said(event)}: ${more}` : said(event) }, ...words));
       found.push(row);
       before = time;
     }
@@ -302,17 +306,18 @@ export function picture(known, view, actions) {
     const isLong = longest + 4 > shape.room;
     heads.className = isLong ? "heads long" : "heads";
     heads.style.height = isLong ? `${Math.min(84, longest + 10)}px` : "";
+    const current = lasting.roles.filter((band) => band.from <= view.at && band.to > view.at);
     heads.replaceChildren(
       ...[...shape.order].map(([lane, x]) => {
         const { name } = scene.lanes[lane];
-        const role = lasting.roles.findLast((band) => band.lane === lane && band.from <= view.at && band.to > view.at);
+        const roles = current.filter((band) => band.lane === lane);
         return make(
           "button",
           {
-            class: role?.kind ?? "",
+            class: roles.map(({ role }) => role).join(" "),
             style: `left:${x}px;width:${shape.room - 2}px;font-size:${Math.min(12, shape.room * 0.6)}px`,
             "aria-pressed": String(view.node === name),
-            title: role ? `${name}: ${role.kind} of generation ${role.text}` : name,
+            title: [name, ...roles.map(({ text }) => text)].join("\n"),
             click: () => actions.node(name),
           },
           name,
@@ -406,15 +411,16 @@ function classes(all) {
 }
 
 /** The messages whose delivery or loss is known, in the order in which they were sent. @param {Known} known */
-function sentMessages(known) {
-  const { events, lanes } = known;
+function sentMessages({ events, lanes, effects }) {
   /** @type {Message[]} */
   const all = [];
   events.forEach((event, start) => {
     const [from, to] = [lanes.get(event.from ?? ""), lanes.get(event.to ?? "")];
     if (event.kind !== "sent" || from === undefined || to === undefined) return;
-    const { ends, lost, reason, late, twice } = fate(known, start);
-    const kind = lost !== undefined ? (reason.startsWith("cut") ? "cut" : "lost") : late ? "late" : twice ? "twice" : "usual";
+    const ends = effects[start].filter((it) => ["delivered", "lost"].includes(events[it].kind));
+    const loss = ends.map((it) => events[it].reason).find(Boolean);
+    const arrival = ends.some((it) => events[it].late) ? "late" : ends.length > 1 ? "twice" : "usual";
+    const kind = loss === "cut" || loss === "cut-in-flight" ? "cut" : loss ? "lost" : arrival;
     for (const end of ends) all.push({ from, to, start, end, kind });
   });
   // The latest end of all messages up to each index. It never decreases, so a binary search finds the messages in flight.

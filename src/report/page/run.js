@@ -7,7 +7,7 @@ import { details } from "./details.js";
 import { filter, offAtFirst } from "./filter.js";
 import { copied, coverage, part, runFigures, runHeading, story } from "./head.js";
 import { help } from "./help.js";
-import { historyView, runBars } from "./history.js";
+import { historyView, keyWord, runBars } from "./history.js";
 import { ZOOM_MIN } from "./layout.js";
 import { overview } from "./overview.js";
 import { picture } from "./picture.js";
@@ -64,10 +64,7 @@ export function runPage(element, page, hooks, signal) {
     },
   };
   const drawing = picture(known, view, actions);
-  const whole = overview(known, (ns) => {
-    const index = events.findIndex((event) => event["at-ns"] >= ns);
-    drawing.reveal(index < 0 ? events.length - 1 : index, true);
-  });
+  const whole = overview(known, (ns) => drawing.reveal(Math.min(events.length - 1, known.after(ns)), true));
   /** @param {number} index */
   const show = (index) => {
     actions.select(index);
@@ -174,7 +171,9 @@ export function runPage(element, page, hooks, signal) {
   );
 
   const bars = runBars(known, actions.select);
-  const operations = historyView(bars, keyOf(known), known.scene["focus-ns"]);
+  // At first, the history has only the operations on the key that the violation is about.
+  const named = known.scene.operations.find(({ proves }) => proves === "named");
+  const operations = historyView(bars, keyWord(named?.key), known.scene["focus-ns"]);
   const seen = part("What clients saw", true, operations.element);
   // If clients saw the violation, their operations explain it best.
   const isOfClients = known.scene["is-seen"] && bars.some((bar) => bar.proof !== "");
@@ -218,13 +217,4 @@ export function runPage(element, page, hooks, signal) {
   resized.observe(element);
   signal.addEventListener("abort", () => resized.disconnect());
   showDetails();
-}
-
-/**
- * The key of the operation that shows the violation. At first, the history is filtered by this key.
- * @param {import("./data.js").Known} known
- */
-function keyOf({ scene }) {
-  const bad = scene.operations.find(({ proves }) => proves === "bad");
-  return /\bk\d+\b/.exec(bad?.asked ?? "")?.[0] ?? "";
 }

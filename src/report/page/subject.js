@@ -1,6 +1,8 @@
 // The data of additional pictures of two compared runs: the spread of a change, the files of a node, the order of operations,
 // and their latency.
 
+import { firstWhere } from "./dom.js";
+
 /** @typedef {{ scene: import("./data.js").Scene }} Run */
 /** @typedef {{ news?: News, disk?: Disk, orders?: Orders, latency?: Latency[] }} Subject */
 
@@ -36,20 +38,17 @@ function latencyOf({ scene }) {
  * @returns {News | undefined}
  */
 function newsOf(runs, failed) {
-  const own = failed.events.findLast(
-    ({ on, "knows-of": from, text }) => from !== undefined && on === from && failed.violation.includes(`(${text})`),
-  );
+  const steps = new Set(failed.story.flatMap(({ events }) => events));
+  const own = failed.events.findLast(({ event, on, "knows-of": from }) => steps.has(event) && from !== undefined && on === from);
   if (!own?.text || !own.on) return undefined;
   const { on: from, text } = own;
-  const known = runs.map(({ scene }) =>
-    scene.lanes
-      .filter(({ group }) => !group)
-      .map(({ name }) => {
-        const heard = scene.events.find((event) => event.on === name && event["knows-of"] === from && event.text === text);
-        return { node: name, at: heard ? heard["at-ns"] : null };
-      }),
-  );
-  return { text, from, runs: known };
+  const known = runs.map(({ scene }) => {
+    const notes = scene.events.filter((event) => event["knows-of"] === from && event.text === text);
+    const first = new Map(notes.reverse().map((event) => [event.on, event["at-ns"]]));
+    return scene.lanes.filter(({ group }) => !group).map(({ name }) => ({ node: name, at: first.get(name) ?? null }));
+  });
+  const isMissed = known.some((nodes, side) => runs[side].scene === failed && nodes.some(({ at }) => at === null));
+  return isMissed ? { text, from, runs: known } : undefined;
 }
 
 /**
@@ -75,7 +74,7 @@ function diskOf(runs, failed) {
  * The order in real time and the order of timestamps, if they differ in the failed run only. The items are the operations of
  * clients if their timestamps are known, and otherwise the timestamps themselves.
  *
- * @typedef {{ text: string, at: number, stamp: string }} Stamped
+ * @typedef {{ text: string, at: number, stamp: import("./data.js").Stamp }} Stamped
  * @typedef {{ texts: string[], ranks: number[] }} Order the items in real time, each with its index in the order of timestamps
  * @typedef {{ of: "operations" | "timestamps", runs: Order[] }} Orders
  * @param {Run[]} runs
@@ -96,19 +95,15 @@ function ordersOf(runs, failed) {
   const candidates = [{ of: "operations", runs: runs.map(({ scene }) => order(stampedOperations(scene))) }];
   // Unrelated timestamps may be in any order. They explain a failure only if the same event has another timestamp in each run.
   const [first, second] = runs.map(({ scene }) => timestamps(scene, failed["focus-ns"]));
-  const cause = first.find((one) => second.some((it) => it.event === one.event && it.at === one.at && it.stamp !== one.stamp));
+  const others = new Map(second.map(({ event, at, stamp }) => [`${event} ${at}`, stamp]));
+  const cause = first.find(({ event, at, stamp }) => compareStamps(stamp, others.get(`${event} ${at}`) ?? stamp) !== 0);
   if (cause) candidates.push({ of: "timestamps", runs: runs.map(({ scene }) => order(timestamps(scene, cause.at))) });
   return candidates.find(differsIfFailed);
 }
 
-/**
- * Compares two stamps of the trace: a wall time, which may be negative, a plus sign, and a counter.
- * @param {string} one
- * @param {string} other
- */
+/** @param {Stamped["stamp"]} one @param {Stamped["stamp"]} other */
 function compareStamps(one, other) {
-  const [[wall, counter], [otherWall, otherCounter]] = [one, other].map((stamp) => stamp.split("+").map(BigInt));
-  return Number(wall - otherWall || counter - otherCounter);
+  return Number(BigInt(one["wall-ns"]) - BigInt(other["wall-ns"]) || BigInt(one.counter) - BigInt(other.counter));
 }
 
 /**
@@ -117,8 +112,8 @@ function compareStamps(one, other) {
  * @param {number} end
  */
 function timestamps(scene, end) {
-  return scene.events.flatMap(({ event, stamp, on, text, "at-ns": at }) =>
-    stamp !== undefined && at <= end ? [{ text: `${on}: ${text?.replace("issues timestamp ", "")}`, event, at, stamp }] : [],
+  return scene.events.flatMap(({ event, stamp, on, "at-ns": at }) =>
+    stamp !== undefined && at <= end ? [{ text: `${on}: ${stamp.text}`, event, at, stamp }] : [],
   );
 }
 
@@ -129,13 +124,17 @@ function timestamps(scene, end) {
  */
 function stampedOperations(scene) {
   const issued = timestamps(scene, scene["focus-ns"]);
-  /** @param {number} at */
-  const during = (at) => scene.operations.filter((it) => it["from-ns"] <= at && it["to-ns"] >= at);
-  return scene.operations
+  const { operations } = scene;
+  const ends = Float64Array.from(operations, (it) => it["to-ns"]).sort();
+  /** The number of operations that are in flight. @param {number} at */
+  const during = (at) =>
+    firstWhere(operations.length, (it) => operations[it]["from-ns"] > at) - firstWhere(ends.length, (it) => ends[it] >= at);
+  // A timestamp that was issued during several operations may belong to any of them.
+  const clear = issued.filter(({ at }) => during(at) === 1);
+  return operations
     .filter((it) => it["to-ns"] <= scene["focus-ns"] && it.outcome === "ok")
-    .flatMap((operation) => {
-      // A timestamp that was issued during several operations may belong to any of them.
-      const own = issued.findLast(({ at }) => during(at).length === 1 && during(at)[0] === operation);
-      return own ? [{ text: operation.asked, at: operation["from-ns"], stamp: own.stamp }] : [];
+    .flatMap(({ asked, "from-ns": from, "to-ns": to }) => {
+      const own = clear[firstWhere(clear.length, (it) => clear[it].at > to) - 1];
+      return own?.at >= from ? [{ text: asked, at: from, stamp: own.stamp }] : [];
     });
 }

@@ -3,7 +3,8 @@
 use serde::Serialize;
 
 use crate::kernel::sorted::SortedMap;
-use crate::run::report::{DiskAction, Fact, RunReport};
+use crate::kernel::time::Instant;
+use crate::run::report::{DiskAction, DiskFile, Event, Fact};
 
 /// The maximal number of nodes whose files are shown, and of files for each node.
 const NODES_MAX: usize = 5;
@@ -47,23 +48,23 @@ pub enum FileState {
     Lost,
 }
 
-/// The files of the nodes at this time.
-pub(super) fn disks(run: &RunReport, end_ns: u64) -> Vec<NodeFiles> {
-    let mut disks: SortedMap<u32, (SortedMap<String, WrittenFile>, usize)> = SortedMap::new();
-    for event in run.recording.trace.iter().take_while(|event| event.at.as_nanos() <= end_ns) {
+/// The files of the nodes after those of the events that are not later than `end`.
+pub(super) fn disks(events: &[&Event], end: Instant) -> Vec<NodeFiles> {
+    let mut disks: SortedMap<u32, (SortedMap<&str, WrittenFile>, usize)> = SortedMap::new();
+    for event in &events[..events.partition_point(|event| event.at <= end)] {
         let Some(node) = event.node.filter(|node| node.index() < NODES_MAX) else { continue };
         let (files, deleted) = disks.entry(node.0).or_default();
-        match event.fact {
-            Fact::Disk { action, error: None, .. } => {
-                let text = run.recording.texts.get(&event.number).map_or("", String::as_str);
-                *deleted += usize::from(apply_operation(files, action, text));
-            }
-            // After a failed sync, the unsynced data is gone.
-            Fact::Disk { action: DiskAction::Sync, .. } => {
-                let text = run.recording.texts.get(&event.number).map_or("", String::as_str);
-                let path = text.rsplit_once(" (").map_or(text, |(path, _)| path);
-                files.get_mut(path).into_iter().for_each(WrittenFile::lose_unsynced);
-            }
+        match &event.fact {
+            Fact::Disk { action, error, file, .. } => match (file.get(), action, error) {
+                (Some(file), _, None) => {
+                    *deleted += usize::from(apply_operation(files, *action, file));
+                }
+                // After a failed sync, the unsynced data is gone.
+                (Some(file), DiskAction::Sync, _) => {
+                    files.get_mut(&*file.path).into_iter().for_each(WrittenFile::lose_unsynced);
+                }
+                _ => {}
+            },
             // A lying disk may have lost data of any file.
             Fact::DiskLost { was_reported_durable: true, .. } => {
                 files.values_mut().for_each(|file| file.state = FileState::Lost);
@@ -77,7 +78,8 @@ pub(super) fn disks(run: &RunReport, end_ns: u64) -> Vec<NodeFiles> {
     }
     let nodes = disks.into_iter().map(|(lane, (files, deleted))| {
         let first = files.len().saturating_sub(FILES_MAX);
-        NodeFiles { lane, files: files.into_values().skip(first).collect(), deleted }
+        let files = files.into_iter().map(|(path, file)| WrittenFile { path: path.into(), ..file });
+        NodeFiles { lane, files: files.skip(first).collect(), deleted }
     });
     nodes.filter(|disk| !disk.files.is_empty()).collect()
 }
@@ -91,53 +93,40 @@ impl WrittenFile {
     }
 }
 
-/// Applies a successful disk operation to the files. `text` is its description in the trace. Returns whether it deletes a file.
-fn apply_operation(
-    files: &mut SortedMap<String, WrittenFile>,
+/// Applies a successful disk operation to the files. Returns whether it deletes a file.
+fn apply_operation<'a>(
+    files: &mut SortedMap<&'a str, WrittenFile>,
     action: DiskAction,
-    text: &str,
+    DiskFile { path, length, new_path }: &'a DiskFile,
 ) -> bool {
-    let length = || {
-        let (path, length) = text.strip_suffix(" bytes)")?.rsplit_once(" (")?;
-        Some((path.to_owned(), length.parse().ok()?))
-    };
-    match action {
-        DiskAction::Write | DiskAction::SetLength => {
-            let Some((path, bytes)) = length() else { return false };
-            let file = files.entry(path.clone()).or_default();
+    match (action, *length, new_path) {
+        (DiskAction::Write | DiskAction::SetLength, Some(bytes), _) => {
+            let file = files.entry(path).or_default();
             if bytes == 0 {
                 *file = WrittenFile::default(); // it was truncated
             }
-            (file.path, file.bytes) = (path, bytes);
+            file.bytes = bytes;
             if file.state == FileState::Synced {
                 file.state = FileState::Unsynced;
             }
         }
         // A read shows the real length, which a power failure may have changed.
-        DiskAction::Read => {
-            let file = length().and_then(|(path, bytes)| Some((files.get_mut(&path)?, bytes)));
-            if let Some((file, bytes)) = file {
-                file.bytes = bytes;
-            }
+        (DiskAction::Read, Some(bytes), _) => {
+            files.get_mut(&**path).into_iter().for_each(|file| file.bytes = bytes);
         }
         // A sync covers what was there when it began.
-        DiskAction::Sync => {
-            let file = length().and_then(|(path, bytes)| Some((files.get_mut(&path)?, bytes)));
-            if let Some((file, bytes)) = file {
-                file.durable = bytes;
-                if file.state == FileState::Unsynced && bytes == file.bytes {
-                    file.state = FileState::Synced;
-                }
+        (DiskAction::Sync, Some(bytes), _) => {
+            let Some(file) = files.get_mut(&**path) else { return false };
+            file.durable = bytes;
+            if file.state == FileState::Unsynced && bytes == file.bytes {
+                file.state = FileState::Synced;
             }
         }
-        DiskAction::Rename => {
-            if let Some((from, to)) = text.split_once(" -> ")
-                && let Some(file) = files.remove(from)
-            {
-                files.insert(to.to_owned(), WrittenFile { path: to.to_owned(), ..file });
-            }
+        (DiskAction::Rename, _, Some(to)) => {
+            let file = files.remove(&**path);
+            files.extend(file.map(|file| (&**to, file)));
         }
-        DiskAction::Remove => return files.remove(text).is_some(),
+        (DiskAction::Remove, ..) => return files.remove(&**path).is_some(),
         _ => {}
     }
     false
@@ -146,38 +135,37 @@ fn apply_operation(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kernel::ids::{GroupId, NodeId};
-    use crate::kernel::time::Instant;
     use crate::report::sample;
-    use crate::run::report::Event;
+    use crate::run::report::Traced;
 
+    /// The names have what once separated the parts of an operation's description.
     #[test]
     fn a_power_failure_loses_what_was_not_synced_and_deleted_files_are_counted() {
-        let mut run = sample::split_brain();
-        let disk = |action| Fact::Disk { action, bytes: 0, error: None };
+        let disk = |action, path: &str, length, new_path: Option<&str>| {
+            let file = DiskFile { path: path.into(), length, new_path: new_path.map(Into::into) };
+            Fact::Disk { action, bytes: 0, error: None, file: Traced::when(true, || file) }
+        };
         let facts = [
-            (disk(DiskAction::Write), "log/1 (50 bytes)"),
-            (disk(DiskAction::Sync), "log/1 (50 bytes)"),
-            (disk(DiskAction::Write), "new (9 bytes)"),
-            (disk(DiskAction::Rename), "new -> manifest"),
-            (disk(DiskAction::Write), "log/0 (70 bytes)"),
-            (disk(DiskAction::Remove), "log/0"),
-            (Fact::DiskLost { lost: 1, survived: 0, torn: 0, was_reported_durable: false }, ""),
+            disk(DiskAction::Write, "log (1)", Some(50), None),
+            disk(DiskAction::Sync, "log (1)", Some(50), None),
+            disk(DiskAction::Write, "a -> b", Some(9), None),
+            disk(DiskAction::Rename, "a -> b", None, Some("manifest")),
+            disk(DiskAction::Write, "log/0", Some(70), None),
+            disk(DiskAction::Remove, "log/0", None, None),
+            Fact::DiskLost { lost: 1, survived: 0, torn: 0, was_reported_durable: false },
         ];
-        run.recording.trace.clear();
-        for (number, (fact, text)) in (1..).zip(facts) {
-            let (at, node) = (Instant::from_nanos(number), Some(NodeId(0)));
-            run.recording.texts.insert(number, text.to_owned());
-            run.recording.trace.push(Event { at, number, cause: 0, node, group: GroupId(0), fact });
-        }
+        let trace = sample::with_trace(facts.map(|fact| (0, 0, fact))).recording.trace;
         let file = |path: &str, bytes, state, durable| WrittenFile {
             path: path.to_owned(),
             bytes,
             state,
             durable,
         };
-        let files =
-            vec![file("log/1", 50, FileState::Synced, 50), file("manifest", 9, FileState::Lost, 0)];
-        assert_eq!(disks(&run, u64::MAX), [NodeFiles { lane: 0, files, deleted: 1 }]);
+        let files = vec![
+            file("log (1)", 50, FileState::Synced, 50),
+            file("manifest", 9, FileState::Lost, 0),
+        ];
+        let found = disks(&Vec::from_iter(&trace), Instant::MAX);
+        assert_eq!(found, [NodeFiles { lane: 1, files, deleted: 1 }]);
     }
 }

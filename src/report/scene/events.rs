@@ -1,11 +1,13 @@
-//! Decides which events are worth showing, for pictures and pages alike.
+//! The events of a scene: their words, and which of them are worth showing, for pictures and pages alike.
 
-use serde_json::{Map, Value, json};
+use std::time::Duration;
 
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::report::scene::Scene;
-use crate::report::scene::fields::EventFields;
 use crate::report::scene::selection::Selection;
+use crate::report::trace::kind;
+use crate::run::report::{Claim, DiskAction, Event, Fact, RunReport};
+use crate::words::{Sentence, Words, pictures};
 
 /// A message is late if it took more than this many times the median delay of its link.
 const LATE_FACTOR: u64 = 4;
@@ -15,131 +17,273 @@ const LINK_SAMPLES_MIN: usize = 5;
 const RARE_MAX: usize = 12;
 /// The same limit for the events of operations.
 const RARE_OPERATIONS_MAX: usize = 60;
+/// The maximal number of characters in a detail.
+const DETAIL_MAX: usize = 400;
 
-/// Adds the violation as an event, right after its causes.
-pub(super) fn add_violation(scene: &mut Scene) {
-    if scene.violation.is_empty() {
-        return;
+/// An event of the trace, and how it is shown.
+#[derive(Clone, Debug)]
+pub struct SceneEvent {
+    /// The event.
+    pub event: Event,
+    /// The lane of its node or client; `None` for faults, phases and the administrator.
+    pub lane: Option<usize>,
+    /// The event in words. The detail of a sent message is the node's own description of it.
+    pub sentence: Sentence,
+    /// The event in a few words, for a box; `None` if it needs none.
+    pub label: Option<String>,
+    /// How important it is.
+    pub rank: Rank,
+    /// Whether it is the arrival of a message that took much longer than others.
+    pub is_late: bool,
+}
+
+/// The importance of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rank {
+    /// A detail, such as a timer.
+    Detail,
+    /// One of many similar events.
+    Routine,
+    /// A rare event, or a decision.
+    Notable,
+    /// It helps to explain the violation.
+    Key,
+}
+
+impl SceneEvent {
+    pub(in crate::report) const fn number(&self) -> u64 {
+        self.event.number
     }
-    let at = scene.focus_ns;
-    let last = direct_causes(scene).max();
-    let cause = scene.events.iter().position(|event| Some(EventFields(event).event()) == last);
-    let cause = cause.filter(|&index| EventFields(&scene.events[index]).at() >= at);
-    let index = cause.map_or_else(
-        || scene.events.partition_point(|event| EventFields(event).at() <= at),
-        |index| index + 1,
-    );
-    let fields = [
-        ("event", json!(0)),
-        ("at-ns", json!(at)),
-        ("kind", json!("violation")),
-        ("text", json!(scene.violation)),
-    ];
-    let event = fields.map(|(name, value)| (name.to_owned(), value)).into_iter().collect();
-    scene.events.insert(index, event);
+
+    pub(in crate::report) const fn at_ns(&self) -> u64 {
+        self.event.at.as_nanos()
+    }
+
+    pub(in crate::report) const fn claim(&self) -> Option<Claim> {
+        if let Fact::Claimed(claim) = self.event.fact { Some(claim) } else { None }
+    }
+
+    /// The digest of the log entry that the event is about.
+    pub(in crate::report) fn entry(&self) -> Option<u64> {
+        self.claim()?.entry()
+    }
 }
 
-/// The events of the root cause and of the evidence.
-fn direct_causes(scene: &Scene) -> impl Iterator<Item = u64> {
-    let evidence = scene.evidence.iter().filter_map(|(_, event)| *event);
-    scene.causes.iter().copied().chain(evidence)
+/// The position of the event with this number.
+pub(in crate::report) fn position(events: &[SceneEvent], number: u64) -> Option<usize> {
+    let position = events.partition_point(|event| event.event.number < number);
+    (events.get(position)?.number() == number).then_some(position)
 }
 
-/// Marks the messages that took much longer than others on the same link.
-pub(super) fn mark_late(events: &mut [Map<String, Value>]) {
-    let mut sent = SortedMap::new();
-    let mut links: SortedMap<(&str, &str), Vec<(u64, usize)>> = SortedMap::new();
-    for (index, event) in events.iter().enumerate() {
-        let fact = EventFields(event);
-        if fact.kind() == "sent" {
-            sent.insert(fact.event(), fact.at());
-        } else if let ("delivered", Some(sent)) = (fact.kind(), sent.get(&fact.cause())) {
-            let link = links.entry((fact.text("from"), fact.text("on"))).or_default();
-            link.push((fact.at() - sent, index));
+/// These events in words. Only a run with a violation says which claims were not synced.
+pub(super) fn in_words(
+    (run, words): (&RunReport, &Words<'_>),
+    events: &[&Event],
+    scene: &Scene,
+) -> Vec<SceneEvent> {
+    let unsynced = if scene.violation.is_empty() { SortedSet::new() } else { unsynced(events) };
+    let faults: SortedMap<u32, &String> =
+        scene.faults.iter().map(|it| (it.index, &it.text)).collect();
+    let in_words = |&event: &&Event| {
+        let mut sentence = words.sentence(event);
+        if let Some((node, Claim::Role { .. })) = event.claim() {
+            sentence.subject = words.replica(node, event.group);
+        }
+        let detail = match &event.fact {
+            Fact::Sent { .. } => run.recording.texts.get(&event.number).cloned(),
+            Fact::FaultBegan { index, .. } | Fact::FaultEnded { index, .. } => {
+                faults.get(index).copied().cloned()
+            }
+            other => pictures::file(other),
+        };
+        sentence.detail = detail.unwrap_or(sentence.detail);
+        if sentence.detail.len() > DETAIL_MAX {
+            sentence.detail = sentence.detail.chars().take(DETAIL_MAX).chain(['…']).collect();
+        }
+        let lane = words.endpoint_of(event).map(|endpoint| endpoint.0 as usize);
+        SceneEvent {
+            event: event.clone(),
+            lane: lane.filter(|lane| *lane < scene.lanes.len()),
+            sentence,
+            label: words.full_label(event, unsynced.contains(&event.number)),
+            rank: Rank::Detail,
+            is_late: false,
+        }
+    };
+    let mut events: Vec<SceneEvent> = events.iter().map(in_words).collect();
+    follow_messages(&mut events);
+    events
+}
+
+/// The votes and log entries that a node had not synced when its disk lost data: their handlers have no sync, and no sync follows
+/// an entry.
+fn unsynced(events: &[&Event]) -> SortedSet<u64> {
+    let (mut pending, mut synced_by) = (SortedMap::new(), SortedSet::new());
+    let mut lost: Vec<&Event> = Vec::new();
+    for &event in events {
+        let (votes, entries): &mut (Vec<&Event>, Vec<&Event>) = match event.fact {
+            Fact::Claimed(_) | Fact::Disk { .. } | Fact::DiskLost { .. } => {
+                pending.entry(event.node).or_default()
+            }
+            _ => continue,
+        };
+        match event.fact {
+            Fact::Claimed(Claim::Vote { .. }) => votes.push(event),
+            Fact::Claimed(Claim::Append { .. }) => entries.push(event),
+            // The node has read these from its disk.
+            Fact::Claimed(Claim::Recovered { .. }) => (*votes, *entries) = (Vec::new(), Vec::new()),
+            Fact::Disk { action: DiskAction::Sync, error: None, .. } => {
+                synced_by.insert(event.cause);
+                entries.clear();
+            }
+            Fact::DiskLost { lost: 1.., .. } => {
+                lost.extend(votes.drain(..).chain(entries.drain(..)));
+            }
+            _ => {}
         }
     }
+    lost.iter().filter(|it| !synced_by.contains(&it.cause)).map(|it| it.number).collect()
+}
+
+/// Marks the messages that took much longer than others on the same link, and says at each sending what became of the message.
+fn follow_messages(events: &mut [SceneEvent]) {
+    let mut losses = vec![None; events.len()];
+    let mut arrivals = vec![0; events.len()];
+    let mut links: SortedMap<_, Vec<(u64, [usize; 2])>> = SortedMap::new();
+    for (index, it) in events.iter().enumerate() {
+        let sent = || position(events, it.event.cause);
+        if let Fact::Lost { reason, .. } = it.event.fact
+            && let Some(sent) = sent()
+        {
+            losses[sent] = Some(reason);
+        } else if let Fact::Delivered { from, .. } = it.event.fact
+            && let Some(sent) = sent()
+        {
+            arrivals[sent] += 1;
+            let delay = it.at_ns() - events[sent].at_ns();
+            links.entry((from, it.lane)).or_default().push((delay, [sent, index]));
+        }
+    }
+    let mut late_by = vec![None; events.len()];
     let usual_delay = median(links.values().flatten());
-    let late = links.values().flat_map(|link| {
+    for link in links.values() {
         let usual_delay = if link.len() < LINK_SAMPLES_MIN { usual_delay } else { median(link) };
-        link.iter()
-            .filter(move |(delay, _)| *delay > LATE_FACTOR * usual_delay)
-            .map(|(_, index)| *index)
-    });
-    for index in late.collect::<Vec<usize>>() {
-        events[index].insert("late".into(), json!(true));
+        for &(delay, [sent, arrival]) in link.iter().filter(|it| it.0 > LATE_FACTOR * usual_delay) {
+            let delay = Duration::from_nanos(delay);
+            late_by[sent] = Some(delay);
+            events[arrival].is_late = true;
+            events[arrival].sentence.clause += &pictures::lateness(delay);
+        }
+    }
+    for (index, it) in events.iter_mut().enumerate() {
+        if matches!(it.event.fact, Fact::Sent { .. }) {
+            it.sentence.clause +=
+                &pictures::fate(losses[index], late_by[index], arrivals[index] > 1);
+        }
     }
 }
 
-fn median<'a>(delays: impl IntoIterator<Item = &'a (u64, usize)>) -> u64 {
+fn median<'a>(delays: impl IntoIterator<Item = &'a (u64, [usize; 2])>) -> u64 {
     let mut delays: Vec<u64> = delays.into_iter().map(|(took, _)| *took).collect();
     delays.sort_unstable();
     delays.get(delays.len() / 2).copied().unwrap_or(0)
 }
 
-/// Ranks the events: 0 is a detail, 1 is routine, 2 is notable, and 3 helps to explain the violation.
+/// Ranks the events.
 pub(super) fn rank(scene: &mut Scene) {
     let steps = scene.story.iter().flat_map(|step| step.events.iter().copied());
-    let mut key: SortedSet<u64> = direct_causes(scene).chain(steps).collect();
+    let mut key: SortedSet<u64> = scene.evidence_events().chain(steps).collect();
     key.extend(Selection::of(scene).events(scene));
-    let group = |fact: EventFields<'_>| {
-        [fact.kind(), fact.text("message"), fact.text("claim")].map(str::to_owned)
+    let group = |event: &Event| match event.fact {
+        Fact::Sent { kind, .. } => Some((true, kind)),
+        Fact::Claimed(claim) => Some((false, crate::report::trace::claims::topic(claim))),
+        Fact::History(_) => Some((false, kind(&event.fact))),
+        _ => None,
     };
-    let mut counts: SortedMap<[String; 3], usize> = SortedMap::new();
-    for event in &scene.events {
-        *counts.entry(group(EventFields(event))).or_default() += 1;
+    let mut counts: SortedMap<(bool, &str), usize> = SortedMap::new();
+    for group in scene.events.iter().filter_map(|it| group(&it.event)) {
+        *counts.entry(group).or_default() += 1;
     }
-    for event in &mut scene.events {
-        let fact = EventFields(event);
-        let is_key = key.contains(&fact.event()) || fact.kind() == "violation";
-        let rank = if is_key { 3 } else { usual_rank(fact, counts[&group(fact)]) };
-        if rank > 0 {
-            event.insert("rank".into(), json!(rank));
-        }
+    for it in &mut scene.events {
+        let count = group(&it.event).map_or(0, |group| counts[&group]);
+        let is_key = key.contains(&it.number());
+        it.rank = if is_key { Rank::Key } else { usual_rank(&it.event.fact, count) };
     }
 }
 
 /// The rank of an event that does not help to explain the violation. `count` is the number of events of its kind.
-fn usual_rank(fact: EventFields<'_>, count: usize) -> u8 {
-    let if_rare = |most| if count <= most { 2 } else { 1 };
-    match (fact.kind(), fact.text("claim")) {
-        ("operation", _) => if_rare(RARE_OPERATIONS_MAX),
-        ("delivered" | "fault-ended" | "phase", _) | ("claim", "recovering") => 1,
-        ("claim", "role" | "vote") => 2,
-        ("sent" | "claim", _) => if_rare(RARE_MAX),
-        ("disk", _)
-            if fact.text("action").starts_with("sync") && !fact.text("error").is_empty() =>
-        {
-            2
-        }
-        ("disk" | "lost" | "held" | "timer" | "requested" | "replied" | "mark", _) => 0,
-        _ => 2,
+fn usual_rank(fact: &Fact, count: usize) -> Rank {
+    let if_rare = |most| if count <= most { Rank::Notable } else { Rank::Routine };
+    match fact {
+        Fact::History(_) => if_rare(RARE_OPERATIONS_MAX),
+        Fact::Delivered { .. }
+        | Fact::FaultEnded { .. }
+        | Fact::PhaseBegan(_)
+        | Fact::Claimed(Claim::Recovering) => Rank::Routine,
+        Fact::Claimed(Claim::Role { .. } | Claim::Vote { .. })
+        | Fact::Disk {
+            action: DiskAction::Sync | DiskAction::SyncDirectory, error: Some(_), ..
+        } => Rank::Notable,
+        Fact::Sent { .. } | Fact::Claimed(_) => if_rare(RARE_MAX),
+        Fact::Disk { .. }
+        | Fact::Lost { .. }
+        | Fact::Held { .. }
+        | Fact::TimerFired { .. }
+        | Fact::Requested(_)
+        | Fact::Replied { .. }
+        | Fact::Marked(_) => Rank::Detail,
+        _ => Rank::Notable,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kernel::ids::{Generation, LogIndex};
+    use crate::report::sample;
+    use crate::run::report::{Endpoint, Traced};
+    use crate::story::Story;
 
     #[test]
     fn a_message_is_late_if_others_on_the_same_link_are_faster() {
-        let message = |number: u64, from: &str, took: u64| {
-            let fields = |event, kind: &str, at| {
-                let fields = json!({
-                    "event": event, "at-ns": at, "cause": event - 1, "on": "n1", "kind": kind, "from": from
-                });
-                fields.as_object().expect("it is one").clone()
-            };
-            let sent = number * 1_000;
-            [fields(2 * number, "sent", sent), fields(2 * number + 1, "delivered", sent + took)]
+        let message = |number: u64, from, took: u64| {
+            let (from, to, kind, at) =
+                (Endpoint(from), Endpoint(0), "ping", number * 1_000_000_000);
+            let sent = Fact::Sent { from, to, number, kind, digest: 0 };
+            [
+                (at, 0, sent),
+                (at + took * 1_000_000, 2 * number - 1, Fact::Delivered { from, number, kind }),
+            ]
         };
         // All messages from afar take long, and one from nearby.
-        let near =
-            (1..=6).flat_map(|number| message(number, "near", if number == 4 { 50 } else { 10 }));
-        let far = (7..=12).flat_map(|number| message(number, "far", 90));
-        let mut events: Vec<_> = near.chain(far).collect();
-        mark_late(&mut events);
-        let late =
-            events.iter().map(EventFields).filter(|fact| fact.is_late()).map(EventFields::event);
-        assert_eq!(late.collect::<Vec<u64>>(), [9]);
+        let near = (1..=6).flat_map(|number| message(number, 1, if number == 4 { 50 } else { 10 }));
+        let far = (7..=12).flat_map(|number| message(number, 2, 90));
+        let Scene { events, .. } = Scene::of(&sample::with_trace(near.chain(far)), None);
+        let late = events.iter().filter(|it| it.is_late).map(SceneEvent::number);
+        assert_eq!(late.collect::<Vec<u64>>(), [8]);
+        assert_eq!(events[6].sentence.clause, "sends message ping to e1 (arrives 50 ms later)");
+    }
+
+    #[test]
+    fn only_an_entry_that_no_sync_follows_is_blamed_and_only_for_a_violation() {
+        let append = |index| {
+            let (index, generation) = (LogIndex(index), Generation(1));
+            Fact::Claimed(Claim::Append { index, generation, digest: index.0 })
+        };
+        let file = Traced::default();
+        let run = sample::with_trace([
+            (1, 0, append(1)),
+            (2, 1, Fact::Disk { action: DiskAction::Sync, bytes: 0, error: None, file }),
+            (3, 2, append(2)),
+            (4, 0, Fact::DiskLost { lost: 1, survived: 0, torn: 0, was_reported_durable: false }),
+        ]);
+        let blamed = |violation: &str| {
+            let story = Story { violation: violation.into(), ..Story::default() };
+            let events = Scene::of(&run, Some(&story)).events.into_iter();
+            let blamed =
+                events.filter(|it| it.label.as_ref().is_some_and(|it| it.ends_with("sync")));
+            blamed.map(|it| it.number()).collect::<Vec<_>>()
+        };
+        assert_eq!([blamed("a write is lost"), blamed("")], [vec![3], vec![]]);
     }
 }

@@ -1,110 +1,135 @@
 //! The operations of clients in a scene: each with its result, and all of them counted over time.
 
+use serde::Serialize;
+
 use crate::kernel::ids::RequestId;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::nanos;
-use crate::report::scene::{Activity, SceneOperation};
-use crate::run::report::{Endpoint, HistoryEvent, Phase, RunReport, ViolationReport, functions};
+use crate::run::report::{Phase, RunReport, TracedOperation, Value, ViolationReport, functions};
+use crate::words::{operations::short_request, pictures};
 
-/// The maximal number of operations in a scene.
+/// The maximal number of operations in a scene, besides those that the violation names.
 const OPERATIONS_MAX: usize = 20_000;
 
-/// The operations around the focus, and the median and the maximal latency in each step of time.
+/// An operation of a client.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct SceneOperation {
+    /// The client's lane. The administrator has the number after the last lane.
+    pub lane: usize,
+    /// The request that the client sent.
+    #[serde(skip)]
+    pub request: RequestId,
+    /// The key; `Nil` if there is only one object.
+    pub key: Value,
+    /// The operation, in few words.
+    pub asked: String,
+    /// How it ended; `None` if it never did.
+    pub outcome: Option<Phase>,
+    /// The outcome with the result or the reason, in few words; empty if it never ended.
+    pub result: String,
+    /// Its part in the violation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proves: Option<Proof>,
+    /// The numbers of the events of its invocation and of its end; only the first if it never ended.
+    pub events: Vec<u64>,
+    /// When it was invoked.
+    pub from_ns: u64,
+    /// When it ended; the end of the run if it did not.
+    pub to_ns: u64,
+}
+
+/// The part of an operation in a violation, in ascending order of importance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Proof {
+    /// It is evidence.
+    Evidence,
+    /// The violation is about it too.
+    Involved,
+    /// It is the operation that the violation names.
+    Named,
+}
+
+/// The operations that ended in each step of time.
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Activity {
+    /// The length of a step.
+    pub step_ns: u64,
+    /// The groups of clients, each with `[ok, failed, unknown]` for every step.
+    pub groups: Vec<(String, Vec<[u64; 3]>)>,
+    /// The successful operations other than reads, for each group and each step.
+    pub changes: Vec<Vec<u64>>,
+    /// The median and the maximal latency of the successful operations in each step, in nanoseconds; zeros if there were none.
+    pub latency_ns: Vec<[u64; 2]>,
+}
+
+/// The operations around the focus, and those that prove the violation.
 pub(super) fn operations(
     run: &RunReport,
+    all: &[TracedOperation<'_>],
     focus: u64,
     violation: Option<&ViolationReport>,
-) -> (Vec<SceneOperation>, Vec<[u64; 2]>) {
-    let mut in_flight: SortedMap<u64, usize> = SortedMap::new();
-    let mut operations: Vec<SceneOperation> = Vec::new();
+) -> Vec<SceneOperation> {
+    let mut proofs: SortedMap<RequestId, Proof> = SortedMap::new();
+    if let Some(ViolationReport { found, .. }) = violation {
+        proofs.extend(found.evidence.iter().filter_map(|it| Some((it.request?, Proof::Evidence))));
+        proofs.extend(found.requests.iter().map(|request| (*request, Proof::Involved)));
+        proofs.extend(found.requests.first().map(|request| (*request, Proof::Named)));
+    }
+    let after = all.partition_point(|it| it.begin.at.as_nanos() <= focus);
+    let from =
+        if all.len() > OPERATIONS_MAX { after.saturating_sub(OPERATIONS_MAX * 3 / 4) } else { 0 };
+    let shown =
+        all.iter().enumerate().filter_map(|(index, TracedOperation { begin, invoked, end })| {
+            let proves = proofs.get(&invoked.request).copied();
+            let is_shown = proves.is_some() || (from..from + OPERATIONS_MAX).contains(&index);
+            is_shown.then(|| SceneOperation {
+                lane: run.overview.client(invoked.client).0 as usize,
+                request: invoked.request,
+                key: invoked.operation.key.clone(),
+                asked: short_request(&invoked.operation),
+                outcome: end.map(|(_, ended)| ended.phase),
+                result: end
+                    .map(|(_, ended)| pictures::outcome(&invoked.operation, ended))
+                    .unwrap_or_default(),
+                proves,
+                events: end
+                    .map_or_else(|| vec![begin.number], |(end, _)| vec![begin.number, end.number]),
+                from_ns: begin.at.as_nanos(),
+                to_ns: end.map_or(run.virtual_ns, |(end, _)| end.at.as_nanos()),
+            })
+        });
+    shown.collect()
+}
+
+pub(super) fn activity(run: &RunReport, all: &[TracedOperation<'_>]) -> Activity {
+    let overview = &run.overview;
+    let step_ns = nanos(overview.step);
+    let mut changes: Vec<Vec<u64>> =
+        overview.timeline.iter().map(|steps| vec![0; steps.len()]).collect();
     let mut latencies: Vec<Vec<u64>> = Vec::new();
-    let step = nanos(run.overview.step).max(1);
-    for event in &run.recording.history {
-        if event.phase == Phase::Invoke {
-            in_flight.insert(event.process, operations.len());
-            let proves = violation.map_or("", |violation| proves(violation, event.request));
-            operations.push(SceneOperation { proves, ..invocation(run, event) });
-        } else if let Some(index) = in_flight.remove(&event.process) {
-            let operation = &mut operations[index];
-            complete(operation, event);
-            if event.phase == Phase::Ok {
-                let step = (operation.to_ns / step) as usize;
-                if latencies.len() <= step {
-                    latencies.resize(step + 1, Vec::new());
-                }
-                latencies[step].push(operation.to_ns - operation.from_ns);
-            }
+    for operation in all {
+        let Some(ended) = operation.succeeded() else { continue };
+        let step = (ended.at.as_nanos() / step_ns.max(1)) as usize;
+        latencies.resize(latencies.len().max(step + 1), Vec::new());
+        latencies[step].push(nanos(ended.at.since(operation.begin.at)));
+        if !functions::is_read(&ended.operation.function)
+            && let Some(&group) = overview.clients.get(ended.client.index())
+            && let Some(count) = changes[group].get_mut(step)
+        {
+            *count += 1;
         }
     }
     let summary = |mut all: Vec<u64>| {
         all.sort_unstable();
         [all.get(all.len() / 2).copied().unwrap_or(0), all.last().copied().unwrap_or(0)]
     };
-    if operations.len() > OPERATIONS_MAX {
-        let after = operations.partition_point(|operation| operation.from_ns <= focus);
-        let from = after.saturating_sub(OPERATIONS_MAX * 3 / 4);
-        operations = operations.into_iter().skip(from).take(OPERATIONS_MAX).collect();
-    }
-    (operations, latencies.into_iter().map(summary).collect())
-}
-
-/// The value of [`SceneOperation::proves`].
-fn proves(violation: &ViolationReport, request: RequestId) -> &'static str {
-    let found = &violation.found;
-    if found.requests.contains(&request) {
-        "bad"
-    } else if found.evidence.iter().any(|fact| fact.request == Some(request)) {
-        "proof"
-    } else {
-        ""
-    }
-}
-
-fn invocation(run: &RunReport, event: &HistoryEvent) -> SceneOperation {
-    let Endpoint(lane) = run.overview.client(event.client);
-    SceneOperation {
-        lane,
-        process: event.process,
-        asked: crate::story::short_request(&event.operation),
-        from_ns: event.at.as_nanos(),
-        to_ns: run.virtual_ns,
-        ..SceneOperation::default()
-    }
-}
-
-fn complete(operation: &mut SceneOperation, event: &HistoryEvent) {
-    operation.outcome = event.phase.to_string();
-    operation.to_ns = event.at.as_nanos();
-    operation.result = match event.phase {
-        Phase::Ok => crate::story::short_answer(&event.operation),
-        _ => event.reason.to_owned(),
-    };
-}
-
-pub(super) fn activity(run: &RunReport, latency_ns: Vec<[u64; 2]>) -> Activity {
-    let overview = &run.overview;
     let groups = overview.groups.iter().zip(&overview.timeline).map(|(name, steps)| {
         let steps = steps.iter().map(|step| [step.ended.ok, step.ended.fail, step.ended.info]);
         (name.clone(), steps.collect())
     });
-    let (groups, changes) = (groups.collect(), changes(run));
-    Activity { step_ns: nanos(overview.step), groups, changes, latency_ns }
-}
-
-/// The successful operations other than reads, for each group and each step.
-fn changes(run: &RunReport) -> Vec<Vec<u64>> {
-    let overview = &run.overview;
-    let mut changes: Vec<Vec<u64>> =
-        overview.timeline.iter().map(|steps| vec![0; steps.len()]).collect();
-    let step = nanos(overview.step).max(1);
-    for event in &run.recording.history {
-        let is_read = event.operation.function.starts_with(functions::READ);
-        let group = overview.clients.get(event.client.0 as usize);
-        if let (Phase::Ok, false, Some(&group)) = (event.phase, is_read, group)
-            && let Some(count) = changes[group].get_mut((event.at.as_nanos() / step) as usize)
-        {
-            *count += 1;
-        }
-    }
-    changes
+    let latency_ns = latencies.into_iter().map(summary).collect();
+    Activity { step_ns, groups: groups.collect(), changes, latency_ns }
 }

@@ -3,11 +3,11 @@
 //! The evidence, the steps of the story, leaders and client operations have a weight. Each passes it on to its cause, reduced at
 //! every step, so that an election is explained by its votes and not by everything before it.
 
+use crate::kernel::ids::RequestId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
-
-use crate::report::scene::Scene;
-use crate::report::scene::fields::EventFields;
-use crate::report::scene::wording::{content, label};
+use crate::report::scene::events::position;
+use crate::report::scene::{Scene, SceneEvent};
+use crate::run::report::{Agreement, Claim, Fact, Membership, Phase, Role};
 
 /// The maximal number of events that are marked as causes.
 const CAUSES_MAX: usize = 6;
@@ -23,81 +23,70 @@ const ENTRY_WEIGHT: u32 = 23;
 /// The earlier operations of a client, and its retries, are not causes, so they lose all weight.
 const RETRY_COST: u32 = 100;
 
-/// The weights of events, and the events that led to the violation.
-pub(in crate::report) struct Relevance {
-    weights: SortedMap<u64, u32>,
-    is_causal: SortedSet<u64>,
+/// The weights of events, and the events that led to the violation, both by position in the scene.
+pub(in crate::report) struct Relevance<'a> {
+    events: &'a [SceneEvent],
+    pub weights: Vec<u32>,
+    pub is_causal: Vec<bool>,
 }
 
-impl Relevance {
-    pub fn of(scene: &Scene, facts: &[EventFields<'_>], operations: &[usize]) -> Self {
-        let facts_by_event: SortedMap<u64, EventFields<'_>> =
-            facts.iter().map(|it| (it.event(), *it)).collect();
-        let causes = causes(scene, facts);
+impl<'a> Relevance<'a> {
+    /// `events` are the first events of the scene, and `operations` the indices of the operations that are drawn.
+    pub fn of(scene: &Scene, events: &'a [SceneEvent], operations: &[usize]) -> Self {
+        // Without a root cause, the chains of causes end at the evidence.
+        let causes: Vec<u64> = match &scene.causes[..] {
+            [] => scene.evidence_events().rev().take(CAUSES_MAX).collect(),
+            causes => causes.iter().copied().take(CAUSES_MAX).collect(),
+        };
+        let cause_events: Vec<&SceneEvent> =
+            causes.iter().filter_map(|it| scene.event(*it)).collect();
         // The first and the last event of a step are enough.
         let story_events =
             scene.story.iter().flat_map(|step| [step.events.first(), step.events.last()]);
         let story_events: SortedSet<u64> = story_events.flatten().copied().collect();
-        let cause_facts: Vec<EventFields<'_>> =
-            causes.iter().filter_map(|cause| facts_by_event.get(cause).copied()).collect();
-        let ends: SortedSet<(u64, u64)> = operations
-            .iter()
-            .map(|&index| &scene.operations[index])
-            .flat_map(|it| [(it.process, it.from_ns), (it.process, it.to_ns)])
-            .collect();
-        let requests = requests(facts, &ends);
-        let of_requests = || facts.iter().filter(|fact| requests.contains(fact.text("request")));
-        let entries: SortedSet<_> = of_requests()
-            .filter(|fact| fact.claims("apply"))
-            .filter_map(|fact| content(*fact))
-            .collect();
-        let mut last_arrivals = SortedMap::new();
-        for fact in of_requests().filter(|fact| fact.kind() == "requested") {
-            last_arrivals.insert(fact.text("request"), fact.event());
+        let operations = operations.iter().map(|&index| &scene.operations[index]);
+        let requests: Vec<RequestId> = operations.clone().map(|it| it.request).collect();
+        let (mut entries, mut last_arrivals) = (SortedSet::new(), SortedMap::new());
+        for it in events {
+            match it.event.fact {
+                Fact::Claimed(Claim::Apply { digest, request: Some(request), .. })
+                    if requests.contains(&request) =>
+                {
+                    entries.insert(digest);
+                }
+                Fact::Requested(request) if requests.contains(&request) => {
+                    last_arrivals.insert(request, it.number());
+                }
+                _ => {}
+            }
         }
         let start = scene.story.first().map_or(0, |step| step.at_ns);
-        let start = ends.iter().map(|(_, at)| *at).fold(start, u64::min);
+        let start = operations.map(|it| it.from_ns).fold(start, u64::min);
         let mut seen = SortedSet::new();
-        let mut relevance = Self { weights: SortedMap::new(), is_causal: SortedSet::new() };
-        let clients: SortedSet<&str> = scene
-            .lanes
-            .iter()
-            .filter(|lane| !lane.group.is_empty())
-            .map(|lane| &*lane.name)
-            .collect();
-        for fact in facts {
-            let event = fact.event();
-            let is_cause = causes.contains(&event);
+        let (weights, is_causal) = (vec![0; events.len()], vec![false; events.len()]);
+        let mut relevance = Self { events, weights, is_causal };
+        for (index, it) in events.iter().enumerate() {
+            let is_cause = causes.contains(&it.number());
             let is_related =
-                cause_facts.iter().any(|it| are_related(*it, *fact)) && label(*fact).is_some();
-            let own_weight = match () {
-                () if is_cause => 100,
-                () if fact.at() < start => 0,
-                () if is_related => SAME_SUBJECT_WEIGHT,
-                () if content(*fact).is_some_and(|it| entries.contains(it)) => ENTRY_WEIGHT,
-                () if last_arrivals.get(fact.text("request")) == Some(&event) => ENTRY_WEIGHT,
+                it.label.is_some() && cause_events.iter().any(|of| are_related(of, it));
+            let own_weight = match &it.event.fact {
+                _ if is_cause => 100,
+                _ if it.at_ns() < start => 0,
+                _ if is_related => SAME_SUBJECT_WEIGHT,
+                _ if it.entry().is_some_and(|it| entries.contains(&it)) => ENTRY_WEIGHT,
+                Fact::Requested(of) if last_arrivals.get(of) == Some(&it.number()) => ENTRY_WEIGHT,
                 // Every replica of a participant claims its vote and its decision.
-                () if fact.claims("agreement")
-                    && content(*fact).is_none()
-                    && seen.insert(fact.text("text")) =>
-                {
-                    ENTRY_WEIGHT
-                }
-                () => weight(*fact, &ends),
+                _ if commit_step(it).is_some_and(|step| seen.insert(step)) => ENTRY_WEIGHT,
+                Fact::History(history) if requests.contains(&history.request) => 60,
+                _ => weight(it),
             };
-            relevance.propagate(event, (own_weight, is_cause), &facts_by_event, &clients);
+            relevance.propagate(it.number(), own_weight, is_cause);
             // The steps of the story are drawn. Their causes are drawn only if they have their own weight.
-            if story_events.contains(&event) {
-                let weight = relevance.weights.entry(event).or_default();
-                *weight = STORY_WEIGHT.max(*weight);
+            if story_events.contains(&it.number()) {
+                relevance.weights[index] = STORY_WEIGHT.max(relevance.weights[index]);
                 // A note shows little without the message that led to it.
-                if fact.kind() == "note" {
-                    relevance.propagate(
-                        fact.cause(),
-                        (ENTRY_WEIGHT, false),
-                        &facts_by_event,
-                        &clients,
-                    );
+                if let Fact::Note(_) = it.event.fact {
+                    relevance.propagate(it.event.cause, ENTRY_WEIGHT, false);
                 }
             }
         }
@@ -105,90 +94,77 @@ impl Relevance {
     }
 
     /// Passes the weight of an event on to its causes.
-    fn propagate(
-        &mut self,
-        mut event: u64,
-        (mut weight, mut is_causal): (u32, bool),
-        facts_by_event: &SortedMap<u64, EventFields<'_>>,
-        clients: &SortedSet<&str>,
-    ) {
+    fn propagate(&mut self, mut number: u64, mut weight: u32, mut is_causal: bool) {
         while weight > 0 {
-            let Some(fact) = facts_by_event.get(&event) else { return };
-            let current = self.weights.entry(event).or_default();
-            let is_new = is_causal && self.is_causal.insert(event);
-            if *current >= weight && !is_new {
+            let Some(index) = position(self.events, number) else { return };
+            if self.weights[index] >= weight && (self.is_causal[index] || !is_causal) {
                 return;
             }
-            *current = weight.max(*current);
-            let cost = match fact.kind() {
-                "timer" => TIMER_COST,
-                "delivered" => MESSAGE_COST,
-                "sent" if clients.contains(fact.text("on")) => RETRY_COST,
-                "operation" if fact.text("phase") == "invoke" => RETRY_COST,
+            self.is_causal[index] |= is_causal;
+            self.weights[index] = weight.max(self.weights[index]);
+            let event = &self.events[index].event;
+            let cost = match &event.fact {
+                Fact::TimerFired { .. } => TIMER_COST,
+                Fact::Delivered { .. } => MESSAGE_COST,
+                Fact::Sent { .. } if event.node.is_none() => RETRY_COST,
+                Fact::History(history) if history.phase == Phase::Invoke => RETRY_COST,
                 _ => LOCAL_COST,
             };
             // Neither setting a timer nor the earlier attempt of a client leads to a violation.
             is_causal &= cost < TIMER_COST;
             weight = weight.saturating_sub(cost);
-            event = fact.cause();
+            number = event.cause;
         }
     }
+}
 
-    pub fn weight(&self, event: u64) -> u32 {
-        self.weights.get(&event).copied().unwrap_or(0)
-    }
-
-    /// Whether an event led to the violation.
-    pub fn is_causal(&self, event: u64) -> bool {
-        self.is_causal.contains(&event)
+/// Identifies a step of an atomic commitment, whichever replica claims it: its transaction, its phase and its participant.
+fn commit_step(event: &SceneEvent) -> Option<(u64, u8, u64)> {
+    let Claim::Agreement(claim) = event.claim()? else { return None };
+    match claim {
+        Agreement::Began { transaction, .. } => Some((transaction, 0, 0)),
+        Agreement::Voted { transaction, participant, .. } => Some((transaction, 1, participant)),
+        Agreement::Decided { transaction, participant, .. } => Some((transaction, 2, participant)),
+        _ => None,
     }
 }
 
-/// The requests of the operations with these ends.
-fn requests<'a>(facts: &[EventFields<'a>], ends: &SortedSet<(u64, u64)>) -> SortedSet<&'a str> {
-    let ends = facts.iter().filter(|fact| {
-        fact.kind() == "operation" && ends.contains(&(fact.number("process"), fact.at()))
-    });
-    ends.map(|fact| fact.text("request")).collect()
-}
-
-/// Whether two claims are about the same log entry, or come from one node and are about the same other node.
-fn are_related(one: EventFields<'_>, other: EventFields<'_>) -> bool {
-    let index = one.number("index");
-    let of_members = one.claims("membership") && other.claims("membership");
-    // Matches "suspects n1" and "trusts n1", but not "names n1 leader of a view".
-    let subject = |fact: EventFields<'_>| {
-        fact.text("text").split_once(' ').map(|(_, subject)| subject.to_owned())
+/// Whether two claims are about the same log entry, or are opinions of one node about the same other node.
+fn are_related(one: &SceneEvent, other: &SceneEvent) -> bool {
+    let index = |it: &SceneEvent| match it.claim()? {
+        Claim::Append { index, .. }
+        | Claim::Apply { index, .. }
+        | Claim::Commit { index }
+        | Claim::Durable { index }
+        | Claim::Shown { index, .. }
+        | Claim::Snapshot { index, .. }
+        | Claim::Truncate { from: index }
+        | Claim::Recovered { last: index, .. } => (index.0 > 0).then_some((it.event.group, index)),
+        _ => None,
     };
-    index > 0 && index == other.number("index") && one.number("group") == other.number("group")
-        || of_members && one.text("on") == other.text("on") && subject(one) == subject(other)
-}
-
-/// The direct causes of the violation; without any, the last event before it.
-fn causes(scene: &Scene, facts: &[EventFields<'_>]) -> SortedSet<u64> {
-    if !scene.causes.is_empty() {
-        return scene.causes.iter().copied().take(CAUSES_MAX).collect();
-    }
-    let is_visible =
-        |fact: &&EventFields<'_>| fact.kind() == "operation" || label(**fact).is_some();
-    let last = facts.iter().rev().find(is_visible);
-    last.filter(|_| !scene.violation.is_empty()).map(|fact| fact.event()).into_iter().collect()
+    let watched = |it: &SceneEvent| match it.claim()? {
+        Claim::Membership(Membership::Thinks { of, .. }) => Some((it.lane, of)),
+        _ => None,
+    };
+    index(one).is_some_and(|it| index(other) == Some(it))
+        || watched(one).is_some_and(|it| watched(other) == Some(it))
 }
 
 /// The weight that an event has by itself.
-fn weight(fact: EventFields<'_>, ends: &SortedSet<(u64, u64)>) -> u32 {
-    match (fact.kind(), fact.text("claim"), fact.text("role")) {
-        ("operation", ..) if ends.contains(&(fact.number("process"), fact.at())) => 60,
-        ("claim", "role", "leader") => 42,
-        ("claim", "role", "candidate") | ("claim", "vote", _) => 21,
-        ("claim", "lease", _) if !fact.text("text").starts_with("accepts") => 21,
-        ("claim", "recovered", _) if fact.number("index") > 0 => 21,
-        ("delivered", ..) if fact.is_late() => 20,
-        (
-            "stopped" | "started" | "paused" | "resumed" | "wiped" | "disk-lost" | "disk-suspect"
-            | "disk",
-            ..,
-        ) if label(fact).is_some() => 50,
+const fn weight(it: &SceneEvent) -> u32 {
+    match it.event.fact {
+        Fact::Claimed(Claim::Role { role: Role::Leader, .. }) => 42,
+        Fact::Claimed(
+            Claim::Role { role: Role::Candidate, .. }
+            | Claim::Vote { .. }
+            | Claim::LeaseHeld { .. }
+            | Claim::LeaseEnded { .. },
+        ) => 21,
+        Fact::Claimed(Claim::Recovered { last, .. }) if last.0 > 0 => 21,
+        Fact::Delivered { .. } if it.is_late => 20,
+        Fact::Claimed(_) | Fact::Note(_) => 0,
+        // Stops, restarts and the faults of disks.
+        _ if it.label.is_some() => 50,
         _ => 0,
     }
 }

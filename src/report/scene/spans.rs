@@ -1,0 +1,144 @@
+//! The spans of time in a scene: faults, the absences of nodes, and their roles.
+
+use serde::Serialize;
+
+use crate::kernel::ids::{Generation, GroupId, NodeId};
+use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::run::report::{Claim, Event, Fact, Role, RunReport};
+use crate::words::pictures;
+
+/// The number of colours for generations.
+const COLOURS: usize = 6;
+
+/// A fault.
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct SceneFault {
+    /// Its index in the schedule.
+    pub index: u32,
+    /// Its kind, as in a scenario: `partition`, `crash` ...
+    pub kind: &'static str,
+    /// The sides of a partition, or else the nodes that it hits.
+    pub text: String,
+    /// For a partition: the nodes on each side.
+    #[serde(skip)]
+    pub sides: Vec<Vec<NodeId>>,
+    /// Whether it stops or pauses nodes, so that their absences show it.
+    #[serde(skip)]
+    pub stops_nodes: bool,
+    /// When it began.
+    pub from_ns: u64,
+    /// When it ended.
+    pub to_ns: u64,
+}
+
+/// A time in which a node did not run.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Absence {
+    /// The node's lane.
+    pub lane: usize,
+    /// Whether the node was only paused.
+    pub is_pause: bool,
+    /// The reason, in one or two words.
+    pub text: String,
+    /// When it began.
+    pub from_ns: u64,
+    /// When it ended.
+    pub to_ns: u64,
+}
+
+/// A role of a node in one of its groups (replicated logs).
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct SceneRole {
+    /// The node's lane.
+    pub lane: usize,
+    /// The role.
+    pub role: Role,
+    /// Its generation.
+    pub generation: Generation,
+    /// Its group, if several groups have roles. Leaders of different groups are no rivals.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<GroupId>,
+    /// The position of the group among those of the node, from 0, and their number.
+    pub part: (usize, usize),
+    /// The number of the colour for the generation.
+    pub colour: usize,
+    /// The role in words.
+    pub text: String,
+    /// When it began.
+    pub from_ns: u64,
+    /// When it ended.
+    pub to_ns: u64,
+}
+
+pub(super) fn faults(run: &RunReport) -> Vec<SceneFault> {
+    let overview = &run.overview;
+    let faults = overview.faults.iter().map(|span| SceneFault {
+        index: span.index,
+        kind: span.fault.kind(),
+        text: overview.sides.get(&span.index).cloned().unwrap_or_else(|| {
+            span.nodes.iter().map(|node| overview.name(*node)).collect::<Vec<_>>().join(", ")
+        }),
+        sides: overview.nodes_by_side(span),
+        stops_nodes: span.stops_nodes(),
+        from_ns: span.from.as_nanos(),
+        to_ns: span.to.as_nanos(),
+    });
+    faults.collect()
+}
+
+pub(super) fn absences(run: &RunReport) -> Vec<Absence> {
+    let absences = run.overview.downtimes.iter().map(|it| Absence {
+        lane: it.node.index(),
+        is_pause: it.is_pause(),
+        text: it.reason.replace('-', " "),
+        from_ns: it.from.as_nanos(),
+        to_ns: it.to.as_nanos(),
+    });
+    absences.collect()
+}
+
+/// The roles in these events, each until the next one of its node and group, or until the node stopped.
+pub(super) fn roles(events: &[&Event], end_ns: u64) -> Vec<SceneRole> {
+    let role_of = |event: &Event| match event.claim()? {
+        (node, &Claim::Role { generation, role, .. }) => Some((node, generation, role)),
+        _ => None,
+    };
+    let (mut groups, mut generations) = (SortedSet::new(), SortedSet::new());
+    // For each node and each of its groups, the position of its current role.
+    let mut nodes: SortedMap<NodeId, SortedMap<GroupId, Option<usize>>> = SortedMap::new();
+    for event in events {
+        let Some((node, generation, _)) = role_of(event) else { continue };
+        nodes.entry(node).or_default().insert(event.group, None);
+        groups.insert(event.group);
+        generations.extend((generation.0 > 0).then_some(generation));
+    }
+    let generations: Vec<Generation> = generations.into_iter().collect();
+    let mut roles: Vec<SceneRole> = Vec::new();
+    for event in events {
+        let Some(own) = event.node.and_then(|node| nodes.get_mut(&node)) else { continue };
+        let from_ns = event.at.as_nanos();
+        if let Fact::Stopped(_) = event.fact {
+            own.values_mut().filter_map(Option::take).for_each(|it| roles[it].to_ns = from_ns);
+        } else if let Some((node, generation, role)) = role_of(event) {
+            if let Some(Some(previous)) = own.insert(event.group, Some(roles.len())) {
+                roles[previous].to_ns = from_ns;
+            }
+            let group = (groups.len() > 1).then_some(event.group);
+            roles.push(SceneRole {
+                lane: node.index(),
+                role,
+                generation,
+                group,
+                part: (own.range(..event.group).count(), own.len()),
+                colour: generations.partition_point(|it| *it <= generation) % COLOURS,
+                text: pictures::role(role, generation, group),
+                from_ns,
+                to_ns: end_ns,
+            });
+        }
+    }
+    roles
+}
