@@ -32,7 +32,6 @@ mod words;
 use std::time::Duration;
 
 use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
 use crate::run::report::{RunReport, Severity, ViolationReport};
 use crate::scenario::Scenario;
@@ -40,9 +39,6 @@ pub use crate::story::comparison::side_by_side;
 pub(crate) use crate::story::headline::is_still_read;
 use crate::story::inquiry::Inquiry;
 use crate::story::selection::Selection;
-pub use crate::words::operations::{short_answer, short_request};
-#[cfg(feature = "cli")]
-pub(crate) use crate::words::with_thousands_separators;
 use crate::words::{format_duration, join_list};
 
 /// The maximal number of steps in a story.
@@ -218,24 +214,6 @@ impl Story {
         }
         lines
     }
-}
-
-/// A description of each log entry, by its digest, such as `c0's write of 5 to key 0`.
-#[must_use]
-pub fn contents(_: &RunReport) -> SortedMap<String, String> {
-    SortedMap::new()
-}
-
-/// Like [`contents`], in one or two words, such as `write 5`.
-#[must_use]
-pub fn short_contents(_: &RunReport) -> SortedMap<String, String> {
-    SortedMap::new()
-}
-
-/// Shim.
-#[must_use]
-pub fn uses_promises(run: &RunReport) -> bool {
-    run.words().index().has_promises()
 }
 
 impl Inquiry<'_> {

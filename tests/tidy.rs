@@ -447,6 +447,73 @@ fn only_ablations_build_parts_that_are_not_the_default() {
     none(&problems);
 }
 
+/// The folders that explain and show runs, and the files there that read the texts of users or of other tools.
+const EXPLAINING: &[&str] = &["story", "report", "explore/account", "explore/causes"];
+const PARSING: &[&str] = &["report/markdown", "report/page.rs"];
+
+/// Words of events that only `core/words` may have.
+const EVENT_WORDS: &[&str] = &[
+    "becomes leader",
+    "votes for {",
+    "asks for votes",
+    "sends message",
+    "receives message",
+    "loses power",
+    "stops itself",
+    "truncates its log",
+    "appends {",
+    "applies {",
+    "is back,",
+];
+
+#[test]
+fn only_one_module_has_the_wording_of_events_and_nothing_reads_it() {
+    let readers =
+        "strip_prefix strip_suffix starts_with ends_with split_once contains split replace";
+    let mut problems = Vec::new();
+    for (path, text) in product() {
+        let has = |modules: &[&str]| modules.iter().any(|module| is_in(&path, module));
+        for (number, line) in code_lines(&text).filter(|_| has(EXPLAINING)) {
+            let place = format!("{}:{number}", path.display());
+            let reads_word = |reader: &str| {
+                let call = format!("{reader}(\"");
+                let mut literals = line.split(&call).skip(1).filter_map(|it| it.split('"').next());
+                literals.any(|literal| literal.contains(char::is_alphabetic))
+            };
+            if !has(PARSING) && readers.split(' ').any(reads_word) {
+                problems.push(format!(
+                    "{place}: it takes a text apart; decide by the type of the event"
+                ));
+            }
+            if let Some(words) = EVENT_WORDS.iter().find(|words| line.contains(**words)) {
+                problems.push(format!("{place}: `{words}`: ask `Words` for the sentence"));
+            }
+        }
+    }
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/page");
+    for entry in fs::read_dir(folder).expect("the page's folder") {
+        let path = entry.expect("an entry").path();
+        let text = fs::read_to_string(&path).expect("a text");
+        for (number, line) in code_lines(&text) {
+            let reads = |field: &str| {
+                let readers =
+                    [".match(", ".split(", ".startsWith(", ".endsWith(", ".includes(", ".replace("];
+                readers.iter().any(|reader| line.contains(&format!("{field}{reader}")))
+            };
+            let has_words = EVENT_WORDS.iter().any(|words| line.contains(words));
+            if has_words
+                || ["event.text", "subject", "clause", "detail", "label"].into_iter().any(reads)
+            {
+                problems.push(format!(
+                    "{}:{number}: show the words that the event has",
+                    path.display()
+                ));
+            }
+        }
+    }
+    none(&problems);
+}
+
 /// Code that is not test code does not unwrap: it says with `expect` why the value is there.
 #[test]
 fn nothing_unwraps_outside_tests() {

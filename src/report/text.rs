@@ -12,8 +12,8 @@ use crate::report::shrink::story_text;
 use crate::report::{chaos, timeline};
 use crate::run::report::{Expectation, RunReport, RunVerdict};
 use crate::story::Story;
-pub(super) use crate::story::with_thousands_separators;
 pub(super) use crate::words::count_of;
+pub(super) use crate::words::with_thousands_separators;
 
 /// The level of detail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

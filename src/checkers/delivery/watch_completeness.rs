@@ -320,7 +320,10 @@ mod tests {
             "0x0000000000000008 is notified of revision 4 of object 5, and was never notified of revision 2",
         );
         assert_violation(&verdict, "node#0 changes object 5 at revision 2");
-        assert_violation(&verdict, "node#2 runs watcher 8, which expects only revisions after 1");
+        assert_violation(
+            &verdict,
+            "node#2 runs watcher 0x0000000000000008, which expects only revisions after 1",
+        );
         let Verdict::Violation(violation) = verdict else { panic!("it is one") };
         assert_eq!(violation.at, Instant::from_nanos(9_000_000));
     }
@@ -334,7 +337,10 @@ mod tests {
                 &verdict,
                 &format!("revision {revision} of object 5, but knows all up to 4"),
             );
-            assert_violation(&verdict, "runs watcher 8, which expects only revisions after 4");
+            assert_violation(
+                &verdict,
+                "runs watcher 0x0000000000000008, which expects only revisions after 4",
+            );
         }
         assert_violation(&check(&changed().notified(5, 1)), "but knows all up to 1");
         assert_violation(&check(&script.watches(5, 3).notified(5, 4)), "but knows all up to 4");
@@ -369,7 +375,10 @@ mod tests {
         let says =
             "0x0000000000000008 begins anew with object 5 at revision 3, but it knew revision 4";
         assert_violation(&verdict, says);
-        assert_violation(&verdict, "runs watcher 8, which expects only revisions after 4");
+        assert_violation(
+            &verdict,
+            "runs watcher 0x0000000000000008, which expects only revisions after 4",
+        );
         assert_ok(&check(&ended.watches(5, 5).changes(0, 5, 5).notified(5, 5)));
     }
 

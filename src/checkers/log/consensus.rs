@@ -198,7 +198,7 @@ mod tests {
         let verdict = check(&chosen().learns(2, 3, 10));
         assert_violation(&verdict, "two values are chosen for instance 3");
         assert_violation(&verdict, "node#1 learns that 0x000000000000000b");
-        assert_violation(&verdict, "node#2 learns 0x000000000000000a");
+        assert_violation(&verdict, "node#2 learns that 0x000000000000000a");
         assert_violation(&verdict, "node#0 proposes 0x000000000000000a");
     }
 
@@ -215,7 +215,7 @@ mod tests {
         assert_violation(&check(&chosen().learns(0, 3, 99)), "node#1 proposes 0x000000000000000b");
         assert_violation(
             &check(&Script::new().learns(0, 1, 5)),
-            "node#0 learns 0x0000000000000005",
+            "node#0 learns that 0x0000000000000005",
         );
     }
 

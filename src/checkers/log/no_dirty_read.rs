@@ -155,7 +155,7 @@ mod tests {
         let verdict = check(&shown().shown(1, (2, 99), 2));
         assert_violation(&verdict, "two readers were shown different entries at index 2");
         assert_violation(&verdict, "node#0 shows a reader index 2 (0x000000000000000c)");
-        assert_violation(&verdict, "node#1 shows index 2 (0x0000000000000063)");
+        assert_violation(&verdict, "node#1 shows a reader index 2 (0x0000000000000063)");
     }
 
     #[test]
@@ -187,7 +187,7 @@ mod tests {
         let verdict = check(&shown().shown(1, (3, 13), 2));
         assert_violation(
             &verdict,
-            "node#1 shows index 3 as committed, above its own high-water mark, index 2",
+            "node#1 shows a reader index 3 as committed, above its own high-water mark, index 2",
         );
     }
 

@@ -191,7 +191,10 @@ mod tests {
             &verdict,
             "0x0000000000000005 is mapped to partition 1 and to partition 2",
         );
-        assert_violation(&verdict, "node#0 maps key 5 to partition 1");
+        assert_violation(
+            &verdict,
+            "node#0 maps the key with hash 0x0000000000000005 to partition 1",
+        );
     }
 
     #[test]

@@ -283,7 +283,10 @@ mod tests {
     fn two_different_outcomes_are_a_violation() {
         let verdict = check(&prepared().fault("crash").decides(7, 1, Commit).decides(7, 2, Abort));
         assert_violation(&verdict, "transaction 0x0000000000000007 is decided Commit and Abort");
-        assert_violation(&verdict, "node#2 decides Abort for participant 2");
+        assert_violation(
+            &verdict,
+            "node#2 aborts transaction 0x0000000000000007 for participant 2",
+        );
     }
 
     #[test]
@@ -294,7 +297,7 @@ mod tests {
             &verdict,
             "participant 1 reverses its decision on transaction 0x0000000000000007",
         );
-        assert_violation(&verdict, "node#1 decides Commit");
+        assert_violation(&verdict, "node#1 commits transaction");
     }
 
     #[test]
@@ -320,7 +323,7 @@ mod tests {
             &verdict,
             "participant 1 votes No on transaction 0x0000000000000007, which is committed",
         );
-        assert_violation(&verdict, "node#0 decides Commit");
+        assert_violation(&verdict, "node#0 commits transaction");
         assert_ok(&check(&committed().votes(7, 1, Yes)));
         assert_ok(&check(&Script::new().decides(7, 0, Abort).votes(7, 1, No)));
     }
@@ -347,7 +350,7 @@ mod tests {
             &verdict,
             "participant 2 has not decided transaction 0x0000000000000007 within 10ms",
         );
-        assert_violation(&verdict, "node#0 decides Commit");
+        assert_violation(&verdict, "node#0 commits transaction");
         assert_ok(&check(&script.clone().at(110)));
         assert_ok(&check(&script.clone().stop(2).at(200)));
         assert_ok(&check(&script.clone().stop(0).at(200)));

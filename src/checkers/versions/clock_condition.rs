@@ -211,7 +211,7 @@ mod tests {
             "version 1:1 of object 7 is dropped for 2:1, which is not newer",
         );
         assert_violation(&verdict, "node#0 writes version 1:1 of object 7 for request s1.1");
-        assert_violation(&verdict, "node#0 writes 2:1 for request s1.2");
+        assert_violation(&verdict, "node#0 writes version 2:1 of object 7 for request s1.2");
     }
 
     #[test]
@@ -232,7 +232,7 @@ mod tests {
             &verdict,
             "request s1.1 and request s1.2 both write version 1:1 of object 7",
         );
-        assert_violation(&verdict, "writes it for request s1.1");
+        assert_violation(&verdict, "writes version 1:1 of object 7 for request s1.1");
         assert_eq!(request(1).sequence, 1);
         assert_unknown(&script.check(NAME), "no node ever gave out a stamp");
     }

@@ -288,7 +288,10 @@ mod tests {
     fn a_missing_acknowledged_write_is_a_violation() {
         let verdict = check(&written().finds(4, &[(1, 2)]));
         assert_violation(&verdict, "request s1.2 was acknowledged, and is lost");
-        assert_violation(&verdict, "request s1.4 finds neither version 2:1 nor one whose");
+        assert_violation(
+            &verdict,
+            "request s1.4 finds neither version 2:1 of object 7 nor one whose",
+        );
         assert_violation(&verdict, "node#0 answers request s1.4 with [1:2]");
         assert_violation(&check(&written().finds(4, &[(1, 1), (2, 1)])), "of request s1.3");
     }

@@ -48,6 +48,8 @@ pub struct TraceIndex<'a> {
     /// The class of each event.
     classes: Vec<Interest>,
     notes: Vec<&'a Event>,
+    /// The first restart of each node that has one.
+    restarts: Vec<&'a Event>,
     operations: Vec<TracedOperation<'a>>,
     /// The following tables are sorted by their keys. Equal keys are in the order of the trace.
     operation_of: Vec<(RequestId, usize)>,
@@ -71,6 +73,7 @@ impl<'a> TraceIndex<'a> {
                 Fact::Claimed(claim) => index.add_claim(event, claim),
                 Fact::Requested(request) => index.arrivals.push((*request, event)),
                 Fact::Note(_) => index.notes.push(event),
+                Fact::Started { incarnation: 2 } => index.restarts.push(event),
                 Fact::History(invoked) if invoked.phase == Phase::Invoke => {
                     in_flight.insert(invoked.process, index.operations.len());
                     index.operation_of.push((invoked.request, index.operations.len()));
@@ -134,6 +137,12 @@ impl<'a> TraceIndex<'a> {
     pub fn select(&self, classes: Interest, last: u64) -> Vec<&'a Event> {
         let events = self.before(last.saturating_add(1)).iter().zip(&self.classes);
         events.filter(|(_, class)| class.intersects(classes)).map(|(event, _)| event).collect()
+    }
+
+    /// Whether the node of an event has restarted before it.
+    #[must_use]
+    pub fn follows_restart(&self, event: &Event) -> bool {
+        self.restarts.iter().any(|it| it.node == event.node && it.number < event.number)
     }
 
     /// The notes of all nodes, in order.

@@ -1,5 +1,6 @@
 //! The sentence and the label of each kind of event.
 
+use crate::claim::Claim;
 use crate::history::{HistoryEvent, Phase};
 use crate::node::Reply;
 use crate::node::disk::{DiskAction, DiskError};
@@ -18,6 +19,12 @@ impl Words<'_> {
         };
         let description = |number| Some(rust_name(self.descriptions?.get(&number)?));
         let mut sentence = self.predicate(&event.fact);
+        if matches!(event.fact, Fact::Claimed(Claim::Recovered { .. }))
+            && !self.index.events().is_empty()
+            && !self.index.follows_restart(event)
+        {
+            sentence.clause = "has read its disk".into();
+        }
         sentence.subject = match &event.fact {
             Fact::Lost { to, kind, .. } => {
                 format!("message {kind} from {actor} to {}", self.endpoint(*to))
