@@ -1,8 +1,15 @@
 //! Stories that once said something false. `tests/long/true_stories.rs` looks for more.
 
+use elara::claim::Claim;
+use elara::kernel::ids::{Generation, NodeId};
+use elara::node::Node;
+use elara::node::context::Context;
+use elara::node::disk::OpenMode;
 use elara::report::compare::{ComparedRun, Comparison, Side};
 use elara::run::options::RunOptions;
-use elara::run::report::RunReport;
+use elara::run::report::{RunReport, ViolationReport};
+use elara::run::run_on;
+use elara::run::systems::OwnSystem;
 use elara::scenario::Scenario;
 use elara::story::{Story, StoryStep, side_by_side};
 
@@ -96,4 +103,51 @@ fn a_false_word_in_a_story_is_noticed() {
         .expect("it has the write");
     write.text += ", and it is lost later";
     assert_eq!(judge::problems(&story, &passed).len(), 1);
+}
+
+/// Syncs its vote as it should, writes something else, and does not read the vote after a restart.
+struct Forgetful;
+
+impl Node for Forgetful {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        if ctx.id() != NodeId(0) {
+            return;
+        }
+        let mut disk = ctx.disk();
+        let has_restarted = disk.read_all("vote").is_ok();
+        let file = disk.open("vote", OpenMode::Any).expect("the disk is sound");
+        disk.write(file, 0, b"vote").expect("it is sound");
+        disk.sync(file).expect("it is sound");
+        disk.sync_directory("").expect("it is sound");
+        let candidate = NodeId(1 + u32::from(has_restarted));
+        ctx.claim(Claim::Vote { generation: Generation(1), candidate });
+        ctx.note(|| "");
+        ctx.disk().write(file, 4096, b"something else").expect("it is sound");
+    }
+
+    fn on_message(&mut self, _: NodeId, (): (), _: &mut Context<'_, Self>) {}
+}
+
+#[test]
+fn a_vote_that_was_synced_is_not_blamed() {
+    let text = r#"{ "elara": 1, "name": "forgetful", "system": { "kind": "own" }, "cluster": { "nodes": 3 },
+        "disk": { "survival": 0 }, "calm": "0s", "duration": "1s", "checks": ["election-safety"],
+        "faults": [{ "at": "100ms", "power-failure": "n1", "restart": "10ms" }] }"#;
+    let scenario = Scenario::parse("forgetful", text.as_bytes(), &[]).expect("it is right");
+    let options = RunOptions { keep_events: true, ..RunOptions::default() };
+    let run = run_on(&OwnSystem::new(|_| Forgetful), &scenario, &options).expect("it runs");
+    // The nodes never lead, so no checker objects: ask for the story of the second vote.
+    let at_ns = run.virtual_ns;
+    let found = ViolationReport { at_ns, checker: "own".into(), ..ViolationReport::default() };
+    let story = Story::of(&scenario, &run, &found);
+    let text = story.lines().join("\n");
+    assert!(text.contains("n1 loses 1 sector") && !text.contains("synced its vote"), "{text}");
+    let cause = story.root_cause().map(StoryStep::sentence).unwrap_or_default();
+    assert_eq!(
+        cause, "n1 votes for n3 in generation 1, though it had voted for n2 in the same one",
+        "{text}"
+    );
 }

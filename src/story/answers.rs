@@ -172,6 +172,9 @@ impl<'a> ServedAnswer<'a> {
             step.severity = StepSeverity::Major;
             return Some(());
         }
+        if !matches!(entry.event.fact, Fact::Claimed(Claim::Apply { .. })) {
+            return None; // no node claims to have applied it, so this one may have done so
+        }
         let write = inquiry.words.request(request);
         let fact = format!(
             "it has applied its log through {applied} only, and {write} is at {}",
@@ -207,7 +210,7 @@ impl<'a> ServedAnswer<'a> {
             }
         }
         let replicas = index.replicas(group);
-        if replicas == 0 {
+        if replicas.is_empty() {
             return; // the nodes do not claim their logs
         }
         step.grounds.extend(logged.values().copied().chain([entry.event.number, self.sent.number]));
@@ -226,13 +229,22 @@ impl<'a> ServedAnswer<'a> {
         let names = |nodes: Vec<NodeId>| {
             join_list(nodes.into_iter().map(|node| words.node(node)).collect())
         };
+        // Learners do not count. After a reconfiguration the voters are not known, and a group may have only some of them.
+        let overview = &self.inquiry.run.overview;
+        let is_known =
+            !overview.faults.iter().any(|it| matches!(it.fault, Fault::Reconfigure { .. }));
+        let voters =
+            overview.voters.iter().filter(|it| !index.has_groups() || replicas.contains(it));
+        let is_minority = |has: &dyn Fn(&NodeId) -> bool| {
+            is_known && 2 * voters.clone().filter(|it| has(it)).count() <= voters.clone().count()
+        };
         let fact = if logged.is_empty() {
             "nobody had it in the log by then".into()
-        } else if 2 * logged.len() <= replicas {
+        } else if is_minority(&|node| logged.contains_key(node)) {
             format!("only {} had it in the log by then", names(logged.into_keys().collect()))
         } else if synced.is_empty() {
             "no disk had synced it by then".into()
-        } else if 2 * synced.len() <= replicas {
+        } else if is_minority(&|node| synced.contains(node)) {
             format!("at most {} had synced it by then", names(synced))
         } else {
             return;

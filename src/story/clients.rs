@@ -14,7 +14,7 @@ use crate::words::operations;
 /// If a run has at most this many operations, all of them are shown.
 const ALL_SHOWN_MAX: usize = 6;
 /// At most this many retries of one request are examined.
-const RETRIES_MAX: usize = 20;
+pub(super) const RETRIES_MAX: usize = 20;
 
 /// The keys that an operation is about.
 pub(super) fn keys(operation: &Operation) -> Vec<Value> {

@@ -75,8 +75,11 @@ impl<'a> Decision<'a, '_> {
         let later = inquiry.index.after(vote).iter().take_while(|it| it.number < self.event.number);
         let is_loss = |event: &&Event| matches!(event.fact, Fact::DiskLost { .. });
         let next = later.filter(|it| it.node == node).find(|it| is_sync(it) || is_loss(it));
-        let Some((vote, loss)) =
-            inquiry.index.event(vote).zip(next.filter(|it| loses_unsynced(it)))
+        let Some((vote, loss)) = inquiry
+            .index
+            .event(vote)
+            .filter(|vote| inquiry.follows_unsynced_write(vote))
+            .zip(next.filter(|it| loses_unsynced(it)))
         else {
             return drafts.push(mistake);
         };

@@ -8,7 +8,7 @@ use crate::claim::Claim;
 use crate::kernel::ids::{Generation, NodeId};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
-use crate::run::report::{DiskAction, Event, Fact, FaultSpan, Overview};
+use crate::run::report::{Downtime, Event, Fact, FaultSpan, Overview};
 use crate::story::inquiry::{Draft, Inquiry, is_sync, loses_synced, loses_unsynced};
 use crate::story::{StepSeverity, StoryStep, words};
 use crate::trace::Interest;
@@ -23,16 +23,26 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     let began = events.iter().filter(|event| matches!(event.fact, Fact::FaultBegan { .. }));
     let is_excused = inquiry.violation.is_some_and(|violation| violation.excused);
     let mut drafts = Vec::new();
+    let mut downtimes: SortedMap<NodeId, Vec<&Downtime>> = SortedMap::new();
+    for downtime in overview.downtimes.iter().filter(|it| it.reason != "pause") {
+        downtimes.entry(downtime.node).or_default().push(downtime);
+    }
     for (span, &event) in overview.faults.iter().zip(began) {
         assert_eq!(span.from, event.at, "each fault begins with an event");
         if span.from > inquiry.end {
             break;
         }
-        if why_no_effect(overview, span).is_some() {
+        // The downtimes of a node are in order, and only the last one that began before the fault can include it.
+        let last_downtime = |node| {
+            let own = downtimes.get(&node)?;
+            own[..own.partition_point(|it| it.from < span.from)].last().copied()
+        };
+        if why_no_effect(span, &last_downtime).is_some() {
             continue;
         }
         let losses = losses.remove(&event.number).unwrap_or_default();
-        let has_lied = losses.iter().any(|loss| loses_synced(loss));
+        let has_lied = losses.iter().any(|loss| loses_synced(loss))
+            || matches!(span.fault, Fault::Wipe { .. });
         let numbers: Vec<u64> = losses.iter().map(|loss| loss.number).collect();
         let mut draft = Draft::new(event, move |step| {
             step.text = describe(overview, span, inquiry.end);
@@ -42,7 +52,7 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
             }
         });
         draft.step.events.extend(numbers);
-        // A system that promises to survive a lying disk cannot blame it.
+        // A system that promises to survive a lying or a new disk cannot blame it.
         drafts.push(draft.with_severity(if has_lied && is_excused {
             StepSeverity::Major
         } else {
@@ -116,22 +126,15 @@ fn describe_interruptions(inquiry: &Inquiry<'_>, fault: &Event, step: &mut Story
 fn unsynced_vote(inquiry: &Inquiry<'_>, loss: &Event) -> Option<(u64, NodeId, Generation)> {
     let earlier = inquiry.index.before(loss.number).iter().rev().filter(|it| it.node == loss.node);
     let is_start = |event: &Event| matches!(event.fact, Fact::Started { .. });
-    let mut vote = None;
-    for event in earlier.take_while(|event| !is_sync(event) && !is_start(event)) {
-        match (&event.fact, vote) {
-            (&Fact::Claimed(Claim::Vote { generation, candidate }), None) => {
-                vote = Some((event, candidate, generation));
-            }
-            // A right node claims its vote after the sync, so the vote itself says nothing. Its write does.
-            (Fact::Disk { action: DiskAction::Write, .. }, Some((vote, candidate, generation)))
-                if event.cause == vote.cause =>
-            {
-                return Some((vote.number, candidate, generation));
-            }
-            _ => {}
+    let mut unsynced = earlier.take_while(|event| !is_sync(event) && !is_start(event));
+    unsynced.find_map(|event| match event.fact {
+        Fact::Claimed(Claim::Vote { generation, candidate })
+            if inquiry.follows_unsynced_write(event) =>
+        {
+            Some((event.number, candidate, generation))
         }
-    }
-    None
+        _ => None,
+    })
 }
 
 /// Describes a fault as a clause, with its duration if it ended before `end`.
@@ -139,21 +142,27 @@ pub(crate) fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> S
     let duration = if span.to < end { span.to.since(span.from) } else { Duration::ZERO };
     let describe_fault =
         |duration| words::describe_fault(&span.fault, &span.nodes, &overview.cluster, duration);
-    match why_no_effect(overview, span) {
+    let last_downtime = |node| {
+        overview
+            .downtimes
+            .iter()
+            .rfind(|it| it.node == node && it.reason != "pause" && it.from < span.from)
+    };
+    match why_no_effect(span, &last_downtime) {
         Some(reason) => format!("{} (without effect: {reason})", describe_fault(Duration::ZERO)),
         None => describe_fault(duration),
     }
 }
 
 /// The reason why a fault had no effect: a node that is down cannot crash or be paused, and a running node cannot start.
-fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static str> {
+fn why_no_effect<'a>(
+    span: &FaultSpan,
+    last_downtime: &dyn Fn(NodeId) -> Option<&'a Downtime>,
+) -> Option<&'static str> {
     let (at, starts) = (span.from, matches!(span.fault, Fault::Restart { .. }));
     // A restart ends a downtime at the same instant, so for a restart the end of the downtime counts as down.
-    let is_down = |node: &NodeId| {
-        let mut downtimes =
-            overview.downtimes.iter().filter(|it| it.node == *node && it.reason != "pause");
-        downtimes.any(|it| it.from < at && (at < it.to || starts && at == it.to))
-    };
+    let is_down =
+        |node: &NodeId| last_downtime(*node).is_some_and(|it| at < it.to || starts && at == it.to);
     match span.fault {
         Fault::Crash { .. } | Fault::Machine { effect: MachineFault::Pause, .. } => {
             span.nodes.iter().all(is_down).then_some("down already")
@@ -166,7 +175,6 @@ fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static str> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::report::Downtime;
     use crate::world::cluster::Cluster;
     use crate::world::fault::Target;
 

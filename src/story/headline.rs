@@ -43,8 +43,8 @@ pub(super) fn headline(
 
 /// The step in which a node breaks the first rule, if the checker blames it.
 pub(super) fn blamed<'a>(inquiry: &'a Inquiry<'a>) -> Option<Draft<'a>> {
-    let first = inquiry.first_broken?;
-    let event = inquiry.index.event(first.found.mistake?)?;
+    let first = inquiry.first_broken.filter(|first| !first.excused)?;
+    let event = inquiry.index.event(first.found.mistake?).filter(|it| inquiry.may_be_cause(it))?;
     let draft = Draft::new(event, move |step| {
         step.text = format!("{} ({})", inquiry.words.resolve(&first.found.message), first.checker);
         step.grounds.extend(first.found.evidence.iter().filter_map(|fact| fact.event));

@@ -33,7 +33,7 @@ pub(super) struct Inquiry<'a> {
     pub index: &'a TraceIndex<'a>,
     /// The violation; `None` if the run passed, and is only shown beside one that failed.
     pub violation: Option<&'a ViolationReport>,
-    /// The earliest violation of the run. The cause is not later.
+    /// The earliest violation of the run that is as conclusive as that one. The cause is not later.
     pub first_broken: Option<&'a ViolationReport>,
     /// The end of the story, and the number of the last event until then.
     pub end: Instant,
@@ -72,7 +72,6 @@ impl<'a> Draft<'a> {
     pub fn tell(self) -> StoryStep {
         let Self { mut step, describe } = self;
         describe(&mut step);
-        assert!(!step.text.is_empty(), "a step says something");
         assert!(
             !step.events.is_empty() || !step.grounds.is_empty(),
             "a step has a proof: {}",
@@ -95,7 +94,12 @@ impl<'a> Inquiry<'a> {
         words: &'a Words<'a>,
         violation: &'a ViolationReport,
     ) -> Self {
-        let first = run.violations.iter().chain([violation]).min_by_key(|it| it.at_ns);
+        let first = run
+            .violations
+            .iter()
+            .filter(|it| it.excused == violation.excused)
+            .chain([violation])
+            .min_by_key(|it| it.at_ns);
         let end = Instant::from_nanos(violation.at_ns);
         let mut inquiry = Self::of_requests(run, words, &violation.found.requests, end);
         for violation in first.into_iter().chain([violation]) {
@@ -194,7 +198,7 @@ impl<'a> Inquiry<'a> {
         fact: impl FnOnce(&Words<'_>) -> String + 'a,
     ) -> Draft<'a> {
         let is_note = |next: &&Event| {
-            matches!(&next.fact, Fact::Note(note) if note.kind == NoteKind::Restates)
+            matches!(&next.fact, Fact::Note(note) if note.kind == NoteKind::Restates && !note.text.is_empty())
                 && next.node == event.node
         };
         let note = self.index.event(event.number + 1).filter(is_note);
@@ -204,6 +208,18 @@ impl<'a> Inquiry<'a> {
         });
         draft.step.events.extend(note.map(|note| note.number));
         draft.with_severity(StepSeverity::Major)
+    }
+
+    /// Whether the handler of a claim had written to its disk, and not synced since. A right node claims its vote after the sync,
+    /// so only this shows that a vote was not durable.
+    pub fn follows_unsynced_write(&self, claim: &Event) -> bool {
+        let earlier =
+            self.index.before(claim.number).iter().rev().take_while(|it| it.number > claim.cause);
+        let mut own = earlier.filter(|it| it.node == claim.node).take_while(|it| !is_sync(it));
+        own.any(|it| {
+            it.cause == claim.cause
+                && matches!(it.fact, Fact::Disk { action: DiskAction::Write, .. })
+        })
     }
 
     /// The arrival of the message that caused an event directly, with its sender and its type.

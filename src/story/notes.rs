@@ -15,7 +15,7 @@ fn notes<'a>(inquiry: &Inquiry<'a>) -> impl DoubleEndedIterator<Item = (&'a Even
     let all = inquiry.index.notes();
     let all = &all[..all.partition_point(|event| event.number <= inquiry.last)];
     all.iter().filter_map(|&event| match &event.fact {
-        Fact::Note(note) => Some((event, &**note)),
+        Fact::Note(note) if !note.text.is_empty() => Some((event, &**note)),
         _ => None,
     })
 }

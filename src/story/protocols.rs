@@ -11,7 +11,7 @@ use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::run::report::{Event, Fact};
 use crate::story::inquiry::{Draft, Inquiry};
-use crate::story::{StepSeverity, decisions};
+use crate::story::{StepSeverity, clients, decisions};
 use crate::trace::Interest;
 
 /// A transaction, and the participants that have applied it.
@@ -96,11 +96,14 @@ impl<'a> Claims<'a> {
                 None
             }
             Claim::Membership(Membership::Viewed { leader, .. }) => {
-                let (old, named) = self.leaders.insert(node, (leader, event.number))?;
+                let (old, named) = self
+                    .leaders
+                    .insert(node, (leader, event.number))
+                    .filter(|(old, _)| *old != leader)?;
                 let mut downtimes = inquiry.run.overview.downtimes.iter();
                 let is_down =
                     downtimes.any(|it| it.node == old && it.from <= event.at && event.at <= it.to);
-                (old != leader && !is_down).then(|| {
+                (!is_down).then(|| {
                     inquiry.mistake(event, vec![named], move |words| {
                         format!("its leader {} is up, and it has not removed it", words.node(old))
                     })
@@ -172,7 +175,9 @@ fn partial_commit<'a>(
 /// The first entry that a node showed to one of the named readers before it was committed.
 fn dirty_reads<'a>(inquiry: &'a Inquiry<'a>) -> Option<Draft<'a>> {
     inquiry.violation?;
-    let arrivals = inquiry.named.iter().flat_map(|it| inquiry.index.arrivals(it.invoked.request));
+    let arrivals = inquiry.named.iter().flat_map(|it| {
+        inquiry.index.arrivals(it.invoked.request).into_iter().rev().take(clients::RETRIES_MAX)
+    });
     // Entries are committed in order, so the last one of an answer decides.
     let last_shown = arrivals.filter_map(|arrival| {
         inquiry.index.handler_of(arrival).into_iter().rev().find_map(|event| match event.fact {

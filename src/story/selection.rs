@@ -1,6 +1,7 @@
 //! Selects the steps of a story from their drafts, and marks the root cause.
 
 use crate::kernel::time::Instant;
+use crate::run::report::Fact;
 use crate::story::inquiry::{Draft, Inquiry};
 use crate::story::subject::Subject;
 use crate::story::{SAME_TIME, STEPS_MAX, StepSeverity, StoryStep};
@@ -85,6 +86,13 @@ impl<'a> Selection<'a> {
         let mut wrong: Vec<_> = all
             .filter(|(step, _)| step.severity > StepSeverity::None && is_in_time(step))
             .collect();
+        // If a fault broke an assumption, the nodes could not have known better.
+        if inquiry.violation.is_some_and(|violation| violation.excused) {
+            wrong.retain(|(step, _)| {
+                let first = step.events.first().and_then(|first| inquiry.index.event(*first));
+                first.is_some_and(|event| matches!(event.fact, Fact::FaultBegan { .. }))
+            });
+        }
         wrong.sort_by_key(|(step, (list, _))| (*list == 0, step.at));
         let latest = wrong.into_iter().rev().take(MISTAKES_COMPARED).rev();
         let worst = latest.max_by_key(|(step, _)| {

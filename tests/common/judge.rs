@@ -39,7 +39,8 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
         return require(!story.steps.iter().any(blames), "a run that passed has a mistake");
     };
     require(causes.len() <= 1, "there are several root causes")?;
-    let first_broken = run.violations.iter().map(|it| it.at_ns).min();
+    let first_broken =
+        run.violations.iter().filter(|it| it.excused == story.excused).map(|it| it.at_ns).min();
     require(
         causes.iter().all(|it| Some(it.at.as_nanos()) <= first_broken),
         "the root cause is too late",

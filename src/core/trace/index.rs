@@ -179,28 +179,19 @@ impl<'a> TraceIndex<'a> {
         losses
     }
 
-    /// The number of nodes that claim a log in this group.
+    /// The nodes that claim entries of a log in this group.
     #[must_use]
-    pub fn replicas(&self, group: GroupId) -> usize {
-        let has_log = |event: &&Event| {
-            event.group == group
-                && matches!(
-                    event.fact,
-                    Fact::Claimed(
-                        Claim::Append { .. }
-                            | Claim::Recovered { .. }
-                            | Claim::Agreement(Agreement::Accepted { .. })
-                    )
-                )
-        };
-        let claims = self.select(Interest::ENTRIES.and(Interest::PROTOCOL_CLAIMS), u64::MAX);
+    pub fn replicas(&self, group: GroupId) -> Vec<NodeId> {
         let mut nodes = Vec::new();
-        for event in claims.into_iter().filter(has_log) {
-            if !nodes.contains(&event.node) {
-                nodes.push(event.node);
+        for (_, event) in self.entries.iter().filter(|(_, event)| event.group == group) {
+            if let Some((node, Claim::Append { .. } | Claim::Agreement(Agreement::Accepted { .. }))) =
+                event.claim()
+                && !nodes.contains(&node)
+            {
+                nodes.push(node);
             }
         }
-        nodes.len()
+        nodes
     }
 
     /// The requests that one replica executed in two entries of its log, each with the first two such claims.

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use crate::report::shrink::story_text;
 use crate::report::text::{count_of, rows};
-use crate::run::report::{Fact, RunReport};
+use crate::run::report::{Claim, Fact, RunReport};
 use crate::story::{StepSeverity, Story, StoryStep};
 
 /// The steps get this many rows even if the rest of the report leaves fewer, as the timeline of a large cluster does.
@@ -81,7 +81,8 @@ fn part(run: &RunReport, story: &Story, step: &StoryStep) -> Part {
     let is_evidence = violation.map(|it| &it.found).is_some_and(|found| {
         events().any(|event| {
             found.evidence.iter().any(|fact| fact.event == Some(event.number))
-                || matches!(&event.fact, Fact::History(it) if found.requests.contains(&it.request))
+                || matches!(&event.fact, Fact::History(it) if found.requests.first() == Some(&it.request))
+                || story.checker == "durability" && matches!(event.fact, Fact::Claimed(Claim::Truncate { .. }))
         })
     });
     if step.severity == StepSeverity::RootCause {
