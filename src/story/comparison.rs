@@ -5,7 +5,7 @@ use crate::claim::membership::Membership;
 use crate::kernel::ids::RequestId;
 use crate::kernel::sorted::SortedSet;
 use crate::kernel::time::Instant;
-use crate::run::report::{Event, Fact, NoteKind, RunReport};
+use crate::run::report::{Event, Fact, FaultSpan, NoteKind, RunReport};
 use crate::scenario::Scenario;
 use crate::story::inquiry::Inquiry;
 use crate::story::{STEPS_MAX, StepSeverity, Story, StoryStep, describe_ablations};
@@ -29,6 +29,19 @@ impl StoryStep {
     pub fn happens_in(&self, other: &RunReport, origin: &RunReport) -> bool {
         let happens = |number: &u64| {
             let Some(event) = origin.recording.event(*number) else { return false };
+            // The event of a fault does not say which nodes it hit, or for how long.
+            if let Fact::FaultBegan { index, .. } = event.fact {
+                let is_it = |span: &&FaultSpan| (span.index, span.from) == (index, event.at);
+                let [own, theirs] =
+                    [origin, other].map(|run| run.overview.faults.iter().find(is_it));
+                let lasts = |span: &FaultSpan, run: &RunReport| {
+                    (span.to.as_nanos() < run.virtual_ns).then_some(span.to)
+                };
+                return own.zip(theirs).is_some_and(|(own, theirs)| {
+                    (&own.fault, &own.nodes, lasts(own, origin))
+                        == (&theirs.fault, &theirs.nodes, lasts(theirs, other))
+                });
+            }
             let trace = &other.recording.trace;
             let simultaneous = trace[trace.partition_point(|it| it.at < event.at)..].iter();
             let mut simultaneous = simultaneous.take_while(|it| it.at == event.at);

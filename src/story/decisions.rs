@@ -99,7 +99,8 @@ impl<'a> Decision<'a, '_> {
     ) -> Option<Draft<'a>> {
         // A candidate that is recovering from a restart has not claimed its whole log yet.
         let theirs = self.logs.replica((candidate, group)).filter(|it| !it.is_recovering)?;
-        let own = self.logs.replica((node, group))?;
+        // In Paxos, a new leader fetches what it lacks.
+        let own = self.logs.replica((node, group)).filter(|it| it.has_log)?;
         let (own_last, their_last) = (own.last()?, theirs.last());
         let position = |entry: Entry| (entry.generation, entry.index);
         let mut leaders = self.inquiry.run.overview.leaders.iter();

@@ -42,7 +42,7 @@ pub(super) struct Replica {
     /// Its last entry before it stopped, until it has recovered.
     before_restart: Option<Entry>,
     /// Whether it has ever claimed an entry.
-    has_log: bool,
+    pub has_log: bool,
     /// Whether its log differs from its leader's. Its further mistakes only follow from that.
     pub has_diverged: bool,
     /// The last promise, the proposer that got it, and its event.

@@ -32,6 +32,16 @@ impl<'a> Selection<'a> {
         self.drafts.iter().any(|other| shares_event(&other.step, step))
     }
 
+    /// Whether this step is a mistake in a kind of claim in which its node has made a selected mistake already.
+    fn repeats_mistake(&self, step: &StoryStep) -> bool {
+        let kind = |step: &StoryStep| {
+            let event = self.inquiry.index.event(*step.events.first()?)?;
+            let (node, claim) = event.claim().filter(|_| step.severity > StepSeverity::None)?;
+            Some((node, std::mem::discriminant(claim)))
+        };
+        kind(step).is_some_and(|own| self.drafts.iter().any(|other| kind(&other.step) == Some(own)))
+    }
+
     /// Adds all of these steps, as anchors for further ones.
     pub fn require(&mut self, drafts: Vec<Draft<'a>>) {
         for draft in drafts {
@@ -124,7 +134,9 @@ impl<'a> Selection<'a> {
         while self.drafts.len() < limit
             && let Some(draft) = drafts.next()
         {
-            if !self.covers(&draft.step) {
+            if self.repeats_mistake(&draft.step) {
+                self.omitted += 1;
+            } else if !self.covers(&draft.step) {
                 self.drafts.push(draft);
             }
         }

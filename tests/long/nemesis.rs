@@ -312,13 +312,11 @@ fn without_a_budget_nothing_is_held_back_and_nobody_asks_for_progress() {
 
 #[test]
 fn when_progress_does_not_come_the_report_says_what_each_node_waits_for() {
-    let mut deaf = swarming();
-    deaf.nemesis = Nemesis::default();
-    deaf.network.link.loss = Probability::ALWAYS;
-    let report = common::run(&deaf, 1, &[]);
+    let scenario = common::load("scenarios/without/heartbeat.json");
+    let report = common::run(&scenario, scenario.seed, &[]);
     let progress = report.violations.iter().find(|found| found.checker == "progress");
-    let evidence = &progress.expect("nobody can be elected").evidence;
-    for node in 1..=5 {
+    let evidence = &progress.expect("nobody is elected after the crash").evidence;
+    for node in 1..=3 {
         let said = evidence.iter().any(|fact| fact.starts_with(&format!("n{node} waits for ")));
         assert!(said, "n{node}: {evidence:?}");
     }

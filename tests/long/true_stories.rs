@@ -1,6 +1,6 @@
 //! Explanations are checked like verdicts: the stories of every ablation, over many seeds, are compared with their traces.
 //!
-//! `FAILURES=40 cargo test --release --test long true_stories -- --nocapture` checks 40 failing runs of each ablation, and
+//! `FAILURES=32 cargo test --release --test long true_stories -- --nocapture` checks 32 failing runs of each ablation, and
 //! `STORIES=FOLDER` writes their stories there.
 
 #![allow(clippy::disallowed_methods, reason = "the size of the test comes from the environment")]
@@ -54,7 +54,7 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("paxos", &[": no majority)"]),
     ("phi-accrual", &["it never measured how often"]),
     ("pre-vote", &["nobody can hear it", "(quiet-minority)"]),
-    ("previous-entry-check", &["the entry before it is"]),
+    ("previous-entry-check", &["the entry before it is", "it is not committed yet"]),
     ("promise-durable", &["its disk has not synced that yet"]),
     ("randomized-timeout", &["vote for themselves", "votes for itself"]),
     ("replicated-log", &["which sent it, has"]),
@@ -157,7 +157,7 @@ fn the_stories_of_all_ablations_are_true() {
     let next = || work.lock().expect("no worker panics").next();
     let check = || {
         while let Some((file, scenario, off)) = next() {
-            let seeds = if is_swarm(&file) { wanted } else { wanted * SEEDS_EACH };
+            let seeds = if is_swarm(&file) { FAILURES + wanted / 5 } else { wanted * SEEDS_EACH };
             let runs = (1..=seeds).map(|seed| traced(&scenario, seed, &off));
             let failures = runs.filter_map(|run| Some((Story::of_first(&scenario, &run)?, run)));
             for (number, (story, run)) in (0..wanted).zip(failures) {

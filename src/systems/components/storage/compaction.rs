@@ -74,12 +74,13 @@ impl Storage {
         Ok(())
     }
 
-    /// Adds a note that the log does not fit on the disk. If a snapshot covers a part of the log, the note mentions it, because
-    /// that part could have been deleted.
+    /// Adds a note that the log does not fit on the disk. If a snapshot covers a part of a log without segments, the note
+    /// mentions it, because segments would have let the node delete that part.
     pub(super) fn note_disk_full(&self, disk: &mut Disk<'_>) {
         let (covered, first_index) = (self.snapshot.index, self.first_index());
+        let has_segments = self.options.segment_bytes < u64::MAX;
         disk.note(|| {
-            let contradicted_by = if covered < first_index {
+            let contradicted_by = if covered < first_index || has_segments {
                 String::new()
             } else {
                 format!("a snapshot covers everything through {covered}")
