@@ -12,6 +12,11 @@
 //! - Finding the candidates for steps takes a few passes over parts of the trace. Only the selected ones get their words and
 //!   their reasons, which may take a search.
 
+#![allow(
+    clippy::format_push_string,
+    reason = "a step is short, and `write!` to a `String` cannot fail"
+)]
+
 mod answers;
 mod clients;
 mod comparison;

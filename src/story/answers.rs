@@ -134,7 +134,7 @@ impl<'a> ServedAnswer<'a> {
         for event in own() {
             match event.fact {
                 Fact::Claimed(Claim::Snapshot { index, .. }) if index > applied => {
-                    (applied, ground) = (index, event)
+                    (applied, ground) = (index, event);
                 }
                 Fact::Claimed(
                     Claim::Apply { index, .. } | Claim::Recovered { applied: index, .. },

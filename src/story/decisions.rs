@@ -60,6 +60,9 @@ pub(super) fn check<'a>(
     }
 }
 
+/// Words a fact, given the name of the leader.
+type FactAboutLeader = Box<dyn FnOnce(&Words<'_>, String) -> String>;
+
 /// A claim, and the state before it.
 struct Decision<'a, 'b> {
     inquiry: &'a Inquiry<'a>,
@@ -143,7 +146,7 @@ impl<'a> Decision<'a, '_> {
         let has_led = |(since, _): (u64, Generation)| since < sent;
         let theirs =
             self.logs.replica((leader, id.1)).filter(|it| it.leadership.is_some_and(has_led))?;
-        let mistake = |grounds: &[&Entry], fact: Box<dyn FnOnce(&Words<'_>, String) -> String>| {
+        let mistake = |grounds: &[&Entry], fact: FactAboutLeader| {
             let grounds = grounds.iter().map(|entry| entry.event).collect();
             Some(
                 self.inquiry
@@ -240,7 +243,7 @@ pub(super) fn about_subjects<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     for event in evidence.filter_map(|fact| inquiry.index.event(fact.event?)) {
         match event.fact {
             Fact::Claimed(Claim::Commit { index }) => {
-                drafts.extend(early_commit(inquiry, event, index))
+                drafts.extend(early_commit(inquiry, event, index));
             }
             // Other nodes only follow the first one.
             Fact::Claimed(Claim::Apply { index, .. } | Claim::Shown { index, .. })

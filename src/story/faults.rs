@@ -1,7 +1,5 @@
 //! Faults as sentences.
 
-#![allow(clippy::format_push_string, reason = "`write!` to a `String` cannot fail")]
-
 use std::time::Duration;
 
 use crate::claim::Claim;

@@ -129,7 +129,7 @@ pub(super) fn missed_update<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
                 ..StoryStep::default()
             };
             let first = Draft::new(announcement, move |step| {
-                step.text = format!("{source} announces that {truth}")
+                step.text = format!("{source} announces that {truth}");
             });
             Some(vec![first, lost, still.into()])
         },

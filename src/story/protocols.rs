@@ -43,7 +43,7 @@ pub(super) fn mistakes<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     for event in events.into_iter().take_while(|event| inquiry.may_be_cause(event)) {
         match (&event.fact, event.node) {
             (Fact::Claimed(claim), Some(node)) => {
-                drafts.extend(claims.check(inquiry, event, node, claim))
+                drafts.extend(claims.check(inquiry, event, node, claim));
             }
             (Fact::Stopped(_), Some(node)) => drop(claims.leaders.remove(&node)),
             _ => {}

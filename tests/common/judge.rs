@@ -194,7 +194,6 @@ impl Judge<'_> {
         let mut known: BTreeSet<(String, u64)> = BTreeSet::from([("index".into(), 0)]);
         for event in self.events.iter().chain(&self.grounds) {
             nodes.extend(event.node);
-            let mut add = |name: &str, number: u64| known.extend([(name.into(), number)]);
             match &event.fact {
                 Fact::Sent { to: other, .. }
                 | Fact::Lost { to: other, .. }
@@ -205,7 +204,7 @@ impl Judge<'_> {
                 Fact::FaultBegan { .. } => nodes.extend(run.overview.cluster.nodes()),
                 Fact::Claimed(claim) => {
                     nodes.extend(named_node(claim));
-                    numbers_of(claim).into_iter().for_each(|(name, number)| add(name, number));
+                    known.extend(numbers_of(claim).into_iter().map(|(name, it)| (name.into(), it)));
                 }
                 _ => {}
             }

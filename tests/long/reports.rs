@@ -41,7 +41,9 @@ fn assert_short(command: &str) {
 
 #[test]
 fn a_recorded_failure_fits_in_35_rows() {
-    records().iter().for_each(|file| assert_short(&format!("replay {file}")));
+    for file in records() {
+        assert_short(&format!("replay {file}"));
+    }
 }
 
 #[test]
