@@ -1,6 +1,6 @@
 //! Explanations are checked like verdicts: the stories of every ablation, over many seeds, are compared with their traces.
 //!
-//! `FAILURES=32 cargo test --release --test long true_stories -- --nocapture` checks 32 failing runs of each ablation, and
+//! `FAILURES=34 cargo test --release --test long true_stories -- --nocapture` checks 34 failing runs of each ablation, and
 //! `STORIES=FOLDER` writes their stories there.
 
 #![allow(clippy::disallowed_methods, reason = "the size of the test comes from the environment")]
@@ -51,15 +51,15 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("majority-quorum", &["had it in the log", ": no majority)", "; a majority is"]),
     ("manifest", &["its manifest has removed"]),
     ("no-op-on-election", &["it has applied its log through"]),
-    ("paxos", &[": no majority)"]),
+    ("paxos", &[": no majority)", "had it in the log"]),
     ("phi-accrual", &["it never measured how often"]),
     ("pre-vote", &["nobody can hear it", "(quiet-minority)"]),
     ("previous-entry-check", &["the entry before it is", "it is not committed yet"]),
     ("promise-durable", &["its disk has not synced that yet"]),
     ("randomized-timeout", &["vote for themselves", "votes for itself"]),
-    ("replicated-log", &["which sent it, has"]),
+    ("replicated-log", &["which sent it, has", "; a majority is"]),
     ("request-batch", &["one sync could have served many entries"]),
-    ("request-waiting-list", &["had it in the log"]),
+    ("request-waiting-list", &["had it in the log", "had synced it"]),
     ("segmented-log", &["has no room for its log"]),
     ("sequence-numbers", &["may have a newer one"]),
     ("single-socket-channel", &["which sent it, has", "(ordered-channel)"]),
