@@ -1,11 +1,14 @@
 //! Turns notes, the log messages that nodes write to the trace, into steps of a story.
 
+use crate::claim::Claim;
+use crate::claim::membership::Membership;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::run::report::{Endpoint, Event, Fact, Note, NoteKind};
 use crate::story::inquiry::{Draft, Inquiry};
 use crate::story::{StepSeverity, StoryStep};
 use crate::trace::Interest;
+use crate::words::Reference;
 
 /// A note that occurs more often than this is shown only once.
 const REPEATS_MAX: usize = 5;
@@ -42,8 +45,21 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
         .filter_map(|it| inquiry.index.event(it.event?));
     let is_answer =
         |event: &&Event| event.fact.class().intersects(Interest::APPLIED.and(Interest::HISTORY));
-    let moments: SortedSet<_> =
-        evidence.filter(|it| !is_answer(it)).map(|it| (it.at, it.node)).collect();
+    let evidence: Vec<&Event> = evidence.filter(|it| !is_answer(it)).collect();
+    let moments: SortedSet<_> = evidence.iter().map(|it| (it.at, it.node)).collect();
+    // If the evidence is an opinion about a node, a note that names only other nodes is about something else.
+    let suspect = evidence.iter().find_map(|event| match event.fact {
+        Fact::Claimed(Claim::Membership(Membership::Thinks { of, .. })) => Some(of),
+        _ => None,
+    });
+    let is_about_others = |note: &Note| {
+        let references =
+            note.text.char_indices().filter_map(|(at, _)| Reference::parse(&note.text[at..]));
+        let mut nodes = references.filter(|(it, _)| matches!(it, Reference::Node(_))).peekable();
+        suspect.is_some_and(|suspect| {
+            nodes.peek().is_some() && nodes.all(|(it, _)| it != Reference::Node(suspect))
+        })
+    };
     let mut seen = SortedSet::new();
     let mut candidates: Vec<(bool, &Event, &Note)> = Vec::new();
     for (event, note) in notes(inquiry) {
@@ -55,6 +71,7 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
                 false
             }
         };
+        let is_candidate = is_candidate && !is_about_others(note);
         let is_at_evidence = is_candidate && moments.contains(&(event.at, event.node));
         if is_at_evidence
             || is_candidate && note.key.as_ref().is_none_or(|key| inquiry.keys.contains(key))

@@ -229,3 +229,14 @@ fn only_the_run_that_loses_a_write_says_so() {
         .map(|story| story.lines().join("\n"));
     assert!(!with.contains("lost") && without.contains("it is lost later"), "{with}\n{without}");
 }
+
+/// At the moment of its second suspicion of n9, n1 also counts n10 as failed.
+#[test]
+fn the_root_cause_of_a_wrong_suspicion_is_about_the_suspected_node() {
+    let scenario = common::load("scenarios/patterns/35-failure-detector-suspicion.json");
+    let run = traced(&scenario, 14, &["swim".into()]);
+    let story = Story::of_first(&scenario, &run).expect("it fails");
+    assert!(story.violation.starts_with("n1 suspected the live node n9 "), "{}", story.violation);
+    let cause = story.root_cause().expect("a note shows it").sentence();
+    assert!(cause.starts_with("n1 counts n9 as failed"), "{cause}");
+}
