@@ -187,7 +187,7 @@ mod tests {
         let verdict = check(&shown().shown(1, (3, 13), 2));
         assert_violation(
             &verdict,
-            "node#1 shows a reader index 3 as committed, above its own high-water mark, index 2",
+            "node#1 shows index 3 as committed, above its own high-water mark, index 2",
         );
     }
 

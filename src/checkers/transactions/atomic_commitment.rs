@@ -357,7 +357,7 @@ mod tests {
         assert_ok(&check(&script.stop(2).at(195).start(2).at(205)));
         let late = committed().at(100).phase("quiet").at(150).began(8, 1).votes(8, 1, Yes);
         assert_ok(&check(&late.clone().at(161)));
-        assert_violation(&check(&late.at(162)), "has not decided transaction 8");
+        assert_violation(&check(&late.at(162)), "has not decided transaction 0x0000000000000008");
         let no = committed().began(8, 1).votes(8, 1, No).at(100).phase("quiet").at(200);
         assert_ok(&check(&no));
     }

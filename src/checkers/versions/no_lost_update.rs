@@ -293,7 +293,10 @@ mod tests {
             "request s1.4 finds neither version 2:1 of object 7 nor one whose",
         );
         assert_violation(&verdict, "node#0 answers request s1.4 with [1:2]");
-        assert_violation(&check(&written().finds(4, &[(1, 1), (2, 1)])), "of request s1.3");
+        assert_violation(
+            &check(&written().finds(4, &[(1, 1), (2, 1)])),
+            "request s1.3 was acknowledged",
+        );
     }
 
     #[test]
