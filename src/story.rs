@@ -154,7 +154,8 @@ impl Story {
         let words = run.words();
         let inquiry = Inquiry::of_violation(run, &words, violation);
         let (steps, omitted) = inquiry.steps(scenario);
-        let missed_update = || notes::missed_update(&inquiry).pop().map(|it| it.tell().sentence());
+        let missed_update =
+            || notes::missed_update(&inquiry).pop().map(|it| it.into_step().sentence());
         let headline = headline::headline(&inquiry, violation, &steps).or_else(missed_update);
         let pair = staleness::contradiction(&inquiry, violation).or(violation.found.contradiction);
         let story = Self {

@@ -258,7 +258,7 @@ fn describe(
     let traced = traced(system, scenario, run);
     let violation = expected_violation(traced.as_ref().unwrap_or(run), pair)
         .expect("the run was chosen for it");
-    let told = traced.as_ref().map(|run| match Story::of(scenario, run, violation) {
+    let from_story = traced.as_ref().map(|run| match Story::of(scenario, run, violation) {
         story if story.checker == violation.checker => story.violation,
         // The story is about a worse violation.
         _ => run.words().resolve(&violation.found.message),
@@ -270,7 +270,7 @@ fn describe(
         runs_to_find: run.seed,
         seed: run.seed,
         checker: violation.checker.clone(),
-        message: told.unwrap_or_else(|| violation.message.clone()),
+        message: from_story.unwrap_or_else(|| violation.message.clone()),
         replay: if command.is_empty() { String::new() } else { replay },
     }
 }

@@ -144,9 +144,9 @@ fn quiet(run: &RunReport, story: Option<&Story>, colors: ColorMode) -> String {
 
 /// The checker and the problem of the violation that the report is about.
 fn violation<'a>(run: &'a RunReport, story: Option<&'a Story>) -> Option<(&'a str, String)> {
-    let told = story.map(|story| (&*story.checker, story.violation.clone()));
+    let from_story = story.map(|story| (&*story.checker, story.violation.clone()));
     let first = run.conclusive_violations().next();
-    told.or_else(|| first.map(|found| (&*found.checker, run.with_names(&found.message))))
+    from_story.or_else(|| first.map(|found| (&*found.checker, run.with_names(&found.message))))
 }
 
 fn first_doubt(run: &RunReport) -> String {
@@ -164,8 +164,8 @@ fn answer(run: &RunReport, story: Option<&Story>) -> String {
     };
     one_line(&match (run.verdict, violation(run, story), &run.overview.expect) {
         (RunVerdict::Violation, Some((checker, problem)), _) => {
-            let told = story.and_then(|story| story.summary().into_iter().next());
-            told.unwrap_or_else(|| format!("Violation: {problem} ({checker})."))
+            let from_story = story.and_then(|story| story.summary().into_iter().next());
+            from_story.unwrap_or_else(|| format!("Violation: {problem} ({checker})."))
         }
         (RunVerdict::Ok, _, Expectation::Violation(checker)) => {
             format!("Not as expected: no violation of {checker} was found; {}.", checked())

@@ -242,11 +242,6 @@ impl RunRecording {
         &self.trace[self.events_before(number).len()..]
     }
 
-    /// The events up to and including this time.
-    pub fn events_until(&self, end: Instant) -> impl Iterator<Item = &Event> {
-        self.trace.iter().take_while(move |event| event.at <= end)
-    }
-
     /// Finds an event by its number.
     #[must_use]
     pub fn event(&self, number: u64) -> Option<&Event> {

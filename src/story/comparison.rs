@@ -124,7 +124,7 @@ fn counterparts<'a>(inquiry: &'a Inquiry<'a>, failed: &[&Event]) -> Vec<StorySte
                     node == chooser && last_leader.replace(leader) != Some(leader)
                 })
             });
-        steps.extend(choices.take(STEPS_MAX).map(|event| inquiry.draft(event).tell()));
+        steps.extend(choices.take(STEPS_MAX).map(|event| inquiry.draft(event).into_step()));
     }
     let mut informed = SortedSet::new();
     let announcements = inquiry.index.notes().iter().filter_map(|&event| {
@@ -132,7 +132,7 @@ fn counterparts<'a>(inquiry: &'a Inquiry<'a>, failed: &[&Event]) -> Vec<StorySte
         let NoteKind::Knows(source) = note.kind else { return None };
         (failed.iter().any(|other| other.fact == event.fact) && informed.insert(node))
             .then_some(())?;
-        let mut step = inquiry.draft(event).tell();
+        let mut step = inquiry.draft(event).into_step();
         if node == source {
             step.text = format!("announces that {}", step.text);
         } else {

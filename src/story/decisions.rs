@@ -220,7 +220,7 @@ impl<'a> Decision<'a, '_> {
                 words.node(voter)
             ),
         };
-        // Minor, because the proposer may not have been told of the accepted value.
+        // Minor, because the proposer may not have received the accepted value.
         Some(
             self.inquiry
                 .mistake(self.event, vec![event, promise], fact)

@@ -59,7 +59,7 @@ pub(super) fn other_violations(
     root_cause: Option<&StoryStep>,
 ) -> Vec<StoryStep> {
     let Some(shown) = inquiry.violation else { return Vec::new() };
-    let is_told = |it: &ViolationReport| {
+    let is_root_cause = |it: &ViolationReport| {
         it.found.mistake.zip(root_cause).is_some_and(|(event, step)| step.has_event(event))
     };
     let is_first = |it: &ViolationReport| {
@@ -70,8 +70,8 @@ pub(super) fn other_violations(
         .violations
         .iter()
         .filter(|it| it.excused == shown.excused && it.checker != shown.checker);
-    let others =
-        others.filter(|it| is_first(it) && !is_told(it) || it.severity() < Severity::InternalRule);
+    let others = others
+        .filter(|it| is_first(it) && !is_root_cause(it) || it.severity() < Severity::InternalRule);
     let step = |other: &ViolationReport| {
         let found = &other.found;
         let text = problem(inquiry, other).unwrap_or_else(|| inquiry.words.resolve(&found.message));

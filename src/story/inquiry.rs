@@ -69,7 +69,7 @@ impl<'a> Draft<'a> {
         self
     }
 
-    pub fn tell(self) -> StoryStep {
+    pub fn into_step(self) -> StoryStep {
         let Self { mut step, describe } = self;
         describe(&mut step);
         assert!(

@@ -146,7 +146,7 @@ impl<'a> Selection<'a> {
     /// The selected steps and `more`, in words and in order of time, and the number of those that are left out.
     pub fn finish(self, more: Vec<StoryStep>) -> (Vec<StoryStep>, usize) {
         let mut steps: Vec<StoryStep> =
-            self.drafts.into_iter().map(Draft::tell).chain(more).collect();
+            self.drafts.into_iter().map(Draft::into_step).chain(more).collect();
         steps.sort_by_key(|step| (step.at, step.events.first().copied().unwrap_or(u64::MAX)));
         (merge_similar(steps, self.inquiry), self.omitted)
     }

@@ -314,7 +314,7 @@ impl<'a> TraceIndex<'a> {
         })
     }
 
-    /// The last event before `now` that brought `node` a message from `sender`, and the last message since that was sent in vain
+    /// The last event before `now` that brought `node` a message from `sender`, and the last message since that was lost
     /// or is still in flight: the event of its loss, or of its sending.
     #[must_use]
     pub fn last_heard(

@@ -192,7 +192,7 @@ fn only_a_run_that_passed_is_said_to_have_passed() {
 }
 
 #[test]
-fn the_leaders_of_several_groups_are_told_apart() {
+fn the_leaders_of_several_groups_are_distinguishable() {
     let scenario = br#"{
       "elara": 1, "name": "groups", "system": { "kind": "txn-kv" }, "cluster": { "nodes": 3 },
       "network": { "delay": "1ms" }, "duration": "1s",

@@ -119,7 +119,7 @@ fn an_unknown_verdict_has_all_its_reasons_and_a_violation_needs_none() {
 }
 
 #[test]
-fn an_outage_is_told_only_while_no_write_succeeds() {
+fn an_outage_is_reported_only_while_no_write_succeeds() {
     let mut run = sample::split_brain();
     (run.verdict, run.violations) = (RunVerdict::Ok, Vec::new());
     let text = |run: &RunReport| one_line(&render(run, None, None, Style::default()));

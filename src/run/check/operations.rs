@@ -235,7 +235,7 @@ impl Recording {
             let facts = found
                 .operations
                 .iter()
-                .map(|it| format!("line {}: {}", line(*it), told(history, *it)));
+                .map(|it| format!("line {}: {}", line(*it), describe_entry(history, *it)));
             evidence.extend(facts);
         }
         if let Some(last) = found.prefix {
@@ -266,7 +266,7 @@ impl Recording {
 }
 
 /// The operation that is invoked at this position, with its result.
-fn told(history: &[HistoryEvent], position: usize) -> String {
+fn describe_entry(history: &[HistoryEvent], position: usize) -> String {
     let invoked = &history[position];
     let ended = history[position + 1..].iter().find(|event| event.process == invoked.process);
     let what = match ended.filter(|ended| ended.phase == Phase::Ok) {
