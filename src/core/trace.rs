@@ -302,6 +302,27 @@ impl Event {
         Moment { at: self.at, event: self.number }
     }
 
+    /// The node or client at which the event happened, if any, in a cluster of `nodes` nodes. The loss of a message happens at
+    /// its sender. `find` looks up an earlier event by its number.
+    pub fn endpoint<'a>(
+        &self,
+        nodes: usize,
+        find: impl FnOnce(u64) -> Option<&'a Self>,
+    ) -> Option<Endpoint> {
+        if let Some(node) = self.node {
+            return Some(node.into());
+        }
+        match &self.fact {
+            Fact::Sent { from, .. } => Some(*from),
+            Fact::History(history) => Some(Endpoint(nodes as u32 + history.client.0)),
+            Fact::Delivered { .. } | Fact::Lost { .. } | Fact::Held { .. } => {
+                let Fact::Sent { from, to, .. } = find(self.cause)?.fact else { return None };
+                Some(if matches!(self.fact, Fact::Delivered { .. }) { to } else { from })
+            }
+            _ => None,
+        }
+    }
+
     /// The claim, and the node that made it, if the fact is a claim.
     #[must_use]
     pub const fn claim(&self) -> Option<(NodeId, &Claim)> {

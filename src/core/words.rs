@@ -109,7 +109,7 @@ impl<'a> Words<'a> {
     /// The node or client at which an event happened, if any. The loss of a message happens at its sender.
     #[must_use]
     pub fn endpoint_of(&self, event: &Event) -> Option<Endpoint> {
-        self.index.endpoint_of(event, self.nodes.len() as u32)
+        event.endpoint(self.nodes.len(), |number| self.index.event(number))
     }
 
     /// A request as a noun: `c0's write of 5 to key 0`.

@@ -288,21 +288,7 @@ impl RunReport {
     /// The node or client at which an event happened, if any. The loss of a message happens at its sender.
     #[must_use]
     pub fn endpoint_of(&self, event: &Event) -> Option<Endpoint> {
-        if let Some(node) = event.node {
-            return Some(Endpoint(node.0));
-        }
-        match &event.fact {
-            Fact::Sent { from, .. } => Some(*from),
-            Fact::History(history) => Some(self.overview.client(history.client)),
-            Fact::Delivered { .. } | Fact::Lost { .. } | Fact::Held { .. } => {
-                let Fact::Sent { from, to, .. } = self.recording.event(event.cause)?.fact else {
-                    return None;
-                };
-                let arrived = matches!(event.fact, Fact::Delivered { .. });
-                Some(if arrived { to } else { from })
-            }
-            _ => None,
-        }
+        event.endpoint(self.overview.cluster.size(), |number| self.recording.event(number))
     }
 
     /// Replaces each `node#0` in a text by the node's name.

@@ -5,7 +5,7 @@ use crate::claim::{Claim, Role};
 use crate::history::{HistoryEvent, Phase, Value};
 use crate::kernel::ids::{GroupId, NodeId, RequestId};
 use crate::kernel::sorted::SortedMap;
-use crate::trace::{Endpoint, Event, Fact, Interest, LossReason};
+use crate::trace::{Event, Fact, Interest, LossReason};
 
 /// An operation of a client, with its events.
 #[derive(Clone, Copy, Debug)]
@@ -240,26 +240,6 @@ impl<'a> TraceIndex<'a> {
     #[must_use]
     pub const fn has_groups(&self) -> bool {
         self.has_groups
-    }
-
-    /// The node or client at which an event happened, if any. The loss of a message happens at its sender. `first_client` is the
-    /// endpoint of client 0.
-    #[must_use]
-    pub fn endpoint_of(&self, event: &Event, first_client: u32) -> Option<Endpoint> {
-        if let Some(node) = event.node {
-            return Some(node.into());
-        }
-        match &event.fact {
-            Fact::Sent { from, .. } => Some(*from),
-            Fact::History(history) => Some(Endpoint(first_client + history.client.0)),
-            Fact::Delivered { .. } | Fact::Lost { .. } | Fact::Held { .. } => {
-                let Fact::Sent { from, to, .. } = self.event(event.cause)?.fact else {
-                    return None;
-                };
-                Some(if matches!(event.fact, Fact::Delivered { .. }) { to } else { from })
-            }
-            _ => None,
-        }
     }
 
     /// The request, the claims and the notes of the handler that `event` belongs to, in order.
