@@ -164,7 +164,11 @@ pub(crate) fn run_valid(
         assumptions,
         cannot_work,
     };
-    let simulation = Simulation::with_host(simulation, system.host(config), checkers);
+    let simulation = Simulation::with_host(
+        simulation,
+        system.host(config.with_node_names(scenario.cluster.names.clone())),
+        checkers,
+    );
     let outcome = simulation.run_with_progress(&mut |now| {
         options.progress.reached(now);
         if stop() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -183,6 +187,9 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
     // Clients take the first range of a function.
     let defaults = scenario.system.description.arguments.iter();
     workload.arguments.extend(defaults.map(|&(function, range)| (function.to_owned(), range)));
+    if !scenario.system.description.has_keys {
+        workload.keys = 0;
+    }
     SimulationOptions {
         seed: options.seed.unwrap_or(scenario.seed),
         cluster: scenario.cluster.clone(),
@@ -195,6 +202,7 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
         duration: scenario.duration,
         quiet: scenario.quiet,
         sessions: scenario.system.description.sessions,
+        reads_every_node: scenario.system.description.converges,
         tail: scenario.tail.unwrap_or_default(),
         recording,
         limits: scenario.limits,

@@ -49,9 +49,10 @@ use serde_json::Value;
 
 use crate::checkers::ServiceLevel;
 use crate::client::workload::Workload;
+use crate::kernel::random::Probability;
 use crate::kernel::time::Instant;
 use crate::scenario::codec::{
-    Codec, DURATION, POSITIVE_DURATION, TEXT, number, object, objects, word,
+    Codec, DURATION, POSITIVE_DURATION, PROBABILITY, TEXT, number, object, objects, word,
 };
 use crate::scenario::error::{Decoded, Document, Problem, decode_text};
 use crate::scenario::expectations::{
@@ -135,6 +136,8 @@ pub struct Scenario {
     pub watch: Option<WatchedMinority>,
     /// The required latency and throughput.
     pub service_level: Option<ServiceLevel>,
+    /// The share of the operations that must succeed.
+    pub availability: Option<Probability>,
     /// The coverage marks that a run must reach, or its verdict is *unknown*.
     pub coverage: Vec<String>,
     /// The expected verdict.
@@ -193,6 +196,7 @@ impl Scenario {
             checks: Checks::Default,
             watch: None,
             service_level: None,
+            availability: None,
             coverage: Vec::new(),
             expect: Expectation::Ok,
             ablations: Vec::new(),
@@ -298,7 +302,13 @@ fn read(json: &Json, systems: &[&'static Description]) -> Decoded<Scenario> {
         read_version(version)?;
     }
     let mut scenario = blank();
-    Keys::read(json, &Context::new(systems), |keys| scenario.keys(keys))?;
+    // The system is read after the cluster, because its options may name nodes.
+    let kind = json.get("system").and_then(|system| system.get("kind").unwrap_or(system).as_str());
+    let system = systems.iter().find(|system| Some(system.name) == kind);
+    let first_node_number = system.and_then(|system| system.first_node_number).unwrap_or(1);
+    Keys::read(json, &Context { first_node_number, ..Context::new(systems) }, |keys| {
+        scenario.keys(keys)
+    })?;
     Ok(scenario)
 }
 
@@ -385,6 +395,8 @@ impl Scenario {
         .optional(&mut self.watch, object());
         keys.key("service-level", "how fast clients must be answered")
             .optional(&mut self.service_level, object());
+        keys.key("availability", "the share of operations that must succeed, also during faults")
+            .optional(&mut self.availability, PROBABILITY);
         keys.key("coverage", "the marks that must be reached").defaulted(&mut self.coverage, MARKS);
         keys.key("expect", "the expected verdict; default \"ok\"")
             .defaulted(&mut self.expect, EXPECTATION);

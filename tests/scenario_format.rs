@@ -10,7 +10,7 @@ use std::time::Duration;
 use elara::checkers::ServiceLevel;
 use elara::cli::shipped::SHIPPED;
 use elara::client::script::ScriptedOperation;
-use elara::client::workload::{ClientGroup, Routing, Workload};
+use elara::client::workload::{ClientGroup, Routing, Workload, WorkloadEnd};
 use elara::history::{self, Operation};
 use elara::kernel::distribution::Distribution;
 use elara::kernel::ids::{ClientId, NodeId};
@@ -126,6 +126,7 @@ fn partition() -> BoxedStrategy<Fault> {
         Just(PartitionShape::RandomSides),
         target().prop_map(PartitionShape::Bridge),
         Just(PartitionShape::RingMajority),
+        Just(PartitionShape::RandomShape),
         Just(PartitionShape::Pairs(vec![(NodeId(0), NodeId(1)), (NodeId(2), NodeId(1))])),
     ];
     let mode = prop_oneof![
@@ -264,7 +265,13 @@ fn nemesis() -> BoxedStrategy<Nemesis> {
     let times = (distribution(), of(distribution()), of(trigger()));
     let generator = (fault(), times).prop_map(|((fault, spanning), (every, lasts, trigger))| {
         let trigger = trigger.or_else(|| means_there(&fault).then_some(Trigger::Election));
-        Generator { every, lasts: lasts.filter(|_| spanning), fault, trigger }
+        Generator {
+            every,
+            in_turn: trigger.is_some(),
+            lasts: lasts.filter(|_| spanning),
+            fault,
+            trigger,
+        }
     });
     prop_oneof![
         Just(Nemesis::Swarm(Vec::new())),
@@ -317,6 +324,7 @@ fn network() -> BoxedStrategy<NetworkOptions> {
                 bandwidth: change.bandwidth,
                 queue_bytes,
             },
+            client_delay: change.delay.filter(|_| ordered),
             ordered,
             regions,
             fates,
@@ -415,6 +423,7 @@ fn workload() -> BoxedStrategy<Workload> {
                 operations,
                 keys,
                 once,
+                until: if once { WorkloadEnd::Quiet } else { WorkloadEnd::Audit },
                 think,
                 timeout,
                 retry,
@@ -499,6 +508,7 @@ fn judged() -> BoxedStrategy<Scenario> {
                 without,
                 checks,
                 watch,
+                availability: (seed % 7 == 0).then_some(Probability::per_million(900_000)),
                 service_level: (seed % 5 == 0).then_some(ServiceLevel {
                     within: Duration::from_millis(7),
                     share: Probability::per_million(500_000),

@@ -43,8 +43,8 @@ pub fn scenario() -> Scenario {
     Scenario {
         workload: Workload { routing: Routing::Roaming, ..Workload::of(2, &[("increment", 1)]) },
         nemesis: Nemesis::Generators(vec![
-            Generator { every: often, lasts: None, fault: power, trigger: None },
-            Generator { every: often, lasts: lasting, fault: pause, trigger: None },
+            Generator { every: often, in_turn: false, lasts: None, fault: power, trigger: None },
+            Generator { every: often, in_turn: false, lasts: lasting, fault: pause, trigger: None },
         ]),
         ..Scenario::new("counters", SystemChoice::of(&COUNTERS), Cluster::of_size(3))
     }

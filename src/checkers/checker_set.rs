@@ -4,7 +4,7 @@ use crate::kernel::time::Instant;
 use crate::registry::{self, Build, CheckerBuilder, CheckerEntry};
 use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
-use crate::{Checker, CheckerOptions, Verdict, Violation};
+use crate::{Checker, CheckerOptions, Figure, Verdict, Violation};
 
 /// A built-in checker. Unlike a [`Checker`], it can read the shared [`RunState`], and its name and interest are in the registry.
 pub(super) trait BuiltInChecker {
@@ -16,6 +16,11 @@ pub(super) trait BuiltInChecker {
 
     /// Returns the verdict on the run, which ended at `end`. Not called if `observe` has reported a violation.
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict;
+
+    /// Returns its measurements of the run so far.
+    fn figures(&self) -> Vec<Figure> {
+        Vec::new()
+    }
 }
 
 /// For built-in checkers that are also public as a [`Checker`].
@@ -27,6 +32,10 @@ impl<C: Checker> BuiltInChecker for C {
     fn finish(&mut self, end: Instant, _: &RunState) -> Verdict {
         Checker::finish(self, end)
     }
+
+    fn figures(&self) -> Vec<Figure> {
+        Checker::figures(self)
+    }
 }
 
 impl BuiltInChecker for Box<dyn Checker> {
@@ -36,6 +45,10 @@ impl BuiltInChecker for Box<dyn Checker> {
 
     fn finish(&mut self, end: Instant, _: &RunState) -> Verdict {
         (**self).finish(end)
+    }
+
+    fn figures(&self) -> Vec<Figure> {
+        (**self).figures()
     }
 }
 
@@ -169,6 +182,13 @@ impl Checkers {
         if changes_state {
             run.observe(event);
         }
+    }
+
+    /// The measurements of all checkers that have reported no violation. The others have not seen the whole run.
+    #[must_use]
+    pub fn figures(&self) -> Vec<Figure> {
+        let unviolated = self.active.iter().filter(|checker| !checker.is_violated);
+        unviolated.flat_map(|checker| &checker.instances).flat_map(|it| it.figures()).collect()
     }
 
     /// The verdicts of all checkers that have reported no violation.

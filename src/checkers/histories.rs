@@ -1,8 +1,10 @@
 //! Checkers of client histories: invocations and their answers.
 
+pub mod availability;
 pub mod bounded_staleness;
 pub mod causal_consistency;
 pub mod consistent_offsets;
+pub mod eventual;
 pub mod linearizability;
 mod ordering;
 pub mod progress;
@@ -23,6 +25,7 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
     consistent_offsets::ENTRY,
     progress::ENTRY,
     service_level::ENTRY,
+    availability::ENTRY,
 ];
 
 /// Whether the function is `read`, or a variant such as `read-bounded`. A system may define its own variants.

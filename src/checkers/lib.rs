@@ -30,6 +30,7 @@ pub mod transactions;
 pub mod versions;
 
 pub use checker_set::Checkers;
+pub use elara_core::figure::{Figure, FigureValue};
 pub use evidence::{Actor, Evidence, Observation, Violation};
 pub use options::{Bounds, CheckerOptions, PartitionedMinority, ScenarioKey, ServiceLevel};
 pub use quiet_period::QuietPeriod;
@@ -77,4 +78,9 @@ pub trait Checker {
 
     /// Returns the verdict on the run, which ended at `end`. Not called if `observe` has reported a violation.
     fn finish(&mut self, end: Instant) -> Verdict;
+
+    /// Returns its measurements of the run so far. Reports show them; they do not affect the verdict.
+    fn figures(&self) -> Vec<Figure> {
+        Vec::new()
+    }
 }

@@ -28,6 +28,8 @@ pub struct CheckerOptions {
     pub watch: Option<PartitionedMinority>,
     /// The promise that `service-level` checks.
     pub service_level: Option<ServiceLevel>,
+    /// The share of the operations that `availability` requires to succeed.
+    pub availability: Option<Probability>,
 }
 
 impl CheckerOptions {
@@ -46,6 +48,7 @@ impl CheckerOptions {
             lossless: true,
             watch: None,
             service_level: None,
+            availability: None,
         }
     }
 }
@@ -57,6 +60,8 @@ pub enum ScenarioKey {
     Watch,
     /// `service-level`: how fast clients must be answered.
     ServiceLevel,
+    /// `availability`: how many operations must succeed.
+    Availability,
 }
 
 impl ScenarioKey {
@@ -66,6 +71,7 @@ impl ScenarioKey {
         match self {
             Self::Watch => options.watch.is_some(),
             Self::ServiceLevel => options.service_level.is_some(),
+            Self::Availability => options.availability.is_some(),
         }
     }
 
@@ -75,6 +81,7 @@ impl ScenarioKey {
         match self {
             Self::Watch => "`watch`: the nodes and the period to check",
             Self::ServiceLevel => "`service-level`: how fast operations must be answered",
+            Self::Availability => "key `availability`: the share of operations that must succeed",
         }
     }
 }

@@ -81,7 +81,7 @@ impl Settling {
     #[must_use]
     pub fn must_show(&self, known: Instant, read: &HistoryEvent, invoked: Instant) -> bool {
         match self {
-            Self::Quiet { since, within } => known.max(*since) + *within < invoked,
+            Self::Quiet { since, within } => known.max(*since) + *within <= invoked,
             Self::FinalReads(reads) => known < invoked && reads.contains(&read.request),
         }
     }

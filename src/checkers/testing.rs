@@ -232,6 +232,12 @@ impl Script {
         self.history(process, Phase::Invoke, None, 0)
     }
 
+    /// The request of a process arrives at a node.
+    pub fn arrives_at(self, process: u64, node: u32) -> Self {
+        let request = self.pending[&process].0;
+        self.push(Some(node), Fact::Requested(request))
+    }
+
     pub fn ok(self, process: u64, value: impl Into<Value>) -> Self {
         self.history(process, Phase::Ok, Some(value.into()), 0)
     }

@@ -3,6 +3,7 @@
 pub mod ablate;
 pub mod check;
 pub mod compare;
+pub mod program;
 pub mod shrink;
 pub mod sweep;
 
@@ -13,6 +14,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use crate::cli::arguments::ablate::AblateArguments;
 use crate::cli::arguments::check::CheckArguments;
 use crate::cli::arguments::compare::CompareArguments;
+use crate::cli::arguments::program::ProgramArguments;
 use crate::cli::arguments::shrink::ShrinkArguments;
 use crate::cli::arguments::sweep::{MergeArguments, SweepArguments};
 use crate::cli::browser::{BrowserArguments, Open};
@@ -51,7 +53,8 @@ Examples:
   elara run my.json --seed 7 --trace trace.jsonl
   elara run my.json --without majority-quorum --format json
   elara run my.json --set faults[0].for=30s --set network.loss=0.01
-  elara run --node 'python3 node.py' --workload lin-kv --nodes 5
+  elara run --node 'python3 node.py' -w lin-kv --node-count 5
+  elara run -w broadcast --bin ./node --time-limit 20 --rate 10 --nemesis partition
   git rev-parse HEAD | xargs elara run my.json --seed
 ";
 
@@ -165,18 +168,9 @@ pub enum Format {
 #[derive(Args, Debug)]
 #[command(before_help = RUN_EXAMPLES)]
 pub struct RunArguments {
-    /// Scenario files, names of shipped scenarios, or - for standard input
-    #[arg(required_unless_present = "node", conflicts_with = "node", value_name = "SCENARIO")]
+    /// Scenario files, names of shipped scenarios, or - for standard input; with --bin, the arguments of the program
+    #[arg(required_unless_present = "program", conflicts_with = "node", value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
-    /// Run a program in any language on each node: a command, such as "python3 node.py"
-    #[arg(long, value_name = "COMMAND")]
-    pub node: Option<String>,
-    /// The requests that the program gets: `lin-kv`, `broadcast` and others, see `elara list systems`
-    #[arg(long, value_name = "NAME", default_value = "lin-kv", requires = "node")]
-    pub workload: String,
-    /// How many nodes run it
-    #[arg(long, value_name = "N", default_value_t = 5, requires = "node")]
-    pub nodes: u32,
     /// The seed: a number, or a git commit hash
     #[arg(long, value_name = "N", value_parser = parse_seed, allow_negative_numbers = true)]
     pub seed: Option<u64>,
@@ -191,6 +185,8 @@ pub struct RunArguments {
     pub drawn: Option<PathBuf>,
     #[command(flatten)]
     pub output: OutputArguments,
+    #[command(flatten)]
+    pub program: ProgramArguments,
 }
 
 #[derive(Args, Debug)]

@@ -7,12 +7,12 @@ use std::time::Instant as WallClock;
 
 use serde::Serialize;
 
+use crate::cli::arguments::program::LogArguments;
 use crate::cli::arguments::{Format, OutputArguments, ReplayArguments, RunArguments, TraceFile};
 use crate::cli::next::{self, ScenarioSource};
 use crate::cli::program::Program;
 use crate::cli::terminal::Terminal;
 use crate::cli::{Failure, files, interrupt, other_program, progress};
-use crate::command_line::quoted;
 use crate::kernel::time::nanos;
 use crate::report::page::RunPage;
 use crate::report::scene::Scene;
@@ -21,7 +21,7 @@ use crate::run::check::remarks_of;
 use crate::run::options::RunOptions;
 use crate::run::report::{RunReport, StopCause};
 use crate::run::systems::System;
-use crate::run::{programs, repeat, resolve_swarm, run_until};
+use crate::run::{repeat, resolve_swarm, run_until};
 use crate::scenario::Scenario;
 use crate::story::Story;
 
@@ -37,18 +37,20 @@ struct Job<'a> {
     origin: ScenarioSource<'a>,
     /// Whether to run twice and compare.
     check_determinism: bool,
+    /// The events to print.
+    log: LogArguments,
 }
 
 /// Runs scenarios. All of them are read before the first one runs.
 pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    check_single_run(arguments)?;
     check_writable(&arguments.output, arguments.drawn.as_deref())?;
-    let jobs: Vec<Job<'_>> = if let Some(command) = &arguments.node {
-        vec![program_job(command, arguments, program)?]
+    let jobs: Vec<Job<'_>> = if arguments.program.is_given() {
+        program_jobs(arguments, program)?
     } else {
         let jobs = arguments.scenarios.iter().map(|name| scenario_job(name, arguments, program));
         jobs.collect::<Result<_, _>>()?
     };
+    check_single_run(arguments, jobs.len())?;
     interrupt::catch_interrupts();
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
@@ -79,8 +81,16 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
     let command = program.replay_command(name);
     let check_determinism = arguments.output.check_determinism;
     let origin = ScenarioSource::Record(name);
-    let job =
-        Job { name: name.clone(), system, scenario, options, command, origin, check_determinism };
+    let job = Job {
+        name: name.clone(),
+        system,
+        scenario,
+        options,
+        command,
+        origin,
+        check_determinism,
+        log: LogArguments::default(),
+    };
     interrupt::catch_interrupts();
     let (explained, exit) = run_and_report(&job, &arguments.output, program)?;
     print_document(std::slice::from_ref(&explained), &arguments.output)?;
@@ -127,31 +137,44 @@ fn write_drawn(job: &Job<'_>, arguments: &RunArguments) -> Result<(), Failure> {
     files::write_atomically(path, &scenario.to_json())
 }
 
-fn check_single_run(arguments: &RunArguments) -> Result<(), Failure> {
+fn check_single_run(arguments: &RunArguments, runs: usize) -> Result<(), Failure> {
     let output = &arguments.output;
     let files = [&output.history, &output.diagram, &output.report, &arguments.drawn];
     let writes_files = output.trace.is_some() || files.iter().any(|file| file.is_some());
-    if arguments.scenarios.len() > 1 && writes_files {
+    if runs > 1 && writes_files {
         let message = "a file holds one run; name one scenario, or write no files";
         return Err(Failure::Other(message.into()));
     }
     Ok(())
 }
 
-/// The job that runs a program on each node.
-fn program_job<'a>(
-    node: &str,
+/// The jobs that run a program on each node: one for each seed.
+fn program_jobs<'a>(
     arguments: &RunArguments,
     program: &Program<'a>,
-) -> Result<Job<'a>, Failure> {
-    let RunArguments { workload, nodes, without, set, .. } = arguments;
-    let text = programs::scenario(node, workload, *nodes).map_err(Failure::Other)?.to_string();
-    let loaded = program.parse_scenario(workload, text.as_bytes(), set)?;
-    let target = format!("--node {} --workload {workload} --nodes {nodes}", quoted(node));
-    let command = program.run_command_for(&target, without, set);
-    let job = new_job(workload, ScenarioSource::Program, loaded, &command, arguments);
-    // A program that is tried for the first time may not be deterministic, so it runs twice.
-    Ok(Job { check_determinism: job.check_determinism || arguments.seed.is_none(), ..job })
+) -> Result<Vec<Job<'a>>, Failure> {
+    let RunArguments { program: options, scenarios: rest, without, set, .. } = arguments;
+    let test = options.test(rest).map_err(Failure::Other)?;
+    let text = test.scenario().map_err(Failure::Other)?.to_string();
+    let (scenario, system) = program.parse_scenario(&test.workload, text.as_bytes(), set)?;
+    let command = program.run_command_for(&options.command_line(&test), without, set);
+    let first_seed = arguments.seed.unwrap_or(scenario.seed);
+    let job = |index| {
+        let (loaded, seed) = ((scenario.clone(), system), first_seed.wrapping_add(index));
+        let mut job = new_job(
+            &test.workload,
+            ScenarioSource::Program,
+            loaded,
+            &command,
+            (arguments, Some(seed)),
+        );
+        // A program that is tried for the first time may not be deterministic, so it runs twice.
+        job.check_determinism |= arguments.seed.is_none() && index == 0;
+        job.log = options.log;
+        job.options.keep_trace |= options.log.is_any();
+        job
+    };
+    Ok((0..options.test_count).map(job).collect())
 }
 
 fn scenario_job<'a>(
@@ -161,7 +184,13 @@ fn scenario_job<'a>(
 ) -> Result<Job<'a>, Failure> {
     let loaded = program.load_scenario(name, &arguments.set)?;
     let command = program.run_command(name, &arguments.without, &arguments.set);
-    Ok(new_job(name, ScenarioSource::Scenario(name, arguments), loaded, &command, arguments))
+    Ok(new_job(
+        name,
+        ScenarioSource::Scenario(name, arguments),
+        loaded,
+        &command,
+        (arguments, arguments.seed),
+    ))
 }
 
 /// The job for a scenario. `command` runs it without its seed.
@@ -170,14 +199,22 @@ fn new_job<'a>(
     origin: ScenarioSource<'a>,
     (scenario, system): (Scenario, &'a dyn System),
     command: &str,
-    arguments: &RunArguments,
+    (arguments, seed): (&RunArguments, Option<u64>),
 ) -> Job<'a> {
-    let seed = arguments.seed;
     let command = format!("{command} --seed {}", seed.unwrap_or(scenario.seed));
     let without = arguments.without.clone();
     let options = RunOptions { seed, without, ..run_options(&arguments.output) };
     let check_determinism = arguments.output.check_determinism;
-    Job { name: name.to_owned(), system, scenario, options, command, origin, check_determinism }
+    Job {
+        name: name.to_owned(),
+        system,
+        scenario,
+        options,
+        command,
+        origin,
+        check_determinism,
+        log: LogArguments::default(),
+    }
 }
 
 fn run_options(output: &OutputArguments) -> RunOptions {
@@ -196,6 +233,7 @@ fn run_and_report(
 ) -> Result<((RunReport, Option<Story>), Exit), Failure> {
     let mut report = run_job(job, &job.options)?;
     report.replay.clone_from(&job.command);
+    job.log.lines(&report).for_each(|line| program.terminal.notice(&line));
     let story = build_story(job, &mut report, program)?;
     write_files(job, &report, story.as_ref(), output)?;
     if output.format == Format::Text {

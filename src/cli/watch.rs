@@ -99,11 +99,12 @@ fn watched_files(arguments: &RunArguments, binary: &Path, program: &Program<'_>)
         OptionValue::Text(command) => Some(command),
         _ => None,
     });
-    let commands: Vec<String> = commands.chain(arguments.node.clone()).collect();
+    let commands: Vec<String> = commands.chain(arguments.program.command()).collect();
     let words = commands.iter().flat_map(|command| command.split_whitespace());
     let words = words.map(|word| PathBuf::from(word.trim_matches(['\'', '"'])));
     // A scenario that is not there yet may be written later. Shipped ones are in this program.
     let scenarios = arguments.scenarios.iter().map(PathBuf::from);
+    let scenarios = scenarios.filter(|path| !arguments.program.is_given() || path.is_file());
     let mut watched: Vec<PathBuf> = scenarios.chain(words.filter(|path| path.is_file())).collect();
     watched.push(binary.to_owned());
     watched

@@ -135,6 +135,10 @@ pub mod functions {
     pub const POLL: &str = "poll";
     /// Reports the last offset of a log that the client has polled.
     pub const COMMIT_OFFSETS: &str = "commit-offsets";
+    /// Spreads a message to all nodes. A `read` returns the list of all messages.
+    pub const BROADCAST: &str = "broadcast";
+    /// Adds an element to a set. A `read` returns the list of all elements.
+    pub const ADD_ELEMENT: &str = "add-element";
     /// Executes a transaction: a list of `[function, key, value]` with the functions `r`, `w` and `append`. The value of a read
     /// is `Nil` in the request.
     pub const TRANSACTION: &str = "txn";

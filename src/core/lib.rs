@@ -3,6 +3,7 @@
 pub mod kernel;
 pub mod claim;
 pub mod command_line;
+pub mod figure;
 pub mod history;
 pub mod node;
 pub mod system;

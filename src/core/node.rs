@@ -99,6 +99,23 @@ pub trait Node: Sized + 'static {
     fn waits_for(&self) -> String {
         String::new()
     }
+
+    /// Describes the node if it has stopped itself, or no longer answers. Reports show this, whatever the verdict is.
+    fn symptoms(&self) -> Option<Symptoms> {
+        None
+    }
+}
+
+/// The signs that a node is broken.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Symptoms {
+    /// A clause that follows the name of the node, such as ``has not answered `init` ``.
+    pub state: String,
+    /// The last lines of its standard error.
+    pub standard_error: Vec<String>,
+    /// A sentence with a likely cause and its remedy; empty if none is known.
+    pub hint: String,
 }
 
 /// The state of the connection to a peer.

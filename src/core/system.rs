@@ -62,6 +62,13 @@ pub struct Description {
     /// The functions that it serves of those that elara defines, such as `read`, `write` and `txn`; by default all. A scenario
     /// that calls another one is rejected.
     pub standard_functions: &'static [&'static str],
+    /// Whether its operations name a key. Otherwise they are all about one object, and their key is nil.
+    pub has_keys: bool,
+    /// Whether its nodes converge to one state, which `read` returns as a whole. Then a run ends with a read on every node.
+    pub converges: bool,
+    /// For nodes that know their names and may compute with them: the number in the name of the first one, such as 0 for `n0`.
+    /// Shrinking then leaves no gaps in the names. With `None`, the first node is `n1`, unless the scenario names it.
+    pub first_node_number: Option<usize>,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
     /// The checkers of the guarantees for clients. They check each run; if one of them has nothing to check, the run is
@@ -107,6 +114,9 @@ impl Description {
             functions: &[],
             arguments: &[],
             standard_functions: &functions::STANDARD,
+            has_keys: true,
+            converges: false,
+            first_node_number: None,
             sessions: SessionSupport::None,
             promises: None,
             invariants: &[],
@@ -297,6 +307,7 @@ pub struct SystemConfig {
     system: &'static Description,
     options: Vec<(String, OptionValue)>,
     off: Vec<String>,
+    node_names: Vec<String>,
 }
 
 impl SystemConfig {
@@ -321,13 +332,25 @@ impl SystemConfig {
             let exists = system.ablations.iter().any(|ablation| ablation.name == name);
             assert!(exists, "{system:?} has no pattern {name} to switch off");
         }
-        Self { system, options, off }
+        Self { system, options, off, node_names: Vec::new() }
     }
 
     /// The default options, with all patterns on.
     #[must_use]
     pub const fn default_of(system: &'static Description) -> Self {
-        Self { system, options: Vec::new(), off: Vec::new() }
+        Self { system, options: Vec::new(), off: Vec::new(), node_names: Vec::new() }
+    }
+
+    /// The same, for a cluster whose nodes have these names.
+    #[must_use]
+    pub fn with_node_names(self, node_names: Vec<String>) -> Self {
+        Self { node_names, ..self }
+    }
+
+    /// The names of the nodes in the scenario, by node id; empty without a scenario.
+    #[must_use]
+    pub fn node_names(&self) -> &[String] {
+        &self.node_names
     }
 
     /// The parts that a node is built from: the default ones, changed by the ablations that apply.

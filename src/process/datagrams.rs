@@ -16,6 +16,7 @@ use crate::address::Address;
 use crate::connection::write_preview;
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::names::NodeNames;
 
 /// The port at which elara answers DNS queries, at any address.
 pub const DNS_PORT: u16 = 53;
@@ -53,6 +54,7 @@ impl fmt::Debug for Datagram {
 #[derive(Debug)]
 pub(crate) struct Datagrams {
     node: NodeId,
+    names: NodeNames,
     nodes: u32,
     open: SortedMap<u16, Port>,
     out: Vec<(NodeId, Datagram)>,
@@ -69,8 +71,8 @@ struct Port {
 }
 
 impl Datagrams {
-    pub const fn new(node: NodeId, nodes: u32) -> Self {
-        Self { node, nodes, open: SortedMap::new(), out: Vec::new() }
+    pub const fn new(node: NodeId, names: NodeNames, nodes: u32) -> Self {
+        Self { node, names, nodes, open: SortedMap::new(), out: Vec::new() }
     }
 
     /// Whether the program has any UDP sockets.
@@ -109,7 +111,8 @@ impl Datagrams {
     /// Sends a datagram. Returns whether the program receives one immediately.
     pub fn send(&mut self, from: u16, to: Address, bytes: Vec<u8>) -> bool {
         if to.port == DNS_PORT {
-            return answer_query(&bytes, self.nodes).is_some_and(|it| self.deliver(from, to, &it));
+            return answer_query(&bytes, &self.names, self.nodes)
+                .is_some_and(|it| self.deliver(from, to, &it));
         }
         if to.is_local(self.node) {
             return self.deliver(to.port, Address { port: from, ..to }, &bytes);
@@ -159,7 +162,7 @@ impl Datagrams {
 ///
 /// Source: RFC 1035, section 4.
 #[must_use]
-pub fn answer_query(query: &[u8], nodes: u32) -> Option<Vec<u8>> {
+pub fn answer_query(query: &[u8], names: &NodeNames, nodes: u32) -> Option<Vec<u8>> {
     const HEADER: usize = 12;
     const TYPE_A: u16 = 1;
     const NO_SUCH_NAME: u8 = 3;
@@ -170,8 +173,8 @@ pub fn answer_query(query: &[u8], nodes: u32) -> Option<Vec<u8>> {
         end += 1 + usize::from(query[end]);
     }
     let kind = u16::from_be_bytes(query.get(end + 1..end + 3)?.try_into().ok()?);
-    let number = first.strip_prefix(['n', 'N']).and_then(|rest| rest.parse::<u32>().ok());
-    let node = number.filter(|number| (1..=nodes).contains(number)).map(|it| NodeId(it - 1));
+    let mut all = (0..nodes).map(NodeId);
+    let node = all.find(|&node| names.name(node).eq_ignore_ascii_case(first));
     let address = node.filter(|_| kind == TYPE_A);
     let code = if node.is_some() { 0 } else { NO_SUCH_NAME };
     // The id of the query, the flags of a response, one question, and one answer or none.
@@ -202,13 +205,16 @@ mod tests {
 
     #[test]
     fn only_nodes_have_addresses() {
-        let known = answer_query(&query("n2.example.org", 1), 3).expect("it is a question");
+        let known = answer_query(&query("n2.example.org", 1), &NodeNames::Numbered, 3)
+            .expect("it is a question");
         assert_eq!((known[3] & 15, &known[known.len() - 4..]), (0, &[10, 0, 0, 2][..]));
         // A missing IPv6 address is not an error.
-        let ipv6 = answer_query(&query("n2", 28), 3).expect("it is a question");
+        let ipv6 =
+            answer_query(&query("n2", 28), &NodeNames::Numbered, 3).expect("it is a question");
         assert_eq!((ipv6[3] & 15, ipv6[7]), (0, 0));
-        let unknown = answer_query(&query("n4", 1), 3).expect("it is a question");
+        let unknown =
+            answer_query(&query("n4", 1), &NodeNames::Numbered, 3).expect("it is a question");
         assert_eq!(unknown[3] & 15, 3);
-        assert_eq!(answer_query(&[0; 12], 3), None);
+        assert_eq!(answer_query(&[0; 12], &NodeNames::Numbered, 3), None);
     }
 }

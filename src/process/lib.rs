@@ -5,7 +5,8 @@
 //! shrunk.
 //!
 //! - [`workloads`]: the requests that a program gets. Each workload is a system with its own checkers.
-//! - [`protocol`]: the messages. [`operations`]: those of services on tokio.
+//! - [`protocol`]: the messages. [`operations`]: those of services on tokio. [`names`] and [`topology`]: the cluster, as
+//!   programs see it.
 //! - [`program`]: the node. [`sandbox`]: its interface to the code that runs the program.
 //! - [`services`]: the key-value stores and the timestamp oracle that programs can use.
 //! - `guest`, `threads`, `calls`, `start` and `process` run the program under `ptrace`. It stops only at some system calls, such
@@ -21,7 +22,7 @@
 #![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 
 use elara_checkers as checkers;
-use elara_core::{claim, command_line, history, kernel, node, system, trace};
+use elara_core::{claim, command_line, history, kernel, node, system, trace, words};
 
 pub mod address;
 mod arch;
@@ -38,6 +39,7 @@ pub mod exit;
 mod landlock;
 mod link;
 pub mod memory;
+pub mod names;
 pub mod operations;
 mod process;
 pub mod program;
@@ -50,6 +52,7 @@ mod start;
 mod sync_calls;
 mod threads;
 mod timer_calls;
+pub mod topology;
 mod watchdog;
 pub mod workloads;
 

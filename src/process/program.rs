@@ -1,56 +1,122 @@
 //! The node that runs a program.
 
-use std::cell::RefCell;
+mod output;
+mod routing;
+mod setup;
+
+use std::cell::{Cell, RefCell};
 use std::fmt;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 use std::time::Duration;
 
-use serde_json::Value as Json;
-
-use crate::claims::{self, Report};
 use crate::connection::{Segment, SegmentContent};
 use crate::datagrams::Datagram;
+use crate::history::Operation;
 use crate::kernel::ids::NodeId;
 use crate::kernel::names::interned;
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::LocalTime;
+use crate::names::NodeNames;
 use crate::node::context::Context;
 use crate::node::disk::{DiskResult, DiskTicket};
+use crate::node::host::{Host, Nodes};
 use crate::node::note::{Note, NoteKind};
-use crate::node::{self, Node, Reply, Request};
-use crate::operations;
-use crate::protocol::{self, ELARA, Message, Protocol, SETUP_CLIENT};
-use crate::sandbox::{self, Pause, Sandbox, StartError, Starter, Step};
+use crate::node::{self, Node, ReplyToken, Request, Symptoms};
+use crate::program::output::{Output, error_message};
+use crate::program::setup::{FirstStages, Stage};
+use crate::protocol::checker::REJECTED;
+use crate::protocol::{Message, Protocol, excerpt};
+use crate::sandbox::{Pause, Sandbox, StartError, Starter, Step};
 use crate::services::Services;
+use crate::topology::TOPOLOGIES;
+use crate::words::count_of;
 
 /// The prefix of the stop reason if a program has ended. [`Exit`](crate::exit::Exit) checks it.
 pub(crate) const ENDED: &str = "the program ended: ";
 
+/// The program of a run, and its surroundings.
+pub struct Settings {
+    /// Starts the program.
+    pub start: Starter,
+    /// The form of its requests and replies.
+    pub protocol: Protocol,
+    /// The names of the nodes.
+    pub names: NodeNames,
+    /// One of [`TOPOLOGIES`].
+    pub topology: &'static str,
+    /// The minimum and maximum delay of a message to or from a service such as `lin-kv`.
+    pub service_delay: (Duration, Duration),
+}
+
+impl Settings {
+    /// The settings of a service on tokio: it may write log lines to its output, and gets the operations of clients unchanged.
+    #[must_use]
+    pub fn of_service(start: Starter) -> Self {
+        let (protocol, names) = (Protocol::Service, NodeNames::Numbered);
+        Self { start, protocol, names, topology: TOPOLOGIES[0], service_delay: Default::default() }
+    }
+
+    /// The nodes of a run, each of which runs the program.
+    #[must_use]
+    pub fn host(self) -> Box<dyn Host> {
+        let (settings, shared) = (Rc::new(self), Rc::default());
+        Box::new(Nodes::new(move |id| Program::new(id, Rc::clone(&settings), Rc::clone(&shared))))
+    }
+}
+
 /// The state that all programs of a run share.
 #[derive(Debug, Default)]
-pub struct SharedState {
+struct SharedState {
     services: Services,
-    /// The nodes that are in their first setup; an entry expires when the setup or the program ends. As in Maelstrom, no node
-    /// gets a request before all are set up.
-    in_first_setup: Vec<Weak<NodeId>>,
+    first_stages: FirstStages,
+    /// The number of messages that programs have got.
+    messages: u64,
+    /// The requests without a reply, each with the node that got it.
+    requests: SortedMap<ReplyToken, (NodeId, Operation)>,
+    /// For each node, the number of its requests since one of them was answered.
+    unanswered: SortedMap<NodeId, u64>,
+    has_answered: bool,
+}
+
+impl SharedState {
+    const fn next_message_id(&mut self) -> u64 {
+        self.messages += 1;
+        self.messages - 1
+    }
+
+    fn expect_reply(&mut self, token: ReplyToken, node: NodeId, operation: Operation) {
+        *self.unanswered.entry(node).or_default() += 1;
+        self.requests.insert(token, (node, operation));
+    }
+
+    /// The operation that a reply with this token answers; `None` if there is none, or if it has been answered.
+    fn take_request(&mut self, token: ReplyToken) -> Option<Operation> {
+        let (node, operation) = self.requests.remove(&token)?;
+        self.unanswered.remove(&node);
+        self.has_answered = true;
+        Some(operation)
+    }
 }
 
 /// A node whose code is a program.
-pub struct Program {
-    start: Starter,
-    protocol: Protocol,
+struct Program {
+    id: NodeId,
+    settings: Rc<Settings>,
+    shared: Rc<RefCell<SharedState>>,
     guest: Option<Box<dyn Sandbox>>,
-    partial_line: String,
+    output: Output,
     /// The deadline of [`Timer::Retransmit`].
     retransmit_at: Option<LocalTime>,
-    /// The bodies of `init` and `topology`, until the program has answered them.
-    unanswered_setup: Vec<Json>,
-    /// Keeps this node's entry in [`SharedState::in_first_setup`] alive. A crash drops it too.
-    first_setup: Option<Rc<NodeId>>,
-    shared: Rc<RefCell<SharedState>>,
+    stage: Rc<Cell<Stage>>,
+    /// The requests that arrived during the setup.
+    early_requests: Vec<Request>,
+    /// The last message to a client that answered no request.
+    stray_reply: Option<Message>,
     /// The messages in flight to or from a service such as `lin-kv`, by number.
     in_flight: SortedMap<u64, Message>,
     sent: u64,
+    /// How the program has failed, as a clause.
+    failure: Option<&'static str>,
 }
 
 /// A message between two programs.
@@ -104,49 +170,37 @@ const HEADER: usize = 40;
 
 /// A timer of a program's node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Timer {
+enum Timer {
     /// The earliest deadline of a thread.
     Wake,
     /// The retransmission timeout of a connection.
     Retransmit,
     /// The arrival of a message at a service, or of its response.
     Arrival(u64),
+    /// The next look at the setup of the other nodes, after this time.
+    Setup(Duration),
 }
 
 /// The shortest delay of a timer. On a fast clock, a timer may fire a nanosecond early. If it were set again for that nanosecond,
 /// which is none in true time, it would fire for ever.
 const DELAY_MIN: Duration = Duration::from_micros(1);
 
-/// The minimum and maximum delay of a message to or from a service.
-const SERVICE_DELAY: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(5));
-
 impl Program {
-    /// A node that runs `command`.
-    #[must_use]
-    pub fn new(command: String, protocol: Protocol, shared: Rc<RefCell<SharedState>>) -> Self {
-        Self::with(sandbox::traced(command), protocol, shared)
-    }
-
-    fn with(start: Starter, protocol: Protocol, shared: Rc<RefCell<SharedState>>) -> Self {
+    fn new(id: NodeId, settings: Rc<Settings>, shared: Rc<RefCell<SharedState>>) -> Self {
         Self {
-            start,
-            protocol,
-            guest: None,
-            partial_line: String::new(),
-            retransmit_at: None,
-            unanswered_setup: Vec::new(),
-            first_setup: None,
+            id,
+            settings,
             shared,
+            guest: None,
+            output: Output::default(),
+            retransmit_at: None,
+            stage: Rc::default(),
+            early_requests: Vec::new(),
+            stray_reply: None,
             in_flight: SortedMap::new(),
             sent: 0,
+            failure: None,
         }
-    }
-
-    /// A node that runs a service: it may write log lines to its output, and gets the operations of clients
-    /// unchanged.
-    #[must_use]
-    pub fn service(start: Starter) -> Self {
-        Self::with(start, Protocol::Service, Rc::default())
     }
 
     /// Delivers a line, if there is one, runs the program, and handles its output.
@@ -163,12 +217,16 @@ impl Program {
             if let Some(call) = refused_call {
                 ctx.note(|| Note::from(format!("cannot call {call}")).kind(NoteKind::Routine));
             }
-            if let Err(reason) = self.handle_output(&output, ctx) {
-                return self.fail(&reason, ctx);
+            self.output.add_errors(&errors);
+            let lines = self.output.complete_lines(&output);
+            // `elara-claims` and `elara-tokio` write an empty line before each of their own.
+            let mut lines = lines.split('\n').filter(|line| !line.trim().is_empty());
+            if let Err(offence) = lines.try_for_each(|line| self.handle_line(line, ctx)) {
+                return self.reject(&offence, ctx);
             }
             if let Some(end) = end {
                 let mut reason = match error_message(&errors) {
-                    Some(line) => format!("{end} ({})", line.chars().take(120).collect::<String>()),
+                    Some(line) => format!("{end} ({})", excerpt(line)),
                     None => end,
                 };
                 if let Some(call) = refused_call {
@@ -191,13 +249,6 @@ impl Program {
         }
     }
 
-    fn on_setup_reply(&mut self, reply: &Message) {
-        self.unanswered_setup.retain(|request| request["msg_id"] != reply.body["in_reply_to"]);
-        if self.unanswered_setup.is_empty() {
-            self.first_setup = None;
-        }
-    }
-
     /// Sends the program's TCP and UDP output. Returns whether this may have unblocked the program.
     fn send_network_output(&mut self, ctx: &mut Context<'_, Self>) -> bool {
         let Some(guest) = &mut self.guest else { return false };
@@ -213,102 +264,41 @@ impl Program {
         may_continue
     }
 
-    fn handle_output(&mut self, output: &str, ctx: &mut Context<'_, Self>) -> Result<(), String> {
-        let Some((lines, rest)) = output.rsplit_once('\n') else {
-            self.partial_line += output;
-            return Ok(());
-        };
-        let lines = std::mem::replace(&mut self.partial_line, rest.to_owned()) + lines;
-        // `elara-claims` and `elara-tokio` write an empty line before each of their own.
-        let mut lines = lines.split('\n').filter(|line| !line.is_empty());
-        lines.try_for_each(|line| self.handle_line(line, ctx))
-    }
-
-    fn handle_line(&mut self, line: &str, ctx: &mut Context<'_, Self>) -> Result<(), String> {
-        let is_service = self.protocol == Protocol::Service;
-        if is_service && let Some((token, reply)) = operations::decode_reply(line) {
-            ctx.reply(token, reply);
-            return Ok(());
-        }
-        match Message::parse(line) {
-            Ok(message) if message.destination == ELARA => match claims::report(&message.body)? {
-                Some(Report::Claim(claim)) => ctx.claim(claim),
-                Some(Report::Mark(name)) => ctx.mark(name),
-                None => {}
-            },
-            Ok(message) => self.handle_message(message, ctx),
-            // The lines before the setup are those of the test harness.
-            Err(_) if is_service && !self.unanswered_setup.is_empty() => {}
-            Err(_) if is_service => {
-                ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine));
-            }
-            Err(error) => {
-                return Err(format!(
-                    "it wrote a line that is not a message ({error}); write other text to standard error: {line}"
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    /// Sends a message to a node or a service, or replies to a client.
-    fn handle_message(&mut self, message: Message, ctx: &mut Context<'_, Self>) {
-        if message.destination == SETUP_CLIENT {
-            self.on_setup_reply(&message);
-        } else if let Some(node) = protocol::node_of(&message.destination) {
-            ctx.send(node, ProgramMessage::Line(Box::new(message)));
-        } else if let Some((token, reply)) =
-            protocol::decode_reply(&message, ctx.cluster_size() as u32)
-        {
-            ctx.reply(token, reply);
-        } else {
-            self.send_delayed(message, ctx);
-        }
-    }
-
-    /// Sends a message to a service or its response back, with a delay.
-    fn send_delayed(&mut self, message: Message, ctx: &mut Context<'_, Self>) {
-        self.sent += 1;
-        self.in_flight.insert(self.sent, message);
-        let delay = ctx.random().duration(SERVICE_DELAY.0, SERVICE_DELAY.1);
-        ctx.set_timer(Timer::Arrival(self.sent), delay);
-    }
-
-    /// Handles the arrival of a message at a service, or of its response.
-    fn on_arrival(&mut self, number: u64, ctx: &mut Context<'_, Self>) {
-        let Some(message) = self.in_flight.remove(&number) else { return };
-        let node = ctx.id();
-        if message.destination == protocol::node_name(node) {
-            return self.step(Some(message.line()), ctx);
-        }
-        let Message { source, destination, body, .. } = message;
-        let response =
-            self.shared.borrow_mut().services.handle(&destination, node, &body, ctx.random());
-        match response {
-            Some(body) => {
-                self.send_delayed(Message::new(destination, source, body), ctx);
-            }
-            None => {
-                ctx.note(|| format!("sends a message to `{destination}`, which does not exist"));
-            }
-        }
-    }
-
     fn fail(&mut self, reason: &str, ctx: &mut Context<'_, Self>) {
-        self.guest = None;
+        (self.guest, self.failure) = (None, Some("has ended"));
         ctx.stop(interned(&format!("{ENDED}{reason}")));
     }
-}
 
-/// The line with the error in the last output of a program: the last one that is not part of a stack trace or of general advice.
-fn error_message(errors: &str) -> Option<&str> {
-    // The stack traces of Go are not indented.
-    let is_from_go = |line: &&str| line.starts_with("panic: ") || line.starts_with("fatal error: ");
-    let is_message = |line: &&str| {
-        let is_general = ["note: ", "Node.js v"].iter().any(|start| line.starts_with(start));
-        !is_general && !line.starts_with(char::is_whitespace) && line.contains(char::is_alphabetic)
-    };
-    errors.lines().find(is_from_go).or_else(|| errors.lines().rfind(is_message))
+    /// Stops a program that has broken the protocol. `offence` is a clause about it.
+    fn reject(&mut self, offence: &str, ctx: &mut Context<'_, Self>) {
+        if self.settings.protocol == Protocol::Service {
+            // It has no checker of the protocol.
+            return self.fail(&format!("it {offence}"), ctx);
+        }
+        (self.guest, self.failure) = (None, Some("was stopped"));
+        ctx.stop(interned(&format!("{REJECTED}{offence}")));
+    }
+
+    /// The likely reason why a running program gives no answers, if its output suggests one.
+    fn hint(&self) -> String {
+        let has_answered =
+            self.stage.get().unanswered().is_none() && self.shared.borrow().has_answered;
+        match (&self.stray_reply, &*self.output.partial_line) {
+            (Some(message), "") if !has_answered => format!(
+                "It sent {} {}, but `in_reply_to` must be the `msg_id` of the request.",
+                message.destination,
+                excerpt(&format!("{message:?}"))
+            ),
+            (_, "") if has_answered => String::new(),
+            (_, "") => {
+                "If it prints its answer, it must flush standard output after each line.".into()
+            }
+            (_, line) => format!(
+                "It must end each message with a line break, and flush standard output: {}",
+                excerpt(line)
+            ),
+        }
+    }
 }
 
 impl Node for Program {
@@ -316,33 +306,25 @@ impl Node for Program {
     type Timer = Timer;
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        match (self.start)(ctx.machine()) {
+        let mut shared = self.shared.borrow_mut();
+        shared.unanswered.remove(&self.id);
+        if ctx.machine().is_first_start() {
+            shared.first_stages.add(&self.stage);
+        }
+        drop(shared);
+        match (self.settings.start)(ctx.machine()) {
             Ok(guest) => self.guest = Some(guest),
             Err(StartError::Disk(error)) => {
                 return ctx.stop(interned(&format!("its files cannot be read: {error}")));
             }
             Err(StartError::Program(reason)) => return self.fail(&reason, ctx),
         }
-        let (node, nodes) = (ctx.id(), ctx.nodes().collect::<Vec<NodeId>>());
-        let mut setup = vec![protocol::init(node, &nodes)];
-        if self.protocol == Protocol::Broadcast {
-            setup.push(protocol::topology(&nodes));
-        }
-        self.unanswered_setup.clone_from(&setup);
-        if ctx.machine().is_first_start() {
-            let guard = self.first_setup.insert(Rc::new(node));
-            self.shared.borrow_mut().in_first_setup.push(Rc::downgrade(guard));
-        }
-        // Both are written at once, so that no message of another node arrives between them.
-        for body in setup {
-            let message = Message::new(SETUP_CLIENT.to_owned(), protocol::node_name(node), body);
-            self.step(Some(message.line()), ctx);
-        }
+        self.send_init(ctx);
     }
 
     fn on_message(&mut self, from: NodeId, message: ProgramMessage, ctx: &mut Context<'_, Self>) {
         let is_visible = match (message, &mut self.guest) {
-            (ProgramMessage::Line(message), _) => return self.step(Some(message.line()), ctx),
+            (ProgramMessage::Line(message), _) => return self.deliver(&message, ctx),
             (message, Some(guest)) => guest.receive(from, message, ctx.now()),
             (_, None) => return,
         };
@@ -359,6 +341,7 @@ impl Node for Program {
                 self.send_network_output(ctx);
             }
             Timer::Arrival(number) => self.on_arrival(number, ctx),
+            Timer::Setup(waited) => self.continue_setup(waited, ctx),
         }
     }
 
@@ -370,44 +353,38 @@ impl Node for Program {
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        let unready = if self.unanswered_setup.is_empty() {
-            self.shared.borrow().in_first_setup.iter().find_map(Weak::upgrade).map(|node| *node)
+        if self.stage.get() == Stage::Serving {
+            self.serve(request, ctx);
         } else {
-            Some(ctx.id())
-        };
-        if let Some(node) = unready.map(protocol::node_name) {
-            let reason = interned(&format!("the program of {node} is not set up yet"));
-            return ctx.reply(request.token, Reply::Refused(reason));
+            self.early_requests.push(request);
         }
-        if self.protocol == Protocol::Service {
-            return self.step(Some(&operations::encode_request(&request)), ctx);
-        }
-        let message =
-            protocol::encode_request(&request, self.protocol, ctx.id(), ctx.cluster_size() as u32);
-        self.step(Some(message.line()), ctx);
     }
 
     fn waits_for(&self) -> String {
-        let kind = self.unanswered_setup.first().and_then(|request| request["type"].as_str());
-        kind.map(|kind| format!("its program to answer `{kind}`")).unwrap_or_default()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_error_is_found_among_stack_traces() {
-        for errors in [
-            "starting\nTraceback (most recent call last):\n  File \"node.py\", line 1\nKeyError: boom\n",
-            "thread 'main' panicked at main.rs:1:1:\nboom\nnote: run with `RUST_BACKTRACE=1`\n",
-            "Error: boom\n    at main (node.js:1:1) {\n  code: 7\n}\n\nNode.js v20.20.2\n",
-            "panic: boom\n\ngoroutine 1 [running]:\nmain.main()\n\t/node.go:1 +0x25\n",
-            "Exception in thread \"main\" java.lang.Error: boom\n\tat Node.main(Node.java:1)\n",
-        ] {
-            assert!(error_message(errors).is_some_and(|line| line.ends_with("boom")), "{errors}");
+        let has_request = self.shared.borrow().unanswered.contains_key(&self.id);
+        match (self.stage.get().unanswered(), self.stage.get()) {
+            (Some(kind), _) => format!("its program to answer `{kind}`"),
+            (None, Stage::Serving) if has_request => "its program to answer a client".into(),
+            (None, Stage::Serving) => String::new(),
+            (None, _) => "the setup of the other nodes".into(),
         }
-        assert_eq!(error_message("\n"), None);
+    }
+
+    fn symptoms(&self) -> Option<Symptoms> {
+        let unanswered = self.shared.borrow().unanswered.get(&self.id).copied();
+        let (state, hint) = match (self.failure, self.stage.get().unanswered()) {
+            (Some(failure), _) => (failure.to_owned(), String::new()),
+            // It has stopped because of its disk.
+            _ if self.guest.is_none() => return None,
+            (None, Some(kind)) => (format!("has not answered `{kind}`"), self.hint()),
+            (None, None) if unanswered? == 1 => {
+                ("has not answered its last request".into(), self.hint())
+            }
+            (None, None) => (
+                format!("has not answered its last {}", count_of(unanswered?, "request")),
+                self.hint(),
+            ),
+        };
+        Some(Symptoms { state, standard_error: self.output.last_errors(), hint })
     }
 }

@@ -12,6 +12,7 @@ use crate::guest::Guest;
 use crate::kernel::ids::NodeId;
 use crate::kernel::random::Stream;
 use crate::kernel::time::LocalTime;
+use crate::names::NodeNames;
 use crate::node::context::Machine;
 use crate::node::disk::{DiskError, DiskResult, DiskTicket};
 use crate::program::ProgramMessage;
@@ -138,14 +139,14 @@ impl DiskErrors {
 
 /// Runs a shell command as a traced process.
 #[must_use]
-pub fn traced(command: String) -> Starter {
+pub fn traced(command: String, names: NodeNames) -> Starter {
     Rc::new(move |machine| {
         let folder = Folder::new(machine).map_err(|error| StartError::Disk(error.to_string()))?;
         if command.is_empty() {
             let advice = "no command was given; set `system.options.program`";
             return Err(StartError::Program(advice.to_owned()));
         }
-        let sockets = Sockets::new(machine.id(), machine.cluster_size() as u32);
+        let sockets = Sockets::new(machine.id(), names.clone(), machine.cluster_size() as u32);
         match Guest::start(&command, folder, sockets, machine.random()) {
             Ok(guest) => Ok(Box::new(guest)),
             Err(error) => Err(StartError::Program(format!("`{command}` did not start: {error}"))),

@@ -3,11 +3,15 @@
 //! They are not nodes: they are always reachable, and never fail. Source: Maelstrom's services,
 //! <https://github.com/jepsen-io/maelstrom/blob/main/doc/services.md>.
 
+use std::collections::VecDeque;
+
 use serde_json::{Value as Json, json};
 
-use crate::kernel::ids::NodeId;
 use crate::kernel::random::Stream;
 use crate::kernel::sorted::SortedMap;
+
+/// The names of the services.
+pub const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
 /// The services. All nodes of a run share their state.
 #[derive(Debug, Default)]
@@ -30,41 +34,75 @@ struct LwwStore {
 /// The maximum clock skew of the replicas, in writes.
 const SKEW_MAX: u64 = 8;
 
-/// A key-value store, as a list of writes.
+/// A key-value store that keeps its recent versions. Each change makes a new version.
 #[derive(Debug, Default)]
 struct Store {
-    writes: Vec<(Json, Json)>,
-    /// The number of writes that each node has seen. It never decreases.
-    seen: SortedMap<NodeId, usize>,
+    /// The values of each key, each with the version that set it, oldest first.
+    values: SortedMap<String, VecDeque<(u64, Json)>>,
+    latest: u64,
+    /// The version that each client has seen. It never decreases.
+    seen: SortedMap<String, u64>,
 }
 
-/// The maximum number of writes by which a reader of `seq-kv` lags.
-const LAG_MAX: usize = 32;
+/// The maximum number of versions by which a client of `seq-kv` lags.
+const LAG_MAX: u64 = 31;
 
 impl Services {
-    /// The response of a service to a node; `None` if there is no such service.
+    /// The response of a service to a client.
+    ///
+    /// # Panics
+    /// If the service is not one of [`SERVICES`].
     pub fn handle(
         &mut self,
         service: &str,
-        node: NodeId,
+        client: &str,
         request: &Json,
         random: &mut Stream,
-    ) -> Option<Json> {
+    ) -> Json {
         let mut response = match service {
-            "lin-kv" => self.linearizable.handle(node, request, |_, latest| latest),
-            "seq-kv" => self.sequential.handle(node, request, |seen, latest| {
-                let oldest = seen.max(latest.saturating_sub(LAG_MAX));
-                oldest + random.below((latest - oldest) as u64 + 1) as usize
-            }),
+            "lin-kv" => self.linearizable.handle(client, request, self.linearizable.latest),
+            "seq-kv" => {
+                let Store { latest, seen, .. } = &self.sequential;
+                let oldest =
+                    seen.get(client).copied().unwrap_or(0).max(latest.saturating_sub(LAG_MAX));
+                self.sequential.handle(client, request, oldest + random.below(latest - oldest + 1))
+            }
             "lww-kv" => self.last_writer_wins.handle(request, random),
             "lin-tso" => {
                 self.timestamp += 1;
-                json!({ "type": "ts_ok", "ts": self.timestamp })
+                json!({ "type": "ts_ok", "ts": self.timestamp - 1 })
             }
-            _ => return None,
+            other => panic!("there is no service {other}"),
         };
         response["in_reply_to"] = request["msg_id"].clone();
-        Some(response)
+        response
+    }
+}
+
+/// The key of a request. The order of the fields in an object does not matter.
+fn key_of(request: &Json) -> String {
+    let mut key = request["key"].clone();
+    key.sort_all_objects();
+    key.to_string()
+}
+
+/// Executes a request on a key with this value. Returns the response, and the value that it writes.
+fn execute<'a>(request: &'a Json, value: Option<&Json>) -> (Json, Option<&'a Json>) {
+    let error =
+        |code: u32, text: &str| (json!({ "type": "error", "code": code, "text": text }), None);
+    let creates = !matches!(request["create_if_not_exists"], Json::Null | Json::Bool(false));
+    match (request["type"].as_str(), value) {
+        (Some("write"), _) => (json!({ "type": "write_ok" }), Some(&request["value"])),
+        (Some("read"), Some(value)) => (json!({ "type": "read_ok", "value": value }), None),
+        (Some("cas"), Some(value)) if *value != request["from"] => {
+            // Some programs parse this text.
+            error(22, &format!("current value {value} is not {}", request["from"]))
+        }
+        (Some("cas"), value) if value.is_some() || creates => {
+            (json!({ "type": "cas_ok" }), Some(&request["to"]))
+        }
+        (Some("read" | "cas"), _) => error(20, "key does not exist"),
+        _ => error(10, "this service does not support this request"),
     }
 }
 
@@ -73,25 +111,21 @@ impl LwwStore {
         // Each request also copies one replica's state to another.
         let from = random.below(self.replicas.len() as u64) as usize;
         let to = random.below(self.replicas.len() as u64) as usize;
-        for (key, value) in &self.replicas[from].clone() {
-            let current = self.replicas[to].entry(key.clone()).or_insert_with(|| value.clone());
-            if value.0 > current.0 {
-                current.clone_from(value);
+        if let Ok([from, to]) = self.replicas.get_disjoint_mut([from, to]) {
+            for (key, value) in &*from {
+                if to.get(key).is_none_or(|current| current.0 < value.0) {
+                    to.insert(key.clone(), value.clone());
+                }
             }
         }
-        let mut store = Store::default();
-        let (key, replica) = (request["key"].to_string(), &mut self.replicas[to]);
-        let value = replica.get(&key).map(|(_, value)| (request["key"].clone(), value.clone()));
-        store.writes.extend(value);
-        let before = store.writes.len();
-        let response = store.handle(NodeId(0), request, |_, latest| latest);
-        if let Some((_, written)) = store.writes.get(before) {
+        let (key, replica) = (key_of(request), &mut self.replicas[to]);
+        let (response, written) = execute(request, replica.get(&key).map(|(_, value)| value));
+        if let Some(written) = written {
             self.writes += 1;
             // Timestamps are unique.
             let timestamp = (self.writes + random.below(SKEW_MAX)) << 32 | self.writes;
-            let current = replica.entry(key).or_insert_with(|| (0, Json::Null));
-            if timestamp >= current.0 {
-                *current = (timestamp, written.clone());
+            if replica.get(&key).is_none_or(|current| current.0 < timestamp) {
+                replica.insert(key, (timestamp, written.clone()));
             }
         }
         response
@@ -99,48 +133,23 @@ impl LwwStore {
 }
 
 impl Store {
-    /// Handles a request. `version` chooses how many writes a reader sees, given the number it has seen before and the total.
-    fn handle(
-        &mut self,
-        node: NodeId,
-        request: &Json,
-        version: impl FnOnce(usize, usize) -> usize,
-    ) -> Json {
-        let (key, latest) = (&request["key"], self.writes.len());
-        let value = |writes: usize| {
-            let mut before = self.writes[..writes].iter().rev();
-            before.find(|(written, _)| written == key).map(|(_, value)| value)
-        };
-        let failed = |code: u32, text: &str| json!({ "type": "error", "code": code, "text": text });
-        let missing = || failed(20, "the key does not exist");
-        let (written, response) = match request["type"].as_str() {
-            Some("read") => {
-                let seen = version(self.seen.get(&node).copied().unwrap_or(0), latest);
-                let response =
-                    value(seen).map(|value| json!({ "type": "read_ok", "value": value }));
-                let response = response.unwrap_or_else(missing);
-                self.seen.insert(node, seen);
-                return response;
+    /// Executes a request on this version if that changes nothing, and otherwise on the latest one. So a compare-and-set that
+    /// fails, or that writes the value that it expects, does not show that a value is current.
+    fn handle(&mut self, client: &str, request: &Json, mut version: u64) -> Json {
+        assert!(version <= self.latest && self.latest - version <= LAG_MAX, "the version is kept");
+        let values = self.values.entry(key_of(request)).or_default();
+        let value = values.iter().rfind(|(since, _)| *since <= version).map(|(_, value)| value);
+        let (mut response, mut written) = execute(request, value);
+        if written.is_some() && written != value {
+            (response, written) = execute(request, values.back().map(|(_, value)| value));
+            self.latest += 1;
+            version = self.latest;
+            values.extend(written.map(|value| (version, value.clone())));
+            while values.get(1).is_some_and(|(since, _)| since + LAG_MAX <= version) {
+                values.pop_front();
             }
-            Some("write") => (&request["value"], json!({ "type": "write_ok" })),
-            Some("cas") => {
-                // A failed compare-and-set has read the latest state too, so later reads must not be older.
-                self.seen.insert(node, latest);
-                match value(latest) {
-                    None if request["create_if_not_exists"] != true => return missing(),
-                    Some(value) if *value != request["from"] => {
-                        return failed(
-                            22,
-                            &format!("expected {}, but had {value}", request["from"]),
-                        );
-                    }
-                    _ => (&request["to"], json!({ "type": "cas_ok" })),
-                }
-            }
-            _ => return failed(10, "this service does not support this request"),
-        };
-        self.writes.push((key.clone(), written.clone()));
-        self.seen.insert(node, latest + 1);
+        }
+        self.seen.insert(client.to_owned(), version);
         response
     }
 }
@@ -153,7 +162,7 @@ mod tests {
     fn call(services: &mut Services, service: &str, node: u32, request: &Json) -> Json {
         let mut random =
             Stream::new(7, Purpose::Node, u64::from(node), request["value"].as_u64().unwrap_or(0));
-        services.handle(service, NodeId(node), request, &mut random).expect("it exists")
+        services.handle(service, &format!("n{node}"), request, &mut random)
     }
 
     #[test]
@@ -176,26 +185,34 @@ mod tests {
     }
 
     #[test]
-    fn a_read_after_a_failed_compare_and_set_is_not_older() {
+    fn only_a_request_that_changes_the_store_shows_the_latest_version() {
         let mut services = Services::default();
         for value in 1..=20 {
             call(&mut services, "seq-kv", 0, &json!({ "type": "write", "key": 1, "value": value }));
         }
+        let read = json!({ "type": "read", "key": 1 });
+        let mut stale = 0;
         for node in 1..10 {
             let cas = json!({ "type": "cas", "key": 1, "from": 0, "to": 1 });
-            assert_eq!(call(&mut services, "seq-kv", node, &cas)["text"], "expected 0, but had 20");
-            let read = json!({ "type": "read", "key": 1 });
+            stale += u32::from(
+                call(&mut services, "seq-kv", node, &cas)["text"] != "current value 20 is not 0",
+            );
+            call(
+                &mut services,
+                "seq-kv",
+                node,
+                &json!({ "type": "write", "key": 2, "value": node }),
+            );
             assert_eq!(call(&mut services, "seq-kv", node, &read)["value"], 20);
         }
+        assert!(stale > 0);
     }
 
     #[test]
     fn last_writer_wins_replicas_converge_and_lose_writes() {
         let mut services = Services::default();
         let mut random = Stream::new(7, Purpose::Node, 0, 0);
-        let mut call = |request: Json| {
-            services.handle("lww-kv", NodeId(0), &request, &mut random).expect("it exists")
-        };
+        let mut call = |request: Json| services.handle("lww-kv", "n0", &request, &mut random);
         let mut read = || call(json!({ "type": "read", "key": "a" }))["value"].clone();
         assert_eq!(read(), Json::Null);
         let mut lost = 0;

@@ -27,6 +27,7 @@ use crate::kernel::random::Stream;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::kernel::time::LocalTime;
 use crate::link::Link;
+use crate::names::NodeNames;
 use crate::process::Process;
 use crate::program::ProgramMessage;
 
@@ -81,7 +82,7 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
-    pub fn new(node: NodeId, nodes: u32) -> Self {
+    pub fn new(node: NodeId, names: NodeNames, nodes: u32) -> Self {
         static NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         Self {
@@ -93,7 +94,7 @@ impl Sockets {
             cleanup_at: 16,
             backlog: SortedMap::new(),
             links: SortedMap::new(),
-            datagrams: Datagrams::new(node, nodes),
+            datagrams: Datagrams::new(node, names, nodes),
             ephemeral: EphemeralPorts::default(),
             resets: Vec::new(),
         }

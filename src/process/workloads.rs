@@ -1,37 +1,49 @@
 //! The workloads for programs: those of Maelstrom, each with its checkers.
 
-use std::rc::Rc;
+use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 
 use crate::checkers::Checker;
-use crate::checkers::histories::workloads::{Echo, Sum, Union, Unique};
+use crate::checkers::histories::availability::EachFunctionSucceeds;
+use crate::checkers::histories::eventual::{Sum, Union};
+use crate::checkers::histories::workloads::{Echo, Unique};
 use crate::exit::Exit;
-use crate::kernel::ids::NodeId;
-use crate::node::host::{Host, Nodes};
-use crate::program::Program;
+use crate::history::functions;
+use crate::names::NodeNames;
+use crate::node::host::Host;
+use crate::program::Settings;
 use crate::protocol::Protocol;
+use crate::protocol::checker::WellFormed;
+use crate::sandbox;
 use crate::system::{Assumption, Description, OptionKind, OptionSchema, SystemConfig};
+use crate::topology::TOPOLOGIES;
 
 /// A workload: the requests of clients, and the checkers of the responses.
 #[derive(Clone, Copy, Debug)]
 pub struct Workload {
     /// The description of the system.
     pub description: &'static Description,
-    /// The default workload of a scenario.
-    pub clients: fn() -> Json,
+    /// The keys of a scenario's `workload` that say which operations clients draw.
+    pub operations: fn() -> Json,
     protocol: Protocol,
     checkers: fn() -> Vec<Box<dyn Checker>>,
 }
 
 impl Workload {
-    /// Creates the nodes of a run.
+    /// Creates the nodes of a run. The configuration must have their names.
     #[must_use]
     pub fn host(&self, config: &SystemConfig) -> Box<dyn Host> {
-        let (command, protocol) = (config.text(PROGRAM), self.protocol);
-        let shared = Rc::default();
-        let node = move |_: NodeId| Program::new(command.clone(), protocol, Rc::clone(&shared));
-        Box::new(Nodes::new(node))
+        let names = NodeNames::Listed(config.node_names().into());
+        let has_topology = self.protocol == Protocol::Broadcast;
+        let settings = Settings {
+            start: sandbox::traced(config.text(PROGRAM), names.clone()),
+            protocol: self.protocol,
+            names,
+            topology: if has_topology { config.word("topology") } else { TOPOLOGIES[0] },
+            service_delay: config.duration_range("service-delay"),
+        };
+        settings.host()
     }
 
     /// Creates the checkers of a run, in addition to those of every system.
@@ -39,44 +51,43 @@ impl Workload {
     pub fn checkers(&self) -> Vec<Box<dyn Checker>> {
         let mut checkers = (self.checkers)();
         checkers.push(Box::new(Exit::default()));
+        checkers.push(Box::new(WellFormed::default()));
+        checkers.push(Box::new(EachFunctionSucceeds::default()));
         checkers
     }
 }
 
-/// A workload with five clients, which send these operations to any node. `more` contains further keys.
-fn clients(operations: &Json, more: &Json) -> Json {
-    let mut workload = json!({
-        "clients": [{ "count": 5 }],
-        "operations": operations,
-        "routing": "roaming",
-        "think": { "exponential": "100ms" },
-    });
-    if let (Json::Object(workload), Json::Object(more)) = (&mut workload, more) {
-        workload.extend(more.clone());
-    }
-    workload
-}
-
-/// The number of operations per client in workloads whose last reads must show all updates. With this limit, the updates end soon
-/// after the faults, and have time to spread before these reads.
-const LIMIT: u64 = 220;
-
 /// The option that names the program.
 pub const PROGRAM: &str = "program";
 
-static OPTIONS: [OptionSchema; 1] = [OptionSchema {
+const PROGRAM_OPTION: OptionSchema = OptionSchema {
     name: PROGRAM,
     kind: OptionKind::Text(""),
     about: "the command line of the program, such as `python3 node.py`",
     exceeds: &[],
-}];
+};
+
+const SERVICE_DELAY: OptionSchema = OptionSchema {
+    name: "service-delay",
+    kind: OptionKind::DurationRange(Duration::from_millis(1), Duration::from_millis(5)),
+    about: "how long a message to or from a service such as `lin-kv` takes",
+    exceeds: &[],
+};
+
+const TOPOLOGY: OptionSchema = OptionSchema {
+    name: "topology",
+    kind: OptionKind::OneOf(&TOPOLOGIES),
+    about: "the neighbours that the message `topology` suggests",
+    exceeds: &[],
+};
 
 const fn program(name: &'static str, about: &'static str) -> Description {
     Description {
         about,
         text: "A program in any language, which reads messages on standard input and writes messages to standard output, as in \
                Maelstrom. Its folder is elara's disk.",
-        options: &OPTIONS,
+        options: &[PROGRAM_OPTION, SERVICE_DELAY],
+        first_node_number: Some(0),
         standard_functions: &[],
         relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
         ..Description::new(name)
@@ -84,46 +95,55 @@ const fn program(name: &'static str, about: &'static str) -> Description {
 }
 
 static ECHO: Description = Description {
-    arguments: &[("echo", (0, 1_000_000))],
+    arguments: &[("echo", (0, 127))],
     functions: &["echo"],
+    has_keys: false,
     promises: Some(&["progress"]),
     ..program("echo", "A program that returns the value of each request.")
 };
 
 static UNIQUE_IDS: Description = Description {
     functions: &["generate"],
+    has_keys: false,
     promises: Some(&["progress"]),
     ..program("unique-ids", "A program that generates ids, none of them twice.")
 };
 
 static BROADCAST: Description = Description {
-    arguments: &[("broadcast", (0, 1_000_000))],
-    functions: &["broadcast"],
+    options: &[PROGRAM_OPTION, SERVICE_DELAY, TOPOLOGY],
+    functions: &[functions::BROADCAST],
     standard_functions: &["read"],
+    has_keys: false,
+    converges: true,
     promises: Some(&["progress"]),
     ..program("broadcast", "A program that spreads each message to all nodes.")
 };
 
 static G_SET: Description = Description {
-    arguments: &[("add-element", (0, 1_000_000))],
-    functions: &["add-element"],
+    functions: &[functions::ADD_ELEMENT],
     standard_functions: &["read"],
+    has_keys: false,
+    converges: true,
     promises: Some(&["progress"]),
     ..program("g-set", "A program that keeps a set to which elements are added.")
 };
 
 static PN_COUNTER: Description = Description {
-    arguments: &[("add", (-5, 5))],
+    arguments: &[("add", (-5, 4))],
     functions: &["add"],
     standard_functions: &["read"],
+    has_keys: false,
+    converges: true,
     promises: Some(&["progress"]),
     ..program("pn-counter", "A program that counts up and down.")
 };
 
 static G_COUNTER: Description = Description {
-    arguments: &[("add", (0, 5))],
+    arguments: &[("add", (0, 4))],
     functions: &["add"],
     standard_functions: &["read"],
+    has_keys: false,
+    converges: true,
     promises: Some(&["progress"]),
     ..program("g-counter", "A program that only counts up.")
 };
@@ -158,70 +178,67 @@ static KAFKA: Description = Description {
 pub static WORKLOADS: &[Workload] = &[
     Workload {
         description: &LIN_KV,
-        clients: || clients(&json!({ "read": 2, "write": 1, "cas": 1 }), &json!({ "keys": 5 })),
+        operations: || json!({ "operations": { "read": 3, "write": 1, "cas": 2 }, "keys": 3 }),
         protocol: Protocol::KeyValue,
         checkers: Vec::new,
     },
     Workload {
         description: &TXN,
-        clients: || clients(&json!({ "txn": 1 }), &json!({ "keys": 5, "once": true })),
+        operations: || json!({ "operations": { "txn": 1 }, "keys": 5 }),
         protocol: Protocol::Plain,
         checkers: Vec::new,
     },
     Workload {
         description: &TXN_REGISTERS,
-        clients: || clients(&json!({ "txn-rw": 1 }), &json!({ "keys": 5, "once": true })),
+        operations: || json!({ "operations": { "txn-rw": 1 }, "keys": 5 }),
         protocol: Protocol::Plain,
         checkers: Vec::new,
     },
     Workload {
         description: &BROADCAST,
-        clients: || {
-            clients(&json!({ "broadcast": 1, "read": 1 }), &json!({ "keys": 1, "limit": LIMIT }))
-        },
+        operations: || json!({ "operations": { "broadcast": 1, "read": 1 } }),
         protocol: Protocol::Broadcast,
-        checkers: || vec![Box::new(Union::of("all-messages-arrive", "broadcast"))],
+        checkers: || vec![Box::new(Union::of("all-messages-arrive", functions::BROADCAST))],
     },
     Workload {
         description: &G_SET,
-        clients: || {
-            clients(&json!({ "add-element": 1, "read": 1 }), &json!({ "keys": 1, "limit": LIMIT }))
-        },
-        protocol: Protocol::Plain,
-        checkers: || vec![Box::new(Union::of("all-elements-stay", "add-element"))],
+        operations: || json!({ "operations": { "add-element": 1, "read": 1 } }),
+        protocol: Protocol::Set,
+        checkers: || vec![Box::new(Union::of("all-elements-stay", functions::ADD_ELEMENT))],
     },
     Workload {
         description: &PN_COUNTER,
-        clients: || clients(&json!({ "add": 1, "read": 1 }), &json!({ "keys": 1, "limit": LIMIT })),
-        protocol: Protocol::Plain,
+        operations: || json!({ "operations": { "add": 1, "read": 1 } }),
+        protocol: Protocol::Counter,
         checkers: || vec![Box::new(Sum::default())],
     },
     Workload {
         description: &G_COUNTER,
-        clients: || clients(&json!({ "add": 1, "read": 1 }), &json!({ "keys": 1, "limit": LIMIT })),
-        protocol: Protocol::Plain,
+        // Maelstrom leaves out the negative half of the additions of `pn-counter`.
+        operations: || json!({ "operations": { "add": 1, "read": 2 } }),
+        protocol: Protocol::Counter,
         checkers: || vec![Box::new(Sum::default())],
     },
     Workload {
         description: &KAFKA,
-        clients: || {
+        operations: || {
             let operations = json!({
                 "send": 4, "poll": 4, "commit-offsets": 1, "list-committed-offsets": 1,
             });
-            clients(&operations, &json!({ "keys": 2 }))
+            json!({ "operations": operations, "keys": 2 })
         },
         protocol: Protocol::Plain,
         checkers: Vec::new,
     },
     Workload {
         description: &UNIQUE_IDS,
-        clients: || clients(&json!({ "generate": 1 }), &json!({ "keys": 1 })),
+        operations: || json!({ "operations": { "generate": 1 } }),
         protocol: Protocol::Plain,
         checkers: || vec![Box::new(Unique::default())],
     },
     Workload {
         description: &ECHO,
-        clients: || clients(&json!({ "echo": 1 }), &json!({ "keys": 1 })),
+        operations: || json!({ "operations": { "echo": 1 } }),
         protocol: Protocol::Plain,
         checkers: || vec![Box::new(Echo::default())],
     },

@@ -139,6 +139,7 @@ pub fn scenario_with(
         nemesis: Nemesis::default(),
         watch: None,
         service_level: None,
+        availability: None,
         ablations: Vec::new(),
         failure: None,
         ..base.clone()

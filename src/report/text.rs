@@ -4,6 +4,7 @@
 mod course;
 mod numbers;
 mod phases;
+mod programs;
 mod steps;
 
 use crate::explore::account::also_violated;
@@ -215,6 +216,8 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
     let text = timeline::render(&run.overview, run.virtual_ns, style);
     let mut page = Page { text, colors: style.colors, width: style.width };
     let is_verbose = style.detail == Detail::Verbose;
+    programs::symptoms(run, is_verbose, &mut page);
+    programs::figures(run, &mut page);
     if is_verbose {
         numbers::render(run, &mut page);
     }

@@ -3,10 +3,12 @@
 use crate::kernel::sorted::SortedSet;
 use std::time::Duration;
 
+use crate::checkers::histories::progress;
 use crate::checkers::registry::{self, AppliesTo, CheckerEntry, PropertyKind};
 use crate::checkers::{
     Bounds, Checker, CheckerOptions, Checkers, PartitionedMinority, ScenarioKey,
 };
+use crate::client::workload::WorkloadEnd;
 use crate::kernel::ids::{ClientId, NodeId};
 use crate::kernel::random::Probability;
 use crate::run::RunError;
@@ -65,6 +67,13 @@ impl RunCheckers {
         };
         names.retain(|name| can_be_checked(scenario, name) && is_included(name));
         required.retain(|name| can_be_checked(scenario, name) && is_included(name));
+        if scenario.workload.until == WorkloadEnd::Quiet
+            && !matches!(scenario.checks, Checks::Only(_))
+        {
+            // It needs operations in the quiet phase.
+            names.retain(|name| *name != progress::NAME);
+            required.retain(|name| *name != progress::NAME);
+        }
         required.extend(custom.iter().map(|checker| checker.name()));
         if let Some(name) =
             enabled_by_key(|key| !key.is_given(&options)).find(|name| names.contains(name))
@@ -139,6 +148,7 @@ fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOptions {
         lossless: is_lossless(scenario) && why_times_cannot_work(scenario, config).is_none(),
         staleness_bound: time_bounds(scenario, config).staleness,
         service_level: scenario.service_level,
+        availability: scenario.availability,
         watch: scenario.watch.as_ref().map(|watch| {
             let nodes = nodes_of(&watch.minority, cluster);
             PartitionedMinority {

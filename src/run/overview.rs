@@ -5,12 +5,13 @@ use crate::kernel::sorted::SortedMap;
 use std::mem::take;
 use std::time::Duration;
 
+use crate::checkers::histories::progress;
 use crate::checkers::registry::PropertyKind;
 use crate::checkers::{Evidence, Observation, PANIC, Severity, registry};
 use crate::kernel::time::nanos;
 use crate::run::assumptions::{broken_by, excuses};
 use crate::run::report::{
-    EarlyStop, Latency, MessageCounts, Overview, RunRecording, RunReport, RunVerdict,
+    EarlyStop, Latency, MessageCounts, NodeSymptoms, Overview, RunRecording, RunReport, RunVerdict,
     ViolationReport,
 };
 use crate::run::warnings::Warning;
@@ -22,9 +23,6 @@ use crate::world::cluster::Cluster;
 use crate::world::fault::{
     Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
 };
-
-/// Violations of this checker also show what each node waits for.
-const PROGRESS: &str = "progress";
 
 /// The inputs of a run that its report needs.
 pub(super) struct RunContext<'a> {
@@ -82,6 +80,11 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         .map(|(checker, reason)| ((*checker).to_owned(), overview.with_names(reason)));
     let marks = scenario.system.description.reachable_marks();
     let never_reached = marks.filter(|mark| !outcome.coverage.contains_key(mark));
+    let symptoms = outcome.symptoms.iter();
+    let symptoms = symptoms.map(|(node, symptoms)| NodeSymptoms {
+        node: scenario.cluster.name(*node).to_owned(),
+        symptoms: symptoms.clone(),
+    });
     RunReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),
         scenario: scenario.name.clone(),
@@ -115,6 +118,8 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
             p99: nanos(outcome.latencies.percentile(99)),
             max: nanos(outcome.latencies.max()),
         },
+        figures: outcome.figures.iter().map(|it| (it.name.to_owned(), it.value)).collect(),
+        symptoms: symptoms.collect(),
         coverage: coverage.collect(),
         never_reached: never_reached.map(str::to_owned).collect(),
         replay: String::new(),
@@ -172,7 +177,7 @@ fn violations(
     }
     let to_report = |(checker, violation): &(&str, crate::checkers::Violation)| {
         let mut found = violation.clone();
-        if *checker == PROGRESS {
+        if *checker == progress::NAME {
             found.evidence.extend(waiting_evidence(outcome, overview));
         }
         ViolationReport {

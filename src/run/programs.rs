@@ -1,6 +1,8 @@
 //! Runs an external program as the system under test. This needs Linux on x86-64 or arm64.
 
-use serde_json::{Value, json};
+pub mod maelstrom;
+
+use serde_json::Value;
 
 use crate::run::systems::System;
 use crate::trace::Event;
@@ -37,10 +39,10 @@ mod linux {
         WORKLOADS.iter().map(|workload| workload as &dyn System).collect()
     }
 
-    /// The default `workload` section of a scenario.
-    pub(super) fn workload_section(name: &str) -> Option<Value> {
+    /// The keys of a scenario's `workload` that say which operations clients draw.
+    pub(super) fn operations_of(name: &str) -> Option<Value> {
         let workload = WORKLOADS.iter().find(|workload| workload.description.name == name)?;
-        Some((workload.clients)())
+        Some((workload.operations)())
     }
 
     /// Explains why two runs of a program differ. `runs` has the trace of each run, and the first event that differs. The
@@ -82,9 +84,9 @@ mod linux {
 }
 
 #[cfg(has_ptrace)]
-pub use linux::programs;
+use linux::operations_of;
 #[cfg(has_ptrace)]
-use linux::workload_section;
+pub use linux::programs;
 #[cfg(has_ptrace)]
 pub(super) use linux::{explain_divergence, with_call_notes};
 
@@ -96,7 +98,7 @@ pub fn programs() -> Vec<&'static dyn System> {
 }
 
 #[cfg(not(has_ptrace))]
-fn workload_section(_: &str) -> Option<Value> {
+fn operations_of(_: &str) -> Option<Value> {
     None
 }
 
@@ -108,36 +110,4 @@ pub(super) fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
 #[cfg(not(has_ptrace))]
 pub(super) fn explain_divergence(_: [(&[Event], &Event); 2]) -> Option<String> {
     None
-}
-
-/// A scenario in which this many nodes run a program, with frequent partitions of the network.
-///
-/// # Errors
-/// There is no such workload, or programs cannot run on this machine.
-pub fn scenario(program: &str, workload: &str, nodes: u32) -> Result<Value, String> {
-    let names: Vec<&str> = programs().iter().map(|system| system.description().name).collect();
-    if names.is_empty() {
-        return Err("programs can only run on Linux on x86-64 or arm64".into());
-    }
-    let section = workload_section(workload).ok_or_else(|| {
-        format!("there is no workload `{workload}`; there are {}", names.join(", "))
-    })?;
-    Ok(json!({
-        "elara": 1,
-        "name": workload,
-        "system": { "kind": workload, "options": { "program": program } },
-        "cluster": { "nodes": nodes },
-        "network": { "delay": { "exponential": "5ms" } },
-        "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },
-        "workload": section,
-        "nemesis": [
-            { "partition": "random-sides", "every": "6s", "for": "3s" },
-            // One node can receive but not send, so its acknowledgements are lost.
-            { "partition": { "one-way": { "from": "any", "to": "all" } }, "every": "5s", "for": "1s" },
-        ],
-        // As in Maelstrom, all nodes recover in the end. A swarm would leave some of them down.
-        "tail": "all",
-        "duration": "20s",
-        "quiet": "12s",
-    }))
 }

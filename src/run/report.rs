@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-pub use crate::checkers::{Actor, Evidence, Observation, Severity, Violation};
+pub use crate::checkers::{Actor, Evidence, FigureValue, Observation, Severity, Violation};
 pub use crate::claim::agreement::{Agreement, CommitVote, Decision};
 pub use crate::claim::delivery::{ChannelFrame, Delivery};
 pub use crate::claim::membership::{Membership, Opinion};
@@ -21,9 +21,9 @@ pub use crate::history::{HistoryEvent, Phase, Value, functions};
 use crate::kernel::ids::{ClientId, NodeId};
 use crate::kernel::time::Instant;
 pub use crate::kernel::traced::Traced;
-pub use crate::node::Reply;
 pub use crate::node::disk::{DiskAction, DiskError, DiskFile};
 pub use crate::node::note::{Note, NoteKind};
+pub use crate::node::{Reply, Symptoms};
 pub use crate::run::stop::{Busy, Deed, EarlyStop, StopCause};
 pub use crate::scenario::expectations::Expectation;
 pub use crate::simulation::outcome::{
@@ -85,6 +85,12 @@ pub struct RunReport {
     pub operations: OperationCounts,
     /// The latency of successful operations.
     pub latency_ns: Latency,
+    /// The measurements of the checkers, by name.
+    #[serde(skip_serializing_if = "SortedMap::is_empty")]
+    pub figures: SortedMap<String, FigureValue>,
+    /// The nodes that stopped themselves or no longer answer, if they describe that.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub symptoms: Vec<NodeSymptoms>,
     /// How often each coverage mark was reached.
     pub coverage: SortedMap<String, u64>,
     /// The coverage marks of the system that were not reached.
@@ -141,6 +147,16 @@ impl ViolationReport {
     pub fn severity(&self) -> Severity {
         Severity::of(&self.checker)
     }
+}
+
+/// A node that stopped itself or no longer answers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct NodeSymptoms {
+    /// Its name.
+    pub node: String,
+    /// Its own description.
+    #[serde(flatten)]
+    pub symptoms: Symptoms,
 }
 
 /// Messages, by outcome.

@@ -28,7 +28,7 @@ impl Object for Cluster {
         keys.object("the cluster", "The nodes, and the regions they are in.");
         keys.key(
             "nodes",
-            "the nodes' names, or how many there are (then they are called n1, n2 ...)",
+            "the nodes' names, or how many there are (then they are called n1, n2 ..., for programs n0, n1 ...)",
         )
         .synonyms(&["size", "count", "servers", "replicas"])
         .required(&mut self.names, NAMES);
@@ -47,7 +47,7 @@ const NAMES: Codec<Vec<String>> = Codec::new(
             schema::number("integer", 1, NODES_MAX),
         ])
     },
-    |json, _| read_names(json),
+    |json, context| read_names(json, context.first_node_number),
     |names, _| json!(names),
 );
 
@@ -62,10 +62,10 @@ const REGIONS: Codec<Vec<Region>> = Codec::new(
     },
 );
 
-fn read_names(json: &Json) -> Decoded<Vec<String>> {
+fn read_names(json: &Json, first_number: usize) -> Decoded<Vec<String>> {
     if let JsonContent::Number(_) = json.content {
         let size = count(1..=NODES_MAX)(json)?;
-        return Ok(Cluster::of_size(size as usize).names);
+        return Ok(Cluster::numbered_from(first_number, size as usize).names);
     }
     let JsonContent::List(items) = &json.content else {
         let mut problem = expected_number(json, "the list of the nodes' names, or their number");

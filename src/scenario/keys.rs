@@ -31,6 +31,8 @@ pub struct Context<'a> {
     pub systems: &'a [&'static Description],
     pub system: Cell<&'static Description>,
     pub functions: Cell<Functions>,
+    /// The number in the name of the first node, if the cluster is given by its size.
+    pub first_node_number: usize,
     pub client_count: Cell<u64>,
     /// The last time at which a fault may begin. The quiet phase follows.
     pub duration: Cell<Duration>,
@@ -48,6 +50,7 @@ impl<'a> Context<'a> {
             systems,
             system: Cell::new(&DEFAULT_DESCRIPTION),
             functions: Cell::new(Functions::Any),
+            first_node_number: 1,
             client_count: Cell::new(0),
             duration: Cell::new(Duration::ZERO),
             end: Cell::new(Instant::ZERO),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::kernel::distribution::Distribution;
-use crate::scenario::codec::Codec;
+use crate::scenario::codec::{Codec, FLAG};
 use crate::scenario::distribution::DISTRIBUTION;
 use crate::scenario::entries::{Variant, variant};
 use crate::scenario::error::Problem;
@@ -100,6 +100,7 @@ const EVERY: Codec<Distribution> = Codec {
 pub(super) fn default_generator(spec: &FaultSpec) -> Generator {
     Generator {
         every: Distribution::default(),
+        in_turn: false,
         lasts: None,
         fault: (spec.default_fault)(),
         trigger: None,
@@ -107,12 +108,17 @@ pub(super) fn default_generator(spec: &FaultSpec) -> Generator {
 }
 
 pub(super) fn generator_keys(generator: &mut Generator, keys: &mut Keys<'_>) {
-    let Generator { every, lasts, fault, trigger } = generator;
+    let Generator { every, in_turn, lasts, fault, trigger } = generator;
     let spec = spec_of(fault);
     keys.object(spec.name, spec.about);
     keys.key("every", "the time from one fault to the next")
         .synonyms(&["interval", "period"])
         .required(every, EVERY);
+    keys.key(
+        "in-turn",
+        "whether the first fault begins at once, and `every` counts from the end of each",
+    )
+    .omit_default(in_turn, FLAG);
     fault_keys(fault, keys);
     if spec.has_duration || lasts.is_some() {
         keys.key("for", "how long it lasts; until it is healed if left out")

@@ -28,6 +28,11 @@ impl Object for NetworkOptions {
         self.link.duplication = change.duplication.unwrap_or_default();
         self.link.corruption = change.corruption.unwrap_or_default();
         self.link.bandwidth = change.bandwidth;
+        keys.key(
+            "client-delay",
+            "how long a message between a client and a node takes; default: as `delay`",
+        )
+        .optional(&mut self.client_delay, DISTRIBUTION);
         keys.key("queue", "the size of the queue, in bytes; when it is full, messages are dropped; default: no limit")
             .optional(&mut self.link.queue_bytes, SIZE);
         keys.key("ordered", "whether nodes use connections, which keep messages in order")

@@ -63,7 +63,8 @@ const IN_FLIGHT: Codec<bool> = Codec::new(
 
 const SIDES_ABOUT: &str = "The sides. A list of nodes contains no clients: they still reach every side. \
     A region contains the clients near it.";
-const RANDOM_ABOUT: &str = "Two random sides; or each node reaches a different majority.";
+const RANDOM_ABOUT: &str =
+    "Two random sides; each node reaches a different majority; or one of Jepsen's usual shapes.";
 const ISOLATE: Variant = Variant::new(
     "isolate",
     || reference("target"),
@@ -109,8 +110,11 @@ fn direction_keys(from: &mut Target, to: &mut Target, keys: &mut Keys<'_>) {
 /// The shapes without parameters.
 impl Named for PartitionShape {
     const TYPE_NAME: &'static str = "form of a partition";
-    const NAMES: &'static [(&'static str, Self)] =
-        &[("random-sides", Self::RandomSides), ("ring-majority", Self::RingMajority)];
+    const NAMES: &'static [(&'static str, Self)] = &[
+        ("random-sides", Self::RandomSides),
+        ("ring-majority", Self::RingMajority),
+        ("random-shape", Self::RandomShape),
+    ];
 }
 
 /// The modes without parameters.
@@ -212,9 +216,9 @@ fn write_shape(shape: &PartitionShape, cluster: &Cluster) -> Value {
             json!({ "one-way": Keys::write(cluster, keys) })
         }
         PartitionShape::Bridge(nodes) => json!({ "bridge": target(nodes) }),
-        random @ (PartitionShape::RandomSides | PartitionShape::RingMajority) => {
-            write_named(random)
-        }
+        random @ (PartitionShape::RandomSides
+        | PartitionShape::RingMajority
+        | PartitionShape::RandomShape) => write_named(random),
         PartitionShape::Pairs(pairs) => {
             let pair = |&(a, b): &(NodeId, NodeId)| {
                 json!([target::node_value(a, cluster), target::node_value(b, cluster)])

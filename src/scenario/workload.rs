@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::{Value, json};
 
-use crate::client::workload::{ClientGroup, Routing, Workload};
+use crate::client::workload::{ClientGroup, Routing, Workload, WorkloadEnd};
 use crate::history::functions;
 use crate::scenario::codec::{
     Codec, FLAG, NUMBER, POSITIVE_DURATION, number, number32, objects, word,
@@ -49,8 +49,18 @@ pub const FUNCTIONS: [(&str, &str, &[&str]); 8] = [
 
 impl Named for Routing {
     const TYPE_NAME: &'static str = "routing";
+    const NAMES: &'static [(&'static str, Self)] = &[
+        ("leader", Self::Leader),
+        ("reads-near", Self::ReadsNear),
+        ("roaming", Self::Roaming),
+        ("fixed", Self::Fixed),
+    ];
+}
+
+impl Named for WorkloadEnd {
+    const TYPE_NAME: &'static str = "end of the workload";
     const NAMES: &'static [(&'static str, Self)] =
-        &[("leader", Self::Leader), ("reads-near", Self::ReadsNear), ("roaming", Self::Roaming)];
+        &[("audit", Self::Audit), ("quiet", Self::Quiet)];
 }
 
 pub(super) const WEIGHT_MAX: u32 = 1_000_000;
@@ -99,8 +109,16 @@ impl Object for Workload {
             .omit_default(&mut self.once, FLAG);
         keys.key("limit", "how many operations each client invokes at most; no limit if left out")
             .optional(&mut self.limit, NUMBER);
-        keys.key("routing", "where operations go: `leader` (default), `reads-near` or `roaming`")
-            .defaulted(&mut self.routing, word());
+        keys.key(
+            "until",
+            "the phase in which clients invoke no more operations: `audit` (default) or `quiet`",
+        )
+        .omit_default(&mut self.until, word());
+        keys.key(
+            "routing",
+            "where operations go: `leader` (default), `reads-near`, `roaming` or `fixed`",
+        )
+        .defaulted(&mut self.routing, word());
         keys.key("script", "a list of all operations, instead of random ones")
             .optional(&mut self.script, SCRIPT);
         keys.check(|json, context| {

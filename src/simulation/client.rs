@@ -8,7 +8,8 @@
 //!
 //! While faults happen, a client gives up an operation after a timeout. From the quiet phase on it retries until the system
 //! answers. A lost message or a leader change then only delays the answer. So the checker
-//! `progress` can demand that every operation is answered, and the final reads can wait for their answers.
+//! `progress` can demand that every operation is answered, and the final reads can wait for their answers. If the workload ends
+//! [with the faults](WorkloadEnd::Quiet), only the final reads are retried in this way.
 
 pub(crate) mod final_reads;
 pub(crate) mod generator;
@@ -21,7 +22,7 @@ use std::time::Duration;
 
 use crate::client::generator::OperationGenerator;
 use crate::client::script::ScriptedOperation;
-use crate::client::workload::{Routing, Workload};
+use crate::client::workload::{Routing, Workload, WorkloadEnd};
 use crate::history::{HistoryEvent, Operation, Value, functions};
 use crate::kernel::ids::{ClientId, NodeId};
 use crate::kernel::random::{Purpose, Stream};
@@ -76,8 +77,11 @@ enum OperationSource {
     /// From a script, in order, each not before its time.
     Script(VecDeque<ScriptedOperation>),
     /// From this list, last one first.
-    List(Vec<Operation>),
+    List(Vec<ListedOperation>),
 }
+
+/// An operation, and the node that must answer it, if it is not just any node.
+pub(crate) type ListedOperation = (Operation, Option<NodeId>);
 
 /// One client: a sequential thread of operations.
 #[derive(Clone, Debug)]
@@ -106,6 +110,10 @@ pub(crate) struct Client {
     leader: Option<NodeId>,
     /// The node to which the script sends the next request.
     scripted_node: Option<NodeId>,
+    /// The only node that gets the requests of the current operation.
+    pinned_node: Option<NodeId>,
+    /// When the last operation ended.
+    last_completion: Instant,
     /// The process number in the history. As in Jepsen, it grows by `process_stride` after each `info`.
     process: u64,
     process_stride: u64,
@@ -137,6 +145,7 @@ struct ClientOptions {
     backoff: Duration,
     limit: Option<u64>,
     once: bool,
+    until: WorkloadEnd,
 }
 
 /// The clients of a workload, followed by the administrators: clients that only send reconfigurations.
@@ -173,6 +182,9 @@ pub(crate) fn create_clients(
         administrator.state = State::Done;
         administrator.retries_forever = true;
         administrator.options.once = false;
+        if administrator.routing == Routing::Fixed {
+            administrator.routing = Routing::Leader;
+        }
         administrator.process_stride = total + administrators as u64;
         administrator.order_nodes(cluster, None);
         clients.push(administrator);
@@ -198,6 +210,8 @@ impl Client {
             near_count: 0,
             leader: None,
             scripted_node: None,
+            pinned_node: None,
+            last_completion: Instant::ZERO,
             process: u64::from(id.0),
             process_stride: 1,
             session: u64::from(id.0) << 32,
@@ -217,6 +231,7 @@ impl Client {
                 backoff: workload.backoff,
                 limit: workload.limit,
                 once: workload.once,
+                until: workload.until,
             },
         }
     }
@@ -260,19 +275,30 @@ impl Client {
         actions.push(Action::Wake(due));
     }
 
-    pub fn retry_forever(&mut self) {
-        self.retries_forever = true;
+    pub fn begin_quiet_phase(&mut self) {
+        match self.options.until {
+            WorkloadEnd::Audit => self.retries_forever = true,
+            WorkloadEnd::Quiet => self.options.limit = Some(self.invocations),
+        }
+    }
+
+    /// When its last operation ended. For one that has not, the time at which the client will give it up.
+    pub fn busy_until(&self) -> Instant {
+        match self.state {
+            State::Waiting { invoked_at, .. } => invoked_at + self.options.timeout,
+            State::Thinking | State::Done => self.last_completion,
+        }
     }
 
     /// Ends the workload. The client finishes its current operation and then executes `reads`, so that the history ends with the
     /// final state.
     pub fn start_final_reads(
         &mut self,
-        reads: Vec<Operation>,
+        reads: Vec<ListedOperation>,
         now: Instant,
         actions: &mut Vec<Action>,
     ) {
-        assert!(self.retries_forever, "the final reads follow the quiet phase");
+        self.retries_forever = true;
         self.source = OperationSource::List(reads.into_iter().rev().collect());
         if self.to_reinvoke.is_none() && matches!(self.state, State::Thinking | State::Done) {
             self.state = State::Thinking;
@@ -283,7 +309,7 @@ impl Client {
     /// Makes an administrator without an unfinished operation invoke this one now.
     pub fn request(&mut self, operation: Operation, now: Instant, actions: &mut Vec<Action>) {
         assert_eq!(self.remaining_operations(), 0, "a client has one operation at a time");
-        self.source = OperationSource::List(vec![operation]);
+        self.source = OperationSource::List(vec![(operation, None)]);
         self.state = State::Thinking;
         actions.push(Action::Wake(now));
     }

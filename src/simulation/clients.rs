@@ -2,8 +2,9 @@
 
 use crate::client::final_reads::final_reads;
 use crate::client::generator::OperationGenerator;
-use crate::client::{Action, Client};
-use crate::history::Operation;
+use crate::client::workload::WorkloadEnd;
+use crate::client::{Action, Client, ListedOperation};
+use crate::history::{Operation, Value, functions};
 use crate::kernel::time::Instant;
 use crate::node::{Reply, ReplyToken};
 use crate::trace::{Endpoint, Fact};
@@ -74,12 +75,38 @@ impl Simulation {
         });
     }
 
-    /// Distributes the final reads of all keys among the clients.
+    /// The later time at which the audit must begin, if the quiet phase is free of operations and one has ended in it.
+    pub(super) fn postponed_audit(&self) -> Option<Instant> {
+        let workload = &self.options.workload;
+        let clients = self.clients[..workload.groups().count()].iter();
+        let due = clients.map(|slot| slot.client.busy_until()).max()? + self.options.quiet;
+        (workload.until == WorkloadEnd::Quiet && due > self.now).then_some(due)
+    }
+
+    /// Distributes the final reads among the clients.
     pub(super) fn begin_audit(&mut self) {
         let count = self.options.workload.groups().count();
         if count == 0 {
             self.ended = true;
             return;
+        }
+        let reads = self.all_final_reads(count);
+        for index in 0..count {
+            let share = reads.iter().skip(index).step_by(count).cloned().collect();
+            self.with_client(index, 0, |client, now, actions| {
+                client.start_final_reads(share, now, actions);
+            });
+            self.clients[index].reads_left = self.clients[index].client.remaining_operations();
+        }
+    }
+
+    /// A read on every node that is up, or else a read of each key that the first `count` clients may have used.
+    fn all_final_reads(&self, count: usize) -> Vec<ListedOperation> {
+        if self.options.reads_every_node {
+            let key = if self.options.workload.keys == 0 { Value::Nil } else { Value::Int(0) };
+            let read = Operation::new(functions::READ, key, Value::Nil);
+            let running = self.machines.iter().filter(|machine| machine.is_up);
+            return running.map(|machine| (read.clone(), Some(machine.id))).collect();
         }
         let generators = self.clients[..count].iter().map(|slot| &slot.client.generator);
         let mut reads: Vec<Operation> = match &self.options.workload.script {
@@ -89,13 +116,7 @@ impl Simulation {
         reads.extend(generators.flat_map(OperationGenerator::final_polls));
         reads.sort_unstable();
         reads.dedup();
-        for index in 0..count {
-            let share = reads.iter().skip(index).step_by(count).cloned().collect();
-            self.with_client(index, 0, |client, now, actions| {
-                client.start_final_reads(share, now, actions);
-            });
-            self.clients[index].reads_left = self.clients[index].client.remaining_operations();
-        }
+        reads.into_iter().map(|read| (read, None)).collect()
     }
 
     /// Whether each unfinished client has completed final reads since the last check.

@@ -205,6 +205,7 @@ impl Simulation {
                 self.queue.push(end.max(self.now), QueuedEvent::Disk { node, incarnation, ticket });
             }
             Effect::Stop(reason) => {
+                self.record_symptoms(node);
                 let outer_cause = std::mem::replace(&mut self.cause, cause);
                 self.stop_node(node, Stop::Exit(reason), None);
                 self.cause = outer_cause;
@@ -213,6 +214,12 @@ impl Simulation {
                     self.restart_at(node, self.now + OPERATOR_RESTART_DELAY);
                 }
             }
+        }
+    }
+
+    pub(super) fn record_symptoms(&mut self, node: NodeId) {
+        if let Some(symptoms) = run_node_code(node, || self.host.symptoms(node)) {
+            self.observer.outcome.symptoms.entry(node).or_insert(symptoms);
         }
     }
 

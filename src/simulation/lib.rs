@@ -284,6 +284,12 @@ impl Simulation {
             self.queue.push(self.now + self.options.audit_max, QueuedEvent::Phase(phase));
             return;
         }
+        if phase == SimulationPhase::Audit
+            && let Some(later) = self.postponed_audit()
+        {
+            self.queue.push(later, QueuedEvent::Phase(phase));
+            return;
+        }
         self.phase = phase;
         match phase {
             SimulationPhase::Calm => {}
@@ -293,7 +299,7 @@ impl Simulation {
             SimulationPhase::Quiet => {
                 self.cause = self.record(0, None, Fact::PhaseBegan("quiet"));
                 self.begin_quiet_phase();
-                self.clients.iter_mut().for_each(|slot| slot.client.retry_forever());
+                self.clients.iter_mut().for_each(|slot| slot.client.begin_quiet_phase());
                 self.cause = 0;
             }
             SimulationPhase::Audit => {
@@ -312,10 +318,13 @@ impl Simulation {
             self.assert_packets_accounted_for();
         }
         let mut waiting = Vec::new();
-        for machine in self.machines.iter().filter(|machine| machine.is_up) {
-            match catch_node_panic(|| run_node_code(machine.id, || self.host.waits_for(machine.id)))
-            {
-                Ok(text) => waiting.push((machine.id, text)),
+        let running = self.machines.iter().filter(|machine| machine.is_up);
+        for node in running.map(|machine| machine.id).collect::<Vec<_>>() {
+            match catch_node_panic(|| {
+                self.record_symptoms(node);
+                run_node_code(node, || self.host.waits_for(node))
+            }) {
+                Ok(text) => waiting.push((node, text)),
                 Err(panic) => self.observer.record_panic(self.now, &panic),
             }
         }

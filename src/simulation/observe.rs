@@ -28,7 +28,7 @@ pub(super) struct Observer {
     interest: Interest,
     /// The same without those that only the tally needs.
     usual_interest: Interest,
-    outcome: Outcome,
+    pub outcome: Outcome,
     pub delivered: u64,
     /// Messages that reached the end of their link, but not their receiver.
     pub dropped_at_receiver: u64,
@@ -272,6 +272,7 @@ impl Observer {
                     && Severity::of(name) == Severity::WrongAnswer
             });
         }
+        self.outcome.figures = self.checkers.figures();
         self.outcome.found_under_way = self.outcome.violations.len();
         for (name, verdict) in verdicts {
             match verdict {

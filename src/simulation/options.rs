@@ -33,6 +33,8 @@ pub struct SimulationOptions {
     pub workload: Workload,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
+    /// Whether the audit reads the whole state of every node, instead of each key once.
+    pub reads_every_node: bool,
     /// The fault schedule.
     pub faults: Vec<ScheduledFault>,
     /// The assumptions that random faults must not break; `None`: they may break anything.
@@ -66,6 +68,7 @@ impl Default for SimulationOptions {
             cpu: CpuOptions::default(),
             workload: Workload::default(),
             sessions: SessionSupport::None,
+            reads_every_node: false,
             faults: Vec::new(),
             budget: None,
             tail: HealScope::All,

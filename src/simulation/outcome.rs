@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::checkers::Violation;
+use crate::checkers::{Figure, Violation};
 use crate::history::{HistoryEvent, Phase};
 use crate::kernel::ids::{Generation, GroupId, NodeId};
 use crate::kernel::time::Instant;
 use crate::latency::Latencies;
+use crate::node::Symptoms;
 use crate::trace::{Endpoint, Event};
 use crate::world::assumptions::SilentLoss;
 use crate::world::disk::DiskStatistics;
@@ -79,6 +80,10 @@ pub struct Outcome {
     pub step: Duration,
     /// The condition that each running node was waiting for at the end, in its own words.
     pub waiting: Vec<(NodeId, String)>,
+    /// The symptoms of each node: when it first stopped itself, or else at the end.
+    pub symptoms: SortedMap<NodeId, Symptoms>,
+    /// The measurements of the checkers.
+    pub figures: Vec<Figure>,
     /// The history, if it was kept.
     pub history: Vec<HistoryEvent>,
     /// The trace, if it was kept.

@@ -120,7 +120,10 @@ fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> St
             format!("the links {} are {state}", join_list(pairs.iter().map(pair).collect()))
         }
         // They are resolved to sides or pairs when the fault begins.
-        PartitionShape::RandomSides | PartitionShape::Bridge(_) | PartitionShape::RingMajority => {
+        PartitionShape::RandomSides
+        | PartitionShape::Bridge(_)
+        | PartitionShape::RingMajority
+        | PartitionShape::RandomShape => {
             format!("some links of {names} are {state}")
         }
     }

@@ -10,9 +10,10 @@ use elara::checkers::Checker;
 use elara::command_line::quoted;
 use elara::explore::testing::expect_ok_on;
 use elara::history::Operation;
-use elara::node::host::{Host, Nodes};
+use elara::node::host::Host;
 use elara::process::exit::Exit;
-use elara::process::program::Program;
+use elara::process::names::NodeNames;
+use elara::process::program::Settings;
 use elara::process::sandbox::{self, Starter};
 use elara::run::systems::System;
 use elara::scenario::Scenario;
@@ -140,7 +141,7 @@ impl Cluster {
             });
         }
         let words: Vec<String> = arguments.iter().map(|word| quoted(word)).collect();
-        sandbox::traced(format!("{NODE}={} {}", quoted(name), words.join(" ")))
+        sandbox::traced(format!("{NODE}={} {}", quoted(name), words.join(" ")), NodeNames::Numbered)
     }
 
     /// Changes the scenario, as `--set` does on the command line: `duration=20s`, or `nemesis="swarm"`.
@@ -210,8 +211,7 @@ impl System for Cluster {
     }
 
     fn host(&self, _: SystemConfig) -> Box<dyn Host> {
-        let start = self.starter();
-        Box::new(Nodes::new(move |_| Program::service(Rc::clone(&start))))
+        Settings::of_service(self.starter()).host()
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -110,7 +110,6 @@ fn the_history_of_each_workload_has_the_verdict_of_its_run() {
                 "cluster.nodes=1",
                 "nemesis=[]",
                 "duration=1s",
-                "quiet=7s",
                 "workload.limit=25",
                 "workload.think=300ms",
             ];

@@ -16,6 +16,8 @@ mod digests;
 mod explanations;
 mod gossip_membership;
 mod histories;
+#[cfg(has_ptrace)]
+mod maelstrom;
 mod membership_mutants;
 mod nemesis;
 mod options;

@@ -27,7 +27,7 @@ use crate::common;
 
 fn every(seconds: u64, lasts: Option<u64>, fault: Fault) -> Generator {
     let mean = |seconds| Distribution::Exponential(Duration::from_secs(seconds));
-    Generator { every: mean(seconds), lasts: lasts.map(mean), fault, trigger: None }
+    Generator { every: mean(seconds), in_turn: false, lasts: lasts.map(mean), fault, trigger: None }
 }
 
 /// Pauses, and crashes of whoever commits.

@@ -5,9 +5,11 @@ use std::io::Write;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 use std::process::Command;
+use std::time::Duration;
 
 use elara::run::options::RunOptions;
-use elara::run::programs::{programs, scenario};
+use elara::run::programs::maelstrom::Test;
+use elara::run::programs::programs;
 use elara::run::report::{RunReport, RunVerdict};
 use elara::run::run_on;
 use elara::run::systems::System;
@@ -27,13 +29,17 @@ pub fn run(command: &str, workload: &str, set: &[&str]) -> Option<RunReport> {
         not_tested(&format!("there is no {language} here"));
         return None;
     }
-    let text = scenario(command, workload, 3).expect("the workload exists").to_string();
+    let test = Test {
+        nodes: 3,
+        clients: Some(6),
+        time_limit: Duration::from_secs(6),
+        rate: 50.0,
+        latency: Duration::from_millis(5),
+        ..Test::new(command, workload)
+    };
+    let text = test.scenario().expect("the workload exists").to_string();
     let known: Vec<_> = programs().into_iter().map(System::description).collect();
-    let set: Vec<String> = ["duration=6s", "quiet=8s", "workload.limit=65"]
-        .iter()
-        .chain(set)
-        .map(ToString::to_string)
-        .collect();
+    let set: Vec<String> = set.iter().map(ToString::to_string).collect();
     let scenario = Scenario::parse_with(&known, workload, text.as_bytes(), &set);
     let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
     let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
@@ -205,8 +211,8 @@ fn a_run_that_cannot_be_repeated_is_explained() {
     let printed = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(4), "{printed}");
     for part in [
-        "n1 calls write(1, \"",
-        "n1 calls newfstatat(\"file\")",
+        "n0 calls write(1, \"",
+        "n0 calls newfstatat(\"file\")",
         "file times and inode numbers are those of the real machine",
     ] {
         assert!(printed.contains(part), "{part} is missing in\n{printed}");

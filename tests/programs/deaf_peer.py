@@ -15,7 +15,7 @@ def listen():
 
 
 def send():
-    with socket.create_connection(("n1", 7000)) as connection:
+    with socket.create_connection(("n0", 7000)) as connection:
         connection.sendall(b"x" * 2_000_000)
 
 
@@ -24,7 +24,7 @@ for line in sys.stdin:
     question = json.loads(line)
     body = {"type": "init_ok", "in_reply_to": question["body"]["msg_id"]}
     if question["body"]["type"] == "init":
-        threading.Thread(target=listen if question["dest"] == "n1" else send, daemon=True).start()
+        threading.Thread(target=listen if question["dest"] == "n0" else send, daemon=True).start()
     else:
         body.update(type="echo_ok", echo=question["body"]["echo"])
         print(body["echo"], file=file, flush=True)

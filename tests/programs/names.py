@@ -26,7 +26,7 @@ def check_listeners():
 
 def ask(text):
     """A datagram may be lost, so it is sent until an answer comes."""
-    family, kind, _, _, address = socket.getaddrinfo("n1", 9000, type=socket.SOCK_DGRAM)[0]
+    family, kind, _, _, address = socket.getaddrinfo("n0", 9000, type=socket.SOCK_DGRAM)[0]
     with socket.socket(family, kind) as sender:
         sender.settimeout(0.1)
         while True:
@@ -50,7 +50,7 @@ for line in sys.stdin:
     question = json.loads(line)
     if question["body"]["type"] == "init":
         check_listeners()
-        if question["dest"] == "n1":
+        if question["dest"] == "n0":
             threading.Thread(target=serve, daemon=True).start()
         reply(question, {"type": "init_ok"})
     else:

@@ -58,7 +58,7 @@ def generate(question):
 for line in sys.stdin:
     question = json.loads(line)
     if question["body"]["type"] == "init":
-        if question["dest"] == "n1":
+        if question["dest"] == "n0":
             threading.Thread(target=serve, daemon=True).start()
         reply(question, {"type": "init_ok"})
     else:

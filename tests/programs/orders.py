@@ -4,7 +4,7 @@ import json, os, select, sys, threading, time
 
 
 def send(destination, body):
-    print(json.dumps({"src": "n1", "dest": destination, "body": body}), flush=True)
+    print(json.dumps({"src": "n0", "dest": destination, "body": body}), flush=True)
 
 
 def mark(name):

@@ -25,8 +25,11 @@ use crate::run_state::RunState;
 use crate::trace::{Event, Fact, Interest};
 use crate::{Evidence, Verdict, Violation};
 
+/// The name of the checker.
+pub const NAME: &str = "progress";
+
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "progress",
+    name: NAME,
     about: "After the faults, every operation is answered within a stated time.",
     kind: PropertyKind::Liveness,
     applies_to: AppliesTo::MostSystems,

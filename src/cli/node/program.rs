@@ -35,8 +35,8 @@ struct Example {
 }
 
 /// The bug is a missing sync, so the workload needs power failures.
-const IDS_WORKLOAD: &str = "--workload unique-ids --nodes 3 \
-    --set 'nemesis=[{\"power-failure\":\"any\",\"every\":\"2s\",\"restart\":\"0.3s\"}]'";
+const IDS_WORKLOAD: &str =
+    "-w unique-ids --node-count 3 --time-limit 20 --rate 20 --nemesis power-failure";
 
 impl Language {
     const fn example(self) -> Example {
@@ -62,7 +62,7 @@ impl Language {
                 text: include_str!("../../../docs/examples/programs/store.js"),
                 run_command: "node FILE",
                 build_command: "",
-                workload: "--workload lin-kv --nodes 3",
+                workload: "-w lin-kv --node-count 3 --time-limit 20 --rate 20",
                 bug_argument: "everywhere",
             },
         }

@@ -13,7 +13,7 @@ use crate::node::context::{Context, Machine};
 use crate::node::disk::{DiskError, DiskTicket};
 use crate::node::effects::Outbox;
 use crate::node::timers::{TimerKey, Timers};
-use crate::node::{LinkState, Message, Node, Request};
+use crate::node::{LinkState, Message, Node, Request, Symptoms};
 
 /// The key of a message that a host stores.
 pub type MessageKey = u32;
@@ -63,6 +63,9 @@ pub trait Host {
 
     /// Describes the event that a running process waits for; empty if the node does not implement it.
     fn waits_for(&self, node: NodeId) -> String;
+
+    /// Describes a running process that has stopped itself, or no longer answers.
+    fn symptoms(&self, node: NodeId) -> Option<Symptoms>;
 
     /// The name of a message's type. Call it only if the name is needed: it may have to format the message.
     fn kind(&self, message: MessageKey) -> &'static str;
@@ -173,6 +176,10 @@ impl<N: Node> Host for Nodes<N> {
 
     fn waits_for(&self, node: NodeId) -> String {
         self.processes[node.index()].node.as_ref().map(Node::waits_for).unwrap_or_default()
+    }
+
+    fn symptoms(&self, node: NodeId) -> Option<Symptoms> {
+        self.processes[node.index()].node.as_ref()?.symptoms()
     }
 
     fn kind(&self, message: MessageKey) -> &'static str {

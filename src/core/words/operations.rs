@@ -31,6 +31,8 @@ pub fn noun(operation: &Operation) -> String {
         (functions::TRANSFER, Value::List(values)) if values.len() == 3 => {
             format!("transfer of {} from account {} to account {}", values[2], values[0], values[1])
         }
+        (functions::BROADCAST, value) => format!("broadcast of {value}"),
+        (functions::ADD_ELEMENT, value) => format!("addition of {value} to the set"),
         (functions::BALANCES, _) => "read of all accounts".into(),
         (functions::RECONFIGURE, _) => "change of the members".into(),
         _ => call(operation),
@@ -60,6 +62,8 @@ pub fn clause(operation: &Operation) -> String {
         (functions::TRANSFER, Value::List(values)) if values.len() == 3 => {
             format!("moves {} from account {} to account {}", values[2], values[0], values[1])
         }
+        (functions::BROADCAST, value) => format!("broadcasts {value}"),
+        (functions::ADD_ELEMENT, value) => format!("adds {value} to the set"),
         (functions::BALANCES, _) => "reads all accounts".to_owned(),
         (functions::RECONFIGURE, _) => "asks for a change of the members".into(),
         _ => format!("calls {}", call(operation)),
@@ -78,7 +82,8 @@ fn call(Operation { function, key, value }: &Operation) -> String {
 pub fn answer(invoked: &Operation, completed: &Operation) -> Option<String> {
     let result = &completed.value;
     match (&*invoked.function, result) {
-        (functions::TRANSFER, _) => None,
+        (functions::TRANSFER, _)
+        | (functions::BROADCAST | functions::ADD_ELEMENT | "add", Value::Nil) => None,
         (functions::BALANCES, Value::List(pairs)) => Some(balances(pairs)),
         // These results may equal the argument by chance.
         (functions::INCREMENT | functions::SEND, _) => Some(result.to_string()),

@@ -10,7 +10,11 @@ use crate::world::network::fates::LinkEnd;
 /// The scenario without a node; `None` if another part needs the node.
 pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scenario> {
     let mut smaller = scenario.clone();
-    smaller.cluster.names.remove(removed.index());
+    if scenario.system.description.first_node_number.is_some() {
+        smaller.cluster.names.pop();
+    } else {
+        smaller.cluster.names.remove(removed.index());
+    }
     if smaller.cluster.names.is_empty() {
         return None;
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::client::workload::Workload;
+use crate::client::workload::{Routing, Workload};
 use crate::explore::shrink::{ScenarioEdit, Shrinker, edit};
 use crate::history::{Operation, Value, functions};
 use crate::kernel::distribution::Distribution;
@@ -72,6 +72,9 @@ pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
         })
     }));
     edits.extend(workload_edits());
+    if !has_fixed_clients(shrinker.best()) {
+        edits.extend(client_edits());
+    }
     shrinker.apply_all(edits) || changed
 }
 
@@ -137,25 +140,34 @@ fn constant_disk_times(disk: DiskOptions) -> DiskOptions {
     DiskOptions { access: constant(disk.access), sync: constant(disk.sync), ..disk }
 }
 
-/// Removes properties that a script does not use, and the regions and targets of clients.
+/// Removes properties that a script does not use.
 fn workload_edits() -> Vec<ScenarioEdit> {
+    vec![edit(|it| {
+        if it.workload.script.is_none() {
+            return;
+        }
+        let defaults = Workload::default();
+        // The file must not name functions that the system does not have.
+        let is_about_a_key = |(function, _): &(String, u32)| functions::is_about_a_key(function);
+        if it.workload.operations.iter().all(is_about_a_key) {
+            it.workload.operations = defaults.operations;
+        }
+        it.workload.keys = defaults.keys;
+        it.workload.think = defaults.think;
+        it.workload.limit = defaults.limit;
+        it.workload.clients.iter_mut().for_each(|group| group.operations.clear());
+    })]
+}
+
+/// Clients with a fixed node make one attempt and always reach their node. If they had less time, or were cut off, requests would
+/// fail for a new reason.
+fn has_fixed_clients(scenario: &Scenario) -> bool {
+    scenario.workload.routing == Routing::Fixed
+}
+
+/// Removes the regions, the targets and the time limits of clients.
+fn client_edits() -> Vec<ScenarioEdit> {
     vec![
-        edit(|it| {
-            if it.workload.script.is_none() {
-                return;
-            }
-            let defaults = Workload::default();
-            // The file must not name functions that the system does not have.
-            let is_about_a_key =
-                |(function, _): &(String, u32)| functions::is_about_a_key(function);
-            if it.workload.operations.iter().all(is_about_a_key) {
-                it.workload.operations = defaults.operations;
-            }
-            it.workload.keys = defaults.keys;
-            it.workload.think = defaults.think;
-            it.workload.limit = defaults.limit;
-            it.workload.clients.iter_mut().for_each(|group| group.operations.clear());
-        }),
         edit(|it| it.workload.routing = Workload::default().routing),
         edit(|it| it.workload.clients.iter_mut().for_each(|group| group.routing = None)),
         edit(|it| it.workload.clients.iter_mut().for_each(|group| group.near = None)),
@@ -174,6 +186,7 @@ pub(super) fn faults(shrinker: &mut Shrinker<'_>) -> bool {
         let mut edits = duration_edits(index, fault);
         edits.extend(property_edits(index));
         if let Fault::Partition(partition) = &fault.fault
+            && !has_fixed_clients(shrinker.best())
             && !matches!(
                 partition.shape,
                 PartitionShape::Isolate(_) | PartitionShape::Sides(_) | PartitionShape::OneWay(..)

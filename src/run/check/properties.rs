@@ -2,7 +2,8 @@
 //! runs have for it.
 
 use crate::checkers::histories::consistent_offsets;
-use crate::checkers::histories::workloads::{Echo, Sum, Union, Unique};
+use crate::checkers::histories::eventual::{Sum, Union};
+use crate::checkers::histories::workloads::{Echo, Unique};
 use crate::checkers::recorded::{HistoryVerdict, Settling, replay};
 use crate::history::{HistoryEvent, Phase, functions};
 use crate::kernel::sorted::SortedSet;
@@ -11,9 +12,9 @@ use crate::run::check::{Origin, logs};
 
 pub(super) const ECHO: &str = "echo";
 pub(super) const GENERATE: &str = "generate";
-pub(super) const BROADCAST: &str = "broadcast";
+pub(super) const BROADCAST: &str = functions::BROADCAST;
 pub(super) const ADD: &str = "add";
-pub(super) const ADD_ELEMENT: &str = "add-element";
+pub(super) const ADD_ELEMENT: &str = functions::ADD_ELEMENT;
 
 /// The property of a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +57,7 @@ impl Property {
             ),
             Self::Sum => (
                 "eventual",
-                "The final reads lie between the least and the greatest sum that the additions can have.",
+                "The final reads return the sum of all acknowledged additions and of some whose outcome is unknown.",
             ),
             Self::Offsets => (
                 consistent_offsets::NAME,

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use crate::checkers::histories::workloads::CONVERGES_WITHIN;
+use crate::checkers::histories::eventual::CONVERGES_WITHIN;
 use crate::checkers::histories::{bounded_staleness, causal_consistency, sequential_consistency};
 use crate::checkers::recorded::Settling;
 use crate::checkers::transactions::{CONSISTENCIES, Workload};

@@ -20,6 +20,7 @@ pub struct OperationGenerator {
     total_weight: u64,
     arguments: Vec<(String, (i64, i64))>,
     keys: u64,
+    has_keys: bool,
     /// The first key of each key range (registers, counters, lists) that some client writes. Reads pick among them.
     key_ranges: Vec<u64>,
     think: Distribution,
@@ -59,6 +60,7 @@ impl OperationGenerator {
             operations,
             arguments: workload.arguments.clone(),
             keys: workload.keys.max(1),
+            has_keys: workload.keys > 0,
             key_ranges: written_key_ranges(workload),
             think: workload.think,
             next_value: i64::from(id.0) + 1,
@@ -91,7 +93,7 @@ impl OperationGenerator {
             [only] => *only,
             several => *stream.pick(several).expect("`key_ranges` is never empty"),
         };
-        let key = Value::Int((range_start + key) as i64);
+        let key = if self.has_keys { Value::Int((range_start + key) as i64) } else { Value::Nil };
         let value = match &*function {
             functions::WRITE | functions::APPEND => self.fresh_value(),
             functions::INCREMENT => Value::Int(1),
@@ -103,6 +105,10 @@ impl OperationGenerator {
                 Some(&(_, (low, high))) => {
                     let offset = stream.below(high.abs_diff(low).saturating_add(1));
                     Value::Int(low.wrapping_add_unsigned(offset))
+                }
+                // As in Maelstrom they begin with 0, which some programs take for "no value".
+                None if [functions::BROADCAST, functions::ADD_ELEMENT].contains(&custom) => {
+                    Value::Int(self.fresh_value().as_int().expect("it is a number") - 1)
                 }
                 None if custom == functions::SEND => self.fresh_value(),
                 None if custom == functions::POLL => Value::Int(self.poll_offset(&key)),

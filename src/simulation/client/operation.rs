@@ -71,7 +71,9 @@ impl Client {
             }
             // A hint to a node outside the cluster counts as a refusal.
             Reply::NotLeader(Some(leader))
-                if leader.index() < self.nodes.len() && self.refusals < 2 * self.nodes.len() =>
+                if self.pinned_node.is_none()
+                    && leader.index() < self.nodes.len()
+                    && self.refusals < 2 * self.nodes.len() =>
             {
                 // Follow the hint at once, unless hints form a loop.
                 self.refusals += 1;
@@ -98,7 +100,7 @@ impl Client {
                 actions.push(Action::Wake(now + self.options.backoff));
                 return;
             }
-        } else if self.refusals >= self.near_count {
+        } else if self.refusals >= self.near_count || self.pinned_node.is_some() {
             self.leader = None;
             self.complete(Completion::GivenUp(reason, EndedBy::Refusal), now, actions);
             return;
@@ -133,14 +135,16 @@ impl Client {
     }
 
     /// Whether the current request may be retried although it may have been executed: it changes nothing, its session suppresses
-    /// duplicates, or it is a reconfiguration, which is idempotent.
+    /// duplicates, or it is a reconfiguration, which is idempotent. A client with a fixed node retries only when it must get an
+    /// answer.
     fn may_retry(&self) -> bool {
         let State::Waiting { operation, .. } = &self.state else {
             unreachable!("only an operation that was invoked is retried");
         };
-        self.sessions == SessionSupport::Opened
+        let is_harmless = self.sessions == SessionSupport::Opened
             || is_read(operation)
-            || operation.function == functions::RECONFIGURE
+            || operation.function == functions::RECONFIGURE;
+        is_harmless && (self.routing != Routing::Fixed || self.retries_forever)
     }
 
     pub(super) fn invoke_next(&mut self, now: Instant, actions: &mut Vec<Action>) {
@@ -177,6 +181,8 @@ impl Client {
             }
             return Some(operation);
         }
+        let own_node = NodeId(self.id.0 % self.nodes.len() as u32);
+        self.pinned_node = (self.routing == Routing::Fixed).then_some(own_node);
         match &mut self.source {
             OperationSource::Random
                 if self.options.limit.is_some_and(|limit| self.invocations >= limit) =>
@@ -189,9 +195,14 @@ impl Client {
             OperationSource::Script(script) => {
                 let ScriptedOperation { to, operation, .. } = script.pop_front()?;
                 self.scripted_node = to;
+                self.pinned_node = self.pinned_node.map(|own| to.unwrap_or(own));
                 Some(operation)
             }
-            OperationSource::List(operations) => operations.pop(),
+            OperationSource::List(operations) => {
+                let (operation, to) = operations.pop()?;
+                self.pinned_node = to.or(self.pinned_node);
+                Some(operation)
+            }
         }
     }
 
@@ -239,8 +250,12 @@ impl Client {
     }
 
     fn route(&mut self, operation: &Operation) -> NodeId {
+        if let Some(node) = self.pinned_node {
+            self.scripted_node = None;
+            return node;
+        }
         let is_roaming = match self.routing {
-            Routing::Leader => false,
+            Routing::Leader | Routing::Fixed => false,
             Routing::ReadsNear => is_read(operation),
             Routing::Roaming => true,
         };
@@ -333,6 +348,7 @@ impl Client {
             self.session_open &= is_read(&event.operation);
         }
         actions.push(Action::Record(event));
+        self.last_completion = now;
         self.first_attempt = self.attempt + 1;
         self.think(now, actions);
     }

@@ -15,7 +15,7 @@ pub struct Workload {
     /// The minimum and the maximum argument of functions that the system defines; each operation draws one. Functions that are
     /// not listed have no argument.
     pub arguments: Vec<(String, (i64, i64))>,
-    /// The number of keys. They are numbered from 0, and each operation draws one.
+    /// The number of keys. They are numbered from 0, and each operation draws one. With 0, the key of each is nil.
     pub keys: u64,
     /// The think time: the pause between a reply and the client's next operation.
     pub think: Distribution,
@@ -32,6 +32,8 @@ pub struct Workload {
     pub once: bool,
     /// The maximum number of operations of each client; `None`: no limit.
     pub limit: Option<u64>,
+    /// The phase in which clients invoke no more random operations.
+    pub until: WorkloadEnd,
     /// The nodes to which clients send their operations.
     pub routing: Routing,
     /// An explicit list of all operations, sorted by time for each client. With it, `operations`, `keys` and `limit` are ignored,
@@ -76,6 +78,7 @@ impl Default for Workload {
             backoff: Duration::from_millis(25),
             once: false,
             limit: None,
+            until: WorkloadEnd::Audit,
             routing: Routing::Leader,
             script: None,
         }
@@ -114,4 +117,16 @@ pub enum Routing {
     ReadsNear,
     /// Each operation to a random near node.
     Roaming,
+    /// Each operation once, to the client's own node, as in Jepsen: client `i` has node `i`, modulo the number of nodes.
+    Fixed,
+}
+
+/// The phase at whose beginning the workload ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum WorkloadEnd {
+    /// The quiet phase is free of operations, as in Jepsen. Its time counts from the end of the last one.
+    Quiet,
+    /// Operations continue in the quiet phase, which shows whether the system makes progress again.
+    #[default]
+    Audit,
 }

@@ -27,7 +27,16 @@ impl Cluster {
     /// A cluster of `size` nodes `n1`, `n2` ... without regions.
     #[must_use]
     pub fn of_size(size: usize) -> Self {
-        Self { names: (1..=size).map(|n| format!("n{n}")).collect(), regions: Vec::new() }
+        Self::numbered_from(1, size)
+    }
+
+    /// A cluster of `size` nodes without regions, whose names have the numbers from `first` on.
+    #[must_use]
+    pub fn numbered_from(first: usize, size: usize) -> Self {
+        Self {
+            names: (first..first + size).map(|n| format!("n{n}")).collect(),
+            regions: Vec::new(),
+        }
     }
 
     /// The number of nodes.

@@ -216,6 +216,8 @@ pub enum PartitionShape {
     Bridge(Target),
     /// Jepsen's `majorities-ring`: each node reaches only its neighbours on a ring, which form a majority with it.
     RingMajority,
+    /// One of Jepsen's four usual shapes: one node, less than a third or half of the nodes against the others, or a ring.
+    RandomShape,
     /// Only these pairs, in both directions.
     Pairs(Vec<(NodeId, NodeId)>),
 }

@@ -37,6 +37,9 @@ const _: () = assert!(
 pub struct Generator {
     /// The time from the start of one fault to the start of the next.
     pub every: Distribution,
+    /// Whether the first fault begins at once, and `every` counts from the end of each fault, as in Jepsen. Then the faults
+    /// never overlap, and every run has one.
+    pub in_turn: bool,
     /// The duration of each fault; `None` if it is instantaneous or lasts until it is healed.
     pub lasts: Option<Distribution>,
     /// The fault.
@@ -117,7 +120,11 @@ pub fn draw(
     let mut schedule = Vec::new();
     for (index, generator) in generators.iter().enumerate() {
         let mut gaps = Stream::new(seed, Purpose::Nemesis, index as u64, 0);
-        let mut at = window.from + generator.every.draw(&mut gaps);
+        let mut at = if generator.in_turn {
+            window.from
+        } else {
+            window.from + generator.every.draw(&mut gaps)
+        };
         let mut count = 0;
         while at < window.to {
             if count == FAULTS_PER_GENERATOR_MAX {
@@ -125,15 +132,18 @@ pub fn draw(
             }
             count += 1;
             let mut stream = Stream::new(seed, Purpose::Nemesis, index as u64, count);
+            let lasts = generator.lasts.map(|lasts| lasts.draw(&mut stream).max(DURATION_MIN));
             schedule.push(ScheduledFault {
                 at,
-                lasts: generator.lasts.map(|lasts| lasts.draw(&mut stream).max(DURATION_MIN)),
+                lasts,
                 fault: generator.fault.clone(),
                 trigger: generator.trigger,
                 stream_id: Some((index as u64 + 1) * STREAM_IDS_PER_GENERATOR + count),
                 can_be_held_back: true,
             });
-            at = at + generator.every.draw(&mut gaps);
+            at = at
+                + lasts.filter(|_| generator.in_turn).unwrap_or_default()
+                + generator.every.draw(&mut gaps);
         }
     }
     schedule.sort_by_key(|scheduled| (scheduled.at, scheduled.stream_id));
@@ -154,6 +164,7 @@ mod tests {
     fn paused_by(every: u64) -> Generator {
         Generator {
             every: Distribution::Exponential(Duration::from_secs(every)),
+            in_turn: false,
             lasts: Some(Distribution::Uniform(Duration::ZERO, Duration::from_secs(2))),
             fault: MachineFault::Pause.on(Target::Any),
             trigger: None,
@@ -175,6 +186,18 @@ mod tests {
         }
         // One every 2 s in 30 s, 100 times: 1,500, with a standard deviation of 39.
         assert!((1_350..1_650).contains(&count), "{count}");
+    }
+
+    #[test]
+    fn faults_in_turn_begin_at_once_and_never_overlap() {
+        for seed in 0..20 {
+            let schedule = drawn(seed, &[Generator { in_turn: true, ..paused_by(1) }]);
+            assert_eq!(schedule[0].at, WINDOW.from);
+            let end = |fault: &ScheduledFault| fault.at + fault.lasts.expect("it lasts");
+            assert!(
+                schedule.len() > 5 && schedule.windows(2).all(|pair| end(&pair[0]) <= pair[1].at)
+            );
+        }
     }
 
     #[test]

@@ -324,15 +324,14 @@ impl Network {
             return LinkOptions::default();
         }
         let mut options = self.options.link;
-        let (Some(sender), Some(receiver)) =
-            (self.endpoints.region(from), self.endpoints.region(to))
-        else {
-            return options;
-        };
+        let ends = (self.endpoints.region(from), self.endpoints.region(to));
         for region in &self.options.regions {
-            if (region.from, region.to) == (sender, receiver) {
+            if (Some(region.from), Some(region.to)) == ends {
                 link::apply(&mut options, &region.change);
             }
+        }
+        if !self.endpoints.are_nodes(from, to) {
+            options.delay = self.options.client_delay.unwrap_or(options.delay);
         }
         options
     }

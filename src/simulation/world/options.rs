@@ -15,6 +15,8 @@ pub struct NetworkOptions {
     pub link: LinkOptions,
     /// Properties of the links between or within regions. Later entries win.
     pub regions: Vec<RegionLink>,
+    /// The delay between clients and nodes, in both directions; `None`: that of the other links.
+    pub client_delay: Option<Distribution>,
     /// Whether nodes communicate over connections, as with TCP. Then the messages from one node to another arrive in order and
     /// once. A message that would be lost or damaged is retransmitted, which takes
     /// [`RETRANSMISSION`](crate::world::network::RETRANSMISSION). Only a cut or a restart loses messages, and
@@ -46,7 +48,9 @@ impl NetworkOptions {
             corruption: Probability::NEVER,
             ..self.link
         };
-        let mut options = Self { link, ..self.clone() };
+        let client_delay =
+            self.client_delay.map(|it| Distribution::Constant(it.tenth_percentile()));
+        let mut options = Self { link, client_delay, ..self.clone() };
         for RegionLink { change, .. } in &mut options.regions {
             *change = LinkChange { bandwidth: change.bandwidth, ..LinkChange::default() };
         }

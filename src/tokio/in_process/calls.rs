@@ -5,7 +5,7 @@ use elara::node::context::Machine;
 use elara::process::call_notes::name_of;
 use elara::process::clock::{SPIN_TIME, timespec};
 use elara::process::memory::Memory;
-use elara::process::protocol::node_name;
+use elara::process::names::NodeNames;
 use elara::process::sandbox::{self, POLL_SLEEP};
 use libc::{EINVAL, ENOSYS};
 
@@ -163,7 +163,7 @@ impl VirtualProcess {
                 self.memory.write(fourth, [limit.to_le_bytes(); 2].as_flattened());
             }
             libc::SYS_uname => {
-                let host = node_name(machine.id());
+                let host = NodeNames::Numbered.name(machine.id());
                 for (index, field) in (0..).zip(["Linux", &host, "6.1.0", "elara", "x86_64", ""]) {
                     self.memory.write(first + 65 * index, format!("{field}\0").as_bytes());
                 }

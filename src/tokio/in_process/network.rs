@@ -12,6 +12,7 @@ use elara::kernel::time::LocalTime;
 use elara::process::address::{Address, EphemeralPorts};
 use elara::process::connection::{Connection, ConnectionId, Segment};
 use elara::process::datagrams::{DATAGRAM_MAX, DNS_PORT, Datagram, answer_query};
+use elara::process::names::NodeNames;
 use elara::process::program::ProgramMessage;
 use libc::EAGAIN;
 use slab::Slab;
@@ -258,7 +259,11 @@ impl Network {
         }
         let from = open.socket(key).local.port;
         if to.port == DNS_PORT {
-            deliver(open, answer_query(bytes, self.nodes).map(|answer| (key, answer)), to);
+            deliver(
+                open,
+                answer_query(bytes, &NodeNames::Numbered, self.nodes).map(|answer| (key, answer)),
+                to,
+            );
         } else if to.is_local(self.node) {
             let receiver = self.bound_to(to, true).map(|receiver| (receiver, bytes.to_vec()));
             deliver(open, receiver, Address { port: from, ..to });

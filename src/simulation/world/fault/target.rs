@@ -103,6 +103,7 @@ macro_rules! targets {
                 PartitionShape::OneWay(from, to) => vec![from, to],
                 PartitionShape::RandomSides
                 | PartitionShape::RingMajority
+                | PartitionShape::RandomShape
                 | PartitionShape::Pairs(_) => Vec::new(),
             },
             Fault::Link(LinkFault { from, to, .. })

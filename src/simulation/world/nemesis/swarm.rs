@@ -168,6 +168,7 @@ fn restarter(seed: u64) -> Generator {
     let mut stream = Stream::new(seed, Purpose::Nemesis, SWARM_STREAMS, RESTARTER_STREAM);
     Generator {
         every: Distribution::Exponential(Duration::from_secs(1 + stream.below(5))),
+        in_turn: false,
         lasts: None,
         fault: Fault::Restart { target: Target::All },
         trigger: None,

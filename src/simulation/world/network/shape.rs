@@ -19,7 +19,19 @@ pub fn draw_shape(
 ) -> PartitionShape {
     let mut nodes: Vec<NodeId> = cluster.nodes().collect();
     match shape {
-        PartitionShape::RandomSides if nodes.len() < 2 => PartitionShape::Pairs(Vec::new()),
+        PartitionShape::RandomSides | PartitionShape::RandomShape if nodes.len() < 2 => {
+            PartitionShape::Pairs(Vec::new())
+        }
+        PartitionShape::RandomShape => {
+            stream.shuffle(&mut nodes);
+            let size = match stream.below(4) {
+                0 => 1,
+                1 => ((nodes.len() - 1) / 3).max(1),
+                2 if nodes.len() >= 3 => return PartitionShape::Pairs(ring_majority(&nodes)),
+                _ => nodes.len() / 2,
+            };
+            two_sides(nodes, size)
+        }
         PartitionShape::RandomSides => {
             // All sizes from 1 to n - 1 are equally likely.
             stream.shuffle(&mut nodes);
@@ -84,7 +96,10 @@ pub fn partition_links(endpoints: &Endpoints, shape: &PartitionShape) -> LinkSet
                 links.insert_between(&[Endpoint(one.0)], &[Endpoint(other.0)]);
             }
         }
-        PartitionShape::RandomSides | PartitionShape::Bridge(_) | PartitionShape::RingMajority => {
+        PartitionShape::RandomSides
+        | PartitionShape::Bridge(_)
+        | PartitionShape::RingMajority
+        | PartitionShape::RandomShape => {
             unreachable!("{shape:?} is drawn when the partition begins")
         }
     }

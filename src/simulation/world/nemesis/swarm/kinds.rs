@@ -186,11 +186,11 @@ fn restart_delay(stream: &mut Stream) -> Distribution {
 fn lasting(fault: Fault, stream: &mut Stream) -> Generator {
     let max = millis(200 << stream.below(6));
     let lasts = Some(Distribution::Uniform(max / 10, max));
-    Generator { every: UNSET_INTERVAL, lasts, fault, trigger: None }
+    Generator { every: UNSET_INTERVAL, in_turn: false, lasts, fault, trigger: None }
 }
 
 const fn instantaneous(fault: Fault) -> Generator {
-    Generator { every: UNSET_INTERVAL, lasts: None, fault, trigger: None }
+    Generator { every: UNSET_INTERVAL, in_turn: false, lasts: None, fault, trigger: None }
 }
 
 /// Half of the faults wait for a trigger, and half of those target the trigger node.

@@ -1,0 +1,236 @@
+//! **Availability**: a stated share of all operations succeeds, also during faults. And a much weaker property, which needs no
+//! statement: each function succeeds at least once.
+//!
+//! Source: Maelstrom's checker `availability`, and Jepsen's checker `stats`.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use crate::checker_set::BuiltInChecker;
+use crate::history::{EndedBy, HistoryEvent, Phase, functions};
+use crate::kernel::ids::RequestId;
+use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::kernel::time::Instant;
+use crate::options::ScenarioKey;
+use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::run_state::RunState;
+use crate::trace::{Event, Fact, Interest};
+use crate::words::{count_of, with_thousands_separators};
+use crate::{Checker, QuietPeriod, Verdict, Violation};
+
+pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
+    name: "availability",
+    about: "A stated share of all operations succeeds, also during faults.",
+    kind: PropertyKind::Liveness,
+    applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::Availability),
+    relies_on_disks: true,
+    severity: Severity::NoAnswer,
+    needs_final_reads: false,
+    interest: Interest::HISTORY.and(Interest::FAULTS),
+    source: "Gilbert and Lynch 2002, section 2.2; Maelstrom's option `--availability`",
+    needs: "the history",
+    build: Build::Once(new_checker::<Availability>),
+};
+
+/// Counts the operations that were invoked before the final reads, and have ended.
+#[derive(Debug, Default)]
+struct Availability {
+    final_reads_began: bool,
+    pending: SortedSet<RequestId>,
+    ended: u64,
+    unsuccessful: u64,
+    first_unsuccessful: Option<(Event, RequestId)>,
+}
+
+impl BuiltInChecker for Availability {
+    fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
+        match &event.fact {
+            Fact::PhaseBegan("audit") => self.final_reads_began = true,
+            Fact::History(history) if history.phase == Phase::Invoke => {
+                self.pending.extend((!self.final_reads_began).then_some(history.request));
+            }
+            Fact::History(history) if self.pending.remove(&history.request) => {
+                self.ended += 1;
+                if history.phase != Phase::Ok {
+                    self.unsuccessful += 1;
+                    self.first_unsuccessful.get_or_insert_with(|| (event.clone(), history.request));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
+        let (Some(required), 1..) = (run.options.availability, self.ended) else {
+            return Verdict::Vacuous("no operation ended".into());
+        };
+        let per_million = (required.as_f64() * 1e6).round() as u64;
+        let is_enough = (self.ended - self.unsuccessful) * 1_000_000 >= self.ended * per_million;
+        let Some((first, request)) = self.first_unsuccessful.as_ref().filter(|_| !is_enough) else {
+            return Verdict::Ok;
+        };
+        // If all must succeed, the first one that does not is the whole proof.
+        let (at, required) = match per_million {
+            1_000_000 => (first.at, "all must".to_owned()),
+            _ => (end, format!("{} % must", f64::from(per_million as u32) / 1e4)),
+        };
+        let (unsuccessful, all) =
+            (with_thousands_separators(self.unsuccessful), count_of(self.ended, "operation"));
+        let message = format!("{unsuccessful} of {all} did not succeed, but {required}");
+        Verdict::Violation(Violation::new(at, message).because(first).about(*request))
+    }
+}
+
+/// The time after its start, or after a fault, in which a system may refuse requests: it may be electing a leader.
+const READY_WITHIN: Duration = Duration::from_secs(5);
+
+/// The number of definite failures that prove a function broken, if the state can cause them. A few may be bad luck.
+const CONFLICTS_MIN: u64 = 30;
+
+#[derive(Debug, Default)]
+struct Calls {
+    ended: u64,
+    has_succeeded: bool,
+    /// The definite failures without an excuse, of a function that can fail because of the state.
+    conflicts: u64,
+    /// The first end of a call that shows the function to be broken, unless it succeeds later.
+    proof: Option<(Event, RequestId)>,
+}
+
+/// Checks that each function that clients call succeeds at least once. If all its calls fell into a fault or the start of the
+/// system, the verdict is *unknown*.
+#[derive(Debug, Default)]
+pub struct EachFunctionSucceeds {
+    nodes: QuietPeriod,
+    active_faults: SortedSet<u32>,
+    last_fault_end: Instant,
+    functions: SortedMap<Cow<'static, str>, Calls>,
+}
+
+impl EachFunctionSucceeds {
+    fn on_completion(&mut self, history: &HistoryEvent, event: &Event) {
+        let calm_since = self.last_fault_end.max(self.nodes.last_node_back());
+        let is_excused = !self.active_faults.is_empty()
+            || self.nodes.is_any_node_away()
+            || event.at < calm_since + READY_WITHIN;
+        let function = &history.operation.function;
+        let calls = self.functions.entry(function.clone()).or_default();
+        calls.ended += 1;
+        calls.has_succeeded |= history.phase == Phase::Ok;
+        if calls.has_succeeded || is_excused {
+            return;
+        }
+        let is_conflict = (history.phase, history.ended_by) == (Phase::Fail, EndedBy::Answer)
+            && [functions::CAS, functions::TRANSACTION].contains(&&**function);
+        calls.conflicts += u64::from(is_conflict);
+        if !is_conflict || calls.conflicts >= CONFLICTS_MIN {
+            calls.proof.get_or_insert_with(|| (event.clone(), history.request));
+        }
+    }
+}
+
+impl Checker for EachFunctionSucceeds {
+    fn name(&self) -> &'static str {
+        "each-function-succeeds"
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::HISTORY.and(Interest::FAULTS)
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        self.nodes.observe(event);
+        match &event.fact {
+            Fact::FaultBegan { index, .. } => _ = self.active_faults.insert(*index),
+            Fact::FaultEnded { index, .. } => {
+                self.active_faults.remove(index);
+                self.last_fault_end = event.at;
+            }
+            Fact::History(history) if history.phase != Phase::Invoke => {
+                self.on_completion(history, event);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, end: Instant) -> Verdict {
+        let unsuccessful = self.functions.iter().filter(|(_, calls)| !calls.has_succeeded);
+        let Some((function, calls)) = unsuccessful.min_by_key(|(_, calls)| calls.proof.is_none())
+        else {
+            return Verdict::ok_if(!self.functions.is_empty(), "no operation ended");
+        };
+        let message = format!("`{function}` never succeeded in {}", count_of(calls.ended, "call"));
+        match &calls.proof {
+            Some((event, request)) => {
+                Verdict::Violation(Violation::new(end, message).because(event).about(*request))
+            }
+            None => Verdict::Unknown(format!("{message}, which may be bad luck; run for longer")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::CheckerOptions;
+    use crate::history::Operation;
+    use crate::kernel::random::Probability;
+    use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, read, write};
+
+    fn availability(script: &Script, per_million: u64) -> Verdict {
+        let availability = Some(Probability::per_million(per_million));
+        script
+            .check_with("availability", &CheckerOptions { availability, ..CheckerOptions::new(3) })
+    }
+
+    fn each_function(script: &Script) -> Verdict {
+        let mut checker = EachFunctionSucceeds::default();
+        for event in script.events() {
+            assert_eq!(Checker::observe(&mut checker, event), Ok(()));
+        }
+        Checker::finish(&mut checker, Instant::MAX)
+    }
+
+    #[test]
+    fn the_share_of_successes_must_reach_the_stated_one() {
+        let half = Script::new().invoke(1, read()).ok(1, 1).invoke(1, write(1)).info(1);
+        assert_ok(&availability(&half, 500_000));
+        assert_violation(
+            &availability(&half, 505_000),
+            "1 of 2 operations did not succeed, but 50.5 % must",
+        );
+        assert_violation(&availability(&half, 1_000_000), "but all must");
+    }
+
+    #[test]
+    fn final_reads_do_not_count() {
+        let script = Script::new().invoke(1, write(1)).info(1).phase("audit");
+        assert_violation(&availability(&script.invoke(2, read()).ok(2, 1), 500_000), "1 of 1");
+    }
+
+    #[test]
+    fn a_function_that_never_succeeds_is_broken_unless_it_had_no_chance() {
+        let fails = |script: Script| script.invoke(1, write(1)).info(1);
+        let late = fails(Script::new().at(5_000));
+        assert_violation(&each_function(&late), "`write` never succeeded in 1 call");
+        assert_ok(&each_function(&late.invoke(2, write(2)).ok(2, 2)));
+        assert_unknown(&each_function(&fails(Script::new())), "bad luck");
+        assert_unknown(
+            &each_function(&fails(Script::new().fault("partition").at(9_000))),
+            "bad luck",
+        );
+    }
+
+    #[test]
+    fn a_few_conflicts_prove_nothing() {
+        let conflicts = |count| {
+            let cas = Operation::new(functions::CAS, 1, 1);
+            (0..count)
+                .fold(Script::new().at(5_000), |script, _| script.invoke(1, cas.clone()).fail(1))
+        };
+        assert_unknown(&each_function(&conflicts(CONFLICTS_MIN - 1)), "bad luck");
+        assert_violation(&each_function(&conflicts(CONFLICTS_MIN)), "`cas` never succeeded");
+    }
+}

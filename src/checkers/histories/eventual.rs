@@ -1,0 +1,361 @@
+//! **Eventual consistency** of a set and of a counter: once the faults are over and the updates had time to spread, every node
+//! returns all of them.
+//!
+//! An update is *known* from its acknowledgement on, or from the first read that returns it. A read must show it if the read begins
+//! [`CONVERGES_WITHIN`] after that, after the beginning of the quiet phase, and after the last node came back. A run is *ok* only
+//! if every node has answered such a read.
+//!
+//! Source: Jepsen's checker `set-full`, and Maelstrom's workload `pn-counter`.
+
+use std::time::Duration;
+
+use crate::history::{HistoryEvent, Phase, Value, functions};
+use crate::kernel::ids::{NodeId, RequestId};
+use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::kernel::time::Instant;
+use crate::recorded::Settling;
+use crate::trace::{Event, Fact, Interest};
+use crate::words::{count_of, format_duration, join_list};
+use crate::{Checker, Figure, FigureValue, QuietPeriod, Verdict, Violation};
+
+/// The time that Maelstrom gives a system to converge.
+pub const CONVERGES_WITHIN: Duration = Duration::from_secs(10);
+
+/// The classes with the history, with the phases and the nodes' starts, and with the arrival of requests.
+const INTEREST: Interest = Interest::HISTORY.and(Interest::FAULTS).and(Interest::OTHER);
+
+/// An operation that has not ended.
+#[derive(Debug)]
+struct Pending {
+    argument: Value,
+    invoked: Instant,
+    /// The nodes that got it. A recorded history names none.
+    nodes: SortedSet<NodeId>,
+}
+
+/// A read that was answered.
+struct Read<'a> {
+    answer: &'a HistoryEvent,
+    invoked: Instant,
+    /// The node that answered, if only one was asked.
+    node: Option<NodeId>,
+}
+
+impl Read<'_> {
+    fn subject(&self) -> String {
+        let at = self.node.map(|node| format!(" at {node}")).unwrap_or_default();
+        format!("{}'s read{at}", self.answer.actor())
+    }
+}
+
+enum Step<'a> {
+    /// An update with this argument is in this phase.
+    Update(Value, &'a HistoryEvent),
+    Read(Read<'a>),
+}
+
+/// Pairs the events of operations, and decides which updates a read must show.
+#[derive(Debug, Default)]
+struct Reads {
+    quiet: QuietPeriod,
+    /// For a recorded history, which has no events for `quiet`.
+    recorded: Option<Settling>,
+    pending: SortedMap<RequestId, Pending>,
+    /// The nodes that have answered a read that had to show an update; `None` for a read whose node is not known.
+    checked: SortedSet<Option<NodeId>>,
+}
+
+impl Reads {
+    fn observe<'a>(&mut self, update: &str, event: &'a Event) -> Option<Step<'a>> {
+        let history = match &event.fact {
+            Fact::History(history) => history,
+            Fact::Requested(request) => {
+                self.pending.get_mut(request)?.nodes.extend(event.node);
+                return None;
+            }
+            _ => {
+                self.quiet.observe(event);
+                return None;
+            }
+        };
+        let function = &*history.operation.function;
+        if history.phase == Phase::Invoke {
+            let argument = history.operation.value.clone();
+            let pending =
+                Pending { argument: argument.clone(), invoked: event.at, nodes: SortedSet::new() };
+            self.pending.insert(history.request, pending);
+            return (function == update).then_some(Step::Update(argument, history));
+        }
+        let Pending { argument, invoked, nodes } = self.pending.remove(&history.request)?;
+        if function == update {
+            return Some(Step::Update(argument, history));
+        }
+        let node = nodes.first().copied().filter(|_| nodes.len() == 1);
+        let is_read = function == functions::READ && history.phase == Phase::Ok;
+        is_read.then_some(Step::Read(Read { answer: history, invoked, node }))
+    }
+
+    /// Whether a read must show what has been known since this time. While a node is down, no read has to: that node may be the
+    /// only one with the update.
+    fn must_show(&self, known: Instant, read: &Read<'_>) -> bool {
+        if let Some(settling) = &self.recorded {
+            return settling.must_show(known, read.answer, read.invoked);
+        }
+        let deadline =
+            self.quiet.deadline(known.max(self.quiet.last_node_back()), CONVERGES_WITHIN);
+        !self.quiet.is_any_node_away() && deadline.is_some_and(|deadline| deadline <= read.invoked)
+    }
+
+    fn verdict(&self, has_known_update: bool) -> Verdict {
+        if !has_known_update {
+            return Verdict::Vacuous("no update was acknowledged".into());
+        }
+        let within = format_duration(CONVERGES_WITHIN);
+        let unchecked = self.quiet.nodes().filter(|node| !self.checked.contains(&Some(*node)));
+        let unchecked: Vec<String> = unchecked.map(|node| node.to_string()).collect();
+        if self.checked.is_empty() {
+            Verdict::Vacuous(match self.recorded {
+                Some(Settling::FinalReads(_)) => {
+                    "no final read was answered after an update".into()
+                }
+                _ => format!("no read was answered after {within} of the quiet phase"),
+            })
+        } else if unchecked.is_empty() {
+            Verdict::Ok
+        } else {
+            let nodes = join_list(unchecked);
+            Verdict::Unknown(format!("{nodes} answered no read after {within} of the quiet phase"))
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Element {
+    /// The number of its additions that have not failed.
+    additions: u64,
+    /// The first answer that acknowledged or returned it.
+    known: Option<(Event, RequestId)>,
+    /// The latest invocation of a read that returned it, and of one that did not.
+    last_present: Option<Instant>,
+    last_absent: Option<Instant>,
+}
+
+impl Element {
+    /// The time from when it was known until the last read that lacked it began; `None` unless a later read returned it.
+    fn stable_latency(&self) -> Option<Duration> {
+        let known = self.known.as_ref()?.0.at;
+        let is_stable = self.last_present.is_some() && self.last_absent <= self.last_present;
+        is_stable.then(|| self.last_absent.unwrap_or(known).since(known))
+    }
+}
+
+/// Checks that a read shows only added elements, and in the end all known ones. It measures how long they take to spread.
+#[derive(Debug)]
+pub struct Union {
+    name: &'static str,
+    function: &'static str,
+    reads: Reads,
+    elements: SortedMap<Value, Element>,
+}
+
+impl Union {
+    /// A checker named `name`, for elements that `function` adds.
+    #[must_use]
+    pub fn of(name: &'static str, function: &'static str) -> Self {
+        Self { name, function, reads: Reads::default(), elements: SortedMap::new() }
+    }
+
+    /// The same checker, for a recorded history.
+    #[must_use]
+    pub fn recorded(mut self, settling: Settling) -> Self {
+        self.reads.recorded = Some(settling);
+        self
+    }
+
+    fn check_read(&mut self, read: &Read<'_>, event: &Event) -> Result<(), Violation> {
+        let returned: SortedSet<&Value> = match &read.answer.operation.value {
+            Value::List(values) => values.iter().collect(),
+            _ => SortedSet::new(),
+        };
+        let request = read.answer.request;
+        let violation = |problem: String| {
+            Violation::new(event.at, format!("{} {problem}", read.subject())).about(request)
+        };
+        for &value in &returned {
+            let why = match self.elements.get(value) {
+                None => "which nobody added",
+                Some(Element { additions: 0, .. }) => "though adding it had failed",
+                Some(_) => continue,
+            };
+            return Err(violation(format!("returns {value}, {why}")).because(event));
+        }
+        let mut missing = Vec::new();
+        let mut is_checked = false;
+        for (value, element) in &mut self.elements {
+            let is_due =
+                element.known.as_ref().is_some_and(|it| self.reads.must_show(it.0.at, read));
+            is_checked |= is_due;
+            if returned.contains(&value) {
+                element.known.get_or_insert_with(|| (event.clone(), request));
+                element.last_present = element.last_present.max(Some(read.invoked));
+            } else {
+                element.last_absent = element.last_absent.max(Some(read.invoked));
+                missing.extend(element.known.as_ref().filter(|_| is_due).map(|it| (value, it)));
+            }
+        }
+        self.reads.checked.extend(is_checked.then_some(read.node));
+        let Some((value, (known, witness))) = missing.iter().min_by_key(|it| it.1.0.number) else {
+            return Ok(());
+        };
+        let is_read =
+            matches!(&known.fact, Fact::History(it) if it.operation.function == functions::READ);
+        let how = if is_read { "an earlier read returned" } else { "was acknowledged" };
+        let more = match missing.len() as u64 - 1 {
+            0 => String::new(),
+            more => format!(", and {}", count_of(more, "other value")),
+        };
+        let violation = violation(format!("lacks {value}, which {how}{more}"));
+        Err(violation.because_both(known, event).about(*witness))
+    }
+}
+
+impl Checker for Union {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn interest(&self) -> Interest {
+        INTEREST
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        match self.reads.observe(self.function, event) {
+            Some(Step::Update(value, history)) => {
+                let element = self.elements.entry(value).or_default();
+                match history.phase {
+                    Phase::Invoke => element.additions += 1,
+                    Phase::Fail => element.additions -= 1,
+                    Phase::Ok if element.known.is_none() => {
+                        element.known = Some((event.clone(), history.request));
+                    }
+                    Phase::Ok | Phase::Info => {}
+                }
+                Ok(())
+            }
+            Some(Step::Read(read)) => self.check_read(&read, event),
+            None => Ok(()),
+        }
+    }
+
+    fn finish(&mut self, _: Instant) -> Verdict {
+        self.reads.verdict(self.elements.values().any(|element| element.known.is_some()))
+    }
+
+    fn figures(&self) -> Vec<Figure> {
+        let mut latencies: Vec<_> =
+            self.elements.values().filter_map(Element::stable_latency).collect();
+        latencies.sort_unstable();
+        let Some(&max) = latencies.last() else { return Vec::new() };
+        let median = latencies[latencies.len() / 2];
+        vec![
+            Figure { name: "median-stable-latency-ns", value: FigureValue::Time(median) },
+            Figure { name: "maximum-stable-latency-ns", value: FigureValue::Time(max) },
+        ]
+    }
+}
+
+/// Checks that in the end a read returns the sum of all acknowledged additions, and of some whose outcome is unknown.
+#[derive(Debug, Default)]
+pub struct Sum {
+    reads: Reads,
+    /// The additions that have not failed, each with the time of its acknowledgement.
+    additions: SortedMap<RequestId, (i64, Option<Instant>)>,
+}
+
+/// The number of possible sums above which only the least and the greatest are checked.
+const SUMS_MAX: usize = 100_000;
+
+/// Whether some of these numbers add up to `sum`.
+fn is_subset_sum(numbers: &[i128], sum: i128) -> bool {
+    let mut sums = vec![0];
+    for number in numbers {
+        if sums.len() > SUMS_MAX {
+            return true;
+        }
+        sums.extend(sums.clone().iter().map(|sum| sum + number));
+        sums.sort();
+        sums.dedup();
+    }
+    sums.contains(&sum)
+}
+
+impl Sum {
+    /// The checker for a recorded history.
+    #[must_use]
+    pub fn recorded(settling: Settling) -> Self {
+        Self { reads: Reads { recorded: Some(settling), ..Reads::default() }, ..Self::default() }
+    }
+
+    fn check_read(&mut self, read: &Read<'_>, event: &Event) -> Result<(), Violation> {
+        if !self.reads.must_show(Instant::ZERO, read) {
+            return Ok(());
+        }
+        let (mut certain, mut optional) = (0, Vec::new());
+        for &(delta, acknowledged) in self.additions.values() {
+            if acknowledged.is_some_and(|at| self.reads.must_show(at, read)) {
+                certain += i128::from(delta);
+            } else {
+                optional.push(i128::from(delta));
+            }
+        }
+        self.reads.checked.extend((optional.len() < self.additions.len()).then_some(read.node));
+        let lowest = certain + optional.iter().map(|delta| delta.min(&0)).sum::<i128>();
+        let highest = certain + optional.iter().map(|delta| delta.max(&0)).sum::<i128>();
+        let returned = &read.answer.operation.value;
+        let expected = match returned.as_int().map(i128::from) {
+            Some(sum) if (lowest..=highest).contains(&sum) => {
+                if is_subset_sum(&optional, sum - certain) {
+                    return Ok(());
+                }
+                format!("{certain}, and the additions that may also count cannot make up the rest")
+            }
+            _ if lowest == highest => lowest.to_string(),
+            _ => format!("{lowest} to {highest}"),
+        };
+        let message = format!("{} returns {returned}, but the sum is {expected}", read.subject());
+        Err(Violation::new(event.at, message).because(event).about(read.answer.request))
+    }
+}
+
+impl Checker for Sum {
+    fn name(&self) -> &'static str {
+        "sum"
+    }
+
+    fn interest(&self) -> Interest {
+        INTEREST
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        match self.reads.observe("add", event) {
+            Some(Step::Update(_, history)) if history.phase == Phase::Fail => {
+                self.additions.remove(&history.request);
+            }
+            Some(Step::Update(delta, history)) => {
+                let acknowledged = (history.phase == Phase::Ok).then_some(event.at);
+                let delta = delta.as_int().unwrap_or_default();
+                self.additions.insert(history.request, (delta, acknowledged));
+            }
+            Some(Step::Read(read)) => return self.check_read(&read, event),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, _: Instant) -> Verdict {
+        self.reads.verdict(self.additions.values().any(|(_, acknowledged)| acknowledged.is_some()))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,97 @@
+//! Tests of the checkers of sets and counters.
+
+use super::*;
+use crate::history::Operation;
+use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, read};
+
+fn check(mut checker: impl Checker, script: &Script) -> (Verdict, Vec<Figure>) {
+    for event in script.events() {
+        if let Err(violation) = checker.observe(event) {
+            return (Verdict::Violation(violation), Vec::new());
+        }
+    }
+    (checker.finish(Instant::MAX), checker.figures())
+}
+
+fn union(script: &Script) -> Verdict {
+    check(Union::of("union", "add"), script).0
+}
+
+fn sum(script: &Script) -> Verdict {
+    check(Sum::default(), script).0
+}
+
+fn list(values: &[i64]) -> Value {
+    Value::list(values.iter().map(|&value| value.into()))
+}
+
+impl Script {
+    fn begins_to_add(self, process: u64, value: i64) -> Self {
+        self.invoke(process, Operation::new("add", 0, value))
+    }
+
+    fn reads_at(self, node: u32, value: impl Into<Value>) -> Self {
+        self.invoke(9, read()).arrives_at(9, node).ok(9, value)
+    }
+}
+
+/// Two nodes; the addition of 1 is acknowledged, that of 4 is in doubt, and that of 7 has failed.
+fn added() -> Script {
+    let script = Script::new().start(0).start(1).begins_to_add(1, 1).ok(1, Value::Nil);
+    script.begins_to_add(2, 4).info(2).begins_to_add(3, 7).fail(3)
+}
+
+fn converged(script: Script) -> Script {
+    script.at(1_000).phase("quiet").at(11_000)
+}
+
+#[test]
+fn every_node_must_answer_a_final_read() {
+    let one = converged(added()).reads_at(0, list(&[1]));
+    assert_unknown(&union(&one), "node#1 answered no read after 10 s");
+    assert_ok(&union(&one.clone().reads_at(1, list(&[1]))));
+    assert_violation(
+        &union(&one.reads_at(1, list(&[]))),
+        "c9's read at node#1 lacks 1, which was acknowledged",
+    );
+    let early = added().at(1_000).phase("quiet").at(10_999).reads_at(0, list(&[]));
+    assert_unknown(&union(&early), "no read was answered after 10 s");
+}
+
+#[test]
+fn reads_prove_nothing_without_an_update() {
+    let script = converged(Script::new().start(0).begins_to_add(1, 1).info(1));
+    assert_unknown(&union(&script.clone().reads_at(0, list(&[]))), "no update was acknowledged");
+    assert_unknown(&sum(&script.reads_at(0, 0)), "no update was acknowledged");
+}
+
+#[test]
+fn an_element_that_was_read_must_stay() {
+    let script = converged(added().reads_at(0, list(&[4]))).reads_at(1, list(&[1]));
+    assert_violation(&union(&script), "lacks 4, which an earlier read returned");
+}
+
+#[test]
+fn a_read_returns_only_elements_that_may_have_been_added() {
+    assert_violation(&union(&added().reads_at(0, list(&[2]))), "returns 2, which nobody added");
+    assert_violation(&union(&added().reads_at(0, list(&[7]))), "though adding it had failed");
+}
+
+#[test]
+fn the_stable_latency_ends_with_the_last_read_that_lacks_the_element() {
+    let script = Script::new().begins_to_add(1, 1).at(100).ok(1, Value::Nil);
+    let script = script.at(200).reads_at(0, list(&[1])).at(350).reads_at(1, list(&[]));
+    let (_, figures) = check(Union::of("union", "add"), &script.at(900).reads_at(1, list(&[1])));
+    assert_eq!(figures[1].value, FigureValue::Time(Duration::from_millis(250)));
+}
+
+#[test]
+fn an_addition_in_doubt_counts_wholly_or_not_at_all() {
+    let reads = |value| sum(&converged(added()).reads_at(0, 1).reads_at(1, value));
+    assert_ok(&reads(5));
+    assert_violation(
+        &reads(3),
+        "returns 3, but the sum is 1, and the additions that may also count",
+    );
+    assert_violation(&reads(8), "returns 8, but the sum is 1 to 5");
+}

@@ -1,0 +1,243 @@
+//! The options of `elara run` for a program as a node. They have the names and the defaults of `maelstrom test`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{ArgGroup, Args, ValueEnum};
+
+use crate::command_line::quoted;
+use crate::run::programs::maelstrom::{FaultKind, LatencyDistribution, Test};
+use crate::run::report::{Event, Fact, RunReport};
+use crate::scenario::{duration_text, parse_duration};
+
+#[derive(Args, Debug)]
+#[command(next_help_heading = "A program as a node, with the options of `maelstrom test`")]
+#[command(group = ArgGroup::new("program").args(["node", "bin"]))]
+pub struct ProgramArguments {
+    /// Run a program in any language on each node: a command, such as "python3 node.py"
+    #[arg(long, value_name = "COMMAND")]
+    node: Option<String>,
+    /// The same for an executable file
+    #[arg(long, value_name = "FILE")]
+    bin: Option<PathBuf>,
+    /// The requests that the program gets: `lin-kv`, `broadcast` and others, see `elara list systems`
+    #[arg(short, long, value_name = "NAME", default_value = "lin-kv", requires = "program")]
+    workload: String,
+    /// How many nodes run it [default: 5]
+    #[arg(long, visible_alias = "nodes", value_name = "N", requires = "program", value_parser = parse_count)]
+    node_count: Option<u32>,
+    /// How many clients there are; `2n` is two for each node [default: 1n, for lin-kv 2n]
+    #[arg(long, value_name = "N", requires = "program", value_parser = parse_concurrency)]
+    concurrency: Option<Concurrency>,
+    /// How long clients send requests [default: 60]
+    #[arg(long, value_name = "SECONDS", requires = "program", value_parser = parse_seconds)]
+    time_limit: Option<Duration>,
+    /// How many requests they send in a second, all together [default: 5]
+    #[arg(long, value_name = "N", requires = "program", value_parser = parse_rate)]
+    rate: Option<f64>,
+    /// The mean delay between nodes [default: 0]
+    #[arg(long, value_name = "MILLISECONDS", requires = "program", value_parser = parse_milliseconds)]
+    latency: Option<Duration>,
+    /// The distribution of this delay [default: constant]
+    #[arg(long, value_name = "KIND", value_enum, requires = "program")]
+    latency_dist: Option<LatencyDistribution>,
+    /// The neighbours for `broadcast`: grid, line, total, tree, tree2, tree3 or tree4 [default: grid]
+    #[arg(long, value_name = "NAME", requires = "program")]
+    topology: Option<String>,
+    /// The faults, separated by commas [default: none]
+    #[arg(long, value_name = "FAULTS", value_enum, value_delimiter = ',', requires = "program")]
+    nemesis: Vec<FaultKind>,
+    /// The mean time between the beginning and the end of a partition, and until the next one [default: 10]
+    #[arg(long, value_name = "SECONDS", requires = "program", value_parser = parse_seconds)]
+    nemesis_interval: Option<Duration>,
+    /// The share of the requests that must succeed: `total`, or a number from 0 to 1
+    #[arg(long, value_name = "SHARE", requires = "program", value_parser = parse_availability)]
+    availability: Option<f64>,
+    /// How many runs to make, each with the next seed
+    #[arg(long, value_name = "N", default_value_t = 1, requires = "program")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    pub test_count: u64,
+    #[command(flatten)]
+    pub log: LogArguments,
+}
+
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub struct LogArguments {
+    /// Print what the nodes write to standard error
+    #[arg(long = "log-stderr", requires = "program")]
+    errors: bool,
+    /// Print each message when it is sent
+    #[arg(long = "log-net-send", requires = "program")]
+    sent: bool,
+    /// Print each message when it arrives
+    #[arg(long = "log-net-recv", requires = "program")]
+    delivered: bool,
+}
+
+impl LogArguments {
+    pub const fn is_any(self) -> bool {
+        self.errors || self.sent || self.delivered
+    }
+
+    /// The events of a run that were asked for, as lines. The run must have its trace.
+    pub fn lines(self, run: &RunReport) -> impl Iterator<Item = String> {
+        let words = self.is_any().then(|| run.words());
+        let is_wanted = move |event: &&Event| match event.fact {
+            Fact::Note(_) => self.errors,
+            Fact::Sent { .. } => self.sent,
+            Fact::Delivered { .. } => self.delivered,
+            _ => false,
+        };
+        let events = run.recording.trace.iter().filter(is_wanted);
+        events.filter_map(move |event| {
+            Some(format!("{} {}", event.at, words.as_ref()?.sentence(event)))
+        })
+    }
+}
+
+/// A number of clients.
+#[derive(Clone, Copy, Debug)]
+enum Concurrency {
+    Total(u32),
+    PerNode(u32),
+}
+
+impl ProgramArguments {
+    pub const fn is_given(&self) -> bool {
+        self.node.is_some() || self.bin.is_some()
+    }
+
+    /// The command or the file, as it was given.
+    pub fn command(&self) -> Option<String> {
+        self.node.clone().or_else(|| Some(self.bin.as_ref()?.display().to_string()))
+    }
+
+    /// The test that the options describe. `rest` are the arguments of the executable file.
+    pub fn test(&self, rest: &[String]) -> Result<Test, String> {
+        let command = match (&self.node, &self.bin) {
+            (Some(command), _) => command.clone(),
+            (None, bin) => executable(bin.clone().unwrap_or_default(), rest)?,
+        };
+        let defaults = Test::new(&command, &self.workload);
+        let nodes = self.node_count.unwrap_or(defaults.nodes);
+        Ok(Test {
+            nodes,
+            clients: self.concurrency.map(|concurrency| match concurrency {
+                Concurrency::Total(count) => count,
+                Concurrency::PerNode(count) => count.saturating_mul(nodes),
+            }),
+            time_limit: self.time_limit.unwrap_or(defaults.time_limit),
+            rate: self.rate.unwrap_or(defaults.rate),
+            latency: self.latency.unwrap_or(defaults.latency),
+            latency_distribution: self.latency_dist.unwrap_or(defaults.latency_distribution),
+            topology: self.topology.clone(),
+            faults: self.nemesis.clone(),
+            fault_interval: self.nemesis_interval.unwrap_or(defaults.fault_interval),
+            availability: self.availability,
+            ..defaults
+        })
+    }
+
+    /// The options that repeat the test, quoted for a shell.
+    pub fn command_line(&self, test: &Test) -> String {
+        let faults: Vec<String> = self.nemesis.iter().map(name_of).collect();
+        let options = [
+            ("node-count", self.node_count.map(|count| count.to_string())),
+            ("concurrency", test.clients.map(|count| count.to_string())),
+            ("time-limit", self.time_limit.map(duration_text)),
+            ("rate", self.rate.map(|rate| rate.to_string())),
+            ("latency", self.latency.map(duration_text)),
+            ("latency-dist", self.latency_dist.as_ref().map(name_of)),
+            ("topology", self.topology.clone()),
+            ("nemesis", (!faults.is_empty()).then(|| faults.join(","))),
+            ("nemesis-interval", self.nemesis_interval.map(duration_text)),
+            ("availability", self.availability.map(|share| share.to_string())),
+        ];
+        let given = options
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!(" --{name} {}", quoted(&value?))));
+        format!(
+            "--node {} -w {}{}",
+            quoted(&test.command),
+            test.workload,
+            given.collect::<String>()
+        )
+    }
+}
+
+fn name_of(value: &impl ValueEnum) -> String {
+    value.to_possible_value().expect("no value is hidden").get_name().to_owned()
+}
+
+/// The command that runs a file. As in Maelstrom, the file is not looked for in `PATH`.
+fn executable(file: PathBuf, arguments: &[String]) -> Result<String, String> {
+    let name = file.display().to_string();
+    let Some(metadata) = file.metadata().ok().filter(std::fs::Metadata::is_file) else {
+        return Err(format!(
+            "--bin: there is no file {name}; build it, or give a command with --node"
+        ));
+    };
+    #[cfg(unix)]
+    if std::os::unix::fs::MetadataExt::mode(&metadata) & 0o111 == 0 {
+        return Err(format!(
+            "--bin: {name} is not executable; `chmod +x {}` changes that",
+            quoted(&name)
+        ));
+    }
+    let mut path = if name.contains('/') { name } else { format!("./{name}") };
+    // A program runs in another folder. Only a word without quotes is later recognised as the name of a file.
+    if quoted(&path) != path {
+        path = std::path::absolute(file)
+            .map_err(|error| format!("--bin: {error}"))?
+            .display()
+            .to_string();
+    }
+    let words: Vec<String> =
+        [&path].into_iter().chain(arguments).map(|word| quoted(word)).collect();
+    Ok(words.join(" "))
+}
+
+fn parse_count(text: &str) -> Result<u32, String> {
+    let count = text.parse().ok().filter(|count| (1..=10_000).contains(count));
+    count.ok_or_else(|| "expected a number from 1 to 10000".to_owned())
+}
+
+fn parse_concurrency(text: &str) -> Result<Concurrency, String> {
+    let concurrency = match text.strip_suffix('n') {
+        Some(count) => parse_count(count).map(Concurrency::PerNode),
+        None => parse_count(text).map(Concurrency::Total),
+    };
+    concurrency.map_err(|expected| format!("{expected}, perhaps with `n`, as in `2n`"))
+}
+
+/// A number in this unit, or a time with its own unit, of at most a day.
+fn parse_time(text: &str, unit: &str) -> Option<Duration> {
+    let time = parse_duration(&format!("{text}{unit}"))
+        .filter(|_| text.ends_with(|it: char| it.is_ascii_digit()));
+    time.or_else(|| parse_duration(text)).filter(|time| *time <= Duration::from_hours(24))
+}
+
+fn parse_seconds(text: &str) -> Result<Duration, String> {
+    let time = parse_time(text, "s").filter(|time| *time >= Duration::from_millis(1));
+    time.ok_or_else(|| {
+        "expected a number of seconds above 0, such as `20` or `0.5`, and at most a day".to_owned()
+    })
+}
+
+fn parse_milliseconds(text: &str) -> Result<Duration, String> {
+    let time = parse_time(text, "ms").filter(|time| *time <= Duration::from_mins(1));
+    time.ok_or_else(|| "expected a number of milliseconds from 0 to 60000".to_owned())
+}
+
+fn parse_rate(text: &str) -> Result<f64, String> {
+    let rate = text.parse().ok().filter(|rate| (0.001..=1e6).contains(rate));
+    rate.ok_or_else(|| {
+        "expected a number from 0.001 to 1000000; without requests nothing is tested".to_owned()
+    })
+}
+
+fn parse_availability(text: &str) -> Result<f64, String> {
+    let share = if text == "total" { Some(1.0) } else { text.parse().ok() };
+    let share = share.filter(|share| (0.0..=1.0).contains(share));
+    share.ok_or_else(|| "expected `total`, or a number from 0 to 1".to_owned())
+}

@@ -1,0 +1,165 @@
+//! The way of messages to and from a program: other nodes, clients and services.
+
+use crate::claims::{self, Report};
+use crate::node::context::Context;
+use crate::node::note::{Note, NoteKind};
+use crate::node::{ReplyToken, Request};
+use crate::operations;
+use crate::program::setup::{Stage, is_setup_client};
+use crate::program::{Program, ProgramMessage, Timer};
+use crate::protocol::checker::SERVICE_CALLED;
+use crate::protocol::{ELARA, Message, Protocol, excerpt, replies, requests};
+use crate::services::SERVICES;
+
+/// The number of a client with this name.
+fn client_of(name: &str) -> Option<u32> {
+    name.strip_prefix('c')?.parse().ok()
+}
+
+impl Program {
+    /// Writes a message to the program, and runs it.
+    pub(super) fn deliver(&mut self, message: &Message, ctx: &mut Context<'_, Self>) {
+        let id = self.shared.borrow_mut().next_message_id();
+        self.step(Some(&message.line(id)), ctx);
+    }
+
+    /// Passes the request of a client to the program.
+    pub(super) fn serve(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        assert_eq!(self.stage.get(), Stage::Serving, "requests wait for the setup");
+        if self.settings.protocol == Protocol::Service {
+            return self.step(Some(&operations::encode_request(&request)), ctx);
+        }
+        let Request { token, operation, .. } = request;
+        let mut body = requests::body(&operation, self.settings.protocol);
+        body["msg_id"] = token.attempt.into();
+        // In a token, the clients are numbered after the nodes.
+        let client = format!("c{}", token.client - ctx.cluster_size() as u32);
+        self.shared.borrow_mut().expect_reply(token, ctx.id(), operation);
+        self.deliver(&Message::new(client, self.settings.names.name(ctx.id()), &body), ctx);
+    }
+
+    /// Handles a line of standard output. An error is a clause about the program.
+    pub(super) fn handle_line(
+        &mut self,
+        line: &str,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(), String> {
+        let is_service = self.settings.protocol == Protocol::Service;
+        if is_service && let Some((token, reply)) = operations::decode_reply(line) {
+            ctx.reply(token, reply);
+            return Ok(());
+        }
+        match Message::parse(line) {
+            Ok(message) if message.destination == ELARA => {
+                match claims::report(&message.body())
+                    .map_err(|why| format!("sent elara a wrong claim: {why}"))?
+                {
+                    Some(Report::Claim(claim)) => ctx.claim(claim),
+                    Some(Report::Mark(name)) => ctx.mark(name),
+                    None => {}
+                }
+            }
+            Ok(message) if is_service && is_setup_client(&message.destination) => {
+                self.on_setup_reply(&message, ctx)?
+            }
+            // The lines before the setup are those of the test harness.
+            _ if is_service && self.stage.get() == Stage::InitSent => {}
+            _ if is_service => {
+                ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine))
+            }
+            Ok(message) => {
+                self.check_source(&message, ctx.cluster_size())?;
+                self.route(message, ctx)?;
+            }
+            Err(why) => {
+                let line = excerpt(line);
+                return Err(format!(
+                    "wrote a line that is not a message ({why}); write other text to standard error: {line}"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// As in Maelstrom, a program may pass a message on in the name of its sender.
+    fn check_source(&self, Message { source, .. }: &Message, nodes: usize) -> Result<(), String> {
+        let exists =
+            self.settings.names.node(source, nodes).is_some() || client_of(source).is_some();
+        if exists || SERVICES.contains(&source.as_str()) {
+            return Ok(());
+        }
+        Err(format!(
+            "sent a message whose `src` is \"{}\"; it must be the `node_id` from `init`",
+            excerpt(source)
+        ))
+    }
+
+    /// Sends a message to a node, a service or a client.
+    fn route(&mut self, message: Message, ctx: &mut Context<'_, Self>) -> Result<(), String> {
+        let destination = &*message.destination;
+        if let Some(node) = self.settings.names.node(destination, ctx.cluster_size()) {
+            ctx.send(node, ProgramMessage::Line(Box::new(message)));
+        } else if SERVICES.contains(&destination) {
+            ctx.mark(SERVICE_CALLED);
+            self.send_delayed(message, ctx);
+        } else if is_setup_client(destination) {
+            self.on_setup_reply(&message, ctx)?;
+        } else if let Some(client) = client_of(destination) {
+            self.reply(client, &message, ctx);
+        } else {
+            return Err(format!(
+                "sent a message to \"{}\", which is no node, client or service",
+                excerpt(destination)
+            ));
+        }
+        Ok(())
+    }
+
+    /// Any node may answer a request. As in Maelstrom, a client ignores all messages but the first reply.
+    fn reply(&mut self, client: u32, message: &Message, ctx: &mut Context<'_, Self>) {
+        let body = message.body();
+        let Some(attempt) = body["in_reply_to"].as_u64() else {
+            return self.note_stray_reply(message);
+        };
+        let token =
+            ReplyToken { client: client.saturating_add(ctx.cluster_size() as u32), attempt };
+        let operation = self.shared.borrow_mut().take_request(token);
+        match operation {
+            Some(operation) => ctx
+                .reply(token, replies::decode(&operation, self.settings.protocol, message, &body)),
+            None => self.note_stray_reply(message),
+        }
+    }
+
+    /// Remembers a message that a client ignores. It may be the reason why the program seems silent.
+    pub(super) fn note_stray_reply(&mut self, message: &Message) {
+        self.stray_reply = Some(message.clone());
+    }
+
+    /// Sends a message to a service or its response back, with a delay.
+    fn send_delayed(&mut self, message: Message, ctx: &mut Context<'_, Self>) {
+        self.sent += 1;
+        self.in_flight.insert(self.sent, message);
+        let (shortest, longest) = self.settings.service_delay;
+        let delay = ctx.random().duration(shortest, longest);
+        ctx.set_timer(Timer::Arrival(self.sent), delay);
+    }
+
+    /// Handles the arrival of a message at a service, or of its response.
+    pub(super) fn on_arrival(&mut self, number: u64, ctx: &mut Context<'_, Self>) {
+        let message = self.in_flight.remove(&number).expect("each message has one timer");
+        if message.destination == self.settings.names.name(ctx.id()) {
+            return self.deliver(&message, ctx);
+        }
+        if !SERVICES.contains(&&*message.destination) {
+            return self.route(message, ctx).expect("the source of the request was checked");
+        }
+        let (request, Message { source, destination, .. }) = (message.body(), message);
+        let response =
+            self.shared.borrow_mut().services.handle(&destination, &source, &request, ctx.random());
+        // A service does not answer another one.
+        if !SERVICES.contains(&&*source) {
+            self.send_delayed(Message::new(destination, source, &response), ctx);
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The start of a program, as in Maelstrom: all nodes answer `init`, then all answer `topology` if the workload has one, and only
+//! then do they get the requests of clients. A node that restarts goes through the same steps alone.
+
+use std::cell::Cell;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use serde_json::{Value as Json, json};
+
+use crate::kernel::ids::NodeId;
+use crate::node::context::Context;
+use crate::program::{Program, Timer};
+use crate::protocol::checker::{INIT_SENT, SETUP_ANSWERED, TOPOLOGY_SENT};
+use crate::protocol::replies::result_field;
+use crate::protocol::{Message, Protocol, excerpt};
+use crate::topology::neighbours;
+
+/// The senders of `init` and `topology`. In Maelstrom they are two clients, and some programs rely on the form of their names.
+const INIT_CLIENT: &str = "c99998";
+const TOPOLOGY_CLIENT: &str = "c99999";
+
+/// The shortest and the longest time after which a node looks again whether the others are as far as it is.
+const WAIT: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(100));
+
+/// How far a node is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    #[default]
+    InitSent,
+    InitAnswered,
+    TopologySent,
+    AllAnswered,
+    /// It gets the requests of clients.
+    Serving,
+}
+
+/// The stages of all nodes in their first life. Nobody waits for a node that has stopped: its entry has expired.
+#[derive(Debug, Default)]
+pub(super) struct FirstStages(Vec<Weak<Cell<Stage>>>);
+
+impl FirstStages {
+    pub fn add(&mut self, stage: &Rc<Cell<Stage>>) {
+        self.0.push(Rc::downgrade(stage));
+    }
+
+    fn have_all_reached(&self, stage: Stage, nodes: usize) -> bool {
+        assert!(self.0.len() <= nodes, "a node has one first life");
+        self.0.len() == nodes && self.0.iter().filter_map(Weak::upgrade).all(|it| it.get() >= stage)
+    }
+}
+
+impl Stage {
+    /// The type of the request that the node has yet to answer.
+    pub const fn unanswered(self) -> Option<&'static str> {
+        match self {
+            Self::InitSent => Some("init"),
+            Self::TopologySent => Some("topology"),
+            Self::InitAnswered | Self::AllAnswered | Self::Serving => None,
+        }
+    }
+}
+
+pub(super) fn is_setup_client(name: &str) -> bool {
+    [INIT_CLIENT, TOPOLOGY_CLIENT].contains(&name)
+}
+
+impl Program {
+    pub(super) fn send_init(&mut self, ctx: &mut Context<'_, Self>) {
+        let names = &self.settings.names;
+        let all: Vec<String> = ctx.nodes().map(|node| names.name(node)).collect();
+        let body = json!({ "type": "init", "node_id": names.name(ctx.id()), "node_ids": all, "msg_id": 1 });
+        ctx.mark(INIT_SENT);
+        self.deliver(&Message::new(INIT_CLIENT.to_owned(), names.name(ctx.id()), &body), ctx);
+    }
+
+    fn send_topology(&mut self, ctx: &mut Context<'_, Self>) {
+        let (settings, size) = (&self.settings, ctx.cluster_size());
+        let name = |index: usize| settings.names.name(NodeId(index as u32));
+        let entry = |node| {
+            (
+                name(node),
+                neighbours(settings.topology, node, size).into_iter().map(name).collect::<Json>(),
+            )
+        };
+        let body = json!({ "type": "topology", "topology": (0..size).map(entry).collect::<Json>(), "msg_id": 1 });
+        let message = Message::new(TOPOLOGY_CLIENT.to_owned(), name(ctx.id().index()), &body);
+        self.stage.set(Stage::TopologySent);
+        ctx.mark(TOPOLOGY_SENT);
+        self.deliver(&message, ctx);
+    }
+
+    /// Handles a message to a client of the setup. An error is a clause about the program.
+    pub(super) fn on_setup_reply(
+        &mut self,
+        reply: &Message,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<(), String> {
+        let body = reply.body();
+        let next = match (self.stage.get(), &*reply.destination) {
+            _ if body["in_reply_to"] != 1 => {
+                self.note_stray_reply(reply);
+                return Ok(());
+            }
+            (Stage::InitSent, INIT_CLIENT) if body["type"] != "init_ok" => {
+                return Err(format!(
+                    "answered `init` with {}, not with `init_ok`",
+                    excerpt(&body.to_string())
+                ));
+            }
+            (Stage::InitSent, INIT_CLIENT) if self.settings.protocol == Protocol::Broadcast => {
+                Stage::InitAnswered
+            }
+            (Stage::InitSent, INIT_CLIENT) => Stage::AllAnswered,
+            (Stage::TopologySent, TOPOLOGY_CLIENT) => {
+                let answer = excerpt(&body.to_string());
+                result_field("topology", &body, None)
+                    .map_err(|why| format!("answered `topology` with {answer}: {why}"))?;
+                Stage::AllAnswered
+            }
+            _ => return Ok(()),
+        };
+        self.stage.set(next);
+        ctx.mark(SETUP_ANSWERED);
+        ctx.set_timer(Timer::Setup(WAIT.0), WAIT.0);
+        Ok(())
+    }
+
+    /// Takes the next step if all nodes are ready for it. The node has waited this long since it last looked.
+    pub(super) fn continue_setup(&mut self, waited: Duration, ctx: &mut Context<'_, Self>) {
+        let stage = self.stage.get();
+        assert!(
+            matches!(stage, Stage::InitAnswered | Stage::AllAnswered),
+            "only an answer sets the timer"
+        );
+        if !self.shared.borrow().first_stages.have_all_reached(stage, ctx.cluster_size()) {
+            let wait = (2 * waited).min(WAIT.1);
+            ctx.set_timer(Timer::Setup(wait), wait);
+        } else if stage == Stage::InitAnswered {
+            self.send_topology(ctx);
+        } else {
+            self.stage.set(Stage::Serving);
+            for request in std::mem::take(&mut self.early_requests) {
+                self.serve(request, ctx);
+            }
+        }
+    }
+}

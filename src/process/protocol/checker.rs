@@ -1,0 +1,119 @@
+//! The checker of the protocol. It also counts the messages, by which Maelstrom's users compare their programs.
+
+use std::time::Duration;
+
+use crate::checkers::{Checker, Evidence, Figure, FigureValue, Verdict, Violation};
+use crate::history::Phase;
+use crate::kernel::ids::NodeId;
+use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::kernel::time::Instant;
+use crate::protocol::replies::MALFORMED;
+use crate::trace::{Event, Fact, Interest, Stop};
+use crate::words::format_duration;
+
+/// The prefix of the stop reason if a program has written something that no receiver could read.
+pub(crate) const REJECTED: &str = "elara stopped the program: ";
+
+/// The coverage marks from which the checker learns what happens outside of the network.
+pub(crate) const INIT_SENT: &str = "setup.init-sent";
+pub(crate) const TOPOLOGY_SENT: &str = "setup.topology-sent";
+pub(crate) const SETUP_ANSWERED: &str = "setup.answered";
+pub(crate) const SERVICE_CALLED: &str = "service.called";
+
+/// The requests of the setup, each with its mark and with Maelstrom's time limit.
+const SETUP: [(&str, &str, Duration); 2] = [
+    ("init", INIT_SENT, Duration::from_secs(10)),
+    ("topology", TOPOLOGY_SENT, Duration::from_secs(5)),
+];
+
+/// Checks that programs answer the requests of the setup, write only messages, and that their replies fit the schemas.
+#[derive(Debug, Default)]
+pub struct WellFormed {
+    /// The request of the setup that each node has not answered: its type, its time, and its time limit.
+    unanswered: SortedMap<NodeId, (&'static str, Instant, Duration)>,
+    active_faults: SortedSet<u32>,
+    last_fault_end: Instant,
+    has_answered: bool,
+    operations: u64,
+    /// The messages that nodes and services sent, and the replies to clients among them.
+    messages: u64,
+    replies: u64,
+}
+
+impl Checker for WellFormed {
+    fn name(&self) -> &'static str {
+        "protocol"
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::HISTORY.and(Interest::FAULTS).and(Interest::SENT).and(Interest::OTHER)
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        match (&event.fact, event.node) {
+            (Fact::History(history), _) => {
+                self.operations += u64::from(history.phase == Phase::Invoke);
+                if let Some(why) = history.reason.strip_prefix(MALFORMED) {
+                    let message = format!("{} got a malformed reply: {why}", history.actor());
+                    return Err(Violation::new(event.at, message)
+                        .because(event)
+                        .about(history.request));
+                }
+            }
+            (Fact::Sent { .. }, Some(_)) => self.messages += 1,
+            (Fact::Replied { .. }, _) => self.replies += 1,
+            (Fact::Marked(SERVICE_CALLED), _) => self.messages += 2,
+            (Fact::Marked(SETUP_ANSWERED), Some(node)) => {
+                self.has_answered = true;
+                self.unanswered.remove(&node);
+            }
+            (Fact::Marked(mark), Some(node)) => {
+                let request = SETUP.iter().find(|(_, sent, _)| sent == mark);
+                self.unanswered
+                    .extend(request.map(|&(kind, _, limit)| (node, (kind, event.at, limit))));
+            }
+            (Fact::Stopped(stop), Some(node)) => {
+                self.unanswered.remove(&node);
+                if let Stop::Exit(reason) = stop
+                    && let Some(why) = reason.strip_prefix(REJECTED)
+                {
+                    return Err(Violation::new(event.at, format!("{node} {why}")).because(event));
+                }
+            }
+            (Fact::FaultBegan { index, .. }, _) => _ = self.active_faults.insert(*index),
+            (Fact::FaultEnded { index, .. }, _) => {
+                self.active_faults.remove(index);
+                self.last_fault_end = event.at;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, end: Instant) -> Verdict {
+        // A program may need its disk or its peers for the answer, so only time without faults counts.
+        let is_late = |since: Instant, limit: Duration| {
+            self.active_faults.is_empty() && since.max(self.last_fault_end) + limit <= end
+        };
+        let late = self.unanswered.iter().find(|(_, (_, since, limit))| is_late(*since, *limit));
+        let Some((node, &(kind, since, limit))) = late else {
+            return Verdict::ok_if(self.has_answered, "no program answered `init`");
+        };
+        let message = format!("{node} did not answer `{kind}` within {}", format_duration(limit));
+        // It is dated from the request, because the timeouts of clients are only its consequences.
+        let violation = Violation::new(since, message);
+        Verdict::Violation(violation.because(Evidence::at(
+            since,
+            *node,
+            format_args!("gets `{kind}`"),
+        )))
+    }
+
+    fn figures(&self) -> Vec<Figure> {
+        let value = FigureValue::Ratio(self.messages - self.replies, self.operations);
+        (self.operations > 0)
+            .then_some(Figure { name: "messages-per-operation", value })
+            .into_iter()
+            .collect()
+    }
+}

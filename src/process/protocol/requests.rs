@@ -1,0 +1,56 @@
+//! The bodies of the requests that clients send to a program.
+
+use serde_json::{Value as Json, json};
+
+use crate::history::{Operation, functions};
+use crate::protocol::Protocol;
+
+/// The start of each text that the workload `echo` sends. A number follows.
+pub(super) const ECHO_PREFIX: &str = "Please echo ";
+
+/// The body of the request for an operation, without its `msg_id`.
+#[must_use]
+pub fn body(Operation { function, key, value }: &Operation, protocol: Protocol) -> Json {
+    let (key, value) = (json!(key), json!(value));
+    match &**function {
+        functions::CAS => {
+            // Maelstrom never expects `null`. No client writes 0, so this operation fails and has no effect.
+            let from = if value[0].is_null() { &json!(0) } else { &value[0] };
+            json!({ "type": "cas", "key": key, "from": from, "to": value[1] })
+        }
+        functions::WRITE => json!({ "type": "write", "key": key, "value": value }),
+        functions::READ if protocol == Protocol::KeyValue => json!({ "type": "read", "key": key }),
+        functions::TRANSACTION => json!({ "type": "txn", "txn": value }),
+        "echo" => json!({ "type": "echo", "echo": format!("{ECHO_PREFIX}{value}") }),
+        functions::BROADCAST => json!({ "type": "broadcast", "message": value }),
+        functions::ADD_ELEMENT => json!({ "type": "add", "element": value }),
+        "add" => json!({ "type": "add", "delta": value }),
+        "send" => json!({ "type": "send", "key": key.to_string(), "msg": value }),
+        "poll" => json!({ "type": "poll", "offsets": { key.to_string(): value } }),
+        functions::COMMIT_OFFSETS => {
+            json!({ "type": "commit_offsets", "offsets": { key.to_string(): value } })
+        }
+        "list-committed-offsets" => {
+            json!({ "type": "list_committed_offsets", "keys": [key.to_string()] })
+        }
+        other => json!({ "type": other }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::Value;
+
+    #[test]
+    fn requests_contain_only_values_that_maelstrom_sends() {
+        let cas = Operation::new(functions::CAS, 5, Value::list([Value::Nil, 2.into()]));
+        assert_eq!(
+            body(&cas, Protocol::KeyValue),
+            json!({ "type": "cas", "key": 5, "from": 0, "to": 2 })
+        );
+        assert_eq!(body(&Operation::new("echo", 0, 35), Protocol::Plain)["echo"], "Please echo 35");
+        let read = Operation::new(functions::READ, 0, Value::Nil);
+        assert_eq!(body(&read, Protocol::Counter), json!({ "type": "read" }));
+    }
+}

@@ -1,0 +1,42 @@
+//! The fields of a report that runs of programs have: the last words of a broken node, and the measurements.
+
+use crate::report::text::Page;
+use crate::run::report::{NodeSymptoms, RunReport, RunVerdict, Symptoms};
+use crate::words::join_list;
+
+/// The nodes that have ended or are silent. The nodes run the same program, so only a verbose report has the lines of them all.
+pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
+    let mut nodes: Vec<&NodeSymptoms> = run.symptoms.iter().collect();
+    // Silence without a word is normal in a partition.
+    nodes.retain(|it| {
+        run.verdict != RunVerdict::Ok || is_verbose || !it.symptoms.standard_error.is_empty()
+    });
+    // A node that has ended may be the reason why the others are silent.
+    let has_ended = |node: &str| {
+        let mut exits = run.overview.downtimes.iter().filter(|it| !it.exit_reason.is_empty());
+        exits.any(|downtime| run.overview.name(downtime.node) == node)
+    };
+    nodes.sort_by_key(|it| (!has_ended(&it.node), it.symptoms.standard_error.is_empty()));
+    let (shown, others) = nodes.split_at(if is_verbose { nodes.len() } else { nodes.len().min(1) });
+    for NodeSymptoms { node, symptoms: Symptoms { state, standard_error, hint } } in shown {
+        let lines = match standard_error[..] {
+            [] => "It wrote nothing to standard error.",
+            _ => "From the end of its standard error:",
+        };
+        page.wrapped_field("Node", &format!("{node} {state}. {lines}"));
+        standard_error.iter().for_each(|line| page.line(&format!("| {line}")));
+        page.wrapped_line(hint);
+    }
+    if !others.is_empty() {
+        let names = join_list(others.iter().map(|it| it.node.clone()).collect());
+        page.wrapped_line(&format!("Also ended or silent: {names} (-v shows more)."));
+    }
+}
+
+/// The measurements of the checkers.
+pub(super) fn figures(run: &RunReport, page: &mut Page) {
+    let lines = run.figures.iter().map(|(name, value)| {
+        format!("{}: {value}", name.trim_end_matches("-ns").replace('-', " "))
+    });
+    page.field_lines("Figures", &lines.collect::<Vec<_>>());
+}

@@ -1,0 +1,105 @@
+//! The start of a run, the form of messages, availability, and what a report says about a broken program.
+
+use super::{assert_found, assert_ok, run};
+
+#[test]
+fn all_nodes_answer_init_and_then_topology_before_the_first_request() {
+    assert_ok("threaded.py", "-w broadcast --node-count 1 --time-limit 3 --rate 10");
+    assert_ok(
+        "threaded.py",
+        "-w broadcast --node-count 3 --time-limit 3 --rate 10 --availability total",
+    );
+}
+
+#[test]
+fn the_first_node_is_n0_and_any_node_may_answer_a_client() {
+    let options = "-w unique-ids --node-count 3 --time-limit 3 --rate 10 --availability total";
+    assert_ok("hub.py", options);
+    assert_ok("hub.py", &format!("{options} --set cluster.nodes=2"));
+    assert_ok("hub.py", &format!(r#"{options} --set cluster.nodes=["east","n0"]"#));
+    assert_found("hub.py own-counter", options, "unique-ids", "generated twice");
+}
+
+#[test]
+fn availability_is_checked_if_it_is_asked_for() {
+    let options = "-w unique-ids --node-count 2 --time-limit 10 --rate 20 --nemesis partition";
+    assert_ok("hub.py", options);
+    assert_ok("hub.py", &format!("{options} --availability 0.5"));
+    assert_found("hub.py", &format!("{options} --availability total"), "availability", "all must");
+}
+
+#[test]
+fn each_breach_of_the_protocol_is_named() {
+    let options = "-w pn-counter --node-count 1 --time-limit 8";
+    assert_ok("rude.py", options);
+    for (bug, checker, text) in [
+        ("extra-field", "protocol", "`add_ok` must not have the field `delta`"),
+        ("wrong-type", "protocol", r#"its `type` is "ok", not "read_ok""#),
+        ("no-value", "protocol", "`read_ok` lacks the field `value`"),
+        ("text-value", "protocol", "not an integer"),
+        ("prints", "protocol", "n0 wrote a line that is not a message"),
+        ("no-such-node", "protocol", r#"n0 sent a message to "n7""#),
+        ("no-source", "protocol", "it must be the `node_id` from `init`"),
+        ("no-flush", "protocol", "n0 did not answer `init` within 10 s"),
+        ("no-read", "each-function-succeeds", "`read` never succeeded"),
+        ("exits", "exit", "ValueError: the cause"),
+    ] {
+        assert_found(&format!("rude.py {bug}"), options, checker, text);
+    }
+}
+
+#[test]
+fn a_silent_or_ended_node_shows_its_standard_error_or_gets_a_hint() {
+    for (bug, parts) in [
+        ("thread-dies", ["n0 has not answered its last", "| ValueError: the cause"]),
+        ("exits", ["n0 has ended", "| Traceback"]),
+        ("no-flush", ["n0 has not answered `init`", "it must flush standard output"]),
+        ("no-line-break", ["n0 has not answered `init`", "with a line break"]),
+    ] {
+        let (code, text) =
+            run(&format!("rude.py {bug}"), "-w echo --node-count 1 --time-limit 10 --seed 1");
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(code == 1 && parts.iter().all(|part| text.contains(part)), "{bug}: {text}");
+    }
+}
+
+#[test]
+fn a_wrong_echo_and_a_stale_read_are_found() {
+    assert_found("echo.py late", "-w echo --node-count 1 --time-limit 10", "echo", "asked for");
+    let options = "-w lin-kv --node-count 1 --time-limit 3 --rate 20";
+    assert_ok("workloads.py lin-kv", options);
+    assert_found(
+        "workloads.py lin-kv",
+        &options.replace("count 1", "count 2"),
+        "linearizability",
+        "",
+    );
+}
+
+#[test]
+fn the_replay_command_repeats_a_run_with_all_options() {
+    let options = "-w broadcast --node-count 3 --concurrency 2n --time-limit 2.5 --rate 7.5 --latency 20 --latency-dist uniform \
+        --topology line --nemesis partition,clock,pause,crash,power-failure --nemesis-interval 1 --availability 0.1";
+    let first = &super::reports("flood.py", options, 1)[0];
+    assert_eq!(first["faults"].as_object().map(serde_json::Map::len), Some(5), "{first:#}");
+    let replay = first["replay"].as_str().and_then(|replay| replay.split_once(" -w "));
+    let (_, again) =
+        run("flood.py", &format!("-w {} --format json", replay.expect("it has a workload").1));
+    assert!(again.contains(first["digest"].as_str().expect("it is text")), "{again}");
+}
+
+#[test]
+fn wrong_options_are_bad_input() {
+    for (options, fix) in [
+        ("-w brodcast", "broadcast"),
+        ("-w broadcast --topology star", "grid"),
+        ("--rate 0", "from 0.001"),
+        ("--concurrency n", "as in `2n`"),
+        ("--availability 2", "`total`"),
+        ("--nemesis kill", "crash"),
+        ("--time-limit 1e99", "number of seconds"),
+    ] {
+        let (code, text) = run("echo.py", options);
+        assert!(code == 2 && text.contains(fix), "{options}: {text}");
+    }
+}

@@ -1,0 +1,39 @@
+"""A counter for one node. Its argument names a way to break the protocol, or to stop answering."""
+import json
+import sys
+import threading
+import time
+
+import node
+
+if node.has("no-flush"):
+    node.print = lambda text, flush: sys.stdout.write(text + "\n")
+if node.has("no-line-break"):
+    node.print = lambda text, flush: print(text, end="", flush=True)
+if node.has("thread-dies"):
+    threading.Thread(target=time.sleep, args=(1000,)).start()
+
+total = 0
+for number, (message, body) in enumerate(node.messages()):
+    if number == 9:
+        if node.has("thread-dies") or node.has("exits"):
+            raise ValueError("the cause")
+        if node.has("prints"):
+            print("a debugging line", flush=True)
+        if node.has("no-such-node"):
+            node.send("n7", type="hello")
+        if node.has("no-source"):
+            print(json.dumps({"src": "", "dest": "n0", "body": {}}), flush=True)
+    if body["type"] == "echo":
+        node.reply(message, echo=body["echo"])
+    elif body["type"] == "add":
+        total += body["delta"]
+        node.reply(message, **({"delta": body["delta"]} if node.has("extra-field") else {}))
+    elif node.has("no-read"):
+        node.reply(message, type="error", code=10)
+    elif node.has("wrong-type"):
+        node.reply(message, type="ok", value=total)
+    elif node.has("no-value"):
+        node.reply(message)
+    else:
+        node.reply(message, value=str(total) if node.has("text-value") else total)
