@@ -243,8 +243,11 @@ pub enum OptionKind {
     Size(u64),
     /// One of these words; the first is the default.
     OneOf(&'static [&'static str]),
-    /// Any text, such as a command line.
+    /// Any text that is not executed.
     Text(&'static str),
+    /// A text that the system executes, such as a command line; empty by default. The command line of elara shows it, and asks
+    /// the user before it runs one from somebody else's file.
+    Command,
     /// The initial voters; all nodes by default.
     Voters,
     /// One of the nodes; none by default.
@@ -283,6 +286,7 @@ impl OptionKind {
             Self::Size(size) => OptionValue::Size(size),
             Self::OneOf(words) => OptionValue::Word(words[0]),
             Self::Text(text) => OptionValue::Text(text.to_owned()),
+            Self::Command => OptionValue::Text(String::new()),
             Self::Voters | Self::Node => return None,
         })
     }
@@ -405,7 +409,7 @@ impl SystemConfig {
         }
     }
 
-    /// The value of a text option.
+    /// The value of a text or command option.
     #[must_use]
     pub fn text(&self, name: &str) -> String {
         match self.value(name) {

@@ -62,7 +62,7 @@ pub const PROGRAM: &str = "program";
 
 const PROGRAM_OPTION: OptionSchema = OptionSchema {
     name: PROGRAM,
-    kind: OptionKind::Text(""),
+    kind: OptionKind::Command,
     about: "the command line of the program, such as `python3 node.py`",
     exceeds: &[],
 };

@@ -34,6 +34,15 @@ pub struct SystemChoice {
     pub options: Vec<(String, OptionValue)>,
 }
 
+/// The value of a [`Command`](OptionKind::Command) option.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShellCommand {
+    /// The name of the option.
+    pub option: &'static str,
+    /// The command line.
+    pub text: String,
+}
+
 impl SystemChoice {
     /// A system with default options, such as your own.
     #[must_use]
@@ -69,6 +78,21 @@ impl SystemChoice {
     #[must_use]
     pub const fn name(&self) -> &'static str {
         self.description.name
+    }
+
+    /// The commands that a run executes.
+    #[must_use]
+    pub fn commands(&self) -> Vec<ShellCommand> {
+        let command = |(name, value): &(String, OptionValue)| {
+            let option = self.description.options.iter().find(|option| option.name == name)?;
+            match (option.kind, value) {
+                (OptionKind::Command, OptionValue::Text(text)) if !text.is_empty() => {
+                    Some(ShellCommand { option: option.name, text: text.clone() })
+                }
+                _ => None,
+            }
+        };
+        self.options.iter().filter_map(command).collect()
     }
 
     /// The configuration of the system's nodes, with the patterns in `without` off.
@@ -186,7 +210,7 @@ fn read_option(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<Opti
         OptionKind::Limit(_) => OptionValue::Count(count(1..=u64::MAX)(json)?),
         OptionKind::Size(_) => OptionValue::Size(size(json)?),
         OptionKind::OneOf(words) => OptionValue::Word(one_of("word", words.to_vec())(json)?),
-        OptionKind::Text(_) => OptionValue::Text(text(json)?.to_owned()),
+        OptionKind::Text(_) | OptionKind::Command => OptionValue::Text(text(json)?.to_owned()),
         OptionKind::Voters => OptionValue::Nodes(distinct_nodes(json, cluster)?),
         OptionKind::Node => OptionValue::Node(read_node(cluster)(json)?),
     })
