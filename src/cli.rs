@@ -33,6 +33,7 @@ pub mod shipped;
 mod shrink;
 mod sweep;
 mod terminal;
+mod trust;
 mod watch;
 
 use std::ffi::OsString;
@@ -44,6 +45,7 @@ use clap::FromArgMatches;
 use crate::cli::arguments::{Arguments, Command};
 use crate::cli::program::Program;
 use crate::cli::terminal::Terminal;
+use crate::cli::trust::Trust;
 use crate::report::Exit;
 use crate::run::RunError;
 use crate::run::systems::System;
@@ -83,8 +85,9 @@ pub fn main(systems: &[&dyn System]) -> ExitCode {
     }
     let exit = match parse(program::command(name, &descriptions), std::env::args_os()) {
         Ok(Arguments { command: None, .. }) => print_help(program::command(name, &descriptions)),
-        Ok(Arguments { command: Some(mut command), color }) => {
-            let program = Program { name, systems, terminal: Terminal::new(color) };
+        Ok(Arguments { command: Some(mut command), color, trust }) => {
+            let (terminal, trust) = (Terminal::new(color), Trust::new(trust));
+            let program = Program { name, systems, terminal, trust };
             for pattern in command.pattern_names().into_iter().flatten() {
                 *pattern = program.resolve_pattern(pattern);
             }
@@ -156,6 +159,7 @@ fn print_help(mut command: clap::Command) -> Exit {
 }
 
 fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
+    trust::check_options_are_typed()?;
     match command {
         Command::Run(arguments) => run::run(&arguments, program),
         Command::Watch(arguments) => watch::watch(&arguments.run, program),

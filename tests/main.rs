@@ -37,6 +37,8 @@ mod sweep;
 mod sweep_cli;
 mod tidy;
 mod triggers;
+#[cfg(has_ptrace)]
+mod trust;
 mod txn_kv;
 mod warnings;
 #[cfg(target_os = "linux")]

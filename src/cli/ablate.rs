@@ -12,6 +12,7 @@ use crate::cli::program::Program;
 use crate::cli::progress::SweepBar;
 use crate::cli::registry::{EntryKind, ListEntry, entries};
 use crate::cli::terminal::Terminal;
+use crate::cli::trust::CommandSource;
 use crate::cli::{Failure, interrupt};
 use crate::explore::ablate::{AblateOptions, AblationReport, AblationRow, ablate as run_pairs};
 use crate::explore::pool::Pool;
@@ -126,7 +127,7 @@ fn select_jobs<'a>(
                 (scenario, _) = program.load_scenario(&shipped, set)?;
                 scenario.ablations.retain(is_wanted);
             }
-            let system = program.system_of(&scenario);
+            let system = program.admit(&shipped, &scenario, CommandSource::Own)?;
             jobs.push(Job { name: shipped, system, scenario, is_search: false });
         }
     }

@@ -82,6 +82,9 @@ pub struct Arguments {
     /// Whether to use colours
     #[arg(long, global = true, value_name = "WHEN", value_enum, default_value_t = ColorChoice::Auto)]
     pub color: ColorChoice,
+    /// Accept the commands in scenario files without a question; in CI, set `ELARA_TRUST=1`
+    #[arg(long, global = true)]
+    pub trust: bool,
 }
 
 #[derive(Debug, Subcommand)]

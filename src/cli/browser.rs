@@ -1,6 +1,5 @@
 //! `--open`: shows a page in the browser.
 
-use std::env;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
@@ -8,7 +7,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use crate::cli::terminal::Terminal;
+use crate::cli::terminal::{Terminal, is_ci};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Open {
@@ -59,10 +58,6 @@ pub fn open(page: &Path, when: Open, terminal: &Terminal) {
             "cannot open a browser ({reason}); open this page yourself: {path_text}"
         ));
     }
-}
-
-fn is_ci() -> bool {
-    env::var_os("CI").is_some_and(|value| !value.is_empty() && value != "false")
 }
 
 fn spawn_opener(path: &Path) -> Result<(), String> {

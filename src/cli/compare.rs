@@ -5,6 +5,7 @@ use crate::cli::arguments::compare::CompareArguments;
 use crate::cli::program::Program;
 use crate::cli::run::{whole, write_page};
 use crate::cli::terminal::Terminal;
+use crate::cli::trust::CommandSource;
 use crate::cli::{Failure, files, interrupt, progress};
 use crate::report::compare::{ComparedRun, Comparison, text};
 use crate::report::diagram::render_pair;
@@ -15,6 +16,7 @@ use crate::report::{Exit, json};
 use crate::run::options::RunOptions;
 use crate::run::report::RunReport;
 use crate::run::run_until;
+use crate::run::systems::System;
 use crate::scenario::Scenario;
 use crate::story::side_by_side;
 
@@ -38,9 +40,11 @@ pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Ex
         files::check_writable(page)?;
     }
     let variants = select_variants(arguments, program)?;
+    // Each may have another command, and neither runs unless both may.
+    let (one, other) = (load_variant(&variants[0], program)?, load_variant(&variants[1], program)?);
     interrupt::catch_interrupts();
     let [(first_scenario, first), (second_scenario, second)] =
-        [run_variant(&variants[0], program)?, run_variant(&variants[1], program)?];
+        [run_variant(&variants[0], one, program)?, run_variant(&variants[1], other, program)?];
     let stories = side_by_side([(&first_scenario, &first), (&second_scenario, &second)]);
     let runs = [&first, &second];
     let compared_run = |side: usize| {
@@ -82,7 +86,7 @@ fn select_variants(
     }
     let systems = program.descriptions();
     let text = files::read_scenario(first, &systems)?;
-    let (scenario, _) = program.parse_scenario(first, &text, set)?;
+    let scenario = program.parse_and_warn(first, &text, set)?;
     let base = Variant {
         label: String::new(),
         name: first.clone(),
@@ -97,7 +101,7 @@ fn select_variants(
         // Standard input can be read once.
         if second != first {
             other.text = files::read_scenario(second, &systems)?;
-            program.parse_scenario(second, &other.text, set)?;
+            program.parse_and_warn(second, &other.text, set)?;
         }
         other.name.clone_from(second);
         (one.label, other.label) = (first.clone(), second.clone());
@@ -131,11 +135,23 @@ fn select_variants(
     Ok([one, other])
 }
 
-/// Runs a variant with its trace.
-fn run_variant(variant: &Variant, program: &Program<'_>) -> Result<(Scenario, RunReport), Failure> {
-    let Variant { name, text, seed, without, set, .. } = variant;
+fn load_variant<'a>(
+    variant: &Variant,
+    program: &Program<'a>,
+) -> Result<(Scenario, &'a dyn System), Failure> {
+    let Variant { name, text, set, .. } = variant;
     let scenario = Scenario::parse_with(&program.descriptions(), name, text, set)?;
-    let system = program.system_of(&scenario);
+    let system = program.admit(name, &scenario, CommandSource::File { text, set })?;
+    Ok((scenario, system))
+}
+
+/// Runs a variant with its trace.
+fn run_variant(
+    variant: &Variant,
+    (scenario, system): (Scenario, &dyn System),
+    program: &Program<'_>,
+) -> Result<(Scenario, RunReport), Failure> {
+    let Variant { name, seed, without, set, .. } = variant;
     let options = RunOptions {
         seed: *seed,
         without: without.clone(),

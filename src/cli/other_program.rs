@@ -11,6 +11,7 @@ use std::thread;
 
 use serde_json::Value;
 
+use crate::cli::trust::TRUST_VARIABLE;
 use crate::report::{Exit, trace};
 use crate::run::report::RunReport;
 use crate::scenario::Scenario;
@@ -80,7 +81,8 @@ fn run(program: &Path, scenario: &Scenario, extra: &[&OsStr]) -> Result<Value, S
     })?;
     if output.status.code() == Some(Exit::BadInput as i32) {
         let reason = String::from_utf8_lossy(&output.stderr);
-        let reason = reason.trim().trim_start_matches("error: ");
+        // Notices may come before the error.
+        let reason = reason.split_once("error: ").map_or(&*reason, |(_, error)| error).trim();
         return Err(format!("{name} cannot run this scenario: {reason}"));
     }
     serde_json::from_slice(&output.stdout).map_err(|_| {
@@ -98,6 +100,10 @@ fn spawn_and_wait(
 ) -> std::io::Result<Output> {
     let mut command = Command::new(program);
     command.args(["run", "-", "--format", "json"]).args(extra);
+    if !scenario.system.commands().is_empty() {
+        // This process has admitted the scenario. An older version would reject `--trust`.
+        command.env(TRUST_VARIABLE, "1");
+    }
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     // Ctrl-C must only reach this program, which then shuts down cleanly.
     #[cfg(unix)]

@@ -2,6 +2,9 @@
 //!
 //! The program `elara` has the systems that come with elara, and your own program has yours. This is the only difference, so
 //! commands must take all names from here.
+//!
+//! A command gets the system that runs a scenario only from [`Program::admit`], so none can skip the question about the
+//! commands in a file.
 
 use std::env;
 use std::path::Path;
@@ -10,6 +13,7 @@ use clap::{Command, CommandFactory};
 
 use crate::cli::arguments::Arguments;
 use crate::cli::terminal::Terminal;
+use crate::cli::trust::{CommandSource, Trust};
 use crate::cli::{Failure, files, shipped};
 use crate::command_line::quoted;
 use crate::patterns::{PATTERNS, Pattern};
@@ -27,6 +31,7 @@ pub struct Program<'a> {
     pub name: &'static str,
     pub systems: &'a [&'a dyn System],
     pub terminal: Terminal,
+    pub trust: Trust,
 }
 
 impl<'a> Program<'a> {
@@ -46,7 +51,7 @@ impl<'a> Program<'a> {
         shipped::scenarios(&self.descriptions())
     }
 
-    /// Reads a scenario, applies the overrides, and finds its system.
+    /// Reads a scenario, applies the overrides, and [admits](Self::admit) it.
     pub fn load_scenario(
         &self,
         name: &str,
@@ -56,19 +61,62 @@ impl<'a> Program<'a> {
         self.parse_scenario(name, &text, set)
     }
 
-    /// Like [`load_scenario`](Self::load_scenario), for a text that was read already. Prints the warnings about the scenario.
+    /// Like [`load_scenario`](Self::load_scenario), for a text that was read already.
     pub fn parse_scenario(
         &self,
         name: &str,
         text: &[u8],
         set: &[String],
     ) -> Result<(Scenario, &'a dyn System), Failure> {
+        let scenario = self.parse_and_warn(name, text, set)?;
+        let system = self.admit(name, &scenario, CommandSource::File { text, set })?;
+        Ok((scenario, system))
+    }
+
+    /// Like [`parse_scenario`](Self::parse_scenario), for a text that was built from the command line alone.
+    pub fn parse_own_scenario(
+        &self,
+        name: &str,
+        text: &[u8],
+        set: &[String],
+    ) -> Result<(Scenario, &'a dyn System), Failure> {
+        let scenario = self.parse_and_warn(name, text, set)?;
+        let system = self.admit(name, &scenario, CommandSource::Own)?;
+        Ok((scenario, system))
+    }
+
+    /// Parses a scenario, and prints the warnings about it.
+    pub fn parse_and_warn(
+        &self,
+        name: &str,
+        text: &[u8],
+        set: &[String],
+    ) -> Result<Scenario, Failure> {
         let scenario = Scenario::parse_with(&self.descriptions(), name, text, set)?;
         for Warning { paths, message } in warnings(&scenario) {
             self.terminal.warn(&Scenario::locate(name, text, set, (&paths, &message))?);
         }
-        let system = self.system_of(&scenario);
-        Ok((scenario, system))
+        Ok(scenario)
+    }
+
+    /// The system that runs a scenario, if the user trusts the scenario's commands. It may ask the user.
+    pub fn admit(
+        &self,
+        name: &str,
+        scenario: &Scenario,
+        source: CommandSource<'_>,
+    ) -> Result<&'a dyn System, Failure> {
+        self.trust.require(name, scenario, source, &self.terminal)?;
+        let mut systems = self.systems.iter().copied();
+        let found = systems.find(|system| system.description() == scenario.system.description);
+        Ok(found.expect("only scenarios of known systems are read"))
+    }
+
+    /// Writes a scenario to a file. If it was admitted, the file runs in this working directory without a question.
+    pub fn write_scenario(&self, path: &Path, scenario: &Scenario) -> Result<(), Failure> {
+        files::write_atomically(path, &scenario.to_json())?;
+        self.trust.remember(scenario, &self.terminal);
+        Ok(())
     }
 
     /// Maps a synonym to the name of its pattern, unless a system has a pattern with exactly this name.
@@ -80,13 +128,6 @@ impl<'a> Program<'a> {
             Some(pattern) => pattern.name.to_owned(),
             None => name.to_owned(),
         }
-    }
-
-    /// The system of a scenario that this program has read.
-    pub fn system_of(&self, scenario: &Scenario) -> &'a dyn System {
-        let mut systems = self.systems.iter().copied();
-        let found = systems.find(|system| system.description() == scenario.system.description);
-        found.expect("only scenarios of known systems are read")
     }
 
     /// The command that runs a scenario in this way, without its seed.

@@ -336,7 +336,8 @@ mod tests {
     #[test]
     fn names_are_unique_within_a_kind() {
         let terminal = Terminal::new(ColorChoice::Never);
-        let program = Program { name: "elara", systems: &systems::all(), terminal };
+        let trust = crate::cli::trust::Trust::default();
+        let program = Program { name: "elara", systems: &systems::all(), terminal, trust };
         let mut all: Vec<_> =
             entries(&program).into_iter().map(|entry| (entry.kind, entry.name)).collect();
         let before = all.len();

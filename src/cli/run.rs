@@ -55,7 +55,7 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
     for job in &jobs {
-        write_drawn(job, arguments)?;
+        write_drawn(job, arguments, program)?;
         let (explained, job_exit) = run_and_report(job, &arguments.output, program)?;
         exit = exit.more_severe(job_exit);
         reports.push(explained);
@@ -124,7 +124,11 @@ fn check_writable(output: &OutputArguments, drawn: Option<&Path>) -> Result<(), 
 }
 
 /// Writes the scenario with the random choices of its seed, and with the patterns that are off.
-fn write_drawn(job: &Job<'_>, arguments: &RunArguments) -> Result<(), Failure> {
+fn write_drawn(
+    job: &Job<'_>,
+    arguments: &RunArguments,
+    program: &Program<'_>,
+) -> Result<(), Failure> {
     let Some(path) = &arguments.drawn else { return Ok(()) };
     let original = &job.scenario;
     let seed = job.options.seed.unwrap_or(original.seed);
@@ -134,7 +138,7 @@ fn write_drawn(job: &Job<'_>, arguments: &RunArguments) -> Result<(), Failure> {
         seed == original.seed && without == original.without && arguments.set.is_empty();
     let failure = original.failure.clone().filter(|_| is_unchanged);
     let scenario = Scenario { seed, without, failure, ..resolve_swarm(original, seed) };
-    files::write_atomically(path, &scenario.to_json())
+    program.write_scenario(path, &scenario)
 }
 
 fn check_single_run(arguments: &RunArguments, runs: usize) -> Result<(), Failure> {
@@ -156,7 +160,7 @@ fn program_jobs<'a>(
     let RunArguments { program: options, scenarios: rest, without, set, .. } = arguments;
     let test = options.test(rest).map_err(Failure::Other)?;
     let text = test.scenario().map_err(Failure::Other)?.to_string();
-    let (scenario, system) = program.parse_scenario(&test.workload, text.as_bytes(), set)?;
+    let (scenario, system) = program.parse_own_scenario(&test.workload, text.as_bytes(), set)?;
     let command = program.run_command_for(&options.command_line(&test), without, set);
     let first_seed = arguments.seed.unwrap_or(scenario.seed);
     let job = |index| {

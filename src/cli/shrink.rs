@@ -39,7 +39,7 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
     }
     let (shrunk, elapsed) = timed_shrink(arguments, system, &scenario, program)?;
     let file = arguments.output.clone().unwrap_or_else(|| PathBuf::from(shrunk.file_name()));
-    files::write_atomically(&file, &shrunk.scenario.to_json())?;
+    program.write_scenario(&file, &shrunk.scenario)?;
     let path_text = file.display().to_string();
     let replay = program.replay_command(&path_text);
     if let Some(page) = &arguments.report {

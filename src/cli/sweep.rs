@@ -52,6 +52,7 @@ struct Job<'a> {
 pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let jobs = arguments.scenarios.iter().map(|name| new_job(name, arguments, program));
     let jobs: Vec<Job<'_>> = jobs.collect::<Result<_, _>>()?;
+    jobs.iter().try_for_each(check_setup)?;
     prepare_outputs(&jobs, arguments)?;
     interrupt::catch_interrupts();
     let start = WallClock::now();
@@ -124,15 +125,20 @@ fn new_job<'a>(
         command: program.run_command(name, &arguments.without, &arguments.set),
         repeats_first: false,
     };
-    // Processes a single event, to report an invalid setup before any scenario is swept.
+    Ok(Job { name: name.to_owned(), system, scenario, options, seed_file })
+}
+
+/// Processes a single event, to report an invalid setup before any scenario is swept.
+fn check_setup(job: &Job<'_>) -> Result<(), Failure> {
+    let Job { name, system, scenario, options, .. } = job;
     let one_event = RunOptions {
         seed: Some(options.seeds.from),
         without: options.without.clone(),
         events_max: Some(1),
         ..RunOptions::default()
     };
-    run_on(system, &scenario, &one_event).map_err(|error| Failure::cannot_run(name, &error))?;
-    Ok(Job { name: name.to_owned(), system, scenario, options, seed_file })
+    run_on(*system, scenario, &one_event).map_err(|error| Failure::cannot_run(name, &error))?;
+    Ok(())
 }
 
 /// Checks the output files before the sweep, so that hours of work are not lost.
@@ -168,7 +174,7 @@ fn run_job(
     let mut ended = |ended: EndedRun<'_>| {
         bar.record_run(ended.runs, ended.failure.is_some());
         if let (Some(failure), Some(folder)) = (ended.failure, keep) {
-            match record_failure(&job.scenario, ended.run, folder) {
+            match record_failure(&job.scenario, ended.run, folder, program) {
                 Ok(file) => {
                     failure.replay = program.replay_command(&file);
                     failure.file = Some(file);
@@ -190,10 +196,15 @@ fn run_job(
 }
 
 /// Records a failure in a file, and returns the name of the file.
-fn record_failure(scenario: &Scenario, run: &RunReport, folder: &Path) -> Result<String, Failure> {
+fn record_failure(
+    scenario: &Scenario,
+    run: &RunReport,
+    folder: &Path,
+    program: &Program<'_>,
+) -> Result<String, Failure> {
     let record = failure_scenario(scenario, run).expect("it is a failure");
     let path = folder.join(file_name(run));
-    files::write_atomically(&path, &record.to_json())?;
+    program.write_scenario(&path, &record)?;
     Ok(path.display().to_string())
 }
 

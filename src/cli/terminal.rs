@@ -1,6 +1,8 @@
 //! Standard output and standard error: whether they are terminals, and how wide.
+//!
+//! Reports and messages quote files that others may have written, so all output is made [`printable`].
 
-use std::io::{ErrorKind, IsTerminal, Write, stderr, stdout};
+use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
 
 use crate::cli::Failure;
 use crate::cli::arguments::ColorChoice;
@@ -45,8 +47,7 @@ impl Terminal {
 
     /// Prints a result. A closed pipe (`| head`) is not an error.
     pub fn print(text: &str) -> Result<(), Failure> {
-        let mut out = stdout().lock();
-        match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        match print_unchanged(&printable(text)) {
             Err(error) if error.kind() != ErrorKind::BrokenPipe => {
                 Err(Failure::Other(format!("cannot write to standard output: {error}")))
             }
@@ -69,7 +70,7 @@ impl Terminal {
     pub fn clear() {
         if Self::is_interactive() {
             // The terminal may be gone.
-            let _ = Self::print("\x1b[2J\x1b[H");
+            let _ = print_unchanged("\x1b[2J\x1b[H");
         }
     }
 
@@ -109,9 +110,52 @@ impl Terminal {
     }
 }
 
+fn print_unchanged(text: &str) -> io::Result<()> {
+    let mut out = stdout().lock();
+    out.write_all(text.as_bytes()).and_then(|()| out.flush())
+}
+
 /// Ignores errors, because standard error may be gone.
 fn print_to_stderr(text: &str) {
-    let _ = stderr().lock().write_all(text.as_bytes());
+    let _ = stderr().lock().write_all(printable(text).as_bytes());
+}
+
+/// Escapes the characters with which a text could erase, hide or reorder what a terminal shows. Lines, tabs and colours stay.
+/// The escapes are those of JSON, so a JSON document keeps its value.
+pub fn printable(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for (index, character) in text.char_indices() {
+        let is_safe = match character {
+            '\n' | '\t' => true,
+            '\x1b' => starts_with_color(&text[index..]),
+            // The controls of bidirectional text.
+            '\u{61c}'
+            | '\u{200e}'
+            | '\u{200f}'
+            | '\u{202a}'..='\u{202e}'
+            | '\u{2066}'..='\u{2069}' => false,
+            _ => !character.is_control(),
+        };
+        if is_safe {
+            shown.push(character);
+        } else {
+            shown += &format!("\\u{:04x}", u32::from(character));
+        }
+    }
+    shown
+}
+
+/// Whether a text starts with a sequence that [`ColorMode::paint`] writes. None of them makes text invisible.
+fn starts_with_color(text: &str) -> bool {
+    let Some(rest) = text.strip_prefix("\x1b[") else { return false };
+    let end = rest.find(|c: char| !c.is_ascii_digit() && c != ';').unwrap_or(rest.len());
+    let is_known = |code| matches!(code, "0" | "1" | "2" | "31" | "32" | "33");
+    rest[end..].starts_with('m') && rest[..end].split(';').all(is_known)
+}
+
+/// Whether this process is a job of a CI service.
+pub fn is_ci() -> bool {
+    std::env::var_os("CI").is_some_and(|value| !value.is_empty() && value != "false")
 }
 
 /// Follows <https://no-color.org>. Some terminals do not support colours.
@@ -119,4 +163,26 @@ fn colors_wanted() -> bool {
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     !is_set("NO_COLOR") && !is_dumb
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_lines_tabs_and_our_colours_reach_the_terminal() {
+        for color in
+            [TextColor::Red, TextColor::Green, TextColor::Yellow, TextColor::Bold, TextColor::Dim]
+        {
+            let painted = ColorMode::Ansi.paint(color, "a\té\n");
+            assert_eq!(printable(&painted), painted);
+        }
+        let hostile = "\x1b[8m\x1b[1;8m\x1b[2K\r\u{9b}\u{202e}\x1b[";
+        assert_eq!(printable(hostile), r"\u001b[8m\u001b[1;8m\u001b[2K\u000d\u009b\u202e\u001b[");
+        let document = serde_json::json!([hostile, "\\\u{202e}"]);
+        assert_eq!(
+            printable(&document.to_string()).parse::<serde_json::Value>().ok(),
+            Some(document)
+        );
+    }
 }

@@ -16,6 +16,7 @@ use clap::Args;
 use crate::cli::arguments::RunArguments;
 use crate::cli::program::Program;
 use crate::cli::terminal::Terminal;
+use crate::cli::trust::CommandSource;
 use crate::cli::{Failure, files, interrupt};
 use crate::report::Exit;
 use crate::scenario::Scenario;
@@ -49,6 +50,16 @@ pub fn watch(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fa
     let mut command_line: Vec<OsString> = env::args_os().skip(1).collect();
     let name = command_line.iter_mut().find(|word| *word == "watch");
     *name.expect("it is the name of this command") = "run".into();
+    // Each run checks this too, because a file may change. A refusal at the start ends this command.
+    for name in &arguments.scenarios {
+        if let Some((scenario, text)) = read_valid(name, arguments, program) {
+            program.admit(
+                name,
+                &scenario,
+                CommandSource::File { text: &text, set: &arguments.set },
+            )?;
+        }
+    }
     interrupt::catch_interrupts_quietly();
     while !interrupt::is_interrupted() {
         let watched = watched_files(arguments, &binary, program);
@@ -82,19 +93,24 @@ fn kill(run: &mut Child) {
     let _ = run.wait();
 }
 
+/// A scenario and its text; `None` if it has an error, which its run reports.
+fn read_valid(
+    name: &str,
+    arguments: &RunArguments,
+    program: &Program<'_>,
+) -> Option<(Scenario, Vec<u8>)> {
+    let systems = program.descriptions();
+    let text = files::read_scenario(name, &systems).ok()?;
+    Some((Scenario::parse_with(&systems, name, &text, &arguments.set).ok()?, text))
+}
+
 /// The files that a run depends on: this program, the scenarios, and the programs that they start.
 fn watched_files(arguments: &RunArguments, binary: &Path, program: &Program<'_>) -> Vec<PathBuf> {
-    let systems = program.descriptions();
-    // A scenario with an error names no program that could be started.
-    let scenario = |name: &String| {
-        let text = files::read_scenario(name, &systems).ok()?;
-        Scenario::parse_with(&systems, name, &text, &arguments.set).ok()
-    };
     let options = arguments
         .scenarios
         .iter()
-        .filter_map(scenario)
-        .flat_map(|scenario| scenario.system.options);
+        .filter_map(|name| read_valid(name, arguments, program))
+        .flat_map(|(scenario, _)| scenario.system.options);
     let commands = options.filter_map(|(_, value)| match value {
         OptionValue::Text(command) => Some(command),
         _ => None,

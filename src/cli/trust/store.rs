@@ -1,0 +1,83 @@
+//! The commands that the user has accepted: a file of JSON lines in the user's state directory, where no archive puts one.
+//!
+//! Lines are only appended, each with a single write, so parallel processes need no lock. A damaged line matches no command.
+
+use std::env;
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, Read, Write};
+#[cfg(unix)]
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+
+use serde_json::json;
+
+use crate::scenario::systems::ShellCommand;
+
+/// Whether the user has accepted a command in the working directory.
+pub fn contains(command: &ShellCommand) -> bool {
+    let (Some(path), Ok(line)) = (path(), line(command)) else { return false };
+    File::open(path).and_then(|file| read(&file)).is_ok_and(|text| has_line(&text, &line))
+}
+
+/// Records that the user accepts a command in the working directory. The error is the reason why that failed.
+pub fn add(command: &ShellCommand) -> Result<(), String> {
+    let path = path().ok_or("neither XDG_STATE_HOME nor HOME is set to an absolute path")?;
+    let line = line(command).map_err(|error| format!("the working directory: {error}"))?;
+    append(&path, &line).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+/// Follows the XDG Base Directory Specification. A relative path would lead into the working directory, so it is ignored.
+fn path() -> Option<PathBuf> {
+    let folder = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let state = folder("XDG_STATE_HOME").or_else(|| Some(folder("HOME")?.join(".local/state")))?;
+    Some(state.join("elara/accepted-commands.jsonl"))
+}
+
+/// The entry of a command. The time of creation tells a folder from an earlier one of the same name.
+fn line(command: &ShellCommand) -> io::Result<String> {
+    let folder = env::current_dir()?;
+    // Some file systems do not record it.
+    let created = fs::metadata(&folder)?.created().ok();
+    let created = created.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    let entry = json!({
+        "folder": folder.to_string_lossy(),
+        "folder-created": created.map(|since| since.as_secs_f64()),
+        "option": command.option,
+        "command": command.text,
+    });
+    Ok(entry.to_string())
+}
+
+fn has_line(text: &str, line: &str) -> bool {
+    text.lines().any(|known| known == line)
+}
+
+fn read(mut file: &File) -> io::Result<String> {
+    #[cfg(unix)]
+    if file.metadata()?.permissions().mode() & 0o022 != 0 {
+        return Err(io::Error::other("other users can write to it, so it is ignored; remove it"));
+    }
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+fn append(path: &Path, line: &str) -> io::Result<()> {
+    let (mut folder, mut options) = (DirBuilder::new(), OpenOptions::new());
+    // A command may contain a password.
+    #[cfg(unix)]
+    {
+        folder.mode(0o700);
+        options.mode(0o600);
+    }
+    folder.recursive(true).create(path.parent().expect("the file is in a folder"))?;
+    let mut file = options.read(true).append(true).create(true).open(path)?;
+    let text = read(&file)?;
+    if has_line(&text, line) {
+        return Ok(());
+    }
+    // An editor or a full disk may have left the last line unfinished.
+    let start = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+    file.write_all(format!("{start}{line}\n").as_bytes())
+}
