@@ -93,6 +93,11 @@ impl Object for Limits {
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the limits", "The budget of a run. Default: derived from the scenario.");
         keys.key("events", "the number of events of a run").optional(&mut self.events, ORDINAL);
+        keys.key(
+            "pace",
+            "the number of events in a second of virtual time, unless `events` is given",
+        )
+        .optional(&mut self.pace, ORDINAL);
         keys.key("memory", "the estimated memory for undelivered messages and queued events")
             .optional(&mut self.memory, SIZE);
         keys.key("trace", "the number of events in a trace").optional(&mut self.trace, ORDINAL);

@@ -65,6 +65,10 @@ struct Pace {
 
 impl Pace {
     fn of(options: &SimulationOptions) -> Self {
+        if let Some(per_second) = options.limits.pace {
+            let capacity = per_second.saturating_mul(4);
+            return Self { capacity, per_second, level: 0, checked: (Instant::ZERO, 0) };
+        }
         let (nodes, workload) = (options.cluster.size() as u64, &options.workload);
         let operation_events = 20 + 10 * nodes;
         let think = if workload.script.is_some() {

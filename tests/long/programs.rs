@@ -5,6 +5,7 @@ use std::io::Write;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 use std::process::Command;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use elara::run::options::RunOptions;
@@ -21,6 +22,20 @@ fn not_tested(why: &str) {
     writeln!(std::io::stderr(), "not tested: {why}").expect("somebody reads the errors");
 }
 
+/// The command with the interpreter itself in place of `python3`. That name may be a script that chooses among versions, which
+/// takes far longer than a node.
+pub fn without_launcher(command: &str) -> String {
+    static PYTHON: LazyLock<String> = LazyLock::new(|| {
+        let output =
+            Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output();
+        String::from_utf8(output.expect("python3 is installed").stdout).expect("it is a path")
+    });
+    match command.strip_prefix("python3 ") {
+        Some(arguments) => format!("{} -S {arguments}", PYTHON.trim_end()),
+        None => command.to_owned(),
+    }
+}
+
 /// Runs a program of `docs/examples/programs` on three nodes; `None` if this machine lacks its language, and says so.
 pub fn run(command: &str, workload: &str, set: &[&str]) -> Option<RunReport> {
     let language = command.split(' ').next().expect("a command has a word");
@@ -35,7 +50,7 @@ pub fn run(command: &str, workload: &str, set: &[&str]) -> Option<RunReport> {
         time_limit: Duration::from_secs(6),
         rate: 50.0,
         latency: Duration::from_millis(5),
-        ..Test::new(command, workload)
+        ..Test::new(&without_launcher(command), workload)
     };
     let text = test.scenario().expect("the workload exists").to_string();
     let known: Vec<_> = programs().into_iter().map(System::description).collect();

@@ -22,9 +22,13 @@ for number, (message, body) in enumerate(node.messages()):
             print("a debugging line", flush=True)
         if node.has("no-such-node"):
             node.send("n7", type="hello")
+        if node.has("floods"):
+            node.send("n0", type="again")
         if node.has("no-source"):
             print(json.dumps({"src": "", "dest": "n0", "body": {}}), flush=True)
-    if body["type"] == "echo":
+    if body["type"] == "again":
+        node.send("n0", type="again")
+    elif body["type"] == "echo":
         node.reply(message, echo=body["echo"])
     elif body["type"] == "add":
         total += body["delta"]

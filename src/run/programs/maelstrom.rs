@@ -118,6 +118,7 @@ impl Test {
             "nemesis": generators.collect::<Value>(),
             // As in Maelstrom, all nodes recover in the end. A swarm would leave some of them down.
             "tail": "all",
+            "limits": { "pace": self.pace() },
             "duration": duration_text(self.time_limit),
             "quiet": duration_text(RECOVERY),
         });
@@ -161,6 +162,14 @@ impl Test {
             section[key] = value;
         }
         Ok(section)
+    }
+
+    /// The events per second above which the nodes flood each other. An event of a program takes a thousand times as long as one
+    /// of a node in Rust, so the usual limit would be reached only after many minutes. This one allows that each node wakes five
+    /// times in a millisecond, and that for each operation each node exchanges two messages with each other one.
+    fn pace(&self) -> u64 {
+        let nodes = u64::from(self.nodes);
+        5_000 * nodes + (self.rate.ceil() as u64).max(10) * (100 + 4 * nodes * nodes)
     }
 
     /// The distribution of the delay between nodes, and the range of the delay of services.

@@ -155,8 +155,10 @@ pub struct CpuOptions {
 /// The budget of a run. A run that exceeds it is stopped. `None`: the limit is derived from the rest of the scenario.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// The number of events of the whole run. The derived limit is one of events per virtual time instead.
+    /// The number of events of the whole run. Without it, `pace` applies.
     pub events: Option<u64>,
+    /// The number of events in a second of virtual time, unless `events` is given. A run may be four seconds ahead of it.
+    pub pace: Option<u64>,
     /// The memory for undelivered messages and queued events, in bytes. It is estimated from their numbers.
     pub memory: Option<u64>,
     /// The number of events in the trace, if one is kept.

@@ -64,6 +64,12 @@ fn a_silent_or_ended_node_shows_its_standard_error_or_gets_a_hint() {
 }
 
 #[test]
+fn a_flood_of_messages_is_stopped_and_named() {
+    let (code, text) = run("rude.py floods", "-w echo --node-count 1 --seed 1 -q");
+    assert!(code == 3 && text.contains("n0 sent `again` to n0"), "{text}");
+}
+
+#[test]
 fn a_wrong_echo_and_a_stale_read_are_found() {
     assert_found("echo.py late", "-w echo --node-count 1 --time-limit 10", "echo", "asked for");
     let options = "-w lin-kv --node-count 1 --time-limit 3 --rate 20";
