@@ -243,7 +243,7 @@ pub enum EndedBy {
     Nothing,
     /// A node's answer, with any outcome: ok, failed or unknown.
     Answer,
-    /// The client gave up, because nodes refused the request.
+    /// The client gave up, because nodes refused the request, or its connection broke.
     Refusal,
     /// The client's timeout.
     Timeout,

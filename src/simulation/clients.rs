@@ -5,6 +5,7 @@ use crate::client::generator::OperationGenerator;
 use crate::client::workload::WorkloadEnd;
 use crate::client::{Action, Client, ListedOperation};
 use crate::history::{Operation, Value, functions};
+use crate::kernel::ids::NodeId;
 use crate::kernel::time::Instant;
 use crate::node::{Reply, ReplyToken};
 use crate::trace::{Endpoint, Fact};
@@ -58,6 +59,36 @@ impl Simulation {
         self.with_client(index, cause, |client, now, actions| {
             client.on_reply(token, reply, now, actions);
         });
+    }
+
+    /// Makes the clients that are connected to a node notice that it has stopped. Replies that arrive now come first.
+    pub(super) fn reset_client_connections(&mut self, node: NodeId) {
+        for (client, slot) in (0..).zip(&self.clients) {
+            if slot.client.is_connected_to(node) {
+                self.queue.push(
+                    self.now,
+                    QueuedEvent::Disconnect { client, wake_id: slot.wake_id, node },
+                );
+            }
+        }
+    }
+
+    pub(super) fn disconnect(&mut self, client: u32, wake_id: u32, node: NodeId) {
+        // Otherwise the operation has ended meanwhile.
+        if self.clients[client as usize].wake_id == wake_id {
+            let cause = self.machines[node.index()].last_stop_event;
+            self.with_client(client as usize, cause, Client::on_connection_reset);
+        }
+    }
+
+    /// Lets a connected client notice that its request has found its node down.
+    pub(super) fn refuse_connection(&mut self, node: NodeId, token: ReplyToken, cause: u64) {
+        let index = token.client as usize - self.machines.len();
+        if self.clients[index].client.is_connected_to(node) {
+            self.with_client(index, cause, |client, now, actions| {
+                client.on_reply(token, Reply::Refused("connection refused"), now, actions);
+            });
+        }
     }
 
     /// The first administrator that waits for no answer.

@@ -227,9 +227,14 @@ impl Simulation {
     fn drop_packet(&mut self, key: u32, reason: LossReason) {
         let Packet { from, to, number, kind, cause, content, .. } = self.packets.remove(key);
         let kind = content.kind(kind, from, &*self.host);
+        let token =
+            if let PacketContent::Request(request) = &content { Some(request.token) } else { None };
         content.discard(from, &mut *self.host);
         self.remove_from_stream(from, to, number);
-        self.record(cause, self.node_of(from), Fact::Lost { to, number, kind, reason });
+        let lost = self.record(cause, self.node_of(from), Fact::Lost { to, number, kind, reason });
+        if let (Some(token), LossReason::ReceiverDown) = (token, reason) {
+            self.refuse_connection(NodeId(to.0), token, lost);
+        }
     }
 
     /// Whether the checksum detects the damage: encodes the message, flips a bit, and compares.

@@ -91,6 +91,8 @@ enum QueuedEvent {
     LinkTimeout { node: NodeId, peer: NodeId },
     /// A client wakes up.
     Client { client: u32, wake_id: u32 },
+    /// A client notices that the node of its operation has stopped.
+    Disconnect { client: u32, wake_id: u32, node: NodeId },
     /// A scheduled fault is due.
     FaultDue(ScheduleIndex),
     /// An active fault ends.
@@ -265,6 +267,9 @@ impl Simulation {
             }
             QueuedEvent::LinkTimeout { node, peer } => self.on_link_timeout(node, peer),
             QueuedEvent::Client { client, wake_id } => self.wake_client(client, wake_id),
+            QueuedEvent::Disconnect { client, wake_id, node } => {
+                self.disconnect(client, wake_id, node)
+            }
             QueuedEvent::FaultDue(index) => self.on_fault_due(index),
             QueuedEvent::FaultEnds(fault) => self.end_fault(fault),
             QueuedEvent::FaultFlaps(fault) => self.toggle_flapping_fault(fault),

@@ -109,7 +109,7 @@ fn the_history_of_each_workload_has_the_verdict_of_its_run() {
             let set = [
                 "cluster.nodes=1",
                 "nemesis=[]",
-                "duration=1s",
+                "duration=7s",
                 "workload.limit=25",
                 "workload.think=300ms",
             ];

@@ -293,8 +293,7 @@ fn requests_wait_until_all_programs_have_answered_init() {
     };
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     let report = run("sh -c 'cat > /dev/null'", "echo", &set).expect("it ran before");
-    let evidence = report.violations[0].evidence.join("\n");
-    assert!(evidence.contains("waits for its program to answer `init`"), "{evidence}");
+    assert!(report.violations[0].message.contains("n0 did not answer `init`"), "{report}");
 }
 
 #[test]

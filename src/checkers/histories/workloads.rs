@@ -13,11 +13,14 @@ fn history_event(event: &Event) -> Option<&HistoryEvent> {
     }
 }
 
-/// Checks that a response contains the value of its request.
+/// Checks that a response contains the value of its request. In a run, each request must also get one, until the first fault.
 #[derive(Debug, Default)]
 pub struct Echo {
     requests: SortedMap<u64, Value>,
     answers: u64,
+    /// A recorded history has no start of a node, and does not show whether requests have arrived.
+    has_started: bool,
+    has_fault: bool,
 }
 
 impl Checker for Echo {
@@ -26,10 +29,13 @@ impl Checker for Echo {
     }
 
     fn interest(&self) -> Interest {
-        Interest::HISTORY
+        Interest::HISTORY.and(Interest::FAULTS).and(Interest::ARRIVALS)
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        self.has_started |= matches!(event.fact, Fact::Started { .. });
+        self.has_fault |=
+            matches!(event.fact, Fact::FaultBegan { .. } | Fact::Stopped(_) | Fact::Lost { .. });
         let Some(history) =
             history_event(event).filter(|history| history.operation.function == "echo")
         else {
@@ -39,13 +45,18 @@ impl Checker for Echo {
             Phase::Invoke => self.requests.insert(history.process, history.operation.value.clone()),
             _ => self.requests.remove(&history.process),
         };
-        let Some(expected) = expected.filter(|_| history.phase == Phase::Ok) else { return Ok(()) };
-        self.answers += 1;
-        if expected == history.operation.value {
+        let (Some(expected), returned) = (expected, &history.operation.value) else {
             return Ok(());
-        }
-        let message =
-            format!("{} asked for {expected} and got {}", history.actor(), history.operation.value);
+        };
+        self.answers += u64::from(history.phase == Phase::Ok);
+        let got = match history.phase {
+            Phase::Ok if expected != *returned => returned.to_string(),
+            Phase::Fail | Phase::Info if self.has_started && !self.has_fault => {
+                format!("no echo ({})", history.reason)
+            }
+            _ => return Ok(()),
+        };
+        let message = format!("{} asked for {expected} and got {got}", history.actor());
         Err(Violation::new(event.at, message).because(event).about(history.request))
     }
 

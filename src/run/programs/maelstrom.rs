@@ -125,11 +125,7 @@ impl Test {
         if let Some(topology) = self.topology.as_ref().filter(|_| self.workload == "broadcast") {
             scenario["system"]["options"]["topology"] = json!(topology);
         }
-        // Maelstrom takes an echo that is not answered for a wrong one. Its faults leave the nodes running.
-        let are_nodes_up =
-            faults.iter().all(|it| matches!(it, FaultKind::Partition | FaultKind::Clock));
-        let must_answer = self.workload == "echo" && are_nodes_up;
-        if let Some(share) = self.availability.or(must_answer.then_some(1.0)) {
+        if let Some(share) = self.availability {
             scenario["availability"] = json!(share);
         }
         Ok(scenario)

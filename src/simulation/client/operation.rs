@@ -108,6 +108,22 @@ impl Client {
         self.back_off(now, actions);
     }
 
+    /// Whether it waits for an answer from this node, and would notice at once if the node were down. A client with a fixed node
+    /// does: it has no other node to try, so it would test nothing until its timeout.
+    pub fn is_connected_to(&self, node: NodeId) -> bool {
+        let is_waiting = matches!(self.state, State::Waiting { .. }) && !self.backing_off;
+        self.routing == Routing::Fixed && self.pinned_node == Some(node) && is_waiting
+    }
+
+    /// Ends the current operation, because its node has stopped.
+    pub fn on_connection_reset(&mut self, now: Instant, actions: &mut Vec<Action>) {
+        let State::Waiting { request_state, .. } = &mut self.state else {
+            unreachable!("only an operation that was invoked has a connection");
+        };
+        request_state.mark_in_doubt();
+        self.complete(Completion::GivenUp("connection reset", EndedBy::Refusal), now, actions);
+    }
+
     /// Tries another node after a pause.
     fn back_off(&mut self, now: Instant, actions: &mut Vec<Action>) {
         self.backing_off = true;

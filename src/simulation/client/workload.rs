@@ -117,7 +117,8 @@ pub enum Routing {
     ReadsNear,
     /// Each operation to a random near node.
     Roaming,
-    /// Each operation once, to the client's own node, as in Jepsen: client `i` has node `i`, modulo the number of nodes.
+    /// Each operation once, to the client's own node, as in Jepsen: client `i` has node `i`, modulo the number of nodes. The
+    /// client notices at once if that node is down.
     Fixed,
 }
 

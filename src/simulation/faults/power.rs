@@ -56,6 +56,7 @@ impl Simulation {
         }
         self.machines[node.index()].last_stop_event = cause;
         self.start_timeouts_for_peer(node);
+        self.reset_client_connections(node);
         if was_recovering {
             self.observer.count_mark(RECOVERY_INTERRUPTED);
         }

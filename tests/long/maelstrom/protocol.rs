@@ -64,6 +64,17 @@ fn a_silent_or_ended_node_shows_its_standard_error_or_gets_a_hint() {
 }
 
 #[test]
+fn clients_notice_at_once_that_their_node_is_down() {
+    let report = &super::reports(
+        "echo.py",
+        "-w echo --node-count 1 --time-limit 5 --rate 50 --nemesis crash",
+        1,
+    )[0];
+    let count = |outcome: &str| report["operations"][outcome].as_u64().unwrap_or_default();
+    assert!(report["verdict"] == "ok" && count("fail") > 3 && count("ok") > 100, "{report:#}");
+}
+
+#[test]
 fn a_flood_of_messages_is_stopped_and_named() {
     let (code, text) = run("rude.py floods", "-w echo --node-count 1 --seed 1 -q");
     assert!(code == 3 && text.contains("n0 sent `again` to n0"), "{text}");
