@@ -26,7 +26,7 @@ const EXAMPLES: &str = "\
 Examples:
   elara watch my.json
   elara watch my.json --seed 7 --report page.html --open
-  elara watch --node 'python3 node.py' --workload lin-kv --nodes 5
+  elara watch --node 'python3 node.py' -w lin-kv --node-count 5
 ";
 
 /// The interval between two checks of the files. After a change, they must stay the same for this time.

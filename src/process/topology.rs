@@ -44,7 +44,7 @@ mod tests {
         (0..size).map(|node| neighbours(topology, node, size)).collect()
     }
 
-    /// The grid is the one that Maelstrom's tutorial shows in the log of a node.
+    /// The grid is the one in the logs of real runs of Maelstrom.
     #[test]
     fn the_neighbours_are_in_the_order_of_maelstrom() {
         assert_eq!(all("grid", 5), [&[3, 1][..], &[4, 2, 0], &[1], &[0, 4], &[1, 3]]);
