@@ -407,12 +407,13 @@ fn workload() -> BoxedStrategy<Workload> {
         |(count, near, operations, routing)| ClientGroup { count, near, operations, routing },
     );
     let times = (distribution(), span(), span(), span());
-    let asked = (operations(), 1_u64..1_000, of(script()), any::<bool>());
+    let asked =
+        (operations(), (1_u64..1_000, of(1_u64..99), of(1_u64..99)), of(script()), any::<bool>());
     (vec(group, 0..3), asked, times, of(any::<u64>()), routing())
         .prop_map(
             |(
                 clients,
-                (operations, keys, script, once),
+                (operations, (keys, writes_per_key, transaction_length), script, once),
                 (think, timeout, retry, backoff),
                 limit,
                 routing,
@@ -422,6 +423,8 @@ fn workload() -> BoxedStrategy<Workload> {
                 arguments: Vec::new(),
                 operations,
                 keys,
+                writes_per_key,
+                transaction_length,
                 once,
                 until: if once { WorkloadEnd::Quiet } else { WorkloadEnd::Audit },
                 think,

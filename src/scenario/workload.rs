@@ -89,6 +89,18 @@ impl Object for Workload {
         keys.key("keys", "how many keys there are; default 8")
             .defaulted(&mut self.keys, number::<1, { 1 << 32 }>());
         keys.key(
+            "writes-per-key",
+            "after how many writes a new key replaces a key of transactions or logs; default never",
+        )
+        .synonyms(&["max-writes-per-key"])
+        .optional(&mut self.writes_per_key, number::<1, { 1 << 32 }>());
+        keys.key(
+            "transaction-length",
+            "how many reads and writes a transaction has at most; default 4",
+        )
+        .synonyms(&["max-txn-length"])
+        .optional(&mut self.transaction_length, number::<1, 10_000>());
+        keys.key(
             "think",
             "the wait from an answer to the next operation; default exponential 20ms",
         )

@@ -21,6 +21,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use crate::client::generator::OperationGenerator;
+use crate::client::generator::keys::KeyChooser;
 use crate::client::script::ScriptedOperation;
 use crate::client::workload::{Routing, Workload, WorkloadEnd};
 use crate::history::{HistoryEvent, Operation, Value, functions};
@@ -157,13 +158,14 @@ pub(crate) fn create_clients(
     administrators: usize,
 ) -> Vec<Client> {
     let total: u64 = workload.clients.iter().map(|group| u64::from(group.count)).sum();
+    let chooser = KeyChooser::new(workload);
     let mut clients = Vec::new();
     for group in &workload.clients {
         let operations = workload.operations_of(group);
         for _ in 0..group.count {
             let id = ClientId(clients.len() as u32);
             let mut client = Client::new(seed, id, cluster, workload);
-            client.generator = OperationGenerator::new(id, operations, workload);
+            client.generator = OperationGenerator::new(id, operations, workload, chooser.clone());
             client.routing = group.routing.unwrap_or(workload.routing);
             client.sessions = sessions;
             client.process_stride = total + administrators as u64;
@@ -199,7 +201,7 @@ impl Client {
             endpoint: cluster.size() as u32 + id.0,
             workload_stream: Stream::new(seed, Purpose::Client, u64::from(id.0), 0),
             stream: Stream::new(seed, Purpose::Client, u64::from(id.0), 1),
-            generator: OperationGenerator::new(id, &[], workload),
+            generator: OperationGenerator::new(id, &[], workload, KeyChooser::new(workload)),
             source: OperationSource::Random,
             routing: workload.routing,
             sessions: SessionSupport::None,

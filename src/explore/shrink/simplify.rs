@@ -153,6 +153,8 @@ fn workload_edits() -> Vec<ScenarioEdit> {
             it.workload.operations = defaults.operations;
         }
         it.workload.keys = defaults.keys;
+        it.workload.writes_per_key = defaults.writes_per_key;
+        it.workload.transaction_length = defaults.transaction_length;
         it.workload.think = defaults.think;
         it.workload.limit = defaults.limit;
         it.workload.clients.iter_mut().for_each(|group| group.operations.clear());

@@ -1,18 +1,21 @@
-//! Draws the operations of a client from its own stream, so that they do not depend on other clients.
+//! Draws the operations of a client from its own stream, so that they do not depend on other clients. Only keys that retire are
+//! shared: see `keys.rs`.
+
+pub(super) mod keys;
+mod transactions;
 
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::client::final_reads::{final_reads, read_in_transaction};
-use crate::client::workload::Workload;
+use crate::client::generator::keys::KeyChooser;
+use crate::client::generator::transactions::write_in_transaction;
+use crate::client::workload::{TRANSACTION_LENGTH, Workload};
 use crate::history::{Operation, Value, functions};
 use crate::kernel::distribution::Distribution;
 use crate::kernel::ids::ClientId;
 use crate::kernel::random::Stream;
-
-const MICRO_OPERATIONS_MAX: u64 = 4;
-const TRANSFER_AMOUNT_MAX: u64 = 9;
 
 #[derive(Clone, Debug)]
 pub struct OperationGenerator {
@@ -21,6 +24,8 @@ pub struct OperationGenerator {
     arguments: Vec<(String, (i64, i64))>,
     keys: u64,
     has_keys: bool,
+    chooser: KeyChooser,
+    transaction_length: u64,
     /// The first key of each key range (registers, counters, lists) that some client writes. Reads pick among them.
     key_ranges: Vec<u64>,
     think: Distribution,
@@ -40,17 +45,13 @@ struct LogPosition {
     last_offset: i64,
 }
 
-/// The write micro-operation of a transaction workload, as in Elle; `None` if `function` is not a transaction.
-fn write_in_transaction(function: &str) -> Option<&'static str> {
-    match function {
-        functions::TRANSACTION => Some("append"),
-        functions::REGISTER_TRANSACTION => Some("w"),
-        _ => None,
-    }
-}
-
 impl OperationGenerator {
-    pub(super) fn new(id: ClientId, operations: &[(String, u32)], workload: &Workload) -> Self {
+    pub(super) fn new(
+        id: ClientId,
+        operations: &[(String, u32)],
+        workload: &Workload,
+        chooser: KeyChooser,
+    ) -> Self {
         let operations: Vec<_> = operations
             .iter()
             .map(|(function, weight)| (Cow::Owned(function.clone()), u64::from(*weight)))
@@ -61,6 +62,8 @@ impl OperationGenerator {
             arguments: workload.arguments.clone(),
             keys: workload.keys.max(1),
             has_keys: workload.keys > 0,
+            chooser,
+            transaction_length: workload.transaction_length.unwrap_or(TRANSACTION_LENGTH),
             key_ranges: written_key_ranges(workload),
             think: workload.think,
             next_value: i64::from(id.0) + 1,
@@ -77,10 +80,7 @@ impl OperationGenerator {
     pub(super) fn next_operation(&mut self, stream: &mut Stream) -> Operation {
         let function = self.pick_function(stream);
         if let Some(write) = write_in_transaction(&function) {
-            let count = 1 + stream.below(MICRO_OPERATIONS_MAX);
-            let operations = (0..count).map(|_| self.micro_operation(write, stream));
-            let value = Value::list(operations);
-            return Operation::new(functions::TRANSACTION, Value::Nil, value);
+            return self.transaction(write, stream);
         }
         match &*function {
             functions::TRANSFER => return self.transfer(stream),
@@ -124,30 +124,6 @@ impl OperationGenerator {
     /// The offset after the last event that the client has polled from this log.
     fn poll_offset(&self, log: &Value) -> i64 {
         self.logs.get(log).map_or(0, |position| position.poll_offset)
-    }
-
-    /// Moves money between two accounts.
-    fn transfer(&self, stream: &mut Stream) -> Operation {
-        let from = stream.below(self.keys);
-        let to = (from + 1 + stream.below((self.keys - 1).max(1))) % self.keys;
-        let amount = 1 + stream.below(TRANSFER_AMOUNT_MAX);
-        let value = Value::list([from, to, amount].map(|number| Value::Int(number as i64)));
-        Operation::new(functions::TRANSFER, Value::Nil, value)
-    }
-
-    /// Reads all accounts.
-    fn balances(&self) -> Operation {
-        let accounts = (0..self.keys).map(|account| Value::Int(account as i64));
-        Operation::new(functions::BALANCES, Value::Nil, Value::list(accounts))
-    }
-
-    /// One read or write of a transaction.
-    fn micro_operation(&mut self, write: &'static str, stream: &mut Stream) -> Value {
-        let key = Value::Int(stream.below(self.keys) as i64);
-        if stream.below(2) == 0 {
-            return Value::list(["r".into(), key, Value::Nil]);
-        }
-        Value::list([write.into(), key, self.fresh_value()])
     }
 
     fn pick_function(&self, stream: &mut Stream) -> Cow<'static, str> {
@@ -215,17 +191,17 @@ impl OperationGenerator {
                 reads.push(self.balances());
                 continue;
             }
+            if write_in_transaction(function).is_some() {
+                reads.extend(self.chooser.used().into_iter().map(read_in_transaction));
+                continue;
+            }
             for offset in 0..self.keys {
                 let key = Value::Int((first_key(function, self.keys) + offset) as i64);
-                if write_in_transaction(function).is_some() {
-                    reads.push(read_in_transaction(key));
-                } else {
-                    reads.extend(final_reads(&Operation {
-                        function: function.clone(),
-                        key,
-                        value: Value::Nil,
-                    }));
-                }
+                reads.extend(final_reads(&Operation {
+                    function: function.clone(),
+                    key,
+                    value: Value::Nil,
+                }));
             }
         }
         reads

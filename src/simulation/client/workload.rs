@@ -5,6 +5,9 @@ use std::time::Duration;
 use crate::client::script::ScriptedOperation;
 use crate::kernel::distribution::Distribution;
 
+/// The default of [`Workload::transaction_length`].
+pub(crate) const TRANSACTION_LENGTH: u64 = 4;
+
 /// The workload of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Workload {
@@ -17,6 +20,11 @@ pub struct Workload {
     pub arguments: Vec<(String, (i64, i64))>,
     /// The number of keys. They are numbered from 0, and each operation draws one. With 0, the key of each is nil.
     pub keys: u64,
+    /// The number of writes after which a new key replaces a key of transactions or logs. Then `keys` keys are active at a time,
+    /// each twice as likely as the one before. `None`: the keys never change.
+    pub writes_per_key: Option<u64>,
+    /// The maximum number of reads and writes in a transaction; `None`: 4.
+    pub transaction_length: Option<u64>,
     /// The think time: the pause between a reply and the client's next operation.
     pub think: Distribution,
     /// The time after which a client gives up an operation. From the quiet phase on, it applies only to updates that cannot be
@@ -72,6 +80,8 @@ impl Default for Workload {
             operations: vec![("write".into(), 1), ("read".into(), 1)],
             arguments: Vec::new(),
             keys: 8,
+            writes_per_key: None,
+            transaction_length: None,
             think: Distribution::Exponential(Duration::from_millis(20)),
             timeout: Duration::from_secs(1),
             retry: Duration::from_millis(300),
