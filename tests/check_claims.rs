@@ -212,7 +212,7 @@ fn ids_are_unique_and_echoes_equal() {
     );
 }
 
-/// Three events in one log, and then the polls of one consumer; `assign` and `rewind` are assignments.
+/// Three events in one log, and then the polls of one consumer; `assign`, `subscribe` and `rewind` are assignments.
 fn logs(polls: &[&str]) -> String {
     let send = |event: u32| {
         let (sent, stored) =
@@ -222,6 +222,7 @@ fn logs(polls: &[&str]) -> String {
     let assign = sequential(&[(1, "assign", "[\"9\"]", "[\"9\"]")]);
     let polls = polls.iter().map(|events| match *events {
         "assign" => assign.clone(),
+        "subscribe" => assign.replace("assign", "subscribe"),
         "rewind" => assign.replace('}', " :seek-to-beginning? true}"),
         events => {
             sequential(&[(1, "poll", "[[:poll]]", &format!("[[:poll {{\"9\" [{events}]}}]]"))])
@@ -245,12 +246,17 @@ fn a_consumer_gets_each_event_from_its_offset_on() {
         (&["assign", "[1 1]", "[3 3]"], "violation"),
         (&["rewind", "[2 2] [3 3]"], "violation"),
         (&["rewind", "[1 1] [2 2]", ""], "violation"),
+        (&["assign", "[2 2] [1 1]"], "violation"),
+        (&["assign", "[1 1] [2 2]", "[2 2]"], "violation"),
+        (&["assign", "[3 3] [4 3]"], "violation"),
+        (&["assign", "[3 3] [4 4]"], "violation"),
+        (&["subscribe", "[1 1]", "[3 3]", "[2 2]"], "ok"),
         (&["assign", ""], "unknown"),
     ] {
         assert_eq!(verdict("", &logs(polls)), expected, "{polls:?}");
     }
     let skip = logs(&["assign", "[1 1]", "[3 3]"]);
-    assert_says("", &skip, "p1 polls log 9 from offset 2 on, and does not get 2 at offset 2");
+    assert_says("", &skip, "p1's poll of log 9 skips 2 at offset 2");
     assert_eq!(judged(&[], &skip)["anomalies"][0]["operations"], json!([2, 12]));
     assert_says(
         "",

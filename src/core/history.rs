@@ -4,6 +4,7 @@
 //! take effect at any later time, or never). Operations are uniform data (a function name, a key and a value), so checkers and
 //! files need no knowledge of the system.
 
+pub mod logs;
 pub mod recorded;
 
 use std::borrow::Cow;
@@ -36,6 +37,15 @@ impl Value {
     #[must_use]
     pub fn list(values: impl IntoIterator<Item = Self>) -> Self {
         Self::List(values.into_iter().collect())
+    }
+
+    /// The elements of a list; any other value has none.
+    #[must_use]
+    pub fn elements(&self) -> &[Self] {
+        match self {
+            Self::List(values) => values,
+            _ => &[],
+        }
     }
 
     /// The number, if it is one.
@@ -131,14 +141,16 @@ pub mod functions {
     pub const APPEND: &str = "append";
     /// Appends an event to a log, and returns its offset.
     pub const SEND: &str = "send";
-    /// Returns events of a log from an offset on: a list of `[offset, event]`.
+    /// Returns events of one log or of several, from an offset on: see [`logs`](super::logs).
     pub const POLL: &str = "poll";
-    /// Reports the last offset of a log that the client has polled.
+    /// Reports the last offset that the client has polled, for several logs.
     pub const COMMIT_OFFSETS: &str = "commit-offsets";
     /// Spreads a message to all nodes. A `read` returns the list of all messages.
     pub const BROADCAST: &str = "broadcast";
     /// Adds an element to a set. A `read` returns the list of all elements.
     pub const ADD_ELEMENT: &str = "add-element";
+    /// Returns the committed offsets of several logs. The client polls these logs from then on.
+    pub const LIST_COMMITTED_OFFSETS: &str = "list-committed-offsets";
     /// Executes a transaction: a list of `[function, key, value]` with the functions `r`, `w` and `append`. The value of a read
     /// is `Nil` in the request.
     pub const TRANSACTION: &str = "txn";

@@ -13,6 +13,7 @@
 
 mod claims;
 mod facts;
+mod logs;
 pub mod operations;
 pub mod pictures;
 

@@ -1,11 +1,14 @@
 //! The operations of clients, and their answers, in words.
 
 use crate::history::{Operation, Value, functions};
-use crate::words::join_list;
+use crate::words::{join_list, logs};
 
 /// An invocation as a noun: `write of 5 to key 0`.
 #[must_use]
 pub fn noun(operation: &Operation) -> String {
+    if let Some(words) = logs::invocation(operation) {
+        return words.noun;
+    }
     let Operation { function, key, value } = operation;
     match (&**function, value) {
         (functions::WRITE, value) if *key == Value::Nil => format!("write of {value}"),
@@ -42,6 +45,9 @@ pub fn noun(operation: &Operation) -> String {
 /// An invocation as a clause about its client: `writes 5 to key 0`.
 #[must_use]
 pub fn clause(operation: &Operation) -> String {
+    if let Some(words) = logs::invocation(operation) {
+        return words.clause;
+    }
     let Operation { function, key, value } = operation;
     match (&**function, value) {
         (function, _) if *key == Value::Nil && functions::is_about_a_key(function) => {
@@ -58,6 +64,7 @@ pub fn clause(operation: &Operation) -> String {
             format!("sets key {key} from {} to {}", values[0], values[1])
         }
         (functions::SEND, value) => format!("sends {value} to log {key}"),
+        (functions::POLL, _) if *key == Value::Nil => "polls its logs".to_owned(),
         (functions::POLL, from) => format!("polls log {key} from offset {from} on"),
         (functions::TRANSFER, Value::List(values)) if values.len() == 3 => {
             format!("moves {} from account {} to account {}", values[2], values[0], values[1])
@@ -80,6 +87,9 @@ fn call(Operation { function, key, value }: &Operation) -> String {
 /// The result of a successful operation; `None` if it only acknowledges the operation. Balances that are nil are left out.
 #[must_use]
 pub fn answer(invoked: &Operation, completed: &Operation) -> Option<String> {
+    if let Some((result, _)) = logs::result(completed) {
+        return Some(result);
+    }
     let result = &completed.value;
     match (&*invoked.function, result) {
         (functions::TRANSFER, _)
@@ -97,7 +107,8 @@ pub fn answer(invoked: &Operation, completed: &Operation) -> Option<String> {
 pub fn result(invoked: &Operation, result: &Value) -> String {
     match result {
         Value::List(pairs) if invoked.function == functions::BALANCES => balances(pairs),
-        _ => result.to_string(),
+        _ => logs::result(&Operation { value: result.clone(), ..invoked.clone() })
+            .map_or_else(|| result.to_string(), |(result, _)| result),
     }
 }
 
@@ -134,6 +145,9 @@ fn balances(pairs: &[Value]) -> String {
 /// An invocation in few words, for pictures.
 #[must_use]
 pub fn short_request(operation: &Operation) -> String {
+    if let Some(words) = logs::invocation(operation) {
+        return words.short;
+    }
     match (&*operation.function, &operation.value) {
         (functions::BALANCES, _) => "balances".to_owned(),
         (functions::TRANSFER, Value::List(values)) if values.len() == 3 => {
@@ -149,7 +163,7 @@ pub fn short_answer(completed: &Operation) -> String {
     match (&*completed.function, balance_sum(&completed.value)) {
         (functions::BALANCES, Some(sum)) => format!("sum {sum}"),
         (functions::TRANSFER, _) => "done".to_owned(),
-        _ => completed.value.to_string(),
+        _ => logs::result(completed).map_or_else(|| completed.value.to_string(), |(_, short)| short),
     }
 }
 

@@ -5,11 +5,11 @@
 //! | `send` | `[[:send key event]]`, then `[[:send key [offset event]]]` | `[key, event]`, then `[key, offset]` |
 //! | `poll` | `[[:poll]]`, then `[[:poll {key [[offset event] ...]}]]` | `[key, offset]`, then `[key, [[offset, event], ...]]` |
 //!
-//! Jepsen's consumer polls all logs that are assigned to it, and does not record from which offsets. Such a poll has no key
-//! here, until [`by_log`] makes one poll of each log out of it.
+//! Operations on several logs have no key, and the values of [`logs`]. Jepsen does not record from which offsets its consumers
+//! poll; [`with_offsets`] adds them.
 
 use crate::history::recorded::HistoryEntry;
-use crate::history::{HistoryEvent, Operation, Phase, Value, functions};
+use crate::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
 use crate::kernel::ids::RequestId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::run::check::Origin;
@@ -26,7 +26,9 @@ pub(super) fn key_and_value(
 ) -> Result<(Value, Value), String> {
     let is_answer = entry.phase == Phase::Ok;
     let found = match (function, elements(&entry.value)) {
-        (ASSIGN | SUBSCRIBE | CRASH, keys) => {
+        (functions::LIST_COMMITTED_OFFSETS, offsets) if is_answer => of_logs(offsets, is_offset),
+        (functions::COMMIT_OFFSETS, offsets) => of_logs(offsets, is_offset),
+        (ASSIGN | SUBSCRIBE | CRASH | functions::LIST_COMMITTED_OFFSETS, keys) => {
             Some((Value::Nil, Value::list(keys.iter().map(map_key))))
         }
         (_, [Value::List(step)]) if step.first() == Some(&function.into()) => {
@@ -42,13 +44,14 @@ pub(super) fn key_and_value(
                 },
                 (functions::POLL, _) if !is_answer => Some((Value::Nil, Value::Nil)),
                 (functions::POLL, [] | [Value::Nil]) => Some((Value::Nil, Value::list([]))),
-                (functions::POLL, [Value::List(logs)]) if logs.iter().all(is_log) => {
-                    Some((Value::Nil, Value::List(logs.clone())))
-                }
+                (functions::POLL, [Value::List(logs)]) => of_logs(logs, is_events),
                 _ => None,
             }
         }
         (_, [key @ (Value::Int(_) | Value::Text(_)), value]) => Some((map_key(key), value.clone())),
+        (functions::POLL, logs) if entry.value != Value::Nil => {
+            of_logs(logs, if is_answer { is_events } else { is_offset })
+        }
         _ => None,
     };
     found.ok_or_else(|| {
@@ -59,88 +62,82 @@ pub(super) fn key_and_value(
             (functions::POLL, true) => {
                 "[[\"poll\", {key: [[offset, event], ...]}]] or [key, [[offset, event], ...]]"
             }
-            _ => "[key, value]",
+            _ => "[[key, offset], ...]",
         };
         format!("`{function}` has the value {}; expected {expected}", entry.value)
     })
 }
 
-/// Whether the value is `[key, [[offset, event], ...]]`.
-fn is_log(value: &Value) -> bool {
-    let is_event = |pair: &Value| matches!(elements(pair), [Value::Int(_), _]);
-    match elements(value) {
-        [_, Value::List(events)] => events.iter().all(is_event),
-        [_, events] => *events == Value::Nil,
-        _ => false,
+/// The key and the value of an operation on several logs, if each pair is `[key, value]` with a value that fits.
+fn of_logs(pairs: &[Value], fits: fn(&Value) -> bool) -> Option<(Value, Value)> {
+    let pairs = pairs.iter().map(|pair| match pair.elements() {
+        [key, value] if fits(value) => Some(Value::list([map_key(key), value.clone()])),
+        _ => None,
+    });
+    Some((Value::Nil, pairs.collect::<Option<Vec<_>>>()?.into()))
+}
+
+const fn is_offset(value: &Value) -> bool {
+    value.as_int().is_some()
+}
+
+fn is_events(value: &Value) -> bool {
+    match value {
+        Value::List(events) => logs::events(value).count() == events.len(),
+        other => *other == Value::Nil,
     }
 }
 
-/// The history with one poll for each log and an offset in each poll, and the position in `history` of each of its events.
+/// The history with the offsets of Jepsen's polls in their invocations, as far as they are known.
 ///
-/// A consumer continues after the last event that it got. Its offset is not known after an assignment that does not seek to the
-/// beginning, or after a poll that did not end ok; then the first event of the answer gives it.
-pub(super) fn by_log(
-    history: &[HistoryEvent],
-    origins: &[Origin],
-) -> (Vec<HistoryEvent>, Vec<usize>) {
-    let mut split = (Vec::new(), Vec::new());
-    let mut offsets: SortedMap<u64, SortedMap<Value, i64>> = SortedMap::new();
-    for (position, event) in history.iter().enumerate() {
-        let Operation { function, key, value } = &event.operation;
+/// A consumer continues after the last event that it got. Its offsets are not known after an assignment that does not seek to the
+/// beginning, or after a poll that did not end ok. With a subscription they are never known: the system may move them.
+pub(super) fn with_offsets(history: &[HistoryEvent], origins: &[Origin]) -> Vec<HistoryEvent> {
+    let mut completed = history.to_vec();
+    // `None` for a subscriber.
+    let mut consumers: SortedMap<u64, Option<SortedMap<Value, i64>>> = SortedMap::new();
+    for event in history.iter().filter(|event| event.phase != Phase::Invoke) {
         let invoked = Origin::invocation(event);
-        if *key != Value::Nil {
-            split.extend([(event.clone(), position)]);
-            continue;
-        }
-        if event.phase == Phase::Invoke {
-            continue;
-        }
-        let known = offsets.entry(event.process).or_default();
-        if event.phase != Phase::Ok || function != functions::POLL {
-            known.clear();
-            if event.phase == Phase::Ok && function == ASSIGN && origins[invoked].marks.rewinds {
-                known.extend(
-                    elements(&history[invoked].operation.value).iter().map(|key| (key.clone(), 0)),
-                );
+        let Operation { function, key, value: argument } = &history[invoked].operation;
+        let known = consumers.entry(event.process).or_insert_with(|| Some(SortedMap::new()));
+        let is_ok = event.phase == Phase::Ok;
+        match (&**function, known) {
+            (SUBSCRIBE, known) => *known = None,
+            (ASSIGN, known) => {
+                let rewinds = is_ok && origins[invoked].marks.rewinds;
+                let keys = if rewinds { argument.elements() } else { &[] };
+                *known = Some(keys.iter().map(|key| (key.clone(), 0)).collect());
             }
-            continue;
-        }
-        let mut logs: SortedMap<Value, &[Value]> =
-            known.keys().map(|key| (key.clone(), &[][..])).collect();
-        logs.extend(
-            elements(value).iter().map(elements).map(|log| (map_key(&log[0]), elements(&log[1]))),
-        );
-        for (key, events) in logs {
-            let polled = || events.iter().filter_map(|event| elements(event)[0].as_int());
-            let Some(from) = known.get(&key).copied().or_else(|| polled().min()) else { continue };
-            known.insert(
-                key.clone(),
-                polled().map(|last| last.saturating_add(1)).fold(from, i64::max),
-            );
-            for (position, value) in
-                [(invoked, from.into()), (position, Value::list(events.iter().cloned()))]
-            {
-                let operation = Operation::new(functions::POLL, key.clone(), value);
-                split.extend([(HistoryEvent { operation, ..history[position].clone() }, position)]);
+            (functions::POLL | CRASH, Some(known)) if !is_ok => known.clear(),
+            (functions::POLL, Some(known)) if *key == Value::Nil && *argument == Value::Nil => {
+                if !known.is_empty() {
+                    completed[invoked].operation.value = logs::offset_list(known.iter());
+                }
+                for (key, events) in logs::by_log(&event.operation) {
+                    for (offset, _) in logs::events(events) {
+                        let next = known.entry(key.clone()).or_insert(offset);
+                        *next = offset.saturating_add(1).max(*next);
+                    }
+                }
             }
+            _ => {}
         }
     }
-    split
+    completed
 }
 
-/// How many acknowledged events no poll has returned, in a history [`by_log`].
+/// How many acknowledged events no poll has returned.
 pub(super) fn unpolled_events(history: &[HistoryEvent]) -> u64 {
     let answers = |function: &'static str| {
         let answers = history.iter().filter(|event| event.phase == Phase::Ok);
         answers.map(|event| &event.operation).filter(move |it| it.function == function)
     };
-    let polled: SortedSet<(&Value, &Value)> = answers(functions::POLL)
-        .flat_map(|poll| {
-            elements(&poll.value).iter().filter_map(|it| Some((&poll.key, elements(it).first()?)))
-        })
+    let polled: SortedSet<(&Value, i64)> = answers(functions::POLL)
+        .flat_map(logs::by_log)
+        .flat_map(|(key, events)| logs::events(events).map(move |(offset, _)| (key, offset)))
         .collect();
-    answers(functions::SEND).filter(|send| !polled.contains(&(&send.key, &send.value))).count()
-        as u64
+    let is_polled = |send: &&Operation| logs::offsets(send).any(|sent| polled.contains(&sent));
+    answers(functions::SEND).filter(|send| !is_polled(send)).count() as u64
 }
 
 /// The last poll, if its consumer has sought to the beginning and nothing was sent since. That is how Jepsen ends a test, after

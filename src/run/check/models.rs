@@ -104,6 +104,8 @@ const WORKLOADS: [Model; 6] = [
             (logs::ASSIGN, "the keys that the process polls from now on"),
             (logs::SUBSCRIBE, "the same"),
             (logs::CRASH, "nil"),
+            (functions::COMMIT_OFFSETS, "[[key, offset], ...]"),
+            (functions::LIST_COMMITTED_OFFSETS, "the keys; answered with [[key, offset], ...]"),
         ],
     ),
     workload(

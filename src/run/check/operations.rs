@@ -153,18 +153,18 @@ impl Recording {
             let verdicts = vec![(property.checker(), property.check(history, &settling))];
             return self.vacuous_if_untested(verdicts, history, None, |_| true);
         }
-        let (split, positions) = logs::by_log(history, &self.origins);
-        let unpolled = logs::unpolled_events(&split);
-        // Jepsen ends a test as soon as its consumers together have seen all events, so the last one may still be behind.
-        let settling = match settling {
-            Settling::FinalReads(_) if unpolled == 0 => Settling::FinalReads(SortedSet::new()),
-            settling => settling,
-        };
+        let history = logs::with_offsets(history, &self.origins);
+        let unpolled = logs::unpolled_events(&history);
         let unpolled = (unpolled > 0).then(|| count_of(unpolled, "acknowledged event"));
         report.not_checked.extend(unpolled.map(|events| format!("{events} that no poll returned")));
         let check =
             |part: &[HistoryEvent], _| vec![(property.checker(), property.check(part, &settling))];
-        renumber(first_key(report, &split, check(&split, 0), 0, check), &positions)
+        let verdicts = check(&history, 0);
+        // The poll of a consumer belongs to no single key.
+        if history.iter().any(|event| event.operation.key == Value::Nil) {
+            return verdicts;
+        }
+        first_key(report, &history, verdicts, 0, check)
     }
 
     /// An ok needs an answer that could have been wrong.
@@ -207,9 +207,6 @@ impl Recording {
                         format!("{}: no process has two such operations", it.name())
                     }),
                 );
-            }
-            Level::Property(Property::Offsets) => {
-                open.push("the order of the events in a poll, and whether an event is stored twice or was never sent".into());
             }
             _ if self.model.name == bank::NAME => {
                 open.extend(bank::left_open(history, level, assumed.initial.as_ref()));

@@ -61,7 +61,7 @@ impl Property {
             ),
             Self::Offsets => (
                 consistent_offsets::NAME,
-                "No offset has two events, and no poll skips an event that was known before.",
+                "Each event that was sent has one offset, and no poll skips, repeats or loses one.",
             ),
         }
     }

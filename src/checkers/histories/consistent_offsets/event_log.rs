@@ -1,0 +1,313 @@
+//! What clients know about one log, and the contradictions that a new answer can add.
+
+use crate::Violation;
+use crate::history::{HistoryEvent, Value};
+use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::kernel::time::Instant;
+use crate::recent::CAPACITY;
+use crate::trace::{Event, Fact};
+
+/// An event at its offset.
+#[derive(Debug)]
+struct StoredEvent {
+    value: Value,
+    /// The first answer that contained it.
+    witness: Event,
+    /// The least offset from which a poll went straight to this event, and the answer of that poll.
+    gap: Option<(i64, Event)>,
+}
+
+/// The sends of one value.
+#[derive(Debug, Default)]
+struct Sends {
+    /// The number of sends that have not failed. Each may store the value once.
+    possible: usize,
+    /// The end of the last send that failed.
+    failure: Option<Event>,
+    offsets: Vec<i64>,
+}
+
+#[derive(Debug)]
+pub(super) struct EventLog {
+    key: Value,
+    events: SortedMap<i64, StoredEvent>,
+    sends: SortedMap<Value, Sends>,
+    /// The offsets that were acknowledged and that no poll has returned.
+    unpolled: SortedSet<i64>,
+    /// Some of these, each with the answer of the last poll that had to return something and did not.
+    missed: SortedMap<i64, Event>,
+    /// The offset of the last acknowledged send of each process.
+    last_sent: SortedMap<u64, i64>,
+    /// The greatest offset that a client has tried to commit.
+    committed: Option<i64>,
+    /// The greatest offset that was evicted.
+    evicted: Option<i64>,
+}
+
+/// The history event of an answer.
+pub(super) fn history_of(event: &Event) -> &HistoryEvent {
+    match &event.fact {
+        Fact::History(history) => history,
+        _ => unreachable!("only events of the history are remembered"),
+    }
+}
+
+/// A violation that one answer proves.
+fn wrong(answer: &Event, message: String) -> Violation {
+    Violation::new(answer.at, message).because(answer).about(history_of(answer).request)
+}
+
+/// A violation that two answers prove, in any order.
+fn contradiction(one: &Event, other: &Event, message: String) -> Violation {
+    let (first, last) = if one.number <= other.number { (one, other) } else { (other, one) };
+    if first.number == last.number {
+        return wrong(last, message);
+    }
+    let violation = Violation::new(last.at, message).because_both(first, last);
+    violation.about(history_of(last).request).about(history_of(first).request)
+}
+
+impl EventLog {
+    pub fn new(key: Value) -> Self {
+        Self {
+            key,
+            events: SortedMap::new(),
+            sends: SortedMap::new(),
+            unpolled: SortedSet::new(),
+            missed: SortedMap::new(),
+            last_sent: SortedMap::new(),
+            committed: None,
+            evicted: None,
+        }
+    }
+
+    pub fn begin_send(&mut self, value: &Value) {
+        self.sends.entry(value.clone()).or_default().possible += 1;
+    }
+
+    pub fn fail_send(&mut self, value: &Value, answer: &Event) -> Result<(), Violation> {
+        let Some(sends) = self.sends.get_mut(value) else { return Ok(()) };
+        sends.possible = sends.possible.saturating_sub(1);
+        sends.failure = Some(answer.clone());
+        self.check_copies(value)
+    }
+
+    pub fn acknowledge_send(
+        &mut self,
+        value: &Value,
+        offset: i64,
+        answer: &Event,
+    ) -> Result<(), Violation> {
+        if self.record(offset, value, answer)? {
+            self.unpolled.insert(offset);
+        }
+        let (client, key) = (history_of(answer).actor(), &self.key);
+        let before = self.last_sent.insert(history_of(answer).process, offset);
+        let Some(before) = before.filter(|before| *before > offset) else { return Ok(()) };
+        let Some(earlier) = self.events.get(&before) else { return Ok(()) };
+        let message = format!(
+            "{client} sends {} and then {value} to log {key}, and their offsets decrease: {before}, then {offset}",
+            earlier.value
+        );
+        Err(contradiction(&earlier.witness, answer, message))
+    }
+
+    /// Whether nobody has sent this value to the log.
+    pub fn is_foreign(&self, value: &Value) -> bool {
+        self.evicted.is_none() && !self.has_send_of(value)
+    }
+
+    pub fn has_send_of(&self, value: &Value) -> bool {
+        self.sends.contains_key(value)
+    }
+
+    /// Records that an answer shows `value` at `offset`. Returns whether that is new, and remembered.
+    fn record(&mut self, offset: i64, value: &Value, answer: &Event) -> Result<bool, Violation> {
+        if Some(offset) <= self.evicted {
+            return Ok(false);
+        }
+        let key = &self.key;
+        let next = self.events.range(offset..).next();
+        if let Some((_, known)) = next.filter(|(next, _)| **next == offset) {
+            if known.value == *value {
+                return Ok(false);
+            }
+            let message =
+                format!("offset {offset} of log {key} has two events: {} and {value}", known.value);
+            return Err(contradiction(&known.witness, answer, message));
+        }
+        let gap = next.and_then(|(_, next)| next.gap.clone()).filter(|(from, _)| *from <= offset);
+        let stored = StoredEvent { value: value.clone(), witness: answer.clone(), gap: None };
+        self.events.insert(offset, stored);
+        if let Some(sends) = self.sends.get_mut(value) {
+            sends.offsets.push(offset);
+            self.check_copies(value)?;
+        }
+        if let Some((_, poll)) = gap {
+            return Err(self.skipped(offset, &poll));
+        }
+        if self.events.len() > CAPACITY
+            && let Some((oldest, event)) = self.events.pop_first()
+        {
+            self.sends.remove(&event.value);
+            self.unpolled.remove(&oldest);
+            self.missed.remove(&oldest);
+            self.evicted = Some(oldest);
+        }
+        Ok(Some(offset) > self.evicted)
+    }
+
+    /// Checks that the log does not have a value more often than it was sent.
+    fn check_copies(&self, value: &Value) -> Result<(), Violation> {
+        let (key, Sends { possible, failure, offsets }) = (&self.key, &self.sends[value]);
+        let witness = |offset: &i64| &self.events[offset].witness;
+        match (&offsets[..], failure) {
+            _ if offsets.len() <= *possible => Ok(()),
+            ([offset], Some(failure)) => {
+                let client = history_of(failure).actor();
+                let message = format!(
+                    "log {key} has {value} at offset {offset}, though {client} was told that this send failed"
+                );
+                Err(contradiction(failure, witness(offset), message))
+            }
+            ([.., one, other], _) => {
+                let (low, high) = (one.min(other), one.max(other));
+                let message = format!(
+                    "log {key} has {value} more often than it was sent: at the offsets {low} and {high}"
+                );
+                Err(contradiction(witness(one), witness(other), message))
+            }
+            _ => unreachable!("a value has no possible send only after a failure"),
+        }
+    }
+
+    /// Adds the events that a poll has returned, in its order. `from` is the offset that it asked for, if that is known.
+    pub fn add_polled(
+        &mut self,
+        from: Option<i64>,
+        polled: &[(i64, &Value)],
+        answer: &Event,
+    ) -> Result<(), Violation> {
+        let (client, key) = (history_of(answer).actor(), &self.key);
+        if let Some(&[(one, _), (next, _)]) = polled.windows(2).find(|it| it[0].0 >= it[1].0) {
+            let order = if one == next { "twice".to_owned() } else { format!("after offset {one}") };
+            let message = format!("{client} polls log {key}, and gets offset {next} {order}");
+            return Err(wrong(answer, message));
+        }
+        let Some(&(first, _)) = polled.first() else { return Ok(()) };
+        if let Some(from) = from.filter(|from| first < *from) {
+            let message = format!(
+                "{client} polls log {key} from offset {from} on, and gets the earlier offset {first}"
+            );
+            return Err(wrong(answer, message));
+        }
+        for &(offset, value) in polled {
+            self.record(offset, value, answer)?;
+            self.unpolled.remove(&offset);
+            self.missed.remove(&offset);
+        }
+        // A log need not begin at 0, and only `check_beginning` can tell where it does.
+        let mut expected = from.filter(|from| *from > 0).unwrap_or(first);
+        for &(offset, _) in polled {
+            if expected < offset {
+                self.add_gap(expected, offset, answer)?;
+            }
+            expected = offset.saturating_add(1);
+        }
+        Ok(())
+    }
+
+    /// Records that a poll has found no event from one offset until another. None may appear there, even later.
+    fn add_gap(&mut self, from: i64, until: i64, answer: &Event) -> Result<(), Violation> {
+        if let Some((&offset, _)) = self.events.range(from..until).next() {
+            return Err(self.skipped(offset, answer));
+        }
+        if let Some(end) = self.events.get_mut(&until)
+            && end.gap.as_ref().is_none_or(|(known, _)| from < *known)
+        {
+            end.gap = Some((from, answer.clone()));
+        }
+        Ok(())
+    }
+
+    fn skipped(&self, offset: i64, poll: &Event) -> Violation {
+        let StoredEvent { value, witness, .. } = &self.events[&offset];
+        let (client, key) = (history_of(poll).actor(), &self.key);
+        let message = format!("{client}'s poll of log {key} skips {value} at offset {offset}");
+        contradiction(witness, poll, message)
+    }
+
+    /// Checks that a poll whose answer begins at `first` has left out no event that was known when it was invoked. With
+    /// `has_retention`, the log may have dropped the events that were polled before.
+    pub fn check_beginning(
+        &self,
+        (from, first): (i64, i64),
+        invoked_at: Instant,
+        has_retention: bool,
+        answer: &Event,
+    ) -> Result<(), Violation> {
+        let is_skipped = |(offset, event): &(&i64, &StoredEvent)| {
+            event.witness.at < invoked_at && (!has_retention || self.unpolled.contains(offset))
+        };
+        let skipped = self.events.range(from..first).find(is_skipped);
+        skipped.map_or(Ok(()), |(&offset, _)| Err(self.skipped(offset, answer)))
+    }
+
+    /// Checks an empty answer to the poll of this log alone. `is_due` takes the time since which an event is known.
+    pub fn check_end(
+        &self,
+        from: i64,
+        is_due: impl Fn(Instant) -> bool,
+        answer: &Event,
+    ) -> Result<(), Violation> {
+        let missing = self.events.range(from..).find(|(_, event)| is_due(event.witness.at));
+        let Some((offset, StoredEvent { value, witness, .. })) = missing else { return Ok(()) };
+        let (client, key) = (history_of(answer).actor(), &self.key);
+        let message = format!(
+            "{client} polls log {key} from offset {from} on, and does not get {value} at offset {offset}"
+        );
+        Err(contradiction(witness, answer, message))
+    }
+
+    /// Records an empty answer to a consumer, which is wrong if no other poll returns the event that was due.
+    pub fn add_miss(&mut self, from: i64, is_due: impl Fn(Instant) -> bool, answer: &Event) {
+        if let Some(&offset) = self.unpolled.range(from..).next()
+            && is_due(self.events[&offset].witness.at)
+        {
+            self.missed.insert(offset, answer.clone());
+        }
+    }
+
+    /// The first event that was missed and never polled.
+    pub fn unseen(&self) -> Option<Violation> {
+        let (offset, poll) = self.missed.first_key_value()?;
+        let (key, StoredEvent { value, witness, .. }) = (&self.key, &self.events[offset]);
+        let message = format!(
+            "{value} was acknowledged at offset {offset} of log {key}, and no poll ever returns it"
+        );
+        Some(contradiction(witness, poll, message))
+    }
+
+    pub fn unpolled_count(&self) -> u64 {
+        self.unpolled.len() as u64
+    }
+
+    pub fn begin_commit(&mut self, offset: i64) {
+        self.committed = self.committed.max(Some(offset));
+    }
+
+    /// Checks that a consumer that starts at the listed offset skips only events that were committed.
+    pub fn check_committed(&self, listed: i64, answer: &Event) -> Result<(), Violation> {
+        let uncommitted = self.committed.map_or(i64::MIN, |offset| offset.saturating_add(1));
+        let first = self.events.range(uncommitted..).next();
+        let Some((offset, event)) = first.filter(|(offset, _)| **offset < listed) else {
+            return Ok(());
+        };
+        let (client, key) = (history_of(answer).actor(), &self.key);
+        let message = format!(
+            "{client} is told that log {key} is committed up to offset {listed}, but nobody has committed {} at offset {offset}",
+            event.value
+        );
+        Err(contradiction(&event.witness, answer, message))
+    }
+}
