@@ -116,7 +116,8 @@ pub struct Operation {
     pub function: Cow<'static, str>,
     /// The object: operations on different keys are independent. `Nil` if there is only one object.
     pub key: Value,
-    /// The argument. In an `ok` event it is the result, except for `write`, `cas` and `delete`, which keep their argument.
+    /// The argument. In an `ok` event it is the result, except for `write`, `cas`, `delete` and `commit-offsets`, which keep
+    /// their argument.
     pub value: Value,
 }
 

@@ -169,7 +169,7 @@ static TXN_REGISTERS: Description = Description {
 };
 
 static KAFKA: Description = Description {
-    functions: &["send", "poll", "commit-offsets", "list-committed-offsets"],
+    functions: &["send", "poll", "list-committed-offsets"],
     promises: Some(&["consistent-offsets", "progress"]),
     ..program("kafka", "A program that keeps a log of messages for each key.")
 };
@@ -222,10 +222,9 @@ pub static WORKLOADS: &[Workload] = &[
     Workload {
         description: &KAFKA,
         operations: || {
-            let operations = json!({
-                "send": 4, "poll": 4, "commit-offsets": 1, "list-committed-offsets": 1,
-            });
-            json!({ "operations": operations, "keys": 2 })
+            // Maelstrom assigns logs once in 64 operations, which leaves most polls of a short run without any.
+            let operations = json!({ "send": 8, "poll": 8, "list-committed-offsets": 1 });
+            json!({ "operations": operations, "keys": 10, "writes-per-key": 16 })
         },
         protocol: Protocol::Plain,
         checkers: Vec::new,

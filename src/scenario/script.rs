@@ -44,7 +44,9 @@ impl Object for ScriptedOperation {
             "the key, a whole number or a text; the steps of a transaction name their keys",
         )
         .optional(&mut given_key, KEY);
-        let takes_no_value = function.starts_with(functions::READ) || function == functions::DELETE;
+        let takes_no_value = function.starts_with(functions::READ)
+            || function == functions::DELETE
+            || function == functions::POLL;
         let mut given_value = (!takes_no_value || *value != Value::Nil).then(|| value.clone());
         keys.key("value", "the argument, if the function takes one")
             .optional(&mut given_value, VALUE);
@@ -54,6 +56,7 @@ impl Object for ScriptedOperation {
                 return Err(Problem::at(json, problem).hint("add a whole number or a text"));
             }
             *key = given_key.unwrap_or_default();
+            check_consumer(function, key, given_value.as_ref(), json)?;
             *value = check_argument(function, given_value, json)?;
             Ok(())
         });
@@ -139,6 +142,33 @@ fn read_time(json: &Json, context: &Context<'_>) -> Decoded<Instant> {
 
 fn time_text(at: Instant) -> String {
     duration_text(at.since(Instant::ZERO))
+}
+
+/// The operations of a consumer name no offsets: it knows them from its earlier polls.
+fn check_consumer(function: &str, key: &Value, value: Option<&Value>, json: &Json) -> Decoded<()> {
+    let logs = value.map_or(&[][..], Value::elements);
+    let is_key = |log: &Value| matches!(log, Value::Int(_) | Value::Text(_));
+    let (problem, hint) = match function {
+        functions::LIST_COMMITTED_OFFSETS
+            if *key != Value::Nil || logs.is_empty() || !logs.iter().all(is_key) =>
+        {
+            (
+                "`list-committed-offsets` takes a list of keys",
+                "write `\"value\": [0, 1]`, and no `key`",
+            )
+        }
+        functions::POLL
+            if *key == Value::Nil
+                && value.is_some_and(|it| ![Value::Nil, Value::list([])].contains(it)) =>
+        {
+            (
+                "a `poll` without a `key` polls the logs that are assigned to its client",
+                "leave out `value`, or add a `key`",
+            )
+        }
+        _ => return Ok(()),
+    };
+    Err(Problem::at(json, problem).hint(hint))
 }
 
 fn check_argument(function: &str, argument: Option<Value>, operation: &Json) -> Decoded<Value> {

@@ -264,8 +264,12 @@ impl Client {
     fn think(&mut self, now: Instant, actions: &mut Vec<Action>) {
         let due = match &self.source {
             _ if self.to_reinvoke.is_some() => now + self.options.backoff,
+            _ if self.generator.logs.must_commit() => now,
             OperationSource::Random => now + self.generator.think_time(&mut self.workload_stream),
-            OperationSource::List(_) => now + self.generator.think_time(&mut self.stream),
+            OperationSource::List(_) => {
+                now + self.generator.think_time(&mut self.stream)
+                    + self.generator.logs.final_pause()
+            }
             OperationSource::Script(script) => {
                 let Some(&ScriptedOperation { at, .. }) = script.front() else {
                     self.state = State::Done;
@@ -320,7 +324,8 @@ impl Client {
     pub fn remaining_operations(&self) -> usize {
         let is_busy = self.to_reinvoke.is_some() || matches!(self.state, State::Waiting { .. });
         match &self.source {
-            OperationSource::List(operations) => operations.len() + usize::from(is_busy),
+            OperationSource::List(operations) => (operations.len() + usize::from(is_busy))
+                .saturating_add(self.generator.logs.final_polls_left()),
             OperationSource::Random | OperationSource::Script(_) => 0,
         }
     }
@@ -369,7 +374,7 @@ fn is_read(operation: &Operation) -> bool {
             parts.iter().all(is_micro_read)
         }
         _ => {
-            let reads = [functions::POLL, functions::BALANCES];
+            let reads = [functions::POLL, functions::LIST_COMMITTED_OFFSETS, functions::BALANCES];
             functions::is_read(&operation.function) || reads.contains(&&*operation.function)
         }
     }

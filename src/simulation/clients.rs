@@ -1,7 +1,7 @@
 //! Connects the clients to the simulation: wakes them, carries out their actions, and passes replies to them.
 
 use crate::client::final_reads::final_reads;
-use crate::client::generator::OperationGenerator;
+use crate::client::generator::{OperationGenerator, logs};
 use crate::client::workload::WorkloadEnd;
 use crate::client::{Action, Client, ListedOperation};
 use crate::history::{Operation, Value, functions};
@@ -122,9 +122,11 @@ impl Simulation {
             return;
         }
         let reads = self.all_final_reads(count);
+        let ends = logs::ends(self.clients.iter().map(|slot| &slot.client.generator.logs));
         for index in 0..count {
             let share = reads.iter().skip(index).step_by(count).cloned().collect();
             self.with_client(index, 0, |client, now, actions| {
+                client.generator.logs.catch_up(&ends);
                 client.start_final_reads(share, now, actions);
             });
             self.clients[index].reads_left = self.clients[index].client.remaining_operations();
@@ -144,7 +146,7 @@ impl Simulation {
             Some(script) => script.iter().flat_map(|entry| final_reads(&entry.operation)).collect(),
             None => generators.clone().flat_map(OperationGenerator::final_reads).collect(),
         };
-        reads.extend(generators.flat_map(OperationGenerator::final_polls));
+        reads.extend(generators.flat_map(|generator| generator.logs.shared_final_polls()));
         reads.sort_unstable();
         reads.dedup();
         reads.into_iter().map(|read| (read, None)).collect()

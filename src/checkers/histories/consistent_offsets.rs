@@ -128,7 +128,9 @@ impl ConsistentOffsets {
                 self.check_poll(&invoked, at, event, must_show)
             }
             (functions::SEND, Phase::Ok, Some((invoked, _))) => match value {
-                Value::Int(offset) => self.log(key).acknowledge_send(&invoked.value, *offset, event),
+                Value::Int(offset) => {
+                    self.log(key).acknowledge_send(&invoked.value, *offset, event)
+                }
                 _ => Ok(()),
             },
             (functions::SEND, Phase::Fail, Some((invoked, _))) => {

@@ -2,7 +2,7 @@
 
 use crate::history::{Operation, Value, functions};
 use crate::kernel::sorted::SortedMap;
-use crate::models::{Effect, RemainingOperation, SequentialSpecification, elements};
+use crate::models::{Effect, RemainingOperation, SequentialSpecification};
 
 /// A bank with `transfer` of `[from, to, amount]`, and `read` or `balances` of all accounts. An account may be overdrawn. One
 /// that a read leaves out, or shows as nil, has the balance 0.
@@ -17,7 +17,7 @@ type Balances = SortedMap<Value, i64>;
 /// The balances in `[[account, balance], ...]`; `None` if the value has another form.
 fn balances(value: &Value) -> Option<Balances> {
     let Value::List(pairs) = value else { return None };
-    let entry = |pair: &Value| match elements(pair) {
+    let entry = |pair: &Value| match pair.elements() {
         [account, Value::Nil] => Some((account.clone(), 0)),
         [account, Value::Int(balance)] => Some((account.clone(), *balance)),
         _ => None,
@@ -32,7 +32,7 @@ fn state_of(balances: Balances) -> Value {
 
 /// The change of each account of a transfer; `None` for any other operation.
 fn changes(operation: &Operation) -> Option<[(&Value, i64); 2]> {
-    match (&*operation.function, elements(&operation.value)) {
+    match (&*operation.function, operation.value.elements()) {
         (functions::TRANSFER, [from, to, Value::Int(amount)]) => {
             Some([(from, amount.checked_neg()?), (to, *amount)])
         }

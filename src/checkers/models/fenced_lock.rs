@@ -2,7 +2,7 @@
 //! distributed locking*).
 
 use crate::history::{Operation, Value};
-use crate::models::{Effect, SequentialSpecification, elements};
+use crate::models::{Effect, SequentialSpecification};
 
 const ACQUIRE: &str = "acquire";
 const RELEASE: &str = "release";
@@ -25,7 +25,7 @@ fn unknown_token() -> Value {
 
 /// The token that holds the lock, and the highest known token.
 fn decode(state: &Value) -> Option<(&Value, i64)> {
-    match elements(state) {
+    match state.elements() {
         [holder, Value::Int(highest)] => Some((holder, *highest)),
         _ => None,
     }

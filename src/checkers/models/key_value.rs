@@ -2,7 +2,7 @@
 
 use crate::history::functions::{APPEND, CAS, DELETE, INCREMENT, READ, READ_BOUNDED, WRITE};
 use crate::history::{Operation, Value};
-use crate::models::{Effect, RequiredState, SequentialSpecification, elements};
+use crate::models::{Effect, RequiredState, SequentialSpecification};
 
 /// A value under a key; `Nil` until it is written, and after it is deleted. Each variant knows certain functions, and ignores the
 /// others.
@@ -24,7 +24,7 @@ impl KeyValue {
 }
 
 fn cas_arguments(operation: &Operation) -> Option<(&Value, &Value)> {
-    let [from, to] = elements(&operation.value) else { return None };
+    let [from, to] = operation.value.elements() else { return None };
     Some((from, to))
 }
 

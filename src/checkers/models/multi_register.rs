@@ -2,7 +2,7 @@
 
 use crate::history::functions::TRANSACTION;
 use crate::history::{Operation, Value};
-use crate::models::{Effect, SequentialSpecification, elements};
+use crate::models::{Effect, SequentialSpecification};
 
 /// Registers with `txn`, a list of steps `["r", key, nil]` and `["w", key, value]`; all nil at first. Unlike in the
 /// transaction workload `rw-register`, a value may be written repeatedly.
@@ -19,17 +19,17 @@ struct Registers {
 
 impl Registers {
     fn decode(state: &Value) -> Self {
-        let [initial, written] = elements(state) else { unreachable!("the state has two parts") };
-        Self { initial: initial.clone(), written: elements(written).to_vec() }
+        let [initial, written] = state.elements() else { unreachable!("the state has two parts") };
+        Self { initial: initial.clone(), written: written.elements().to_vec() }
     }
 
     fn position(&self, key: &Value) -> Result<usize, usize> {
-        self.written.binary_search_by(|pair| elements(pair)[0].cmp(key))
+        self.written.binary_search_by(|pair| pair.elements()[0].cmp(key))
     }
 
     fn get(&self, key: &Value) -> Value {
         self.position(key)
-            .map_or(self.initial.clone(), |position| elements(&self.written[position])[1].clone())
+            .map_or(self.initial.clone(), |position| self.written[position].elements()[1].clone())
     }
 
     fn set(&mut self, key: &Value, value: &Value) {
@@ -42,7 +42,7 @@ impl Registers {
 
     /// Executes a step. Returns it with the value that it read or wrote.
     fn step(&mut self, step: &Value) -> Option<Value> {
-        let [function, key, value] = elements(step) else { return None };
+        let [function, key, value] = step.elements() else { return None };
         let value = match function {
             Value::Text(name) if matches!(&**name, "r" | "read") => self.get(key),
             Value::Text(name) if matches!(&**name, "w" | "write") => {
@@ -72,7 +72,7 @@ impl SequentialSpecification for MultiRegister {
 
     fn step(&self, state: &Value, operation: &Operation) -> Option<(Value, Value)> {
         let mut registers = Registers::decode(state);
-        let steps = elements(&operation.value).iter().map(|step| registers.step(step));
+        let steps = operation.value.elements().iter().map(|step| registers.step(step));
         let answer = steps.collect::<Option<Vec<Value>>>()?;
         let state = Value::list([registers.initial, Value::list(registers.written)]);
         Some((state, Value::list(answer)))

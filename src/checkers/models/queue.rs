@@ -1,7 +1,7 @@
 //! A queue, first in, first out.
 
 use crate::history::{Operation, Value};
-use crate::models::{Effect, RemainingOperation, SequentialSpecification, elements};
+use crate::models::{Effect, RemainingOperation, SequentialSpecification};
 
 const ENQUEUE: &str = "enqueue";
 const DEQUEUE: &str = "dequeue";
@@ -29,7 +29,7 @@ impl SequentialSpecification for Queue {
     }
 
     fn step(&self, state: &Value, operation: &Operation) -> Option<(Value, Value)> {
-        let waiting = elements(state);
+        let waiting = state.elements();
         match (&*operation.function, waiting) {
             (ENQUEUE, _) => {
                 let longer = waiting.iter().chain([&operation.value]).cloned();
@@ -60,7 +60,7 @@ impl SequentialSpecification for Queue {
         state: &Value,
         lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
-        let (queued, lookahead) = (elements(state), lookahead());
+        let (queued, lookahead) = (state.elements(), lookahead());
         let dequeues = || lookahead.iter().filter(|next| next.operation.function == DEQUEUE);
         let is_blocked = |dequeue: &RemainingOperation<'_>, element: &Value| {
             let earlier = || dequeues().filter(|other| other.may_precede(dequeue));

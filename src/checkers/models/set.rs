@@ -1,7 +1,7 @@
 //! A set of values.
 
 use crate::history::{Operation, Value, functions};
-use crate::models::{Effect, RemainingOperation, RequiredState, SequentialSpecification, elements};
+use crate::models::{Effect, RemainingOperation, RequiredState, SequentialSpecification};
 
 const ADD: &str = "add";
 const REMOVE: &str = "remove";
@@ -26,7 +26,7 @@ impl SequentialSpecification for Set {
     }
 
     fn initial_from(&self, value: &Value) -> Option<Value> {
-        let mut members = elements(&sorted(value)?).to_vec();
+        let mut members = sorted(value)?.elements().to_vec();
         members.dedup();
         Some(Value::list(members))
     }
@@ -40,7 +40,7 @@ impl SequentialSpecification for Set {
     }
 
     fn step(&self, state: &Value, operation: &Operation) -> Option<(Value, Value)> {
-        let (members, element) = (elements(state), &operation.value);
+        let (members, element) = (state.elements(), &operation.value);
         let next = match (&*operation.function, members.binary_search(element)) {
             (functions::READ, _) => return Some((state.clone(), state.clone())),
             (ADD, Err(position)) => {
@@ -84,7 +84,7 @@ impl SequentialSpecification for Set {
         state: &Value,
         lookahead: &mut dyn FnMut() -> Vec<RemainingOperation<'a>>,
     ) -> bool {
-        let (members, lookahead) = (elements(state), lookahead());
+        let (members, lookahead) = (state.elements(), lookahead());
         let contains = |sorted: &[Value], element: &Value| sorted.binary_search(element).is_ok();
         let is_impossible = |read: &RemainingOperation<'_>, answer: &[Value]| {
             let may_happen = |function: &str, element: &Value| {
@@ -115,7 +115,7 @@ impl SequentialSpecification for Set {
             .filter(|next| next.is_required && next.operation.function == functions::READ);
         reads.any(|read| {
             let answer = read.answer.and_then(sorted);
-            answer.is_some_and(|answer| is_impossible(read, elements(&answer)))
+            answer.is_some_and(|answer| is_impossible(read, answer.elements()))
         })
     }
 }

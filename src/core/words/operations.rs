@@ -163,7 +163,9 @@ pub fn short_answer(completed: &Operation) -> String {
     match (&*completed.function, balance_sum(&completed.value)) {
         (functions::BALANCES, Some(sum)) => format!("sum {sum}"),
         (functions::TRANSFER, _) => "done".to_owned(),
-        _ => logs::result(completed).map_or_else(|| completed.value.to_string(), |(_, short)| short),
+        _ => {
+            logs::result(completed).map_or_else(|| completed.value.to_string(), |(_, short)| short)
+        }
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::client::script::ScriptedOperation;
 use crate::explore::shrink::{ScenarioEdit, Shrinker, edit, explicit};
-use crate::history::Value;
+use crate::history::{Value, functions};
 use crate::kernel::distribution::Distribution;
 
 /// A script with at most this many operations is short enough to read.
@@ -25,7 +25,30 @@ pub(super) fn remove_unneeded(shrinker: &mut Shrinker<'_>) -> bool {
     let by_key =
         keys.into_iter().rev().map(|key| remove_operations(move |it| it.operation.key == key));
     let changed = shrinker.apply_all(by_client.chain(by_key).collect());
-    keep_last_operations(shrinker) | remove_pieces(shrinker) | try_substitutes(shrinker) || changed
+    let shorter =
+        keep_last_operations(shrinker) | remove_pieces(shrinker) | try_substitutes(shrinker);
+    remove_assigned_logs(shrinker) || shorter || changed
+}
+
+/// Removes single logs from the assignments of consumers. Each keeps at least one.
+fn remove_assigned_logs(shrinker: &mut Shrinker<'_>) -> bool {
+    let is_assignment =
+        |it: &ScriptedOperation| it.operation.function == functions::LIST_COMMITTED_OFFSETS;
+    let script = shrinker.best().workload.script.iter().flatten();
+    let assigned =
+        script.filter(|it| is_assignment(it)).flat_map(|it| it.operation.value.elements());
+    let logs: SortedSet<Value> = assigned.cloned().collect();
+    let without = |log: Value| {
+        edit(move |scenario| {
+            let script = scenario.workload.script.iter_mut().flatten();
+            for value in script.filter(|it| is_assignment(it)).map(|it| &mut it.operation.value) {
+                if value.elements().iter().any(|other| *other != log) {
+                    *value = Value::list(value.elements().iter().filter(|it| **it != log).cloned());
+                }
+            }
+        })
+    };
+    shrinker.apply_all(logs.into_iter().map(without).collect())
 }
 
 /// Keeps only the last operations, and tries many seeds. A failure that needs a late message is rarer with fewer messages, and

@@ -361,9 +361,14 @@ pub(super) fn normalize(shrinker: &mut Shrinker<'_>) {
         edit(|it| {
             let script = it.workload.script.iter_mut().flatten();
             let mut seen = Vec::new();
-            // Transactions have their keys in their steps.
-            for entry in script.filter(|entry| entry.operation.key != Value::Nil) {
-                entry.operation.key = intern(&mut seen, &entry.operation.key).into();
+            let mut rename = |key: &Value| Value::Int(intern(&mut seen, key));
+            for Operation { function, key, value } in script.map(|entry| &mut entry.operation) {
+                // Transactions have their keys in their steps.
+                if *key != Value::Nil {
+                    *key = rename(key);
+                } else if function == functions::LIST_COMMITTED_OFFSETS {
+                    *value = Value::list(value.elements().iter().map(&mut rename));
+                }
             }
         }),
         edit(|it| {

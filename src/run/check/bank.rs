@@ -4,7 +4,7 @@ use crate::checkers::Violation;
 use crate::checkers::models::Bank;
 use crate::checkers::recorded::{Counterexample, HistoryVerdict};
 use crate::history::{HistoryEvent, Phase, Value, functions};
-use crate::run::check::shapes::{elements, field, map_key};
+use crate::run::check::shapes::{field, map_key};
 use crate::run::check::{Level, Origin};
 use crate::words::count_of;
 
@@ -18,7 +18,7 @@ const UNKNOWN_TRANSFERS_MAX: usize = 10;
 /// A transfer as `[from, to, amount]`. A value of an unknown form stays as it is.
 pub(super) fn transfer(value: &Value) -> Value {
     let fields = ["from", "to", "amount"].map(|name| field(value, name));
-    match (fields, elements(value)) {
+    match (fields, value.elements()) {
         ([Some(from), Some(to), Some(amount)], _) | (_, [from, to, amount @ Value::Int(_)]) => {
             Value::list([map_key(from), map_key(to), amount.clone()])
         }
@@ -29,7 +29,7 @@ pub(super) fn transfer(value: &Value) -> Value {
 /// Balances, with the accounts as transfers name them.
 pub(super) fn balances(value: &Value) -> Value {
     let Value::List(pairs) = value else { return value.clone() };
-    Value::list(pairs.iter().map(|pair| match elements(pair) {
+    Value::list(pairs.iter().map(|pair| match pair.elements() {
         [account, balance] => Value::list([map_key(account), balance.clone()]),
         _ => pair.clone(),
     }))
@@ -43,7 +43,7 @@ fn is_transfer(event: &HistoryEvent) -> bool {
 pub(super) fn is_opaque_transfer(event: &HistoryEvent) -> bool {
     event.phase == Phase::Invoke
         && is_transfer(event)
-        && !matches!(elements(&event.operation.value), [_, _, Value::Int(_)])
+        && !matches!(event.operation.value.elements(), [_, _, Value::Int(_)])
 }
 
 /// Whether a search for an order is likely to end: each transfer of unknown outcome doubles the states that it must try.

@@ -13,7 +13,7 @@ use crate::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
 use crate::kernel::ids::RequestId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::run::check::Origin;
-use crate::run::check::shapes::{elements, map_key};
+use crate::run::check::shapes::map_key;
 
 pub(super) const ASSIGN: &str = "assign";
 pub(super) const SUBSCRIBE: &str = "subscribe";
@@ -25,7 +25,7 @@ pub(super) fn key_and_value(
     entry: &HistoryEntry,
 ) -> Result<(Value, Value), String> {
     let is_answer = entry.phase == Phase::Ok;
-    let found = match (function, elements(&entry.value)) {
+    let found = match (function, entry.value.elements()) {
         (functions::LIST_COMMITTED_OFFSETS, offsets) if is_answer => of_logs(offsets, is_offset),
         (functions::COMMIT_OFFSETS, offsets) => of_logs(offsets, is_offset),
         (ASSIGN | SUBSCRIBE | CRASH | functions::LIST_COMMITTED_OFFSETS, keys) => {
@@ -36,7 +36,7 @@ pub(super) fn key_and_value(
                 (functions::SEND, [key, event]) if !is_answer => {
                     Some((map_key(key), event.clone()))
                 }
-                (functions::SEND, [key, result]) => match elements(result) {
+                (functions::SEND, [key, result]) => match result.elements() {
                     [offset @ (Value::Int(_) | Value::Nil), _] => {
                         Some((map_key(key), offset.clone()))
                     }

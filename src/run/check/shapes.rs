@@ -67,8 +67,8 @@ pub(super) fn shapes(model: &str, function: &str) -> (Shape, Shape) {
 pub(super) fn tests_the_system(model: &str, completed: &Operation) -> bool {
     let Operation { function, value, .. } = completed;
     match (model, &**function) {
-        ("multi-register", _) => elements(value).iter().any(|step| {
-            matches!(elements(step).first(), Some(Value::Text(name)) if ["r", "read"].contains(&&**name))
+        ("multi-register", _) => value.elements().iter().any(|step| {
+            matches!(step.elements().first(), Some(Value::Text(name)) if ["r", "read"].contains(&&**name))
         }),
         ("key-value", "append") => matches!(value, Value::List(_)),
         (_, "increment") => *value != Value::Nil,
@@ -77,17 +77,9 @@ pub(super) fn tests_the_system(model: &str, completed: &Operation) -> bool {
     }
 }
 
-/// The elements of a list; any other value has none.
-pub(super) fn elements(value: &Value) -> &[Value] {
-    match value {
-        Value::List(values) => values,
-        _ => &[],
-    }
-}
-
 /// The value of a key in a map, which was read as the list of its pairs.
 pub(super) fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
-    elements(map).iter().find_map(|pair| match elements(pair) {
+    map.elements().iter().find_map(|pair| match pair.elements() {
         [Value::Text(key), value] if **key == *name => Some(value),
         _ => None,
     })

@@ -2,6 +2,7 @@
 //! shared: see `keys.rs`.
 
 pub(super) mod keys;
+pub(crate) mod logs;
 mod transactions;
 
 use crate::kernel::sorted::{SortedMap, SortedSet};
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use crate::client::final_reads::{final_reads, read_in_transaction};
 use crate::client::generator::keys::KeyChooser;
+use crate::client::generator::logs::LogPositions;
 use crate::client::generator::transactions::write_in_transaction;
 use crate::client::workload::{TRANSACTION_LENGTH, Workload};
 use crate::history::{Operation, Value, functions};
@@ -34,15 +36,7 @@ pub struct OperationGenerator {
     clients: i64,
     /// The last value that the client saw at a register, for its compare-and-set.
     last_seen: SortedMap<Value, Value>,
-    logs: SortedMap<Value, LogPosition>,
-}
-
-#[derive(Clone, Copy, Debug, Default)]
-struct LogPosition {
-    /// The offset from which it polls next.
-    poll_offset: i64,
-    /// The greatest offset of an event that it sent or saw.
-    last_offset: i64,
+    pub(crate) logs: LogPositions,
 }
 
 impl OperationGenerator {
@@ -69,7 +63,7 @@ impl OperationGenerator {
             next_value: i64::from(id.0) + 1,
             clients: workload.clients.iter().map(|group| i64::from(group.count)).sum(),
             last_seen: SortedMap::new(),
-            logs: SortedMap::new(),
+            logs: LogPositions::new(workload),
         }
     }
 
@@ -81,6 +75,9 @@ impl OperationGenerator {
         let function = self.pick_function(stream);
         if let Some(write) = write_in_transaction(&function) {
             return self.transaction(write, stream);
+        }
+        if let Some(operation) = self.log_operation(&function, stream) {
+            return operation;
         }
         match &*function {
             functions::TRANSFER => return self.transfer(stream),
@@ -110,20 +107,10 @@ impl OperationGenerator {
                 None if [functions::BROADCAST, functions::ADD_ELEMENT].contains(&custom) => {
                     Value::Int(self.fresh_value().as_int().expect("it is a number") - 1)
                 }
-                None if custom == functions::SEND => self.fresh_value(),
-                None if custom == functions::POLL => Value::Int(self.poll_offset(&key)),
-                None if custom == functions::COMMIT_OFFSETS => {
-                    Value::Int((self.poll_offset(&key) - 1).max(0))
-                }
                 None => Value::Nil,
             },
         };
         Operation { function, key, value }
-    }
-
-    /// The offset after the last event that the client has polled from this log.
-    fn poll_offset(&self, log: &Value) -> i64 {
-        self.logs.get(log).map_or(0, |position| position.poll_offset)
     }
 
     fn pick_function(&self, stream: &mut Stream) -> Cow<'static, str> {
@@ -143,11 +130,8 @@ impl OperationGenerator {
         value
     }
 
-    /// Remembers what the client learned about a register or a log.
+    /// Remembers what the client learned about a register.
     pub(super) fn learn(&mut self, operation: &Operation, result: &Value) {
-        if [functions::SEND, functions::POLL].contains(&&*operation.function) {
-            return self.learn_log(&operation.key, result);
-        }
         let value = match (&*operation.function, &operation.value) {
             (functions::READ, _) => result.clone(),
             (functions::WRITE, value) => value.clone(),
@@ -156,31 +140,6 @@ impl OperationGenerator {
             _ => return,
         };
         self.last_seen.insert(operation.key.clone(), value);
-    }
-
-    /// A `send` returns an offset, and a `poll` returns a list of events.
-    fn learn_log(&mut self, log: &Value, result: &Value) {
-        let last = match result {
-            Value::List(events) => match events.last() {
-                Some(Value::List(event)) => event.first().and_then(Value::as_int),
-                _ => None,
-            },
-            other => other.as_int(),
-        };
-        let Some(last) = last else { return };
-        let position = self.logs.entry(log.clone()).or_default();
-        position.last_offset = position.last_offset.max(last);
-        if matches!(result, Value::List(_)) {
-            position.poll_offset = last + 1;
-        }
-    }
-
-    /// Polls each log from the last event that the client sent or saw.
-    pub fn final_polls(&self) -> impl Iterator<Item = Operation> + '_ {
-        let poll = |(log, position): (&Value, &LogPosition)| {
-            Operation::new(functions::POLL, log.clone(), position.last_offset)
-        };
-        self.logs.iter().map(poll)
     }
 
     /// Reads of all keys that the operations use, possibly with duplicates.
@@ -232,7 +191,9 @@ fn first_key(function: &str, keys: u64) -> u64 {
 /// The value that the history shows for an operation that took effect: its argument, or its result.
 pub(super) fn history_value(operation: &Operation, result: Value) -> Value {
     match &*operation.function {
-        functions::WRITE | functions::CAS | functions::DELETE => operation.value.clone(),
+        functions::WRITE | functions::CAS | functions::DELETE | functions::COMMIT_OFFSETS => {
+            operation.value.clone()
+        }
         _ => result,
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::client::script::ScriptedOperation;
+use crate::client::script::{ScriptedOperation, as_scripted};
 use crate::client::workload::Routing;
 use crate::client::{
     Action, Client, OperationSource, RequestState, SessionSupport, State, generator, is_read,
@@ -171,7 +171,8 @@ impl Client {
             self.state = State::Done;
             return;
         };
-        let operation = set_session_version(operation, self.version);
+        let operation =
+            self.generator.logs.with_offsets(set_session_version(operation, self.version));
         self.invocations += 1;
         let request_state = self.begin_request(&operation);
         self.refusals = 0;
@@ -186,9 +187,8 @@ impl Client {
     fn take_operation(&mut self, now: Instant) -> Option<Operation> {
         if let Some(operation) = self.to_reinvoke.take() {
             // The script has this reinvocation too, because it lists all invocations of the recorded run.
-            let version = self.version;
             let is_reinvocation = |next: &ScriptedOperation| {
-                next.at == now && set_session_version(next.operation.clone(), version) == operation
+                next.at == now && as_scripted(&next.operation) == as_scripted(&operation)
             };
             if let OperationSource::Script(script) = &mut self.source
                 && script.front().is_some_and(is_reinvocation)
@@ -196,6 +196,10 @@ impl Client {
                 self.scripted_node = script.pop_front().and_then(|next| next.to);
             }
             return Some(operation);
+        }
+        // It goes to the node of the poll.
+        if let Some(commit) = self.generator.logs.take_commit() {
+            return Some(commit);
         }
         let own_node = NodeId(self.id.0 % self.nodes.len() as u32);
         self.pinned_node = (self.routing == Routing::Fixed).then_some(own_node);
@@ -215,7 +219,9 @@ impl Client {
                 Some(operation)
             }
             OperationSource::List(operations) => {
-                let (operation, to) = operations.pop()?;
+                let Some((operation, to)) = operations.pop() else {
+                    return self.generator.logs.next_final_poll();
+                };
                 self.pinned_node = to.or(self.pinned_node);
                 Some(operation)
             }
@@ -351,6 +357,7 @@ impl Client {
             }
             Completion::GivenUp(reason, by) => (Phase::Fail, reason, by),
         };
+        let argument = operation.value.clone();
         let mut event =
             HistoryEvent { reason, ended_by, ..self.history_event(phase, operation, now) };
         if let Completion::Ok { value, version } = completion {
@@ -363,6 +370,7 @@ impl Client {
             self.process += self.process_stride;
             self.session_open &= is_read(&event.operation);
         }
+        self.generator.logs.learn(&argument, &event);
         actions.push(Action::Record(event));
         self.last_completion = now;
         self.first_attempt = self.attempt + 1;

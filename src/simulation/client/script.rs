@@ -5,7 +5,7 @@
 
 use crate::kernel::sorted::SortedMap;
 
-use crate::history::{Operation, Phase, Value, functions};
+use crate::history::{Operation, Phase, Value, functions, logs};
 use crate::kernel::ids::NodeId;
 use crate::kernel::time::Instant;
 use crate::trace::{Event, Fact};
@@ -42,12 +42,22 @@ pub fn script_from_trace(trace: &[Event], clients: u32, until: Instant) -> Vec<S
         if history.phase != Phase::Invoke || history.client.0 >= clients || history.at >= until {
             continue;
         }
-        let mut operation = history.operation.clone();
-        if operation.function == functions::READ_SESSION {
-            operation.value = Value::Nil; // the client fills in the version that its session has seen in the new run
-        }
+        let Some(operation) = as_scripted(&history.operation) else { continue };
         let to = first_receivers.get(&event.number).copied();
         script.push(ScriptedOperation { client: history.client.0, at: history.at, to, operation });
     }
     script
+}
+
+/// An invocation without the arguments that its client derives from earlier answers; `None` if the client derives all of it.
+pub(super) fn as_scripted(operation: &Operation) -> Option<Operation> {
+    let Operation { function, key, value } = operation;
+    let value = match &**function {
+        functions::COMMIT_OFFSETS if *key == Value::Nil => return None,
+        functions::READ_SESSION => Value::Nil,
+        // A poll of no logs stays, because it stands for a crash of the consumer.
+        _ if logs::is_consumer_poll(operation) && !value.elements().is_empty() => Value::Nil,
+        _ => value.clone(),
+    };
+    Some(Operation { value, ..operation.clone() })
 }

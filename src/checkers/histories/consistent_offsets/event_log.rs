@@ -190,7 +190,8 @@ impl EventLog {
     ) -> Result<(), Violation> {
         let (client, key) = (history_of(answer).actor(), &self.key);
         if let Some(&[(one, _), (next, _)]) = polled.windows(2).find(|it| it[0].0 >= it[1].0) {
-            let order = if one == next { "twice".to_owned() } else { format!("after offset {one}") };
+            let order =
+                if one == next { "twice".to_owned() } else { format!("after offset {one}") };
             let message = format!("{client} polls log {key}, and gets offset {next} {order}");
             return Err(wrong(answer, message));
         }

@@ -8,9 +8,7 @@ fn check(script: &Script) -> Verdict {
 }
 
 fn events(events: &[(i64, i64)]) -> Value {
-    Value::list(
-        events.iter().map(|&(offset, event)| Value::list([offset.into(), event.into()])),
-    )
+    Value::list(events.iter().map(|&(offset, event)| Value::list([offset.into(), event.into()])))
 }
 
 impl Script {
@@ -45,10 +43,7 @@ fn two_events_at_one_offset_are_a_violation() {
 #[test]
 fn a_poll_that_skips_an_event_is_a_violation() {
     let verdict = check(&sent().polls(3, 3, &[(6, 80)]));
-    assert_violation(
-        &verdict,
-        "c3's poll of log 0 skips 70 at offset 4",
-    );
+    assert_violation(&verdict, "c3's poll of log 0 skips 70 at offset 4");
 }
 
 #[test]
@@ -82,7 +77,8 @@ fn by_log(values: impl IntoIterator<Item = (i64, Value)>) -> Value {
 impl Script {
     /// A consumer polls the logs 0 and 1, each from an offset on.
     fn consumes(self, from: [i64; 2], result: [&[(i64, i64)]; 2]) -> Self {
-        let poll = Operation::new(functions::POLL, Value::Nil, by_log((0..).zip(from.map(Value::Int))));
+        let poll =
+            Operation::new(functions::POLL, Value::Nil, by_log((0..).zip(from.map(Value::Int))));
         self.invoke(3, poll).ok(3, by_log((0..).zip(result.map(events))))
     }
 

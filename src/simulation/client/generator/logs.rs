@@ -1,0 +1,231 @@
+//! Draws operations on logs, and keeps a client's positions in them.
+//!
+//! In most workloads, each poll names one log. If the workload has `list-committed-offsets`, its clients are
+//! [consumers](crate::history::logs), and behave like those of Maelstrom's Kafka workload:
+//!
+//! - They poll all logs that are assigned to them, at first none, each from the offset after the last event that they got.
+//! - They commit what a poll has returned, at once.
+//! - `list-committed-offsets` assigns its logs. A new log is polled from 0, whatever the answer is.
+//! - They crash and lose their assignment: sometimes, and whenever the outcome of an operation is unknown.
+//! - In the end, each polls all logs from 0 until it has caught up or makes no more progress.
+//!
+//! A script has neither their offsets nor their commits. So any part of a script still gives requests that follow these rules.
+
+use std::time::Duration;
+
+use crate::client::generator::OperationGenerator;
+use crate::client::workload::Workload;
+use crate::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
+use crate::kernel::random::Stream;
+use crate::kernel::sorted::SortedMap;
+
+/// A consumer crashes before one in this many polls.
+const POLLS_PER_CRASH: u64 = 64;
+/// The maximum number of logs in which a consumer is behind that it adds to an assignment.
+const LOGS_BEHIND_MAX: usize = 4;
+/// The number of final polls without progress after which a consumer gives up.
+const STALLS_MAX: u32 = 15;
+/// Each of them makes the pause before the next final poll this much longer. The pauses add up to more than Maelstrom's 10 s.
+const PAUSE_PER_STALL: Duration = Duration::from_millis(100);
+
+/// An offset for each of some logs.
+pub(crate) type Offsets = SortedMap<Value, i64>;
+
+/// What a client knows about logs.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LogPositions {
+    is_consumer: bool,
+    /// The offset from which it polls next. A consumer has one for each log that is assigned to it.
+    next: Offsets,
+    /// The greatest offset of an event that it sent or saw.
+    last: Offsets,
+    /// The greatest offset of an event that it sent, for the logs in which it has not polled that far.
+    behind: Offsets,
+    /// The last offsets of the previous poll, until they are committed.
+    uncommitted: Offsets,
+    final_polls: Option<FinalPolls>,
+}
+
+#[derive(Clone, Debug)]
+struct FinalPolls {
+    /// The greatest offsets that any client knows.
+    ends: Offsets,
+    has_begun: bool,
+    stalls: u32,
+}
+
+impl OperationGenerator {
+    /// `None` if the function is not about logs.
+    pub(super) fn log_operation(
+        &mut self,
+        function: &str,
+        stream: &mut Stream,
+    ) -> Option<Operation> {
+        Some(match function {
+            functions::SEND => {
+                // Values are unique over all logs, so that an event in the wrong log is noticed.
+                let (log, _) = self.chooser.write(self.chooser.draw(stream));
+                Operation::new(functions::SEND, log, self.fresh_value())
+            }
+            functions::POLL if self.logs.is_consumer => {
+                let crashes = stream.below(POLLS_PER_CRASH) == 0;
+                let logs = if crashes { Value::list([]) } else { Value::Nil };
+                Operation::new(functions::POLL, Value::Nil, logs)
+            }
+            functions::POLL => {
+                let log = self.chooser.read(self.chooser.draw(stream));
+                let from = self.logs.next.get(&log).copied().unwrap_or_default();
+                Operation::new(functions::POLL, log, from)
+            }
+            functions::LIST_COMMITTED_OFFSETS => {
+                let mut logs = vec![self.chooser.read(self.chooser.draw(stream))];
+                let count = if stream.below(2) == 0 { LOGS_BEHIND_MAX } else { 0 };
+                let behind = self.logs.behind.keys().rev().filter(|log| **log != logs[0]);
+                let behind: Vec<Value> = behind.take(count).cloned().collect();
+                logs.extend(behind);
+                Operation::new(functions::LIST_COMMITTED_OFFSETS, Value::Nil, logs)
+            }
+            _ => return None,
+        })
+    }
+}
+
+/// Sets the offset of a log, unless it has a greater one.
+fn raise(offsets: &mut Offsets, log: &Value, offset: i64) {
+    let known = offsets.entry(log.clone()).or_insert(offset);
+    *known = offset.max(*known);
+}
+
+/// The greatest offset of each log that any of these clients knows.
+pub(crate) fn ends<'a>(clients: impl Iterator<Item = &'a LogPositions>) -> Offsets {
+    let mut ends = Offsets::new();
+    for (log, &offset) in clients.flat_map(|client| client.last.iter()) {
+        raise(&mut ends, log, offset);
+    }
+    ends
+}
+
+impl LogPositions {
+    pub fn new(workload: &Workload) -> Self {
+        let of_groups = workload.clients.iter().flat_map(|group| &group.operations);
+        let mut all = workload.operations.iter().chain(of_groups);
+        let is_consumer = all.any(|(function, _)| function == functions::LIST_COMMITTED_OFFSETS);
+        Self { is_consumer, ..Self::default() }
+    }
+
+    /// Adds the offsets to a consumer's poll. A poll of no logs means that the consumer has crashed.
+    pub fn with_offsets(&mut self, mut operation: Operation) -> Operation {
+        if logs::is_consumer_poll(&operation) {
+            match &operation.value {
+                Value::Nil => operation.value = logs::offset_list(self.next.iter()),
+                logs if logs.elements().is_empty() => self.next.clear(),
+                _ => {}
+            }
+        }
+        operation
+    }
+
+    pub const fn must_commit(&self) -> bool {
+        !self.uncommitted.is_empty()
+    }
+
+    /// The commit of what the previous poll has returned, if that was anything.
+    pub fn take_commit(&mut self) -> Option<Operation> {
+        self.must_commit().then(|| {
+            let offsets = logs::offset_list(std::mem::take(&mut self.uncommitted).iter());
+            Operation::new(functions::COMMIT_OFFSETS, Value::Nil, offsets)
+        })
+    }
+
+    /// Learns from the end of an operation that was invoked with `argument`.
+    pub fn learn(&mut self, argument: &Value, ended: &HistoryEvent) {
+        let function = &*ended.operation.function;
+        let is_final = self.final_polls.as_ref().is_some_and(|polls| polls.has_begun);
+        let missing = self.missing();
+        match (function, ended.phase) {
+            (functions::SEND, Phase::Ok) => {
+                for (log, offset) in logs::offsets(&ended.operation) {
+                    raise(&mut self.last, log, offset);
+                    raise(&mut self.behind, log, offset);
+                }
+            }
+            (functions::POLL, Phase::Ok) => self.learn_events(&ended.operation),
+            (functions::LIST_COMMITTED_OFFSETS, Phase::Ok) => {
+                let position = |log: &Value| (log.clone(), self.next.get(log).map_or(0, |it| *it));
+                self.next = argument.elements().iter().map(position).collect();
+            }
+            (functions::LIST_COMMITTED_OFFSETS, _) => {}
+            (_, Phase::Info) if self.is_consumer && !is_final => self.next.clear(),
+            _ => {}
+        }
+        let has_stalled = is_final && function == functions::POLL && self.missing() == missing;
+        if let Some(polls) = &mut self.final_polls {
+            polls.stalls += u32::from(has_stalled);
+        }
+    }
+
+    fn learn_events(&mut self, poll: &Operation) {
+        for (log, events) in logs::by_log(poll) {
+            let Some(last) = logs::events(events).map(|(offset, _)| offset).max() else { continue };
+            raise(&mut self.last, log, last);
+            raise(&mut self.next, log, last.saturating_add(1));
+            if self.behind.get(log).is_some_and(|sent| *sent <= last) {
+                self.behind.remove(log);
+            }
+            if logs::is_consumer_poll(poll) {
+                self.uncommitted.insert(log.clone(), last);
+            }
+        }
+    }
+
+    /// The final polls that any client may invoke: of each log, from the last event that this one sent or saw. A consumer has
+    /// none: see [`Self::catch_up`].
+    pub fn shared_final_polls(&self) -> impl Iterator<Item = Operation> + '_ {
+        let logs = self.last.iter().filter(|_| !self.is_consumer);
+        logs.map(|(log, &last)| Operation::new(functions::POLL, log.clone(), last))
+    }
+
+    /// Makes a consumer poll all logs from 0 to these offsets, as its final reads.
+    pub fn catch_up(&mut self, ends: &Offsets) {
+        self.final_polls = self.is_consumer.then(|| FinalPolls {
+            ends: ends.clone(),
+            has_begun: false,
+            stalls: 0,
+        });
+    }
+
+    /// The number of offsets that the final polls have not reached.
+    fn missing(&self) -> u64 {
+        let Some(polls) = &self.final_polls else { return 0 };
+        let missing = polls.ends.iter().map(|(log, &end)| {
+            let next = self.next.get(log).filter(|_| polls.has_begun).map_or(0, |next| *next);
+            u64::try_from(end.saturating_add(1).saturating_sub(next)).unwrap_or(0)
+        });
+        missing.fold(0, u64::saturating_add)
+    }
+
+    /// An upper bound of the number of final polls that are still to come. Each of them lowers it.
+    pub fn final_polls_left(&self) -> usize {
+        let stalls = self.final_polls.as_ref().map_or(STALLS_MAX, |polls| polls.stalls);
+        match (self.missing(), STALLS_MAX.saturating_sub(stalls)) {
+            (0, _) | (_, 0) => 0,
+            (missing, stalls) => {
+                usize::try_from(missing.saturating_add(stalls.into())).unwrap_or(usize::MAX)
+            }
+        }
+    }
+
+    pub fn next_final_poll(&mut self) -> Option<Operation> {
+        let is_needed = self.final_polls_left() > 0;
+        let polls = self.final_polls.as_mut().filter(|_| is_needed)?;
+        if !std::mem::replace(&mut polls.has_begun, true) {
+            self.next = polls.ends.keys().map(|log| (log.clone(), 0)).collect();
+        }
+        Some(Operation::new(functions::POLL, Value::Nil, Value::Nil))
+    }
+
+    /// The time that the next final poll waits in addition to the think time.
+    pub fn final_pause(&self) -> Duration {
+        self.final_polls.as_ref().map_or(Duration::ZERO, |polls| polls.stalls * PAUSE_PER_STALL)
+    }
+}
