@@ -249,3 +249,79 @@ fn after_an_unanswered_attempt_a_refused_operation_is_unknown() {
     client.on_reply(token, Reply::NotLeader(None), at(300), &mut actions);
     assert_eq!(ended(&actions), (Phase::Info, EndedBy::Refusal));
 }
+
+/// The invocations of a consumer for which `answer` gives the replies, at most `count`.
+fn consume(
+    client: &mut Client,
+    count: usize,
+    mut answer: impl FnMut(&Operation) -> Reply,
+) -> Vec<String> {
+    let mut invoked = Vec::new();
+    while invoked.len() < count {
+        let mut actions = Vec::new();
+        client.wake(at(0), &mut actions);
+        if client.is_done() {
+            break;
+        }
+        let Request { operation, token, .. } = sent(&actions).clone();
+        client.on_reply(token, answer(&operation), at(0), &mut actions);
+        invoked.push(operation.to_string());
+    }
+    invoked
+}
+
+fn consumer(script: impl IntoIterator<Item = Operation>) -> Client {
+    let entry = |operation| ScriptedOperation { client: 0, at: at(0), to: None, operation };
+    let workload = Workload {
+        script: Some(script.into_iter().map(entry).collect()),
+        ..Workload::of(1, &[(functions::LIST_COMMITTED_OFFSETS, 1)])
+    };
+    create_clients(1, &Cluster::of_size(1), &workload, SessionSupport::None, 0).swap_remove(0)
+}
+
+/// The reply of a node whose log 7 has events at the offsets 0 and 2, and that returns one at a time.
+fn one_event(operation: &Operation) -> Reply {
+    let from = crate::history::logs::offsets(operation).find(|(log, _)| **log == Value::Int(7));
+    let offset = from.and_then(|(_, from)| [0, 2].into_iter().find(|offset| *offset >= from));
+    let events = |offset: i64| Value::list([Value::list([offset.into(), 50.into()])]);
+    Reply::ok(Value::list(offset.map(|offset| Value::list([7.into(), events(offset)]))))
+}
+
+#[test]
+fn a_consumer_commits_what_it_polled_and_keeps_its_offsets_until_it_crashes() {
+    let assign = |logs: &[i64]| {
+        let logs = Value::list(logs.iter().map(|log| Value::Int(*log)));
+        Operation::new(functions::LIST_COMMITTED_OFFSETS, Value::Nil, logs)
+    };
+    let poll = || Operation::new(functions::POLL, Value::Nil, Value::Nil);
+    let crash = Operation::new(functions::POLL, Value::Nil, Value::list([]));
+    let script = [poll(), assign(&[7]), poll(), assign(&[8, 7]), poll(), poll(), crash, poll()];
+    let expected = [
+        "poll []",
+        "list-committed-offsets [7]",
+        "poll [[7, 0]]",
+        "commit-offsets [[7, 0]]",
+        "list-committed-offsets [8, 7]",
+        "poll [[7, 1], [8, 0]]",
+        "commit-offsets [[7, 2]]",
+        "poll [[7, 3], [8, 0]]",
+        "poll []",
+        "poll []",
+    ];
+    assert_eq!(consume(&mut consumer(script), 20, one_event), expected);
+}
+
+#[test]
+fn final_polls_go_on_until_they_have_caught_up_or_stall() {
+    let final_polls = |end: i64| {
+        let mut client = consumer([]);
+        client.begin_quiet_phase();
+        client.generator.logs.catch_up(&[(Value::Int(7), end)].into_iter().collect());
+        client.start_final_reads(Vec::new(), at(0), &mut Vec::new());
+        let invoked = consume(&mut client, 100, one_event);
+        assert_eq!(client.remaining_operations(), 0);
+        invoked.into_iter().filter(|it| it.starts_with("poll")).collect::<Vec<_>>()
+    };
+    assert_eq!(final_polls(2), ["poll [[7, 0]]", "poll [[7, 1]]"]);
+    assert_eq!(final_polls(3)[2..], ["poll [[7, 3]]"; 15]);
+}

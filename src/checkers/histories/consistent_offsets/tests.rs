@@ -49,7 +49,7 @@ fn a_poll_that_skips_an_event_is_a_violation() {
 #[test]
 fn a_poll_from_the_beginning_may_miss_a_first_event_that_was_acknowledged_during_it() {
     let poll = Operation::new(functions::POLL, 0, 0);
-    let script = Script::new().sends(1, 80, 6).invoke(3, poll).sends(1, 70, 4);
+    let script = Script::new().sends(2, 80, 6).invoke(3, poll).sends(1, 70, 4);
     assert_ok(&check(&script.ok(3, events(&[(6, 80)]))));
 }
 
