@@ -4,6 +4,7 @@
 //! <https://github.com/jepsen-io/maelstrom/blob/main/doc/protocol.md>.
 
 pub mod checker;
+mod kafka;
 pub mod replies;
 pub mod requests;
 

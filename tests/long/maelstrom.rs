@@ -1,6 +1,7 @@
 //! Programs for Maelstrom get its verdicts from its command line. The nodes are those of `tests/programs`.
 
 mod convergence;
+mod kafka;
 mod protocol;
 
 use std::process::Command;

@@ -319,7 +319,6 @@ fn every_workload_finds_a_mistake() {
         ("counter.py", "twice", "pn-counter", "sum"),
         ("transactions.py", "everywhere", "txn-list-append", "strict-serializable"),
         ("transactions.py", "everywhere", "txn-rw-register", "strict-serializable"),
-        ("logs.py", "everywhere", "kafka", "consistent-offsets"),
         ("counter.py", "twice", "g-counter", "sum"),
         ("echo.py", "late", "echo", "echo"),
         ("shared_counter.py", "careless", "pn-counter", "sum"),

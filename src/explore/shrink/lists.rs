@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::client::workload::Routing;
 use crate::explore::shrink::node_removal::{map_link_ends, without_node};
 use crate::explore::shrink::{ScenarioEdit, Shrinker};
 use crate::kernel::ids::ClientId;
@@ -98,6 +99,12 @@ fn with_client_merged(scenario: &Scenario, from: u32, to: u32) -> Option<Scenari
     let mut merged = scenario.clone();
     let script = merged.workload.script.as_mut()?;
     if !script.iter().any(|entry| entry.client == from) || from >= client_count(scenario) {
+        return None;
+    }
+    // A client with a fixed node must not take what it has learned to another one, such as the offset of its next poll.
+    let mut entries = script.iter().filter(|entry| [from, to].contains(&entry.client));
+    let node = entries.next()?.to;
+    if scenario.workload.routing == Routing::Fixed && entries.any(|entry| entry.to != node) {
         return None;
     }
     for entry in script.iter_mut().filter(|entry| entry.client == from) {

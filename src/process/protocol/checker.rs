@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::checkers::{Checker, Evidence, Figure, FigureValue, Verdict, Violation};
-use crate::history::Phase;
+use crate::history::{Phase, functions};
 use crate::kernel::ids::NodeId;
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::kernel::time::Instant;
@@ -52,7 +52,9 @@ impl Checker for WellFormed {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match (&event.fact, event.node) {
             (Fact::History(history), _) => {
-                self.operations += u64::from(history.phase == Phase::Invoke);
+                // In Maelstrom, a commit is a part of its poll.
+                let is_commit = history.operation.function == functions::COMMIT_OFFSETS;
+                self.operations += u64::from(history.phase == Phase::Invoke && !is_commit);
                 if let Some(why) = history.reason.strip_prefix(MALFORMED) {
                     let message = format!("{} got a malformed reply: {why}", history.actor());
                     return Err(Violation::new(event.at, message)

@@ -9,7 +9,7 @@ use crate::history::{Operation, Value, functions};
 use crate::kernel::names::interned;
 use crate::node::Reply;
 use crate::protocol::requests::{self, ECHO_PREFIX};
-use crate::protocol::{Message, Protocol, excerpt};
+use crate::protocol::{Message, Protocol, excerpt, kafka};
 
 /// The start of the reason why the outcome is unknown after a reply that does not fit its schema.
 pub(crate) const MALFORMED: &str = "malformed reply: ";
@@ -74,15 +74,10 @@ fn result(
         ("generate", _) => Ok(value_of(field("id")?)),
         ("txn", _) => list(field("txn")?, "txn"),
         ("send", _) => integer(field("offset")?, "offset").map(Value::Int),
-        ("poll", _) => Ok(first_of(field("msgs")?)),
-        ("list_committed_offsets", _) => Ok(first_of(field("offsets")?)),
+        ("poll", _) => kafka::polled(operation, field("msgs")?),
+        ("list_committed_offsets", _) => kafka::committed(operation, field("offsets")?),
         _ => result_field(kind, body, None).map(|_| Value::Nil),
     }
-}
-
-/// These results are maps by key, and elara requests a single key.
-fn first_of(map: &Json) -> Value {
-    map.as_object().and_then(|map| map.values().next()).map_or(Value::Nil, value_of)
 }
 
 /// Checks the type and the names of the fields of a reply to a request of this kind. Returns its field `result`; `null` for a

@@ -3,14 +3,15 @@
 use serde_json::{Value as Json, json};
 
 use crate::history::{Operation, functions};
-use crate::protocol::Protocol;
+use crate::protocol::{Protocol, kafka};
 
 /// The start of each text that the workload `echo` sends. A number follows.
 pub(super) const ECHO_PREFIX: &str = "Please echo ";
 
 /// The body of the request for an operation, without its `msg_id`.
 #[must_use]
-pub fn body(Operation { function, key, value }: &Operation, protocol: Protocol) -> Json {
+pub fn body(operation: &Operation, protocol: Protocol) -> Json {
+    let Operation { function, key, value } = operation;
     let (key, value) = (json!(key), json!(value));
     match &**function {
         functions::CAS => {
@@ -25,15 +26,7 @@ pub fn body(Operation { function, key, value }: &Operation, protocol: Protocol) 
         functions::BROADCAST => json!({ "type": "broadcast", "message": value }),
         functions::ADD_ELEMENT => json!({ "type": "add", "element": value }),
         "add" => json!({ "type": "add", "delta": value }),
-        "send" => json!({ "type": "send", "key": key.to_string(), "msg": value }),
-        "poll" => json!({ "type": "poll", "offsets": { key.to_string(): value } }),
-        functions::COMMIT_OFFSETS => {
-            json!({ "type": "commit_offsets", "offsets": { key.to_string(): value } })
-        }
-        "list-committed-offsets" => {
-            json!({ "type": "list_committed_offsets", "keys": [key.to_string()] })
-        }
-        other => json!({ "type": other }),
+        other => kafka::request(operation).unwrap_or_else(|| json!({ "type": other })),
     }
 }
 
