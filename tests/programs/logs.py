@@ -60,7 +60,6 @@ def poll(request, offsets):
 
 def commit(request, offsets):
     assert offsets and returned.issuperset(offsets.items())
-    assert not has("dies") or max(offsets.values()) < 2, "the third message"
     committed.update({key: offset + has("commits-next") for key, offset in offsets.items()})
     if has("retention"):
         for key, offset in offsets.items():
@@ -70,6 +69,8 @@ def commit(request, offsets):
 
 def list_committed(request, keys):
     assert keys
+    if has("lists-only-committed") and not committed.keys() >= set(keys):
+        return node.reply(request, type="error", code=20)
     offsets = {key: committed.get(key, FIRST) for key in keys if key in committed or has("commits-next")}
     node.reply(request, offsets={key: 10**6 for key in keys} if has("committed-ahead") else offsets)
 

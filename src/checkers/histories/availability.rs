@@ -115,6 +115,10 @@ impl EachFunctionSucceeds {
             || self.nodes.is_any_node_away()
             || event.at < calm_since + READY_WITHIN;
         let function = &history.operation.function;
+        // It may fail for a log without a commit. Then its client polls nothing, and so never commits.
+        if function == functions::LIST_COMMITTED_OFFSETS && history.phase == Phase::Fail {
+            return;
+        }
         let calls = self.functions.entry(function.clone()).or_default();
         calls.ended += 1;
         calls.has_succeeded |= history.phase == Phase::Ok;

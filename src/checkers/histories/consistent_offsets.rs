@@ -22,7 +22,7 @@
 mod event_log;
 
 use crate::checker_set::BuiltInChecker;
-use crate::histories::consistent_offsets::event_log::{EventLog, history_of};
+use crate::histories::consistent_offsets::event_log::{EventLog, contradiction, history_of};
 use crate::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
 use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
@@ -202,14 +202,16 @@ impl ConsistentOffsets {
         let Some((offset, value)) = polled.iter().find(|(_, value)| log.is_foreign(value)) else {
             return Ok(());
         };
-        let origin = match self.logs.iter().find(|(_, log)| log.has_send_of(value)) {
+        let home = self.logs.iter().find(|(_, log)| log.has_send_of(value));
+        let origin = match home {
             Some((other, _)) => format!("which was sent to log {other}"),
             None => "which nobody has sent to it".to_owned(),
         };
-        let (client, request) = (history_of(answer).actor(), history_of(answer).request);
+        let client = history_of(answer).actor();
         let message =
             format!("{client} polls log {key}, and gets {value} at offset {offset}, {origin}");
-        Err(Violation::new(answer.at, message).because(answer).about(request))
+        let witness = home.and_then(|(_, log)| log.witness_of(value));
+        Err(contradiction(witness.unwrap_or(answer), answer, message))
     }
 
     fn verdict(&self) -> Verdict {

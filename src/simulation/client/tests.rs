@@ -255,7 +255,7 @@ fn consume(
     client: &mut Client,
     count: usize,
     mut answer: impl FnMut(&Operation) -> Reply,
-) -> Vec<String> {
+) -> Vec<Operation> {
     let mut invoked = Vec::new();
     while invoked.len() < count {
         let mut actions = Vec::new();
@@ -265,7 +265,7 @@ fn consume(
         }
         let Request { operation, token, .. } = sent(&actions).clone();
         client.on_reply(token, answer(&operation), at(0), &mut actions);
-        invoked.push(operation.to_string());
+        invoked.push(operation);
     }
     invoked
 }
@@ -308,7 +308,14 @@ fn a_consumer_commits_what_it_polled_and_keeps_its_offsets_until_it_crashes() {
         "poll []",
         "poll []",
     ];
-    assert_eq!(consume(&mut consumer(script), 20, one_event), expected);
+    let invoked = consume(&mut consumer(script), 20, one_event);
+    assert_eq!(invoked.iter().map(Operation::to_string).collect::<Vec<_>>(), expected);
+
+    let recorded: Vec<Operation> = invoked.iter().filter_map(script::as_scripted).collect();
+    assert_eq!(consume(&mut consumer(recorded.clone()), 20, one_event), invoked);
+    let without_events = consume(&mut consumer(recorded), 20, |_| Reply::ok(Value::list([])));
+    let mut offsets = without_events.iter().flat_map(crate::history::logs::offsets);
+    assert!(without_events.len() == 8 && offsets.all(|(_, offset)| offset == 0));
 }
 
 #[test]
@@ -320,7 +327,11 @@ fn final_polls_go_on_until_they_have_caught_up_or_stall() {
         client.start_final_reads(Vec::new(), at(0), &mut Vec::new());
         let invoked = consume(&mut client, 100, one_event);
         assert_eq!(client.remaining_operations(), 0);
-        invoked.into_iter().filter(|it| it.starts_with("poll")).collect::<Vec<_>>()
+        invoked
+            .iter()
+            .map(Operation::to_string)
+            .filter(|it| it.starts_with("poll"))
+            .collect::<Vec<_>>()
     };
     assert_eq!(final_polls(2), ["poll [[7, 0]]", "poll [[7, 1]]"]);
     assert_eq!(final_polls(3)[2..], ["poll [[7, 3]]"; 15]);

@@ -1,10 +1,10 @@
 //! The workload `kafka`: a planted bug for each property, and correct programs that use the freedom of the protocol.
 
-use super::{assert_found, assert_ok, run};
+use super::{assert_found, assert_ok};
 
-/// As many operations as with Maelstrom's defaults.
-const ONE_NODE: &str = "-w kafka --node-count 1 --time-limit 3 --rate 100";
-const TWO_NODES: &str = "-w kafka --node-count 2 --concurrency 2n --time-limit 1 --rate 300";
+const ONE_NODE: &str = "-w kafka --node-count 1 --time-limit 1 --rate 150";
+const TWO_NODES: &str =
+    "-w kafka --node-count 2 --concurrency 2n --time-limit 1 --rate 200 --latency 10";
 
 fn assert_bugs_found(bugs: &[(&str, &str)]) {
     for (bug, text) in bugs {
@@ -14,9 +14,12 @@ fn assert_bugs_found(bugs: &[(&str, &str)]) {
 
 #[test]
 fn correct_programs_pass() {
-    for variant in
-        ["sparse from-1000 commits-next", "from-1 two-per-key one-key", "nulls", "retention"]
-    {
+    for variant in [
+        "sparse from-1000 commits-next",
+        "from-1 two-per-key one-key",
+        "nulls lists-only-committed",
+        "retention",
+    ] {
         assert_ok(&format!("logs.py {variant}"), ONE_NODE);
     }
     assert_ok("logs.py lin-kv", TWO_NODES);

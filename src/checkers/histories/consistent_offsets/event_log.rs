@@ -57,8 +57,8 @@ fn wrong(answer: &Event, message: String) -> Violation {
     Violation::new(answer.at, message).because(answer).about(history_of(answer).request)
 }
 
-/// A violation that two answers prove, in any order.
-fn contradiction(one: &Event, other: &Event, message: String) -> Violation {
+/// A violation that two answers prove, in any order. They may be the same.
+pub(super) fn contradiction(one: &Event, other: &Event, message: String) -> Violation {
     let (first, last) = if one.number <= other.number { (one, other) } else { (other, one) };
     if first.number == last.number {
         return wrong(last, message);
@@ -119,6 +119,11 @@ impl EventLog {
 
     pub fn has_send_of(&self, value: &Value) -> bool {
         self.sends.contains_key(value)
+    }
+
+    /// The first answer that showed the value in this log.
+    pub fn witness_of(&self, value: &Value) -> Option<&Event> {
+        Some(&self.events[self.sends.get(value)?.offsets.first()?].witness)
     }
 
     /// Records that an answer shows `value` at `offset`. Returns whether that is new, and remembered.
