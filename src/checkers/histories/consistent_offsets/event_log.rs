@@ -1,4 +1,4 @@
-//! What clients know about one log, and the contradictions that a new answer can add.
+//! The knowledge of clients about one log, and the contradictions that a new answer can add.
 
 use crate::Violation;
 use crate::history::{HistoryEvent, Value};

@@ -31,7 +31,7 @@ const PAUSE_PER_STALL: Duration = Duration::from_millis(100);
 /// An offset for each of some logs.
 pub(crate) type Offsets = SortedMap<Value, i64>;
 
-/// What a client knows about logs.
+/// The knowledge of a client about logs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogPositions {
     is_consumer: bool,
