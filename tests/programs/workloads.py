@@ -38,6 +38,8 @@ for count, line in enumerate(sys.stdin):
     elif kind == "send":
         state.setdefault(key, []).append(body["msg"])
         answer["offset"] = len(state[key]) - 1
+    elif kind == "list_committed_offsets":
+        answer["offsets"] = {}
     elif kind == "poll":
         answer["msgs"] = {log: list(enumerate(state.get(log, [])))[start:] for log, start in body["offsets"].items()}
     print(json.dumps({"src": question["dest"], "dest": question["src"], "body": answer}), flush=True)
