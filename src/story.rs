@@ -38,7 +38,7 @@ use std::time::Duration;
 
 use crate::kernel::ids::NodeId;
 use crate::kernel::time::Instant;
-use crate::run::report::{RunReport, Severity, ViolationReport};
+use crate::run::report::{Fact, Observation, RunReport, Severity, Stop, ViolationReport};
 use crate::scenario::Scenario;
 pub use crate::story::comparison::side_by_side;
 pub(crate) use crate::story::headline::is_still_read;
@@ -142,13 +142,15 @@ pub struct Story {
 
 impl Story {
     /// The story of the violation `found`. The run must have its trace. If clients see violations in their answers, the story
-    /// explains the worst of these instead.
+    /// explains the worst of these instead, unless `found` is the end of a program.
     #[must_use]
     pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
         let is_visible = |it: &&ViolationReport| it.severity() <= Severity::WrongAnswer;
+        // A program that ends loses its memory, so wrong answers after that say little.
+        let is_exit = matches!(&found.found.evidence[..], [only] if matches!(only.observation, Observation::Fact(Fact::Stopped(Stop::Exit(_)))));
         let violation = run
             .conclusive_violations()
-            .filter(is_visible)
+            .filter(|it| is_visible(it) && !is_exit)
             .min_by_key(|it| it.severity())
             .unwrap_or(found);
         let words = run.words();

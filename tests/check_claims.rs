@@ -169,8 +169,8 @@ fn a_message_may_be_late_but_not_lost() {
     assert_eq!(verdict("", &(sent.clone() + &reads("[2]", "[1]"))), "violation");
     assert_eq!(verdict("", &(sent.clone() + &finals("[1]", "[1]"))), "ok");
     let deaf = sent.clone() + &finals("nil", "[1]");
-    assert_says("", &deaf, "violation: p1 does not read 1, which was acknowledged");
-    assert_says("", &deaf, "line 1: p0's broadcast(1) is acknowledged");
+    assert_says("", &deaf, "violation: p1's read lacks 1, which was acknowledged");
+    assert_says("", &deaf, "line 1: p0's broadcast of 1 is acknowledged");
     assert_eq!(verdict("", &(sent.replace(":ok", ":info") + &finals("[]", "[1]"))), "unknown");
     assert_says("", &(reads("[]", "[]") + &sent), "unknown: no update was acknowledged in time");
     let late = [sent, reads("[]", "[1]"), sequential(&[(0, "broadcast", "2", "2")])].concat();

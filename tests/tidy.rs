@@ -19,6 +19,7 @@ const IMPORTS: &[(&str, &str)] = &[
     ("core/system", "kernel history"),
     ("core/trace", "kernel claim history node"),
     ("core/words", "kernel claim history node trace"),
+    ("core/figure", "kernel words"),
     ("simulation/world", "kernel node system trace"),
     ("simulation/client", "kernel history node system trace world"),
     ("scenario", "kernel history world client checkers patterns system systems"),
@@ -330,7 +331,7 @@ fn comments_use_the_words_of_the_field() {
 
 /// Public types that may share a name: each system has its own, or the module says which one is meant.
 const SHARED_NAMES: &str = "Cluster Command Context Effect Engine Key KeyValue Keys Leadership Membership Message Node \
-    Object Objects Parts Phase Program Rules Segment Settings SnapshotRequest Timer Workload";
+    Object Objects Parts Phase Rules Segment Settings SnapshotRequest Timer Workload";
 
 /// A name in an error or a search should say which type it is.
 #[test]

@@ -35,7 +35,7 @@ use crate::words::count_of;
 pub(crate) const ENDED: &str = "the program ended: ";
 
 /// The program of a run, and its surroundings.
-pub struct Settings {
+pub struct ProgramSettings {
     /// Starts the program.
     pub start: Starter,
     /// The form of its requests and replies.
@@ -48,7 +48,7 @@ pub struct Settings {
     pub service_delay: (Duration, Duration),
 }
 
-impl Settings {
+impl ProgramSettings {
     /// The settings of a service on tokio: it may write log lines to its output, and gets the operations of clients unchanged.
     #[must_use]
     pub fn of_service(start: Starter) -> Self {
@@ -101,7 +101,7 @@ impl SharedState {
 /// A node whose code is a program.
 struct Program {
     id: NodeId,
-    settings: Rc<Settings>,
+    settings: Rc<ProgramSettings>,
     shared: Rc<RefCell<SharedState>>,
     guest: Option<Box<dyn Sandbox>>,
     output: Output,
@@ -186,7 +186,7 @@ enum Timer {
 const DELAY_MIN: Duration = Duration::from_micros(1);
 
 impl Program {
-    fn new(id: NodeId, settings: Rc<Settings>, shared: Rc<RefCell<SharedState>>) -> Self {
+    fn new(id: NodeId, settings: Rc<ProgramSettings>, shared: Rc<RefCell<SharedState>>) -> Self {
         Self {
             id,
             settings,

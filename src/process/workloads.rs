@@ -12,7 +12,7 @@ use crate::exit::Exit;
 use crate::history::functions;
 use crate::names::NodeNames;
 use crate::node::host::Host;
-use crate::program::Settings;
+use crate::program::ProgramSettings;
 use crate::protocol::Protocol;
 use crate::protocol::checker::WellFormed;
 use crate::sandbox;
@@ -36,7 +36,7 @@ impl Workload {
     pub fn host(&self, config: &SystemConfig) -> Box<dyn Host> {
         let names = NodeNames::Listed(config.node_names().into());
         let has_topology = self.protocol == Protocol::Broadcast;
-        let settings = Settings {
+        let settings = ProgramSettings {
             start: sandbox::traced(config.text(PROGRAM), names.clone()),
             protocol: self.protocol,
             names,

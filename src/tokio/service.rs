@@ -13,7 +13,7 @@ use elara::history::Operation;
 use elara::node::host::Host;
 use elara::process::exit::Exit;
 use elara::process::names::NodeNames;
-use elara::process::program::Settings;
+use elara::process::program::ProgramSettings;
 use elara::process::sandbox::{self, Starter};
 use elara::run::systems::System;
 use elara::scenario::Scenario;
@@ -211,7 +211,7 @@ impl System for Cluster {
     }
 
     fn host(&self, _: SystemConfig) -> Box<dyn Host> {
-        Settings::of_service(self.starter()).host()
+        ProgramSettings::of_service(self.starter()).host()
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

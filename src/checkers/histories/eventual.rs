@@ -1,9 +1,9 @@
 //! **Eventual consistency** of a set and of a counter: once the faults are over and the updates had time to spread, every node
 //! returns all of them.
 //!
-//! An update is *known* from its acknowledgement on, or from the first read that returns it. A read must show it if the read begins
-//! [`CONVERGES_WITHIN`] after that, after the beginning of the quiet phase, and after the last node came back. A run is *ok* only
-//! if every node has answered such a read.
+//! An update is *known* from its acknowledgement on, or from the first read that returns it. A read must show it if the read
+//! begins [`CONVERGES_WITHIN`] after that, after the beginning of the quiet phase, and after the last node came back. A run is
+//! *ok* only if every node has answered such a read.
 //!
 //! Source: Jepsen's checker `set-full`, and Maelstrom's workload `pn-counter`.
 
@@ -116,7 +116,7 @@ impl Reads {
         if self.checked.is_empty() {
             Verdict::Vacuous(match self.recorded {
                 Some(Settling::FinalReads(_)) => {
-                    "no final read was answered after an update".into()
+                    "no update was acknowledged in time for a final read that was answered".into()
                 }
                 _ => format!("no read was answered after {within} of the quiet phase"),
             })

@@ -214,7 +214,7 @@ fn parse_concurrency(text: &str) -> Result<Concurrency, String> {
 fn parse_time(text: &str, unit: &str) -> Option<Duration> {
     let time = parse_duration(&format!("{text}{unit}"))
         .filter(|_| text.ends_with(|it: char| it.is_ascii_digit()));
-    time.or_else(|| parse_duration(text)).filter(|time| *time <= Duration::from_hours(24))
+    time.or_else(|| parse_duration(text)).filter(|time| *time <= Duration::from_secs(86_400))
 }
 
 fn parse_seconds(text: &str) -> Result<Duration, String> {
@@ -225,7 +225,7 @@ fn parse_seconds(text: &str) -> Result<Duration, String> {
 }
 
 fn parse_milliseconds(text: &str) -> Result<Duration, String> {
-    let time = parse_time(text, "ms").filter(|time| *time <= Duration::from_mins(1));
+    let time = parse_time(text, "ms").filter(|time| *time <= Duration::from_secs(60));
     time.ok_or_else(|| "expected a number of milliseconds from 0 to 60000".to_owned())
 }
 

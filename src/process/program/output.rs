@@ -7,6 +7,9 @@ use crate::protocol::excerpt;
 /// The number of lines of standard error that are kept. A stack trace may follow the error.
 const KEPT_MAX: usize = 200;
 
+/// The number of characters that are kept of each; more than a report shows.
+const LINE_MAX: usize = 200;
+
 /// The number of lines that a report shows.
 const SHOWN_MAX: usize = 8;
 
@@ -33,10 +36,10 @@ impl Output {
     /// Adds text from standard error.
     pub fn add_errors(&mut self, text: &str) {
         for part in text.split_inclusive('\n') {
-            let start = self.errors.pop_back_if(|_| self.is_error_line_open).unwrap_or_default();
+            let start = if self.is_error_line_open { self.errors.pop_back() } else { None };
             self.is_error_line_open = !part.ends_with('\n');
-            let line = start + part;
-            self.errors.push_back(line[..line.floor_char_boundary(1_000)].to_owned());
+            let line = start.unwrap_or_default() + part;
+            self.errors.push_back(line.chars().take(LINE_MAX).collect());
             if self.errors.len() > KEPT_MAX {
                 self.errors.pop_front();
             }

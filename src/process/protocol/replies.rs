@@ -1,7 +1,7 @@
 //! The replies of a program to clients: their schemas, and their meaning.
 //!
-//! As in Maelstrom, a reply has the type of its request with `_ok`, `in_reply_to`, its results and perhaps a `msg_id`, and no other
-//! field. An error may have any fields.
+//! As in Maelstrom, a reply has the type of its request with `_ok`, `in_reply_to`, its results and perhaps a `msg_id`, and no
+//! other field. An error may have any fields.
 
 use serde_json::Value as Json;
 

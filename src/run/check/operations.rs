@@ -10,7 +10,7 @@ use crate::history::recorded::RecordedError;
 use crate::history::{HistoryEvent, Phase, Value, functions};
 use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::run::check::levels::OperationLevel;
-use crate::run::check::properties::{Property, due_and_late_updates};
+use crate::run::check::properties::{Property, late_updates};
 use crate::run::check::shapes::tests_the_system;
 use crate::run::check::{
     AnomalyReport, Assumed, CheckReport, KeyCounts, Level, Origin, Recording, bank, logs,
@@ -136,18 +136,12 @@ impl Recording {
     ) -> Verdicts {
         let settling = self.settling(history, property);
         if property.is_eventual() {
-            let (due, late) = due_and_late_updates(history, &settling);
+            let late = late_updates(history, &settling);
             let late = (late > 0).then(|| count_of(late, "update"));
             report
                 .not_checked
                 .extend(late.map(|late| format!("{late} too late for the final reads")));
-            let verdict = match property.check(history, &settling) {
-                HistoryVerdict::Ok if due == 0 => HistoryVerdict::Vacuous(
-                    "no update was acknowledged in time for the final reads".into(),
-                ),
-                verdict => verdict,
-            };
-            return vec![(property.checker(), verdict)];
+            return vec![(property.checker(), property.check(history, &settling))];
         }
         if property != Property::Offsets {
             let verdicts = vec![(property.checker(), property.check(history, &settling))];

@@ -103,8 +103,8 @@ impl Property {
     }
 }
 
-/// How many acknowledged updates some read must show, and how many came too late for that.
-pub(super) fn due_and_late_updates(history: &[HistoryEvent], settling: &Settling) -> (u64, u64) {
+/// How many acknowledged updates came so late that no read must show them.
+pub(super) fn late_updates(history: &[HistoryEvent], settling: &Settling) -> u64 {
     let answers = history.iter().filter(|event| event.phase == Phase::Ok);
     let (reads, updates): (Vec<_>, Vec<_>) =
         answers.partition(|event| event.operation.function == functions::READ);
@@ -115,5 +115,5 @@ pub(super) fn due_and_late_updates(history: &[HistoryEvent], settling: &Settling
     let last = finals.max_by_key(|read| read.request);
     let due =
         updates.iter().filter(|update| last.is_some_and(|last| must_show(update.at, last))).count();
-    (due as u64, (updates.len() - due) as u64)
+    (updates.len() - due) as u64
 }

@@ -86,7 +86,7 @@ impl Test {
             workload: workload.to_owned(),
             nodes: 5,
             clients: None,
-            time_limit: Duration::from_mins(1),
+            time_limit: Duration::from_secs(60),
             rate: 5.0,
             latency: Duration::ZERO,
             latency_distribution: LatencyDistribution::default(),

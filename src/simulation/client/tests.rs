@@ -147,7 +147,7 @@ fn a_roaming_client_tries_every_node_before_repeating_one() {
 #[test]
 fn a_persistent_client_retries_until_it_is_answered() {
     let (mut client, mut actions) = invoking();
-    client.retry_forever();
+    client.begin_quiet_phase();
     let first = sent(&actions).clone();
     refuse_three_times(&mut client, 10, &mut actions);
     client.wake(at(200), &mut actions);
@@ -190,7 +190,7 @@ fn a_repetition_in_the_script_is_invoked_once() {
     let (mut client, mut actions) = (client(), Vec::new());
     client.sessions = SessionSupport::None;
     client.source = OperationSource::Script(script.map(scripted).into());
-    client.retry_forever();
+    client.begin_quiet_phase();
     client.wake(at(0), &mut actions);
     client.wake(at(1_000), &mut actions);
     client.wake(at(1_025), &mut actions);
