@@ -46,7 +46,7 @@ use crate::history::{Phase, Value};
 use crate::kernel::ids::ClientId;
 use crate::kernel::sorted::SortedMap;
 use crate::registry::CheckerEntry;
-use crate::transactions::consistency::Order;
+use crate::transactions::consistency::{Isolation, Order};
 use crate::transactions::cycles::{Cycle, Step, cycles};
 use crate::transactions::findings::Findings;
 use crate::transactions::graph::{DependencyKind, GraphBuilder};
@@ -54,31 +54,25 @@ use crate::transactions::list_append::ListAppend;
 use crate::transactions::rw_register::RwRegister;
 use crate::transactions::rw_register::polygraph::{OrderError, find_version_order};
 use crate::transactions::table::{Status, TransactionTable};
-use crate::transactions::txn::{TransactionChecker, level_entry};
+use crate::transactions::txn::level_entry;
 
 pub(crate) const CHECKERS: &[CheckerEntry] = &[
     external_consistency::ENTRY,
     snapshot_read::ENTRY,
-    level_entry(
-        "read-committed",
-        "Transactions read only final values of committed transactions (PL-2).",
-        |_| Box::new(TransactionChecker::at_level("read-committed")),
-    ),
-    level_entry(
-        "snapshot-isolation",
-        "Each transaction reads one snapshot; of two that write the same object, one sees the other (PL-SI).",
-        |_| Box::new(TransactionChecker::at_level("snapshot-isolation")),
-    ),
-    level_entry(
-        "serializable",
-        "All transactions seem to be executed one after the other (PL-3).",
-        |_| Box::new(TransactionChecker::at_level("serializable")),
-    ),
-    level_entry(
-        "strict-serializable",
-        "Transactions seem to be executed one after the other, in an order that agrees with real time (PL-SS).",
-        |_| Box::new(TransactionChecker::at_level("strict-serializable")),
-    ),
+    level_entry::<0>(),
+    level_entry::<1>(),
+    level_entry::<2>(),
+    level_entry::<3>(),
+    level_entry::<4>(),
+    level_entry::<5>(),
+    level_entry::<6>(),
+    level_entry::<7>(),
+    level_entry::<8>(),
+    level_entry::<9>(),
+    level_entry::<10>(),
+    level_entry::<11>(),
+    level_entry::<12>(),
+    level_entry::<13>(),
     atomic_commitment::ENTRY,
 ];
 
@@ -189,20 +183,17 @@ pub fn check(
 ) -> Result<TransactionsVerdict, Malformed> {
     let mut table = TransactionTable::new(history, workload)?;
     let mut findings = Findings::new(*consistency);
-    let mut graph = GraphBuilder::new(table.transactions.len());
-    if consistency.order >= Order::Session {
-        orders::add_process_edges(&table, &mut graph);
-    }
-    if consistency.order >= Order::RealTime {
-        orders::add_real_time_edges(&table, &mut graph);
-    }
+    let mut graph = ordered_graph(&table, consistency.order);
     let analysis = match workload {
         Workload::ListAppend => {
             Analysis::Lists(ListAppend::analyse(&mut table, &mut findings, &mut graph))
         }
-        Workload::RwRegister => {
-            Analysis::Registers(RwRegister::analyse(&mut table, &mut findings, &mut graph))
-        }
+        Workload::RwRegister => Analysis::Registers(RwRegister::analyse(
+            &mut table,
+            &mut findings,
+            &mut graph,
+            consistency.order,
+        )),
     };
     let graph = graph.build();
     for cycle in cycles(&graph, *consistency) {
@@ -210,6 +201,7 @@ pub fn check(
     }
     if findings.anomalies.is_empty()
         && let Analysis::Registers(registers) = &analysis
+        && !is_explained_by_real_time(&mut table, *consistency)
     {
         match find_version_order(registers, &table, &graph, *consistency) {
             Ok(()) => {}
@@ -229,6 +221,33 @@ pub fn check(
         let count = table.transactions.len();
         TransactionsVerdict::Vacuous(format!("no read was committed in {count} transactions"))
     })
+}
+
+/// A graph with the edges of this order between the transactions.
+fn ordered_graph(table: &TransactionTable<'_>, order: Order) -> GraphBuilder {
+    let mut graph = GraphBuilder::new(table.transactions.len());
+    if order >= Order::Session {
+        orders::add_process_edges(table, &mut graph);
+    }
+    if order >= Order::RealTime {
+        orders::add_real_time_edges(table, &mut graph);
+    }
+    graph
+}
+
+/// A shortcut for levels that search for an order of versions without the help of real time: whether the level holds with an order
+/// that agrees with real time. Most stores have one, even if their reads are stale, and it leaves only concurrent writes to order.
+fn is_explained_by_real_time(table: &mut TransactionTable<'_>, consistency: Consistency) -> bool {
+    if consistency.order == Order::RealTime || consistency.isolation < Isolation::Snapshot {
+        return false;
+    }
+    let mut findings = Findings::new(consistency);
+    let mut graph = ordered_graph(table, consistency.order);
+    let registers = RwRegister::analyse(table, &mut findings, &mut graph, Order::RealTime);
+    let graph = graph.build();
+    findings.anomalies.is_empty()
+        && cycles(&graph, consistency).is_empty()
+        && find_version_order(&registers, table, &graph, consistency).is_ok()
 }
 
 /// The inferred orders of versions, which explain the dependencies.

@@ -9,6 +9,8 @@
 //! (snapshot isolation); Daudjee and Salem 2004 and 2006 (strong session); Kingsbury and Alvaro, VLDB 2020; the graph
 //! of jepsen.io/consistency as of Elle's `consistency_model.clj`.
 
+mod models;
+
 /// The cycles that a level forbids, from the weakest isolation to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Isolation {
@@ -16,6 +18,8 @@ pub(super) enum Isolation {
     ReadUncommitted,
     /// Also cycles of information flow (G1c), and aborted and intermediate reads.
     ReadCommitted,
+    /// Also lost updates. Without cursors, a transaction that reads a key and then writes it counts as one that held a cursor.
+    CursorStability,
     /// Also cycles without two adjacent anti-dependencies.
     Snapshot,
     /// Also all other cycles. As in Elle, this level allows the anomaly `internal` (a transaction that contradicts itself),
@@ -51,7 +55,7 @@ pub struct Consistency {
 pub const CONSISTENCIES: &[Consistency] = &[
     Consistency {
         name: "read-uncommitted",
-        about: "Writes of different transactions are not interleaved (Adya's PL-1).",
+        about: "Writes of transactions are not interleaved (PL-1); a write is newer than what its transaction read.",
         isolation: Isolation::ReadUncommitted,
         order: Order::Free,
     },
@@ -74,12 +78,6 @@ pub const CONSISTENCIES: &[Consistency] = &[
         order: Order::Free,
     },
     Consistency {
-        name: "monotonic-atomic-view",
-        about: "Checked like read committed, as in Elle: its other guarantees are not covered.",
-        isolation: Isolation::ReadCommitted,
-        order: Order::Free,
-    },
-    Consistency {
         name: "strong-session-read-committed",
         about: "Read committed, in an order that agrees with each process.",
         isolation: Isolation::ReadCommitted,
@@ -90,6 +88,12 @@ pub const CONSISTENCIES: &[Consistency] = &[
         about: "Read committed, in an order that agrees with real time.",
         isolation: Isolation::ReadCommitted,
         order: Order::RealTime,
+    },
+    Consistency {
+        name: "cursor-stability",
+        about: "Read committed; no two transactions read the same version of a key and then write the key (PL-CS).",
+        isolation: Isolation::CursorStability,
+        order: Order::Free,
     },
     Consistency {
         name: "snapshot-isolation",
@@ -159,7 +163,8 @@ impl Consistency {
             "G1a" | "G1b" | "G1c" | "incompatible-order" | "dirty-update" | "future-read" => {
                 self.isolation >= Isolation::ReadCommitted
             }
-            "G-single" | "G-nonadjacent" | "lost-update" => self.isolation >= Isolation::Snapshot,
+            "lost-update" => self.isolation >= Isolation::CursorStability,
+            "G-single" | "G-nonadjacent" => self.isolation >= Isolation::Snapshot,
             "G2-item" => self.isolation >= Isolation::RepeatableRead,
             "internal" => matches!(self.isolation, Isolation::Snapshot | Isolation::Serializable),
             _ => false,
@@ -189,6 +194,7 @@ mod tests {
                 "G0 G1a G1b G1c dirty-update",
                 "G-single lost-update internal G1c-process",
             ),
+            ("cursor-stability", "G1c lost-update", "G-single internal G1c-process"),
             ("strong-session-read-committed", "G1c-process G0", "G1c-realtime G-single-process"),
             (
                 "snapshot-isolation",

@@ -4,7 +4,9 @@
 //! hold only from a certain consistency level on. An unknown order never counts as a violation.
 //!
 //! - nil, the initial version, is the oldest;
-//! - a transaction that reads a version and then writes the key replaces that version (from read committed on);
+//! - a transaction that reads a version and then writes the key replaces that version. From read committed on, any other order
+//!   has a forbidden cycle. Read uncommitted would allow any order, and so every history of registers: there the rule is an
+//!   assumption, as in Maelstrom (Elle's `wfr-keys?`), and only about the final versions of committed transactions;
 //! - `strong-session` levels order the transactions of each process, and `strong` levels order all transactions by real time. In
 //!   this order, a write is newer than all earlier writes, and newer than all versions read earlier (from read committed on);
 //! - in the same order, a version that is read is not older than any version written or read earlier (from snapshot isolation
@@ -19,7 +21,7 @@ mod version_order;
 
 use crate::history::Value;
 use crate::transactions::Function;
-use crate::transactions::consistency::Isolation;
+use crate::transactions::consistency::{Isolation, Order};
 use crate::transactions::findings::Findings;
 use crate::transactions::graph::{DependencyKind, GraphBuilder};
 use crate::transactions::table::{Access, Status, TransactionTable};
@@ -34,8 +36,10 @@ struct KeyAccess {
 }
 
 /// The known order of versions, and their readers.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct RwRegister {
+    /// The order of transactions with which the order of their writes agrees.
+    write_order: Order,
     /// Sorted pairs (older version, newer version).
     version_order: Vec<(u32, u32)>,
     /// The reads of other transactions' versions, as sorted pairs (version, reader).
@@ -46,10 +50,12 @@ static NIL: Value = Value::Nil;
 
 impl RwRegister {
     /// Infers the order of versions. Finds the dependencies between transactions, and the anomalies that are not cycles.
+    /// `write_order` is the level's order, or a stronger one as a guess: then the anomalies only refute the guess.
     pub fn analyse(
         table: &mut TransactionTable<'_>,
         findings: &mut Findings,
         graph: &mut GraphBuilder,
+        write_order: Order,
     ) -> Self {
         let initial: Vec<u32> =
             (0..table.keys.len() as u32).map(|key| table.intern_version(key, &NIL)).collect();
@@ -66,9 +72,10 @@ impl RwRegister {
         });
         reads.sort_unstable();
         reads.dedup();
-        let version_order = version_order::infer(key_accesses, &initial, table, findings);
-        let registers = Self { version_order, reads };
-        registers.add_dependencies(table, graph);
+        let version_order =
+            version_order::infer(key_accesses, &initial, write_order, table, findings);
+        let registers = Self { write_order, version_order, reads };
+        registers.add_dependencies(table, findings.consistency.isolation, graph);
         registers
     }
 
@@ -83,7 +90,12 @@ impl RwRegister {
         self.reads.binary_search(&(version, transaction)).is_ok()
     }
 
-    fn add_dependencies(&self, table: &TransactionTable<'_>, graph: &mut GraphBuilder) {
+    fn add_dependencies(
+        &self,
+        table: &TransactionTable<'_>,
+        isolation: Isolation,
+        graph: &mut GraphBuilder,
+    ) {
         for &(version, reader) in &self.reads {
             if let Some(writer) = table.unaborted_writer(version) {
                 graph.edge(writer, reader, DependencyKind::WriteRead);
@@ -96,8 +108,11 @@ impl RwRegister {
                 group.iter().filter_map(|&(_, newer)| table.unaborted_writer(newer)).collect();
             writers.dedup();
             if let Some(before) = table.unaborted_writer(version) {
-                // A writer that has read the version already depends on it.
-                for &writer in writers.iter().filter(|&&w| !self.has_read(version, w)) {
+                // A writer that has read the version already depends on it, but read uncommitted ignores that dependency.
+                let is_needed = |writer: &&u32| {
+                    isolation == Isolation::ReadUncommitted || !self.has_read(version, **writer)
+                };
+                for &writer in writers.iter().filter(is_needed) {
                     graph.edge(before, writer, DependencyKind::WriteWrite);
                 }
             }
@@ -133,7 +148,13 @@ impl RwRegister {
             table.writer(*newer) == Some(to) && is_accessed_by_first(*older)
         })?;
         let verb = if kind == DependencyKind::WriteWrite { "wrote" } else { "read" };
+        let is_update = kind == DependencyKind::WriteWrite && self.has_read(*older, to);
         let ((key, older), (_, newer)) = (value(*older), value(*newer));
+        if is_update {
+            return Some(format!(
+                "{first} wrote {key} = {older}, and {second} read that and wrote {newer}"
+            ));
+        }
         Some(format!("{first} {verb} {key} = {older}, and {second} wrote {newer}, which is newer"))
     }
 }
@@ -262,5 +283,5 @@ const fn writes_follow_reads(isolation: Isolation) -> bool {
 
 /// Whether the level implies that a read returns no version older than those that were accessed before.
 const fn reads_are_monotonic(isolation: Isolation) -> bool {
-    !matches!(isolation, Isolation::ReadUncommitted | Isolation::ReadCommitted)
+    matches!(isolation, Isolation::Snapshot | Isolation::RepeatableRead | Isolation::Serializable)
 }

@@ -185,7 +185,7 @@ fn updates_of_aborted_writes_are_dirty() {
 fn read_skew_is_g_single() {
     let lines = "r x nil; r y [1]\n a x 1; a y 1";
     lists(lines, "snapshot-isolation", &["G-single"], "read-committed");
-    lists(lines, "repeatable-read", &["G-single"], "monotonic-atomic-view");
+    lists(lines, "repeatable-read", &["G-single"], "cursor-stability");
     let lines = "r x nil; r y 1\n w x 1; w y 1";
     registers(lines, "snapshot-isolation", &["G-single"], "read-committed");
     // The outcome of the writes is unknown, but one of them was read.
@@ -549,7 +549,7 @@ fn reads_reveal_the_order_of_register_versions() {
 #[test]
 fn register_updates_that_replace_each_other_are_cyclic() {
     let lines = "r x 1; w x 2\n r x 2; w x 1";
-    registers(lines, "read-committed", &["G1c", "cyclic-versions"], "read-uncommitted");
+    registers(lines, "read-committed", &["G1c", "cyclic-versions"], "");
 }
 
 #[test]

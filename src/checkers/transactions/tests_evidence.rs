@@ -15,6 +15,19 @@ fn messages(lines: &str, level: &str, name: &str) -> Vec<String> {
 }
 
 #[test]
+fn read_uncommitted_orders_registers_by_the_committed_versions_that_writers_read() {
+    let found = |lines: &str| -> Vec<&str> {
+        let found = anomalies(&concurrent(lines), RwRegister, "read-uncommitted");
+        found.iter().map(|anomaly| anomaly.name).collect()
+    };
+    assert_eq!(found("w x 1; r y 1; w y 2\n w y 1; r x 1; w x 2"), ["G0"]);
+    assert_eq!(found("r x 2; w x 1\n r x 1; w x 2"), ["cyclic-versions"]);
+    // The version 2 of x may be older than 3.
+    assert_eq!(found("w x 1; r y 1; w y 2; w x 3\n w y 1; r x 1; w x 2"), [""; 0]);
+    assert_eq!(found("w x 1; r y 1\n w y 1; r x 1"), [""; 0]);
+}
+
+#[test]
 fn reads_of_uncommitted_transactions_are_not_shown() {
     let found =
         anomalies(&concurrent("fail: a x 1; r y nil\n r x [1]"), ListAppend, "read-committed");

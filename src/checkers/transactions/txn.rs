@@ -4,23 +4,19 @@ use crate::history::functions::TRANSACTION;
 use crate::history::{HistoryEvent, Phase, Value};
 use crate::kernel::ids::RequestId;
 use crate::kernel::time::Instant;
-use crate::registry::{AppliesTo, Build, CheckerBuilder, CheckerEntry, PropertyKind, Severity};
+use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
 use crate::trace::{Event, Fact, Interest};
 use crate::transactions::{
-    Anomalies, Anomaly, Consistency, Function, MicroOperation, TransactionEvent,
+    Anomalies, Anomaly, CONSISTENCIES, Consistency, Function, MicroOperation, TransactionEvent,
     TransactionsVerdict, Workload, check,
 };
 use crate::{Checker, Verdict, Violation};
 
-/// The entry of the checker for a consistency level.
-pub(super) const fn level_entry(
-    name: &'static str,
-    about: &'static str,
-    build: CheckerBuilder,
-) -> CheckerEntry {
+/// The entry of the checker for the level with this index in [`CONSISTENCIES`].
+pub(super) const fn level_entry<const LEVEL: usize>() -> CheckerEntry {
     CheckerEntry {
-        name,
-        about,
+        name: CONSISTENCIES[LEVEL].name,
+        about: CONSISTENCIES[LEVEL].about,
         kind: PropertyKind::Safety,
         applies_to: AppliesTo::SystemsThatPromiseIt,
         relies_on_disks: true,
@@ -29,13 +25,13 @@ pub(super) const fn level_entry(
         interest: Interest::HISTORY,
         source: "Adya 1999; Kingsbury and Alvaro 2020 (Elle)",
         needs: "transactions (`txn`) in the history",
-        build: Build::Once(build),
+        build: Build::Once(|_| Box::new(TransactionChecker::new(&CONSISTENCIES[LEVEL]))),
     }
 }
 
 /// Checks the transactions of a run. It keeps them all, since the dependencies are known only at the end.
 #[derive(Debug)]
-pub(super) struct TransactionChecker {
+struct TransactionChecker {
     consistency: &'static Consistency,
     history: Vec<TransactionEvent>,
     /// The time and the request of each event in `history`.
@@ -45,10 +41,6 @@ pub(super) struct TransactionChecker {
 impl TransactionChecker {
     const fn new(consistency: &'static Consistency) -> Self {
         Self { consistency, history: Vec::new(), requests: Vec::new() }
-    }
-
-    pub(super) fn at_level(level: &str) -> Self {
-        Self::new(Consistency::named(level).expect("the level is in `CONSISTENCIES`"))
     }
 
     /// If any transaction of the run has a `w`, the values are registers, otherwise lists.
@@ -98,6 +90,22 @@ impl TransactionChecker {
     }
 }
 
+/// Whether the registers of a run with these operations begin with 0: some read returns it, and no transaction writes it. Many
+/// programs return 0 for a key that their map lacks, and Maelstrom accepts that.
+#[must_use]
+pub fn registers_begin_with_zero<'a>(operations: impl Iterator<Item = &'a MicroOperation>) -> bool {
+    let (mut is_read, mut has_registers) = (false, false);
+    for MicroOperation { function, value, .. } in operations {
+        match (function, value) {
+            (Function::Write, Value::Int(0)) => return false,
+            (Function::Write, _) => has_registers = true,
+            (Function::Read, Value::Int(0)) => is_read = true,
+            _ => {}
+        }
+    }
+    is_read && has_registers
+}
+
 /// The operations in a value, if it has the form of a transaction.
 #[must_use]
 pub fn parse_operations(value: &Value) -> Option<Vec<MicroOperation>> {
@@ -135,6 +143,12 @@ impl Checker for TransactionChecker {
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
+        let begin_with_zero =
+            registers_begin_with_zero(self.history.iter().flat_map(|event| &event.operations));
+        if begin_with_zero {
+            let operations = self.history.iter_mut().flat_map(|event| &mut event.operations);
+            operations.filter(|it| it.value == Value::Int(0)).for_each(|it| it.value = Value::Nil);
+        }
         match check(&self.history, self.workload(), self.consistency) {
             Ok(TransactionsVerdict::Ok) => Verdict::Ok,
             Ok(TransactionsVerdict::Vacuous(reason)) => Verdict::Vacuous(reason),
@@ -145,7 +159,11 @@ impl Checker for TransactionChecker {
                     first.operations.iter().map(|&index| self.requests[index as usize].1);
                 let message = format!("{}: {}", first.name, first.message);
                 let violation = Violation::new(self.proved_at(&first), message);
-                let violation = violation.because_all(first.evidence);
+                let shows_nil = first.evidence.iter().any(|line| line.contains("nil"));
+                let note = (begin_with_zero && shows_nil).then(|| {
+"no transaction wrote 0, so it counts as the initial value and is shown as nil".to_owned()
+});
+                let violation = violation.because_all(first.evidence.into_iter().chain(note));
                 Verdict::Violation(requests.fold(violation, Violation::about))
             }
             Err(malformed) => Verdict::Unknown(malformed.to_string()),
@@ -158,7 +176,6 @@ mod tests {
     use super::*;
     use crate::history::Operation;
     use crate::testing::{Script, assert_unknown, assert_violation, assert_violation_at};
-    use crate::transactions::CONSISTENCIES;
     use crate::transactions::tests::operations as parsed;
 
     /// The verdict on transactions of a run: process, invocation and completion.
@@ -218,6 +235,22 @@ mod tests {
         let script = Script::new().invoke(0, Operation::new(TRANSACTION, Value::Nil, 7));
         let refused = checker.observe(&script.events()[0]).expect_err("7 is no transaction");
         assert_eq!(refused.message, "7 is not a transaction");
+    }
+
+    #[test]
+    fn each_level_has_a_checker() {
+        for level in CONSISTENCIES {
+            assert!(crate::registry::entry(level.name).is_some(), "{}", level.name);
+        }
+    }
+
+    #[test]
+    fn zero_is_the_initial_value_unless_it_is_written() {
+        let (read, write) = ((0, "r x nil", "r x 0"), (1, "w x 1", "w x 1"));
+        assert_eq!(verdict(&[read, write]), Verdict::Ok);
+        assert_violation(&verdict(&[write, read]), "versions 1, nil");
+        assert_eq!(verdict(&[write, (1, "w x 0", "w x 0"), read]), Verdict::Ok);
+        assert_violation(&verdict(&[(0, "r x nil", "r x 7"), write]), "garbage-read");
     }
 
     #[test]

@@ -133,7 +133,7 @@ impl Level {
             format!("{model} has no consistency level `{name}`; {}", name_hint(name, names))
         };
         if model.workload().is_some() {
-            return Consistency::named(name).map(Self::Transactions).ok_or_else(unknown);
+            return Consistency::of_model(name)?.map(Self::Transactions).ok_or_else(unknown);
         }
         if let ModelKind::Property(property) = model.kind {
             return (name == property.level().0)

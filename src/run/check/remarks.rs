@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::checkers::histories::eventual::CONVERGES_WITHIN;
 use crate::checkers::histories::{bounded_staleness, causal_consistency, sequential_consistency};
 use crate::checkers::recorded::Settling;
-use crate::checkers::transactions::{CONSISTENCIES, Workload};
+use crate::checkers::transactions::{CONSISTENCIES, Workload, txn};
 use crate::history::recorded::Remark;
 use crate::history::{HistoryEvent, Value, functions};
 use crate::kernel::time::{Instant, nanos};
@@ -58,7 +58,9 @@ pub fn remarks_of(run: &RunReport) -> Vec<Remark> {
         Level::Property(property) if property.is_eventual() => Some(CONVERGES_WITHIN),
         _ => None,
     };
-    if level == Level::Total {
+    let values = run.recording.history.iter().map(|event| &event.operation.value);
+    let operations: Vec<_> = values.filter_map(txn::parse_operations).flatten().collect();
+    if level == Level::Total || txn::registers_begin_with_zero(operations.iter()) {
         remarks.push(remark(INITIAL, 0.into(), 0));
     }
     // A run without a time limit has one beyond the range of values.

@@ -121,6 +121,16 @@ fn satisfies(history: &[TransactionEvent], level: &str) -> Option<bool> {
             return Some(false);
         }
     }
+    // Each read of a key that the transaction then writes, and the transaction.
+    let mut updates = Vec::new();
+    for (number, (_, seen)) in all.iter().enumerate() {
+        let reads = seen.reads.iter().filter(|(key, _)| seen.writes.contains_key(key));
+        updates.extend(reads.map(|read| (read, number)));
+    }
+    let is_lost = |(read, one): &(_, usize)| updates.iter().any(|it| it.0 == *read && it.1 != *one);
+    if level == "cursor-stability" && updates.iter().any(is_lost) {
+        return Some(false);
+    }
     let mut orders = vec![Vec::new()];
     for (key, writers) in &keys {
         let all = permutations(writers);
@@ -139,6 +149,12 @@ fn satisfies(history: &[TransactionEvent], level: &str) -> Option<bool> {
         }
         for (_, order) in orders {
             order.windows(2).for_each(|two| before[two[0]][two[1]] = true);
+        }
+        // Even where reads do not matter, a write is newer than the committed version that its transaction read.
+        for ((key, value), updater) in &updates {
+            if let Some(from) = writer(key, value).filter(|from| all[*from].0.committed) {
+                before[from][*updater] = true;
+            }
         }
         for (reader, (_, seen)) in all.iter().enumerate().filter(|_| reads_matter) {
             for (key, value) in &seen.reads {

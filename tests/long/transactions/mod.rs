@@ -186,16 +186,21 @@ fn correct_histories_of_all_sizes_are_clean() {
     }
 }
 
-/// Without real time nothing is known of most blind writes, and an order must be found for them.
+/// Maelstrom's longest tests have this size. Most writes are blind, and the stores have anomalies that their levels allow.
 #[test]
-fn ten_thousand_transactions_are_put_in_order_without_real_time() {
-    let history = run(Bug::None, Load::new(Workload::RwRegister, 10_000), 1);
-    for level in ["snapshot-isolation", "serializable", "strong-session-serializable"] {
-        assert_eq!(
-            judged(&history, Workload::RwRegister, level),
-            TransactionsVerdict::Ok,
-            "{level}"
-        );
+fn twenty_thousand_transactions_on_registers_are_decided_at_each_level() {
+    for (bug, level) in [
+        (Bug::DirtyWrite, "read-uncommitted"),
+        (Bug::LongFork, "read-committed"),
+        (Bug::WriteSkew, "snapshot-isolation"),
+        (Bug::WriteSkew, "strong-snapshot-isolation"),
+        (Bug::StaleRead, "serializable"),
+        (Bug::StaleButMonotonic, "strong-session-serializable"),
+        (Bug::None, "strict-serializable"),
+    ] {
+        let load = Load { keys: 10, writes_per_key: 16, ..Load::new(Workload::RwRegister, 20_000) };
+        let verdict = judged(&run(bug, load, 1), Workload::RwRegister, level);
+        assert_eq!(verdict, TransactionsVerdict::Ok, "{level}");
     }
 }
 

@@ -73,7 +73,7 @@ pub(in crate::transactions) fn find_version_order(
     let mut writes = writes(registers, table);
     let possible = PossibleEdges::new(graph, &writes, |one, next| {
         let [one, next] = [one, next].map(|writer| &table.transactions[writer as usize]);
-        consistency.order == Order::RealTime && one.completed < next.invoked
+        registers.write_order == Order::RealTime && one.completed < next.invoked
     });
     let parts = components(&possible);
     let mut part_of = vec![NONE; graph.len()];

@@ -17,20 +17,27 @@ type Pair = (u32, u32, bool);
 pub(super) fn infer(
     mut accesses: Vec<KeyAccess>,
     initial: &[u32],
+    write_order: Order,
     table: &TransactionTable<'_>,
     findings: &mut Findings,
 ) -> Vec<(u32, u32)> {
     let consistency = findings.consistency;
+    let is_installed = |version: u32| {
+        let is_committed = |writer| table.status(writer) == Status::Committed;
+        table.writer(version).is_some_and(is_committed) && table.is_final[version as usize]
+    };
     let mut pairs: Vec<Pair> = Vec::new();
     for access in &accesses {
         let Some(write) = access.write else { continue };
         pairs.push((initial[access.key as usize], write, false));
-        if let Some(read) = access.read.filter(|_| writes_follow_reads(consistency.isolation)) {
+        let is_replaced =
+            |read: &u32| writes_follow_reads(consistency.isolation) || is_installed(*read);
+        if let Some(read) = access.read.filter(is_replaced) {
             pairs.push((read, write, false));
         }
     }
-    if consistency.order > Order::Free {
-        let process = |access: &KeyAccess| match consistency.order {
+    if write_order > Order::Free {
+        let process = |access: &KeyAccess| match write_order {
             Order::RealTime => 0,
             _ => table.transactions[access.transaction as usize].process,
         };
@@ -39,7 +46,10 @@ pub(super) fn infer(
             infer_in_order(group, table, findings, &mut pairs);
         }
     }
-    pairs.retain(|(older, newer, _)| older != newer);
+    // A guess about the order of writes says nothing about reads.
+    pairs.retain(|(older, newer, from_read)| {
+        older != newer && (!from_read || write_order == consistency.order)
+    });
     pairs.sort_unstable();
     pairs.dedup_by_key(|(older, newer, _)| (*older, *newer));
     remove_cycles(pairs, table, findings)
@@ -197,7 +207,7 @@ mod tests {
             TransactionTable::new(&history, Workload::RwRegister).expect("it is well formed");
         let mut graph = GraphBuilder::new(table.transactions.len());
         let mut findings = Findings::new(*level);
-        let registers = RwRegister::analyse(&mut table, &mut findings, &mut graph);
+        let registers = RwRegister::analyse(&mut table, &mut findings, &mut graph, level.order);
         let value = |version| table.versions.value(version);
         let pairs = registers.version_order.iter();
         let pairs: Vec<String> =

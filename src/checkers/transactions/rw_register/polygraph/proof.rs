@@ -114,7 +114,7 @@ impl Proof {
                 });
                 let assumed = [(*older, *newer)];
                 let orders = relies_on.iter().chain(&assumed).chain(&registers.version_order);
-                let registers = RwRegister {
+                let registers = RwRegister { write_order: registers.write_order,
                     version_order: orders.copied().collect(),
                     reads: registers.reads.clone(),
                 };
