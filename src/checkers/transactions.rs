@@ -235,8 +235,8 @@ fn ordered_graph(table: &TransactionTable<'_>, order: Order) -> GraphBuilder {
     graph
 }
 
-/// A shortcut for levels that search for an order of versions without the help of real time: whether the level holds with an order
-/// that agrees with real time. Most stores have one, even if their reads are stale, and it leaves only concurrent writes to order.
+/// A shortcut for levels that search for an order of versions without the help of real time: whether the level holds with an
+/// order that agrees with real time. Most stores have one, even with stale reads. It leaves only concurrent writes to order.
 fn is_explained_by_real_time(table: &mut TransactionTable<'_>, consistency: Consistency) -> bool {
     if consistency.order == Order::RealTime || consistency.isolation < Isolation::Snapshot {
         return false;

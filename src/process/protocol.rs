@@ -7,6 +7,7 @@ pub mod checker;
 mod kafka;
 pub mod replies;
 pub mod requests;
+mod transactions;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -33,6 +34,8 @@ pub enum Protocol {
     Counter,
     /// A `read` has a key.
     KeyValue,
+    /// A read in a transaction returns a list.
+    ListAppend,
     /// For services on tokio: requests and replies are [`operations`](crate::operations), and the output may have other lines.
     Service,
 }

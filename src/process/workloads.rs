@@ -184,13 +184,13 @@ pub static WORKLOADS: &[Workload] = &[
     },
     Workload {
         description: &TXN,
-        operations: || json!({ "operations": { "txn": 1 }, "keys": 5 }),
-        protocol: Protocol::Plain,
+        operations: || json!({ "operations": { "txn": 1 }, "keys": 10, "writes-per-key": 16 }),
+        protocol: Protocol::ListAppend,
         checkers: Vec::new,
     },
     Workload {
         description: &TXN_REGISTERS,
-        operations: || json!({ "operations": { "txn-rw": 1 }, "keys": 5 }),
+        operations: || json!({ "operations": { "txn-rw": 1 }, "keys": 10, "writes-per-key": 16 }),
         protocol: Protocol::Plain,
         checkers: Vec::new,
     },

@@ -3,6 +3,7 @@
 mod convergence;
 mod kafka;
 mod protocol;
+mod transactions;
 
 use std::process::Command;
 

@@ -53,6 +53,23 @@ pub struct ProgramArguments {
     /// The share of the requests that must succeed: `total`, or a number from 0 to 1
     #[arg(long, value_name = "SHARE", requires = "program", value_parser = parse_availability)]
     availability: Option<f64>,
+    /// The consistency models of transactions, separated by commas [default: strict-serializable]
+    #[arg(
+        long,
+        value_name = "MODELS",
+        requires = "program",
+        overrides_with = "consistency_models"
+    )]
+    consistency_models: Option<String>,
+    /// How many keys transactions and `kafka` use at a time [default: 10]
+    #[arg(long, value_name = "N", requires = "program", value_parser = parse_count)]
+    key_count: Option<u32>,
+    /// After how many writes a new key replaces one of them [default: 16]
+    #[arg(long, value_name = "N", requires = "program", value_parser = clap::value_parser!(u32).range(1..))]
+    max_writes_per_key: Option<u32>,
+    /// How many reads and writes a transaction has at most [default: 4]
+    #[arg(long, value_name = "N", requires = "program", value_parser = parse_count)]
+    max_txn_length: Option<u32>,
     /// How many runs to make, each with the next seed
     #[arg(long, value_name = "N", default_value_t = 1, requires = "program")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=10_000))]
@@ -120,6 +137,7 @@ impl ProgramArguments {
         };
         let defaults = Test::new(&command, &self.workload);
         let nodes = self.node_count.unwrap_or(defaults.nodes);
+        let models = self.consistency_models.iter().flat_map(|models| models.split(','));
         Ok(Test {
             nodes,
             clients: self.concurrency.map(|concurrency| match concurrency {
@@ -134,6 +152,10 @@ impl ProgramArguments {
             faults: self.nemesis.clone(),
             fault_interval: self.nemesis_interval.unwrap_or(defaults.fault_interval),
             availability: self.availability,
+            consistency_models: models.map(|model| model.trim().to_owned()).collect(),
+            keys: self.key_count,
+            writes_per_key: self.max_writes_per_key,
+            transaction_length: self.max_txn_length,
             ..defaults
         })
     }
@@ -152,6 +174,10 @@ impl ProgramArguments {
             ("nemesis", (!faults.is_empty()).then(|| faults.join(","))),
             ("nemesis-interval", self.nemesis_interval.map(duration_text)),
             ("availability", self.availability.map(|share| share.to_string())),
+            ("consistency-models", self.consistency_models.clone()),
+            ("key-count", self.key_count.map(|count| count.to_string())),
+            ("max-writes-per-key", self.max_writes_per_key.map(|count| count.to_string())),
+            ("max-txn-length", self.max_txn_length.map(|count| count.to_string())),
         ];
         let given = options
             .into_iter()

@@ -9,6 +9,7 @@ use crate::history::{Operation, Value, functions};
 use crate::kernel::names::interned;
 use crate::node::Reply;
 use crate::protocol::requests::{self, ECHO_PREFIX};
+use crate::protocol::transactions::completed_transaction;
 use crate::protocol::{Message, Protocol, excerpt, kafka};
 
 /// The start of the reason why the outcome is unknown after a reply that does not fit its schema.
@@ -72,7 +73,7 @@ fn result(
             Ok(message.raw_field("id").map_or(Value::Nil, Value::from))
         }
         ("generate", _) => Ok(value_of(field("id")?)),
-        ("txn", _) => list(field("txn")?, "txn"),
+        ("txn", _) => completed_transaction(operation, protocol, field("txn")?),
         ("send", _) => integer(field("offset")?, "offset").map(Value::Int),
         ("poll", _) => kafka::polled(operation, field("msgs")?),
         ("list_committed_offsets", _) => kafka::committed(operation, field("offsets")?),

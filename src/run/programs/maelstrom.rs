@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::checkers::transactions::{CONSISTENCIES, Consistency};
 use crate::run::programs::{operations_of, programs};
 use crate::scenario::{duration_text, name_hint};
 
@@ -75,6 +76,14 @@ pub struct Test {
     pub fault_interval: Duration,
     /// The share of the operations that must succeed.
     pub availability: Option<f64>,
+    /// The consistency models of transactions, by their names in Elle; none: `strict-serializable`.
+    pub consistency_models: Vec<String>,
+    /// The number of active keys of transactions and logs; `None`: the workload's default.
+    pub keys: Option<u32>,
+    /// The number of writes after which such a key retires; `None`: the workload's default.
+    pub writes_per_key: Option<u32>,
+    /// The maximum number of reads and writes in a transaction; `None`: 4.
+    pub transaction_length: Option<u32>,
 }
 
 impl Test {
@@ -94,13 +103,17 @@ impl Test {
             faults: Vec::new(),
             fault_interval: Duration::from_secs(10),
             availability: None,
+            consistency_models: Vec::new(),
+            keys: None,
+            writes_per_key: None,
+            transaction_length: None,
         }
     }
 
     /// The scenario, as JSON.
     ///
     /// # Errors
-    /// There is no such workload, the rate is not above 0, or programs cannot run on this machine.
+    /// There is no such workload, a model cannot be checked, the rate is not above 0, or programs cannot run on this machine.
     pub fn scenario(&self) -> Result<Value, String> {
         let (delay, service_delay) = self.delays();
         let mut faults = self.faults.clone();
@@ -128,7 +141,35 @@ impl Test {
         if let Some(share) = self.availability {
             scenario["availability"] = json!(share);
         }
+        if !self.consistency_models.is_empty() {
+            scenario["checks"] = json!(self.checks()?);
+        }
         Ok(scenario)
+    }
+
+    fn has_transactions(&self) -> bool {
+        self.workload.starts_with("txn-")
+    }
+
+    /// The checkers for the consistency models, and for availability. They replace those that the workload promises.
+    fn checks(&self) -> Result<Vec<&'static str>, String> {
+        if !self.has_transactions() {
+            let workload = &self.workload;
+            return Err(format!(
+                "--consistency-models is for transactions, and {workload} has none; leave it out"
+            ));
+        }
+        let mut checks = Vec::from_iter(self.availability.map(|_| "availability"));
+        for model in &self.consistency_models {
+            let level = Consistency::of_model(model)?.ok_or_else(|| {
+                let hint = name_hint(model, CONSISTENCIES.iter().map(|level| level.name));
+                format!("there is no consistency model `{model}`; {hint}")
+            })?;
+            if !checks.contains(&level.name) {
+                checks.push(level.name);
+            }
+        }
+        Ok(checks)
     }
 
     fn workload_section(&self) -> Result<Value, String> {
@@ -156,6 +197,16 @@ impl Test {
             ("until", json!("quiet")),
         ] {
             section[key] = value;
+        }
+        let has_retiring_keys = self.has_transactions() || name == "kafka";
+        for (key, value) in [
+            ("keys", self.keys.filter(|_| has_retiring_keys)),
+            ("writes-per-key", self.writes_per_key.filter(|_| has_retiring_keys)),
+            ("transaction-length", self.transaction_length.filter(|_| self.has_transactions())),
+        ] {
+            if let Some(value) = value {
+                section[key] = json!(value);
+            }
         }
         Ok(section)
     }
