@@ -307,7 +307,7 @@ fn read(json: &Json, systems: &[&'static Description]) -> Decoded<Scenario> {
     let system = systems.iter().find(|system| Some(system.name) == kind);
     let first_node_number = system.and_then(|system| system.first_node_number).unwrap_or(1);
     Keys::read(json, &Context { first_node_number, ..Context::new(systems) }, |keys| {
-        scenario.keys(keys)
+        scenario.keys(keys);
     })?;
     Ok(scenario)
 }

@@ -268,7 +268,7 @@ impl Simulation {
             QueuedEvent::LinkTimeout { node, peer } => self.on_link_timeout(node, peer),
             QueuedEvent::Client { client, wake_id } => self.wake_client(client, wake_id),
             QueuedEvent::Disconnect { client, wake_id, node } => {
-                self.disconnect(client, wake_id, node)
+                self.disconnect(client, wake_id, node);
             }
             QueuedEvent::FaultDue(index) => self.on_fault_due(index),
             QueuedEvent::FaultEnds(fault) => self.end_fault(fault),

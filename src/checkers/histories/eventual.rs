@@ -283,7 +283,7 @@ fn is_subset_sum(numbers: &[i128], sum: i128) -> bool {
             return true;
         }
         sums.extend(sums.clone().iter().map(|sum| sum + number));
-        sums.sort();
+        sums.sort_unstable();
         sums.dedup();
     }
     sums.contains(&sum)

@@ -60,12 +60,12 @@ impl Program {
                 }
             }
             Ok(message) if is_service && is_setup_client(&message.destination) => {
-                self.on_setup_reply(&message, ctx)?
+                self.on_setup_reply(&message, ctx)?;
             }
             // The lines before the setup are those of the test harness.
             _ if is_service && self.stage.get() == Stage::InitSent => {}
             _ if is_service => {
-                ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine))
+                ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine));
             }
             Ok(message) => {
                 self.check_source(&message, ctx.cluster_size())?;

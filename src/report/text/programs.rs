@@ -24,7 +24,9 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
             _ => "From the end of its standard error:",
         };
         page.wrapped_field("Node", &format!("{node} {state}. {lines}"));
-        standard_error.iter().for_each(|line| page.line(&format!("| {line}")));
+        for line in standard_error {
+            page.line(&format!("| {line}"));
+        }
         page.wrapped_line(hint);
     }
     if !others.is_empty() {
