@@ -202,6 +202,7 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
         duration: scenario.duration,
         quiet: scenario.quiet,
         sessions: scenario.system.description.sessions,
+        has_setup: scenario.system.description.has_setup,
         reads_every_node: scenario.system.description.converges,
         tail: scenario.tail.unwrap_or_default(),
         recording,

@@ -42,6 +42,9 @@ pub use crate::system::times::{LatencyBounds, TimeBounds};
 /// The coverage mark of a run in which a node stopped during its recovery. The simulation sets it, for all systems.
 pub const RECOVERY_INTERRUPTED: &str = "recovery.interrupted";
 
+/// The coverage mark with which a node reports that the cluster is set up: see [`Description::has_setup`].
+pub const SETUP_DONE: &str = "setup.done";
+
 /// The description of a system.
 #[derive(Clone, Copy)]
 pub struct Description {
@@ -59,11 +62,14 @@ pub struct Description {
     pub options: &'static [OptionSchema],
     /// Client functions that the system defines, besides `read`, `write` and so on. If empty, a scenario may use any name.
     pub functions: &'static [&'static str],
-    /// The minimum and the maximum argument of its own functions, unless the scenario states others.
+    /// The minimum and the maximum argument of its own functions, unless the scenario states others. The argument of `cas` is
+    /// the value that a client expects if it has seen none; without one, it expects nil.
     pub arguments: &'static [(&'static str, (i64, i64))],
     /// The functions that it serves of those that elara defines, such as `read`, `write` and `txn`; by default all. A scenario
     /// that calls another one is rejected.
     pub standard_functions: &'static [&'static str],
+    /// Whether clients and random faults wait until a node has reached the mark [`SETUP_DONE`].
+    pub has_setup: bool,
     /// Whether its operations name a key. Otherwise they are all about one object, and their key is nil.
     pub has_keys: bool,
     /// Whether its nodes converge to one state, which `read` returns as a whole. Then a run ends with a read on every node.
@@ -116,6 +122,7 @@ impl Description {
             functions: &[],
             arguments: &[],
             standard_functions: &functions::STANDARD,
+            has_setup: false,
             has_keys: true,
             converges: false,
             first_node_number: None,

@@ -153,9 +153,19 @@ impl Clock {
             self.reads = 0;
         }
         self.reads += 1;
-        let passed = if self.reads > READS_MAX { SPIN_TIME } else { READ_TIME };
-        self.now += passed;
-        self.wall += passed as i64;
+        self.pass(if self.reads > READS_MAX { SPIN_TIME } else { READ_TIME });
+    }
+
+    fn pass(&mut self, nanos: u64) {
+        self.read_back();
+        self.now += nanos;
+        self.wall += nanos as i64;
+    }
+
+    /// Whether the next clock read would count as one of a spinning program.
+    fn seems_to_spin(&mut self) -> bool {
+        self.read_back();
+        self.reads >= READS_MAX && !self.made_other_call
     }
 
     /// Reads the clock with this id, such as `CLOCK_REALTIME`, in nanoseconds.
@@ -237,6 +247,12 @@ impl Guest {
     pub fn time_system_call(&mut self, thread_id: ThreadId, call: &Syscall) -> nix::Result<Next> {
         let process = Rc::clone(&self.threads[&thread_id].process);
         let [first, second, third, ..] = call.args;
+        // A write to the output is a system call too, though it causes no stop. A program that logs a thousand lines with their
+        // times does not spin.
+        if self.clock.seems_to_spin() && self.has_written_more() {
+            self.clock.on_call();
+            self.clock.pass(SPIN_TIME);
+        }
         let result = match call.number {
             sys::SYS_clock_gettime => {
                 process.write(second, &timespec(self.clock.read(first), 1));

@@ -7,6 +7,7 @@
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::fd::OwnedFd;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::rc::Rc;
 
@@ -108,6 +109,8 @@ pub(crate) struct Guest {
     pending_input: Vec<u8>,
     output: File,
     errors: File,
+    /// The size of both at the last call of [`Guest::has_written_more`].
+    written: i64,
     /// The reason why the program has ended, if it has.
     pub end: Option<String>,
     /// Whether the trace gets a note about each system call.
@@ -121,15 +124,33 @@ fn sink(name: &str) -> io::Result<File> {
     Ok(file)
 }
 
-fn has_content(file: &File) -> bool {
-    fstat(file).is_ok_and(|file| file.st_size > 0)
+fn file_size(file: &File) -> i64 {
+    fstat(file).map_or(0, |file| file.st_size)
 }
 
-/// Converts file names in a command to absolute paths, because the program runs in another folder.
-fn with_absolute_paths(command: &str) -> String {
-    let full = |word: &str| match std::path::absolute(word) {
-        Ok(path) if word.contains(['/', '.']) && path.exists() => quoted(&path.to_string_lossy()),
-        _ => word.to_owned(),
+/// Converts file names in a command to absolute paths, because the program runs in another folder. A name within quotes is taken
+/// for a word of an inner command, as in `sh -c '...'`, so its path is quoted for both shells.
+fn with_absolute_paths(command: &str, folder: &Path) -> String {
+    let mut open_quote = None;
+    let full = |word: &str| {
+        let path = folder.join(word);
+        let is_file = word.contains(['/', '.']) && quoted(word) == word && path.exists();
+        let path = quoted(&path.to_string_lossy());
+        let full = match open_quote {
+            _ if !is_file => word.to_owned(),
+            None => path,
+            Some(quote) => format!("{quote}{}{quote}", quoted(&path)),
+        };
+        let mut characters = word.chars();
+        while let Some(character) = characters.next() {
+            match (open_quote, character) {
+                (None | Some('"'), '\\') => _ = characters.next(),
+                (None, '"' | '\'') => open_quote = Some(character),
+                (Some(quote), _) if quote == character => open_quote = None,
+                _ => {}
+            }
+        }
+        full
     };
     command.split(' ').map(full).collect::<Vec<_>>().join(" ")
 }
@@ -156,7 +177,7 @@ impl Guest {
             .stdin(reader)
             .stdout(Stdio::from(output.try_clone()?))
             .stderr(Stdio::from(errors.try_clone()?));
-        let id = start(&with_absolute_paths(command), &mut shell)?;
+        let id = start(&with_absolute_paths(command, &std::env::current_dir()?), &mut shell)?;
         let process = Rc::new(Process::of(id, id, 0).ok_or(io::ErrorKind::NotFound)?);
         let mut guest = Self {
             id,
@@ -176,11 +197,18 @@ impl Guest {
             pending_input: Vec::new(),
             output,
             errors,
+            written: 0,
             end: None,
             records_calls: call_notes::are_enabled(),
         };
         guest.add(id, process);
         Ok(guest)
+    }
+
+    /// Whether its standard output or standard error has changed since the last call.
+    pub fn has_written_more(&mut self) -> bool {
+        let written = file_size(&self.output) + file_size(&self.errors);
+        std::mem::replace(&mut self.written, written) != written
     }
 
     pub fn add(&mut self, id: Pid, process: Rc<Process>) {
@@ -209,14 +237,14 @@ impl Guest {
     }
 
     fn has_output(&self) -> bool {
-        has_content(&self.output) || self.sockets.has_output()
+        file_size(&self.output) > 0 || self.sockets.has_output()
     }
 
     /// Takes the text that the program has written to its standard output and standard error.
     fn take_output(&mut self) -> [String; 2] {
         [&mut self.output, &mut self.errors].map(|file| {
             let mut bytes = Vec::new();
-            if !has_content(file) {
+            if file_size(file) == 0 {
                 return String::new();
             }
             // The program appends, so the shared file position does not matter.

@@ -308,9 +308,7 @@ impl Node for Program {
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         let mut shared = self.shared.borrow_mut();
         shared.unanswered.remove(&self.id);
-        if ctx.machine().is_first_start() {
-            shared.first_stages.add(&self.stage);
-        }
+        shared.first_stages.add(self.id, &self.stage);
         drop(shared);
         match (self.settings.start)(ctx.machine()) {
             Ok(guest) => self.guest = Some(guest),

@@ -87,6 +87,7 @@ const fn program(name: &'static str, about: &'static str) -> Description {
         text: "A program in any language, which reads messages on standard input and writes messages to standard output, as in \
                Maelstrom. Its folder is elara's disk.",
         options: &[PROGRAM_OPTION, SERVICE_DELAY],
+        has_setup: true,
         first_node_number: Some(0),
         standard_functions: &[],
         relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
@@ -149,6 +150,8 @@ static G_COUNTER: Description = Description {
 };
 
 static LIN_KV: Description = Description {
+    // Maelstrom never expects `null`. No client writes 0.
+    arguments: &[(functions::CAS, (0, 0))],
     standard_functions: &["read", "write", "cas"],
     promises: Some(&["linearizability", "progress"]),
     ..program("lin-kv", "A program that is a linearizable key-value store.")

@@ -207,7 +207,7 @@ impl Warnings {
         let Nemesis::Generators(generators) = &scenario.nemesis else { return };
         for (index, generator) in generators.iter().enumerate() {
             let every = generator.every.tenth_percentile();
-            if every > window {
+            if every > window && !generator.in_turn {
                 let (every, window) = (rounded_text(every), duration_text(window));
                 let message = format!(
                     "the first one comes after {every}, and the time for random faults is {window}: \

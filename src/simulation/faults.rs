@@ -89,6 +89,11 @@ impl Simulation {
 
     /// Begins or arms a fault that is due. No fault begins in the quiet phase, because nothing would heal it.
     pub(super) fn on_fault_due(&mut self, index: ScheduleIndex) {
+        if let Some(waiting) = &mut self.waiting_for_setup
+            && self.options.faults[index as usize].can_be_held_back
+        {
+            return waiting.push(index);
+        }
         self.faults.took_effect.entry(index).or_insert(false);
         if self.phase >= SimulationPhase::Quiet {
             return;

@@ -11,6 +11,7 @@ use crate::node::effects::Effect;
 use crate::node::host::Input;
 use crate::node::timers::TimerKey;
 use crate::panics::run_node_code;
+use crate::system::SETUP_DONE;
 use crate::trace::{Fact, Stop};
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
@@ -179,6 +180,9 @@ impl Simulation {
             Effect::Mark(mark) => {
                 self.observer.count_mark(mark);
                 self.record(cause, Some(node), Fact::Marked(mark));
+                if self.waiting_for_setup.is_some() && mark == SETUP_DONE {
+                    self.end_setup();
+                }
             }
             Effect::Note(group, note) => {
                 self.record_in_group(cause, node, group, Fact::Note(note));

@@ -143,6 +143,8 @@ pub struct Simulation {
     effects: Effects,
     /// A buffer for the current client's actions.
     client_actions: Vec<Action>,
+    /// Until the nodes are set up: the random faults that are due.
+    waiting_for_setup: Option<Vec<ScheduleIndex>>,
     ended: bool,
     /// The trace event that caused what the simulation is doing now (a fault's start or end, a new phase); 0 if none.
     cause: u64,
@@ -199,6 +201,7 @@ impl Simulation {
                 ..Effects::default()
             },
             client_actions: Vec::new(),
+            waiting_for_setup: options.has_setup.then(Vec::new),
             ended: false,
             cause: 0,
             events: 0,
@@ -252,7 +255,20 @@ impl Simulation {
         for node in self.options.cluster.nodes() {
             self.start_node(node);
         }
-        self.start_clients();
+        if !self.options.has_setup {
+            self.start_clients();
+        }
+    }
+
+    /// Starts the clients and the random faults that have waited for the setup, unless that has happened.
+    fn end_setup(&mut self) {
+        let Some(faults) = self.waiting_for_setup.take() else { return };
+        for index in faults {
+            self.queue.push(self.now, QueuedEvent::FaultDue(index));
+        }
+        if self.phase < SimulationPhase::Audit {
+            self.start_clients();
+        }
     }
 
     fn dispatch(&mut self, event: QueuedEvent) {

@@ -33,6 +33,8 @@ pub struct SimulationOptions {
     pub workload: Workload,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
+    /// Whether clients and random faults wait for the mark [`SETUP_DONE`](crate::system::SETUP_DONE).
+    pub has_setup: bool,
     /// Whether the audit reads the whole state of every node, instead of each key once.
     pub reads_every_node: bool,
     /// The fault schedule.
@@ -68,6 +70,7 @@ impl Default for SimulationOptions {
             cpu: CpuOptions::default(),
             workload: Workload::default(),
             sessions: SessionSupport::None,
+            has_setup: false,
             reads_every_node: false,
             faults: Vec::new(),
             budget: None,

@@ -26,6 +26,10 @@ for number, (message, body) in enumerate(node.messages()):
             node.send("n0", type="again")
         if node.has("no-source"):
             print(json.dumps({"src": "", "dest": "n0", "body": {}}), flush=True)
+    for _ in range(10_000 if node.has("logs-much") else 0):
+        print(time.time(), file=sys.stderr, flush=True)
+    if node.has("logs-much"):
+        time.sleep(0.001)
     if body["type"] == "again":
         node.send("n0", type="again")
     elif body["type"] == "echo":

@@ -1,4 +1,7 @@
-"""One node that serves the workload in its first argument. With `wrong`, it forgets or repeats something after 20 requests."""
+"""One node that serves the workload in its first argument. With `wrong`, it forgets or repeats something after 20 requests.
+
+With `creates`, a compare-and-set succeeds on a missing key.
+"""
 import json, sys
 
 workload, is_wrong = sys.argv[1], "wrong" in sys.argv
@@ -25,7 +28,7 @@ for count, line in enumerate(sys.stdin):
         answer["messages" if workload == "broadcast" else "value"] = value
     elif kind == "write":
         state[key] = body["value"]
-    elif kind == "cas" and state.get(key) == body["from"]:
+    elif kind == "cas" and state.get(key, body["from"] if "creates" in sys.argv else None) == body["from"]:
         state[key] = body["to"]
     elif kind == "cas":
         answer.update(type="error", code=22)

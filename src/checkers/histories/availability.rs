@@ -116,7 +116,8 @@ impl EachFunctionSucceeds {
             || event.at < calm_since + READY_WITHIN;
         let function = &history.operation.function;
         // It may fail for a log without a commit. Then its client polls nothing, and so never commits.
-        if function == functions::LIST_COMMITTED_OFFSETS && history.phase == Phase::Fail {
+        let is_error = history.phase != Phase::Ok && history.ended_by != EndedBy::Timeout;
+        if function == functions::LIST_COMMITTED_OFFSETS && is_error {
             return;
         }
         let calls = self.functions.entry(function.clone()).or_default();

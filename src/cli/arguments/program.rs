@@ -107,7 +107,22 @@ impl LogArguments {
         };
         let events = run.recording.trace.iter().filter(is_wanted);
         events.filter_map(move |event| {
-            Some(format!("{} {}", event.at, words.as_ref()?.sentence(event)))
+            let sentence = words.as_ref()?.sentence(event);
+            // The content of a client's message is kept with its send.
+            let content = match event.fact {
+                Fact::Sent { kind: "request" | "reply", .. } => {
+                    run.recording.texts.get(&event.number)
+                }
+                Fact::Delivered { kind: "request" | "reply", .. } => {
+                    run.recording.texts.get(&event.cause)
+                }
+                _ => None,
+            };
+            Some(format!(
+                "{} {sentence}{}",
+                event.at,
+                content.map(|it| format!(": {it}")).unwrap_or_default()
+            ))
         })
     }
 }

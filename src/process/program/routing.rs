@@ -152,7 +152,8 @@ impl Program {
             return self.deliver(&message, ctx);
         }
         if !SERVICES.contains(&&*message.destination) {
-            return self.route(message, ctx).expect("the source of the request was checked");
+            // The program has asked in the name of somebody else.
+            return self.route(message, ctx).unwrap_or_else(|offence| self.reject(&offence, ctx));
         }
         let (request, Message { source, destination, .. }) = (message.body(), message);
         let response =

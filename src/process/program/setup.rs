@@ -1,5 +1,5 @@
 //! The start of a program, as in Maelstrom: all nodes answer `init`, then all answer `topology` if the workload has one, and only
-//! then do they get the requests of clients. A node that restarts goes through the same steps alone.
+//! then do clients and random faults begin. A node that restarts goes through the same steps alone.
 
 use std::cell::Cell;
 use std::rc::{Rc, Weak};
@@ -8,11 +8,13 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use crate::kernel::ids::NodeId;
+use crate::kernel::sorted::SortedMap;
 use crate::node::context::Context;
 use crate::program::{Program, Timer};
 use crate::protocol::checker::{INIT_SENT, SETUP_ANSWERED, TOPOLOGY_SENT};
 use crate::protocol::replies::result_field;
 use crate::protocol::{Message, Protocol, excerpt};
+use crate::system::SETUP_DONE;
 use crate::topology::neighbours;
 
 /// The senders of `init` and `topology`. In Maelstrom they are two clients, and some programs rely on the form of their names.
@@ -36,16 +38,17 @@ pub(super) enum Stage {
 
 /// The stages of all nodes in their first life. Nobody waits for a node that has stopped: its entry has expired.
 #[derive(Debug, Default)]
-pub(super) struct FirstStages(Vec<Weak<Cell<Stage>>>);
+pub(super) struct FirstStages(SortedMap<NodeId, Weak<Cell<Stage>>>);
 
 impl FirstStages {
-    pub fn add(&mut self, stage: &Rc<Cell<Stage>>) {
-        self.0.push(Rc::downgrade(stage));
+    /// Records the start of a node. Only its first one counts.
+    pub fn add(&mut self, node: NodeId, stage: &Rc<Cell<Stage>>) {
+        self.0.entry(node).or_insert_with(|| Rc::downgrade(stage));
     }
 
     fn have_all_reached(&self, stage: Stage, nodes: usize) -> bool {
-        assert!(self.0.len() <= nodes, "a node has one first life");
-        self.0.len() == nodes && self.0.iter().filter_map(Weak::upgrade).all(|it| it.get() >= stage)
+        self.0.len() == nodes
+            && self.0.values().filter_map(Weak::upgrade).all(|it| it.get() >= stage)
     }
 }
 
@@ -139,6 +142,7 @@ impl Program {
             self.send_topology(ctx);
         } else {
             self.stage.set(Stage::Serving);
+            ctx.mark(SETUP_DONE);
             for request in std::mem::take(&mut self.early_requests) {
                 self.serve(request, ctx);
             }

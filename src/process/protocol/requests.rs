@@ -14,11 +14,7 @@ pub fn body(operation: &Operation, protocol: Protocol) -> Json {
     let Operation { function, key, value } = operation;
     let (key, value) = (json!(key), json!(value));
     match &**function {
-        functions::CAS => {
-            // Maelstrom never expects `null`. No client writes 0, so this operation fails and has no effect.
-            let from = if value[0].is_null() { &json!(0) } else { &value[0] };
-            json!({ "type": "cas", "key": key, "from": from, "to": value[1] })
-        }
+        functions::CAS => json!({ "type": "cas", "key": key, "from": value[0], "to": value[1] }),
         functions::WRITE => json!({ "type": "write", "key": key, "value": value }),
         functions::READ if protocol == Protocol::KeyValue => json!({ "type": "read", "key": key }),
         functions::TRANSACTION => json!({ "type": "txn", "txn": value }),
@@ -37,7 +33,7 @@ mod tests {
 
     #[test]
     fn requests_contain_only_values_that_maelstrom_sends() {
-        let cas = Operation::new(functions::CAS, 5, Value::list([Value::Nil, 2.into()]));
+        let cas = Operation::new(functions::CAS, 5, Value::list([0.into(), 2.into()]));
         assert_eq!(
             body(&cas, Protocol::KeyValue),
             json!({ "type": "cas", "key": 5, "from": 0, "to": 2 })

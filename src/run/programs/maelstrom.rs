@@ -141,7 +141,7 @@ impl Test {
         if let Some(share) = self.availability {
             scenario["availability"] = json!(share);
         }
-        if !self.consistency_models.is_empty() {
+        if self.has_transactions() && !self.consistency_models.is_empty() {
             scenario["checks"] = json!(self.checks()?);
         }
         Ok(scenario)
@@ -153,12 +153,6 @@ impl Test {
 
     /// The checkers for the consistency models, and for availability. They replace those that the workload promises.
     fn checks(&self) -> Result<Vec<&'static str>, String> {
-        if !self.has_transactions() {
-            let workload = &self.workload;
-            return Err(format!(
-                "--consistency-models is for transactions, and {workload} has none; leave it out"
-            ));
-        }
         let mut checks = Vec::from_iter(self.availability.map(|_| "availability"));
         for model in &self.consistency_models {
             let level = Consistency::of_model(model)?.ok_or_else(|| {

@@ -95,7 +95,9 @@ impl OperationGenerator {
             functions::WRITE | functions::APPEND => self.fresh_value(),
             functions::INCREMENT => Value::Int(1),
             functions::CAS => {
-                let expected = self.last_seen.get(&key).cloned().unwrap_or_default();
+                let seen = self.last_seen.get(&key).filter(|value| **value != Value::Nil).cloned();
+                let stated = self.arguments.iter().find(|(name, _)| name == functions::CAS);
+                let expected = seen.or(stated.map(|(_, range)| range.0.into())).unwrap_or_default();
                 Value::list([expected, self.fresh_value()])
             }
             custom => match self.arguments.iter().find(|(name, _)| name == custom) {

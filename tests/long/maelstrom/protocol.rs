@@ -21,6 +21,46 @@ fn the_first_node_is_n0_and_any_node_may_answer_a_client() {
 }
 
 #[test]
+fn clients_and_random_faults_wait_for_the_setup() {
+    let options = "-w unique-ids --node-count 2 --time-limit 9";
+    assert_ok("hub.py slow-start", &format!("{options} --availability total"));
+    let (_, text) = run(
+        "hub.py slow-start",
+        &format!("{options} --availability total --nemesis partition --seed 1"),
+    );
+    assert!(text.contains("1. 7.001 s: the link"), "{text}");
+    let early = r#"--set faults=[{"at":"100us","power-failure":"n0","restart":"100ms"}]"#;
+    assert_ok("storage.py rename_directory", &format!("{options} --set cluster.nodes=1 {early}"));
+}
+
+#[test]
+fn the_name_of_the_folder_is_never_executed() {
+    let folder = temp_dir::TempDir::with_prefix("it's $(exit 1) ").expect("a folder for the test");
+    std::fs::copy("tests/programs/echo.py", folder.child("echo.py")).expect("there is room");
+    let node = crate::programs::without_launcher("python3 echo.py x");
+    for command in [node.clone(), format!("sh -c '{node}'"), format!("sh -c \"{node}\"")] {
+        let mut elara = std::process::Command::new(env!("CARGO_BIN_EXE_elara"));
+        elara.args(["run", "--node", &command, "-w", "echo", "--nodes", "1", "--time-limit", "2"]);
+        let output = elara.current_dir(folder.path()).output().expect("elara starts");
+        assert!(output.status.success(), "{command}: {output:?}");
+    }
+}
+
+#[test]
+fn the_logs_have_the_messages_and_standard_error() {
+    let options =
+        "-w echo --node-count 1 --time-limit 5 --seed 1 --log-stderr --log-net-send --log-net-recv";
+    let (_, text) = run("rude.py exits", options);
+    let has = |start: &str, end: &str| {
+        text.lines().any(|line| line.contains(start) && line.contains(end))
+    };
+    assert!(
+        has("n0 writes", "the cause") && has("c0 sends", "echo") && has("n0 receives", "echo"),
+        "{text}"
+    );
+}
+
+#[test]
 fn availability_is_checked_if_it_is_asked_for() {
     let options = "-w unique-ids --node-count 2 --time-limit 10 --rate 20 --nemesis partition";
     assert_ok("hub.py", options);
@@ -74,10 +114,22 @@ fn clients_notice_at_once_that_their_node_is_down() {
     assert!(report["verdict"] == "ok" && count("fail") > 3 && count("ok") > 100, "{report:#}");
 }
 
+/// Its many clock reads were taken for spinning, each for a millisecond.
+#[test]
+fn a_long_log_with_times_does_not_delay_the_answer() {
+    assert_ok("rude.py logs-much", "-w echo --node-count 1 --time-limit 1");
+}
+
 #[test]
 fn a_flood_of_messages_is_stopped_and_named() {
     let (code, text) = run("rude.py floods", "-w echo --node-count 1 --seed 1 -q");
     assert!(code == 3 && text.contains("n0 sent `again` to n0"), "{text}");
+}
+
+#[test]
+fn a_compare_and_set_must_not_create_a_key() {
+    let only_cas = r#"-w lin-kv --node-count 1 --time-limit 3 --set workload.operations={"cas":1}"#;
+    assert_found("workloads.py lin-kv creates", only_cas, "linearizability", "");
 }
 
 #[test]

@@ -100,7 +100,6 @@ fn a_model_that_cannot_be_checked_is_an_error_with_a_fix() {
     for (options, fix) in [
         ("-w txn-rw-register --consistency-models read-atomic", "use `read-committed`"),
         ("-w txn-rw-register --consistency-models read-comitted", "`read-committed`"),
-        ("-w broadcast --consistency-models read-committed", "leave it out"),
     ] {
         let (code, text) = run("transactions.py", options);
         assert!(code == 2 && text.contains(fix), "{options}: {text}");

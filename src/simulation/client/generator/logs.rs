@@ -23,6 +23,9 @@ use crate::kernel::sorted::SortedMap;
 const POLLS_PER_CRASH: u64 = 64;
 /// The maximum number of logs in which a consumer is behind that it adds to an assignment.
 const LOGS_BEHIND_MAX: usize = 4;
+/// The number of logs that one final poll reads from 0. Maelstrom's library for Go ends at a line of 64 KiB. An answer with all
+/// logs would pass that limit earlier than in Maelstrom, whose values are shorter.
+const FINAL_LOGS_MAX: usize = 100;
 /// The number of final polls without progress after which a consumer gives up.
 const STALLS_MAX: u32 = 15;
 /// Each of them makes the pause before the next final poll this much longer. The pauses add up to more than Maelstrom's 10 s.
@@ -51,6 +54,8 @@ struct FinalPolls {
     /// The greatest offsets that any client knows.
     ends: Offsets,
     has_begun: bool,
+    /// The number of logs that the final polls have asked for.
+    requested: usize,
     stalls: u32,
 }
 
@@ -190,6 +195,7 @@ impl LogPositions {
         self.final_polls = self.is_consumer.then(|| FinalPolls {
             ends: ends.clone(),
             has_begun: false,
+            requested: 0,
             stalls: 0,
         });
     }
@@ -221,7 +227,12 @@ impl LogPositions {
         if !std::mem::replace(&mut polls.has_begun, true) {
             self.next = polls.ends.keys().map(|log| (log.clone(), 0)).collect();
         }
-        Some(Operation::new(functions::POLL, Value::Nil, Value::Nil))
+        let new_logs: Vec<_> =
+            self.next.iter().skip(polls.requested).take(FINAL_LOGS_MAX).collect();
+        polls.requested += new_logs.len();
+        let offsets =
+            if new_logs.is_empty() { Value::Nil } else { logs::offset_list(new_logs.into_iter()) };
+        Some(Operation::new(functions::POLL, Value::Nil, offsets))
     }
 
     /// The time that the next final poll waits in addition to the think time.
