@@ -187,9 +187,7 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
     // Clients take the first range of a function.
     let defaults = scenario.system.description.arguments.iter();
     workload.arguments.extend(defaults.map(|&(function, range)| (function.to_owned(), range)));
-    if !scenario.system.description.has_keys {
-        workload.keys = 0;
-    }
+    workload.keys = workload.keys.min(scenario.system.description.keys_max);
     SimulationOptions {
         seed: options.seed.unwrap_or(scenario.seed),
         cluster: scenario.cluster.clone(),

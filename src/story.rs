@@ -38,7 +38,7 @@ use std::time::Duration;
 
 use crate::kernel::ids::NodeId;
 use crate::kernel::time::Instant;
-use crate::run::report::{Fact, Observation, RunReport, Severity, Stop, ViolationReport};
+use crate::run::report::{Evidence, Fact, Observation, RunReport, Severity, Stop, ViolationReport};
 use crate::scenario::Scenario;
 pub use crate::story::comparison::side_by_side;
 pub(crate) use crate::story::headline::is_still_read;
@@ -147,7 +147,10 @@ impl Story {
     pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
         let is_visible = |it: &&ViolationReport| it.severity() <= Severity::WrongAnswer;
         // A program that ends loses its memory, so wrong answers after that say little.
-        let is_exit = matches!(&found.found.evidence[..], [only] if matches!(only.observation, Observation::Fact(Fact::Stopped(Stop::Exit(_)))));
+        let is_stop = |it: &Evidence| {
+            matches!(it.observation, Observation::Fact(Fact::Stopped(Stop::Exit(_))))
+        };
+        let is_exit = matches!(&found.found.evidence[..], [only] if is_stop(only));
         let violation = run
             .conclusive_violations()
             .filter(|it| is_visible(it) && !is_exit)

@@ -277,8 +277,7 @@ impl Checker for Unsociable {
 
 /// Three nodes; judged by every checker that needs no more than that.
 fn believers(nodes: usize) -> Scenario {
-    let asked = ["quiet-minority", "stability", "service-level"];
-    let judges = checkers().filter(|entry| !asked.contains(&entry.name));
+    let judges = checkers().filter(|entry| entry.key().is_none());
     let judges = judges.map(|entry| entry.name.to_owned());
     Scenario {
         workload: Workload::of(3, &[("write", 1)]),

@@ -43,6 +43,7 @@ struct Job<'a> {
 
 /// Runs scenarios. All of them are read before the first one runs.
 pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Failure> {
+    check_single_run(arguments)?;
     check_writable(&arguments.output, arguments.drawn.as_deref())?;
     let jobs: Vec<Job<'_>> = if arguments.program.is_given() {
         program_jobs(arguments, program)?
@@ -50,7 +51,6 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
         let jobs = arguments.scenarios.iter().map(|name| scenario_job(name, arguments, program));
         jobs.collect::<Result<_, _>>()?
     };
-    check_single_run(arguments, jobs.len())?;
     interrupt::catch_interrupts();
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
@@ -141,7 +141,9 @@ fn write_drawn(
     program.write_scenario(path, &scenario)
 }
 
-fn check_single_run(arguments: &RunArguments, runs: usize) -> Result<(), Failure> {
+fn check_single_run(arguments: &RunArguments) -> Result<(), Failure> {
+    let RunArguments { program, scenarios, .. } = arguments;
+    let runs = if program.is_given() { program.test_count } else { scenarios.len() as u64 };
     let output = &arguments.output;
     let files = [&output.history, &output.diagram, &output.report, &arguments.drawn];
     let writes_files = output.trace.is_some() || files.iter().any(|file| file.is_some());

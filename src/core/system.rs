@@ -70,8 +70,8 @@ pub struct Description {
     pub standard_functions: &'static [&'static str],
     /// Whether clients and random faults wait until a node has reached the mark [`SETUP_DONE`].
     pub has_setup: bool,
-    /// Whether its operations name a key. Otherwise they are all about one object, and their key is nil.
-    pub has_keys: bool,
+    /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of each operation is nil.
+    pub keys_max: u64,
     /// Whether its nodes converge to one state, which `read` returns as a whole. Then a run ends with a read on every node.
     pub converges: bool,
     /// For nodes that know their names and may compute with them: the number in the name of the first one, such as 0 for `n0`.
@@ -123,7 +123,7 @@ impl Description {
             arguments: &[],
             standard_functions: &functions::STANDARD,
             has_setup: false,
-            has_keys: true,
+            keys_max: u64::MAX,
             converges: false,
             first_node_number: None,
             sessions: SessionSupport::None,

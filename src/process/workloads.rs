@@ -98,14 +98,14 @@ const fn program(name: &'static str, about: &'static str) -> Description {
 static ECHO: Description = Description {
     arguments: &[("echo", (0, 127))],
     functions: &["echo"],
-    has_keys: false,
+    keys_max: 0,
     promises: Some(&["progress"]),
     ..program("echo", "A program that returns the value of each request.")
 };
 
 static UNIQUE_IDS: Description = Description {
     functions: &["generate"],
-    has_keys: false,
+    keys_max: 0,
     promises: Some(&["progress"]),
     ..program("unique-ids", "A program that generates ids, none of them twice.")
 };
@@ -114,7 +114,7 @@ static BROADCAST: Description = Description {
     options: &[PROGRAM_OPTION, SERVICE_DELAY, TOPOLOGY],
     functions: &[functions::BROADCAST],
     standard_functions: &["read"],
-    has_keys: false,
+    keys_max: 0,
     converges: true,
     promises: Some(&["progress"]),
     ..program("broadcast", "A program that spreads each message to all nodes.")
@@ -123,7 +123,7 @@ static BROADCAST: Description = Description {
 static G_SET: Description = Description {
     functions: &[functions::ADD_ELEMENT],
     standard_functions: &["read"],
-    has_keys: false,
+    keys_max: 0,
     converges: true,
     promises: Some(&["progress"]),
     ..program("g-set", "A program that keeps a set to which elements are added.")
@@ -133,7 +133,7 @@ static PN_COUNTER: Description = Description {
     arguments: &[("add", (-5, 4))],
     functions: &["add"],
     standard_functions: &["read"],
-    has_keys: false,
+    keys_max: 0,
     converges: true,
     promises: Some(&["progress"]),
     ..program("pn-counter", "A program that counts up and down.")
@@ -143,7 +143,7 @@ static G_COUNTER: Description = Description {
     arguments: &[("add", (0, 4))],
     functions: &["add"],
     standard_functions: &["read"],
-    has_keys: false,
+    keys_max: 0,
     converges: true,
     promises: Some(&["progress"]),
     ..program("g-counter", "A program that only counts up.")

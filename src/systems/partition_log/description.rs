@@ -41,6 +41,8 @@ pub static DESCRIPTION: Description = Description {
         options::FIRST_LEADER,
     ],
     functions: &[functions::SEND, functions::POLL],
+    // It is one partition.
+    keys_max: 1,
     promises: Some(&["consistent-offsets", "durability", "no-dirty-read", "progress"]),
     invariants: &["leader-append-only", "log-matching", "leader-completeness"],
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],

@@ -22,6 +22,38 @@ fn the_story_shows_the_broadcast_of_the_missing_value() {
     );
 }
 
+/// The file that elara writes runs without a question, and shrinking keeps the names of the nodes without a gap.
+#[test]
+fn a_lost_message_shrinks_to_one_broadcast_on_two_nodes() {
+    let folder = temp_dir::TempDir::new().expect("a folder for the test");
+    let [drawn, small] =
+        ["drawn.json", "small.json"].map(|name| folder.child(name).display().to_string());
+    let elara = |arguments: &[&str]| {
+        let mut elara = std::process::Command::new(env!("CARGO_BIN_EXE_elara"));
+        elara.args(arguments).env("XDG_STATE_HOME", folder.path()).env_remove("ELARA_TRUST");
+        String::from_utf8(elara.output().expect("elara starts").stdout).expect("it is text")
+    };
+    let node = crate::programs::without_launcher("python3 tests/programs/flood.py deaf");
+    elara(&[
+        "run",
+        "--node",
+        &node,
+        "-w",
+        "broadcast",
+        "--nodes",
+        "3",
+        "--time-limit",
+        "2",
+        "--drawn",
+        &drawn,
+    ]);
+    let text = elara(&["shrink", &drawn, "--output", &small]);
+    assert!(
+        text.contains("read at n1 lacks") && !text.contains("n2") && !text.contains("other value"),
+        "{text}"
+    );
+}
+
 #[test]
 fn neighbours_must_relay_on_a_grid() {
     assert_found("flood.py no-relay", BROADCAST, "all-messages-arrive", "lacks");

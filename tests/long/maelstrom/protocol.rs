@@ -157,6 +157,39 @@ fn the_replay_command_repeats_a_run_with_all_options() {
     assert!(again.contains(first["digest"].as_str().expect("it is text")), "{again}");
 }
 
+/// Each command of the page runs as it is written, only shorter and on one node, with an executable file.
+#[test]
+fn the_commands_of_the_challenges_work() {
+    let folder = temp_dir::TempDir::new().expect("a folder for the test");
+    let node = crate::programs::without_launcher(concat!("python3 ", env!("CARGO_MANIFEST_DIR")));
+    let script = format!("#!/bin/sh\nexec {node}/tests/programs/workloads.py \"$@\"\n");
+    // Another thread may fork while this one writes, and a file that is open for writing cannot be executed.
+    let mut shell = std::process::Command::new("sh");
+    shell
+        .args(["-c", r#"printf %s "$0" > node && chmod +x node"#, &script])
+        .current_dir(folder.path());
+    assert!(shell.status().expect("a shell starts").success());
+    let page = std::fs::read_to_string("docs/programs.md").expect("the page exists");
+    let commands: Vec<&str> =
+        page.split('`').filter(|it| it.starts_with("elara run -w ")).collect();
+    assert_eq!(commands.len(), 12);
+    for command in commands {
+        let words: Vec<&str> = command.split(' ').skip(1).collect();
+        let mut elara = std::process::Command::new(env!("CARGO_BIN_EXE_elara"));
+        elara.args(&words).args([
+            "--set",
+            "duration=1s",
+            "--set",
+            "cluster.nodes=1",
+            "--seed",
+            "1",
+            words[2],
+        ]);
+        let output = elara.current_dir(folder.path()).output().expect("elara starts");
+        assert!(output.status.success(), "{command}: {output:?}");
+    }
+}
+
 #[test]
 fn wrong_options_are_bad_input() {
     for (options, fix) in [
