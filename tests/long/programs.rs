@@ -351,8 +351,8 @@ fn first_nodes_do_what_is_printed() {
         let ends = runs.map(|line| {
             let mut line = line.trim().replacen("elara ", &format!("{elara} "), 1);
             if line.starts_with(elara) {
-                // One short run is enough here.
-                line += " --seed 1 --set duration=8s --set quiet=3s";
+                // One run is enough here.
+                line += " --seed 1";
             }
             let ran = Command::new("sh").arg("-c").arg(line).current_dir(folder.path()).output();
             ran.expect("a shell starts").status.code()
