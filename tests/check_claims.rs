@@ -224,6 +224,7 @@ fn logs(polls: &[&str]) -> String {
         "assign" => assign.clone(),
         "subscribe" => assign.replace("assign", "subscribe"),
         "rewind" => assign.replace('}', " :seek-to-beginning? true}"),
+        "no result" => sequential(&[(1, "poll", "[[:poll]]", "[[:poll]]")]),
         events => {
             sequential(&[(1, "poll", "[[:poll]]", &format!("[[:poll {{\"9\" [{events}]}}]]"))])
         }
@@ -238,6 +239,7 @@ fn a_consumer_gets_each_event_from_its_offset_on() {
     for (polls, expected) in [
         (&["assign", "[1 1]", "", "[2 2] [3 3]"][..], "ok"),
         (&["assign", "[2 2]"], "ok"),
+        (&["assign", "[1 1]", "rewind", "no result"], "ok"),
         (&["assign", "[1 1]", "assign", "[3 3]"], "ok"),
         (&["rewind", "[1 1] [2 2] [3 3]", ""], "ok"),
         (&["rewind", "[1 1] [2 2] [3 3]", "rewind", ""], "ok"),

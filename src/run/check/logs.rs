@@ -42,8 +42,10 @@ pub(super) fn key_and_value(
                     }
                     _ => None,
                 },
-                (functions::POLL, _) if !is_answer => Some((Value::Nil, Value::Nil)),
-                (functions::POLL, [] | [Value::Nil]) => Some((Value::Nil, Value::list([]))),
+                (functions::POLL, result) if !is_answer || result.is_empty() => {
+                    Some((Value::Nil, Value::Nil))
+                }
+                (functions::POLL, [Value::Nil]) => Some((Value::Nil, Value::list([]))),
                 (functions::POLL, [Value::List(logs)]) => of_logs(logs, is_events),
                 _ => None,
             }
@@ -88,6 +90,13 @@ fn is_events(value: &Value) -> bool {
     }
 }
 
+/// Whether an event is the answer to a poll, without its events. Maelstrom's `history.edn` has its final polls like this, though
+/// they returned events.
+fn lacks_result(event: &HistoryEvent) -> bool {
+    event.phase == Phase::Ok
+        && event.operation == Operation::new(functions::POLL, Value::Nil, Value::Nil)
+}
+
 /// The history with the offsets of Jepsen's polls in their invocations, as far as they are known.
 ///
 /// A consumer continues after the last event that it got. Its offsets are not known after an assignment that does not seek to the
@@ -96,11 +105,16 @@ pub(super) fn with_offsets(history: &[HistoryEvent], origins: &[Origin]) -> Vec<
     let mut completed = history.to_vec();
     // `None` for a subscriber.
     let mut consumers: SortedMap<u64, Option<SortedMap<Value, i64>>> = SortedMap::new();
-    for event in history.iter().filter(|event| event.phase != Phase::Invoke) {
+    for (line, event) in
+        history.iter().enumerate().filter(|(_, event)| event.phase != Phase::Invoke)
+    {
         let invoked = Origin::invocation(event);
         let Operation { function, key, value: argument } = &history[invoked].operation;
         let known = consumers.entry(event.process).or_insert_with(|| Some(SortedMap::new()));
-        let is_ok = event.phase == Phase::Ok;
+        let is_ok = event.phase == Phase::Ok && !lacks_result(event);
+        if lacks_result(event) {
+            completed[line].phase = Phase::Info;
+        }
         match (&**function, known) {
             (SUBSCRIBE, known) => *known = None,
             (ASSIGN, known) => {
@@ -145,6 +159,9 @@ pub(super) fn unpolled_events(history: &[HistoryEvent]) -> u64 {
 pub(super) fn final_poll(history: &[HistoryEvent], origins: &[Origin]) -> Option<RequestId> {
     let is_poll = |event: &&HistoryEvent| event.operation.function == functions::POLL;
     let last = history.iter().rev().filter(is_poll).find(|event| event.phase == Phase::Ok)?;
+    if lacks_result(last) {
+        return None;
+    }
     let latest = history.iter().zip(origins).rev();
     let mut tail = latest.take_while(|(event, _)| {
         event.phase != Phase::Invoke || event.operation.function != functions::SEND
