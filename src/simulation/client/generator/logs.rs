@@ -230,8 +230,7 @@ impl LogPositions {
         let new_logs: Vec<_> =
             self.next.iter().skip(polls.requested).take(FINAL_LOGS_MAX).collect();
         polls.requested += new_logs.len();
-        let offsets =
-            if new_logs.is_empty() { Value::Nil } else { logs::offset_list(new_logs.into_iter()) };
+        let offsets = if new_logs.is_empty() { Value::Nil } else { logs::offset_list(new_logs) };
         Some(Operation::new(functions::POLL, Value::Nil, offsets))
     }
 
