@@ -86,6 +86,9 @@ pub struct QuietPeriod {
     /// When the partition of a node ended.
     reconnected: SortedMap<NodeId, Instant>,
     last_node_back: Instant,
+    /// The indices of the faults that have begun and not ended.
+    active_faults: SortedSet<u32>,
+    last_fault_end: Instant,
 }
 
 impl QuietPeriod {
@@ -100,7 +103,13 @@ impl QuietPeriod {
                 self.cut_off.extend(event.node.map(|node| (node, index)));
                 return;
             }
+            Fact::FaultBegan { index, .. } => {
+                self.active_faults.insert(index);
+                return;
+            }
             Fact::FaultEnded { index, .. } => {
+                self.active_faults.remove(&index);
+                self.last_fault_end = event.at;
                 let ended = self.cut_off.iter().filter(|(_, fault)| *fault == index);
                 let count_before = self.cut_off.len();
                 self.reconnected.extend(ended.map(|&(node, _)| (node, event.at)));
@@ -125,6 +134,12 @@ impl QuietPeriod {
     #[must_use]
     pub const fn has_begun(&self) -> bool {
         self.began.is_some()
+    }
+
+    /// Since when no fault has been active, in any phase; `None` during a fault.
+    #[must_use]
+    pub fn fault_free_since(&self) -> Option<Instant> {
+        self.active_faults.is_empty().then_some(self.last_fault_end)
     }
 
     /// All nodes that have ever started, in order.

@@ -102,18 +102,15 @@ struct Calls {
 /// system, the verdict is *unknown*.
 #[derive(Debug, Default)]
 pub struct EachFunctionSucceeds {
-    nodes: QuietPeriod,
-    active_faults: SortedSet<u32>,
-    last_fault_end: Instant,
+    quiet: QuietPeriod,
     functions: SortedMap<Cow<'static, str>, Calls>,
 }
 
 impl EachFunctionSucceeds {
     fn on_completion(&mut self, history: &HistoryEvent, event: &Event) {
-        let calm_since = self.last_fault_end.max(self.nodes.last_node_back());
-        let is_excused = !self.active_faults.is_empty()
-            || self.nodes.is_any_node_away()
-            || event.at < calm_since + READY_WITHIN;
+        let ready_at = |since: Instant| since.max(self.quiet.last_node_back()) + READY_WITHIN;
+        let is_excused = self.quiet.is_any_node_away()
+            || self.quiet.fault_free_since().is_none_or(|since| event.at < ready_at(since));
         let function = &history.operation.function;
         // It may fail for a log without a commit. Then its client polls nothing, and so never commits.
         let is_error = history.phase != Phase::Ok && history.ended_by != EndedBy::Timeout;
@@ -145,17 +142,11 @@ impl Checker for EachFunctionSucceeds {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        self.nodes.observe(event);
-        match &event.fact {
-            Fact::FaultBegan { index, .. } => _ = self.active_faults.insert(*index),
-            Fact::FaultEnded { index, .. } => {
-                self.active_faults.remove(index);
-                self.last_fault_end = event.at;
-            }
-            Fact::History(history) if history.phase != Phase::Invoke => {
-                self.on_completion(history, event);
-            }
-            _ => {}
+        self.quiet.observe(event);
+        if let Fact::History(history) = &event.fact
+            && history.phase != Phase::Invoke
+        {
+            self.on_completion(history, event);
         }
         Ok(())
     }

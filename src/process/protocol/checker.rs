@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::checkers::{Checker, Evidence, Figure, FigureValue, Verdict, Violation};
+use crate::checkers::{Checker, Evidence, Figure, FigureValue, QuietPeriod, Verdict, Violation};
 use crate::history::{Phase, functions};
 use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
+use crate::kernel::sorted::SortedMap;
 use crate::kernel::time::Instant;
 use crate::protocol::replies::MALFORMED;
 use crate::trace::{Event, Fact, Interest, Stop};
@@ -31,8 +31,7 @@ const SETUP: [(&str, &str, Duration); 2] = [
 pub struct WellFormed {
     /// The request of the setup that each node has not answered: its type, its time, and its time limit.
     unanswered: SortedMap<NodeId, (&'static str, Instant, Duration)>,
-    active_faults: SortedSet<u32>,
-    last_fault_end: Instant,
+    quiet: QuietPeriod,
     has_answered: bool,
     operations: u64,
     /// The messages that nodes and services sent, and the replies to clients among them.
@@ -50,6 +49,7 @@ impl Checker for WellFormed {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        self.quiet.observe(event);
         match (&event.fact, event.node) {
             (Fact::History(history), _) => {
                 // In Maelstrom, a commit is a part of its poll.
@@ -82,11 +82,6 @@ impl Checker for WellFormed {
                     return Err(Violation::new(event.at, format!("{node} {why}")).because(event));
                 }
             }
-            (Fact::FaultBegan { index, .. }, _) => _ = self.active_faults.insert(*index),
-            (Fact::FaultEnded { index, .. }, _) => {
-                self.active_faults.remove(index);
-                self.last_fault_end = event.at;
-            }
             _ => {}
         }
         Ok(())
@@ -95,7 +90,7 @@ impl Checker for WellFormed {
     fn finish(&mut self, end: Instant) -> Verdict {
         // A program may need its disk or its peers for the answer, so only time without faults counts.
         let is_late = |since: Instant, limit: Duration| {
-            self.active_faults.is_empty() && since.max(self.last_fault_end) + limit <= end
+            self.quiet.fault_free_since().is_some_and(|calm| since.max(calm) + limit <= end)
         };
         let late = self.unanswered.iter().find(|(_, (_, since, limit))| is_late(*since, *limit));
         let Some((node, &(kind, since, limit))) = late else {
