@@ -37,8 +37,6 @@ struct Job<'a> {
     origin: ScenarioSource<'a>,
     /// Whether to run twice and compare.
     check_determinism: bool,
-    /// The events to print.
-    log: LogArguments,
 }
 
 /// Runs scenarios. All of them are read before the first one runs.
@@ -56,7 +54,8 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
     let mut exit = Exit::AsExpected;
     for job in &jobs {
         write_drawn(job, arguments, program)?;
-        let (explained, job_exit) = run_and_report(job, &arguments.output, program)?;
+        let (explained, job_exit) =
+            run_and_report(job, &arguments.output, arguments.program.log, program)?;
         exit = exit.more_severe(job_exit);
         reports.push(explained);
         if interrupt::is_interrupted() && reports.len() < jobs.len() {
@@ -81,18 +80,11 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
     let command = program.replay_command(name);
     let check_determinism = arguments.output.check_determinism;
     let origin = ScenarioSource::Record(name);
-    let job = Job {
-        name: name.clone(),
-        system,
-        scenario,
-        options,
-        command,
-        origin,
-        check_determinism,
-        log: LogArguments::default(),
-    };
+    let job =
+        Job { name: name.clone(), system, scenario, options, command, origin, check_determinism };
     interrupt::catch_interrupts();
-    let (explained, exit) = run_and_report(&job, &arguments.output, program)?;
+    let (explained, exit) =
+        run_and_report(&job, &arguments.output, LogArguments::default(), program)?;
     print_document(std::slice::from_ref(&explained), &arguments.output)?;
     let (report, _) = explained;
     if is_partial(&report) {
@@ -176,7 +168,6 @@ fn program_jobs<'a>(
         );
         // A program that is tried for the first time may not be deterministic, so it runs twice.
         job.check_determinism |= arguments.seed.is_none() && index == 0;
-        job.log = options.log;
         job.options.keep_trace |= options.log.is_any();
         job
     };
@@ -211,16 +202,7 @@ fn new_job<'a>(
     let without = arguments.without.clone();
     let options = RunOptions { seed, without, ..run_options(&arguments.output) };
     let check_determinism = arguments.output.check_determinism;
-    Job {
-        name: name.to_owned(),
-        system,
-        scenario,
-        options,
-        command,
-        origin,
-        check_determinism,
-        log: LogArguments::default(),
-    }
+    Job { name: name.to_owned(), system, scenario, options, command, origin, check_determinism }
 }
 
 fn run_options(output: &OutputArguments) -> RunOptions {
@@ -235,11 +217,12 @@ fn run_options(output: &OutputArguments) -> RunOptions {
 fn run_and_report(
     job: &Job<'_>,
     output: &OutputArguments,
+    log: LogArguments,
     program: &Program<'_>,
 ) -> Result<((RunReport, Option<Story>), Exit), Failure> {
     let mut report = run_job(job, &job.options)?;
     report.replay.clone_from(&job.command);
-    job.log.lines(&report).for_each(|line| program.terminal.notice(&line));
+    log.lines(&report).for_each(|line| program.terminal.notice(&line));
     let story = build_story(job, &mut report, program)?;
     write_files(job, &report, story.as_ref(), output)?;
     if output.format == Format::Text {
