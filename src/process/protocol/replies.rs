@@ -35,7 +35,9 @@ pub fn decode(operation: &Operation, protocol: Protocol, message: &Message, body
 }
 
 fn decode_error(operation: &Operation, protocol: Protocol, body: &Json) -> Reply {
-    let text = match body["text"].as_str().filter(|text| !text.is_empty()) {
+    // A program's own words must not pass for elara's finding.
+    let is_usable = |text: &&str| !text.is_empty() && !excerpt(text).starts_with(MALFORMED);
+    let text = match body["text"].as_str().filter(is_usable) {
         Some(text) => interned(&excerpt(text)),
         None => interned(&format!("error {}", excerpt(&body["code"].to_string()))),
     };
@@ -178,6 +180,12 @@ mod tests {
         let empty =
             reply("read", Protocol::Broadcast, r#"{"type":"read_ok","messages":null,"msg_id":3}"#);
         assert_eq!(empty, Reply::ok(Value::list([])));
+    }
+
+    #[test]
+    fn the_text_of_an_error_is_not_taken_for_a_malformed_reply() {
+        let body = format!(r#"{{"type":"error","code":13,"text":"{MALFORMED}from a peer"}}"#);
+        assert_eq!(reply("write", Protocol::KeyValue, &body), Reply::Unknown("error 13"));
     }
 
     #[test]
