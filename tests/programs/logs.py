@@ -70,7 +70,7 @@ def commit(request, offsets):
 def list_committed(request, keys):
     assert keys
     if has("lists-only-committed") and not committed.keys() >= set(keys):
-        return node.reply(request, type="error", code=20)
+        return node.reply(request, type="error", code=13 if has("indefinite") else 20)
     offsets = {key: committed.get(key, FIRST) for key in keys if key in committed or has("commits-next")}
     node.reply(request, offsets={key: 10**6 for key in keys} if has("committed-ahead") else offsets)
 

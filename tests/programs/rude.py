@@ -13,6 +13,9 @@ if node.has("no-line-break"):
 if node.has("thread-dies"):
     threading.Thread(target=time.sleep, args=(1000,)).start()
 
+if node.has("forwards-init"):
+    print(json.dumps({**json.loads(input()), "dest": "lin-kv"}), flush=True)
+
 total = 0
 for number, (message, body) in enumerate(node.messages()):
     if number == 9:

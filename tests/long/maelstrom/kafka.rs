@@ -18,6 +18,7 @@ fn correct_programs_pass() {
         "sparse from-1000 commits-next",
         "from-1 two-per-key one-key",
         "nulls lists-only-committed",
+        "lists-only-committed indefinite",
         "retention",
     ] {
         assert_ok(&format!("logs.py {variant}"), ONE_NODE);

@@ -81,6 +81,7 @@ fn each_breach_of_the_protocol_is_named() {
         ("no-such-node", "protocol", r#"n0 sent a message to "n7""#),
         ("no-source", "protocol", "it must be the `node_id` from `init`"),
         ("no-flush", "protocol", "n0 did not answer `init` within 10 s"),
+        ("forwards-init", "protocol", "n0 answered `init` with"),
         ("no-read", "each-function-succeeds", "`read` never succeeded"),
         ("exits", "exit", "ValueError: the cause"),
     ] {
