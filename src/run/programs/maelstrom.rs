@@ -10,7 +10,7 @@ use crate::checkers::transactions::{CONSISTENCIES, Consistency};
 use crate::run::programs::{operations_of, programs};
 use crate::scenario::{duration_text, name_hint};
 
-/// The shortest delay between nodes. Maelstrom's pipes take about this long. Without any delay no two requests would overlap, and
+/// The shortest delay between nodes, a guess at that of Maelstrom's pipes. Without any delay no two requests would overlap, and
 /// nodes that retry at once would stop the virtual time.
 const DELAY_MIN: Duration = Duration::from_micros(250);
 
@@ -205,7 +205,7 @@ impl Test {
         Ok(section)
     }
 
-    /// The events per second above which the nodes flood each other. An event of a program takes a thousand times as long as one
+    /// The events per second above which the nodes flood each other. An event of a program takes far longer than one
     /// of a node in Rust, so the usual limit would be reached only after many minutes. This one allows that each node wakes five
     /// times in a millisecond, and that for each operation each node exchanges two messages with each other one.
     fn pace(&self) -> u64 {

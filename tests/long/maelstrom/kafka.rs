@@ -40,7 +40,7 @@ fn wrong_offsets_of_sends_are_found() {
 fn events_that_must_not_be_there_are_found() {
     assert_bugs_found(&[
         ("stores-twice", "more often than it was sent"),
-        ("denies", "was told that this send failed"),
+        ("denies", "send of it had failed"),
         ("invents", "gets -7 at offset 1000000, which nobody has sent"),
         ("mixes-keys", "which was sent to log"),
     ]);
@@ -67,6 +67,6 @@ fn skipped_and_lost_events_are_found() {
 
 #[test]
 fn wrong_committed_offsets_and_malformed_polls_are_found() {
-    assert_bugs_found(&[("committed-ahead", "committed up to offset 1000000")]);
+    assert_bugs_found(&[("committed-ahead", "gets 1000000 as the committed offset")]);
     assert_found("logs.py flat", ONE_NODE, "protocol", "not a pair of an integer offset");
 }

@@ -171,7 +171,7 @@ impl EventLog {
             ([offset], Some(failure)) => {
                 let client = history_of(failure).actor();
                 let message = format!(
-                    "log {key} has {value} at offset {offset}, though {client} was told that this send failed"
+                    "log {key} has {value} at offset {offset}, though {client}'s send of it had failed"
                 );
                 Err(contradiction(failure, witness(offset), message))
             }
@@ -311,7 +311,7 @@ impl EventLog {
         };
         let (client, key) = (history_of(answer).actor(), &self.key);
         let message = format!(
-            "{client} is told that log {key} is committed up to offset {listed}, but nobody has committed {} at offset {offset}",
+            "{client} gets {listed} as the committed offset of log {key}, but nobody has committed {} at offset {offset}",
             event.value
         );
         Err(contradiction(&event.witness, answer, message))

@@ -128,7 +128,7 @@ fn a_log_has_an_event_at_most_as_often_as_it_was_sent() {
 #[test]
 fn the_event_of_a_failed_send_is_never_polled() {
     let sending = sent().invoke(1, send(0, 90));
-    let text = "log 0 has 90 at offset 7, though c1 was told that this send failed";
+    let text = "log 0 has 90 at offset 7, though c1's send of it had failed";
     assert_violation(&check(&sending.clone().fail(1).polls(3, 7, &[(7, 90)])), text);
     assert_violation(&check(&sending.clone().polls(3, 7, &[(7, 90)]).fail(1)), text);
     assert_ok(&check(&sending.fail(1).sends(1, 90, 7).polls(3, 7, &[(7, 90)])));
@@ -159,7 +159,7 @@ fn a_committed_offset_is_not_ahead_of_an_event_that_nobody_has_committed() {
     let polled = sent().polls(3, 0, &[(4, 70), (6, 80)]);
     assert_ok(&check(&polled.clone().lists(0).lists(4).commits(4).lists(6).lists(0)));
     assert_ok(&check(&polled.clone().commits(6).commits(4).lists(7)));
-    let text = "committed up to offset 7, but nobody has committed 80 at offset 6";
+    let text = "gets 7 as the committed offset of log 0, but nobody has committed 80 at offset 6";
     assert_violation(&check(&polled.clone().commits(4).lists(7)), text);
     assert_violation(&check(&polled.lists(5)), "nobody has committed 70 at offset 4");
 }
