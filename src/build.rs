@@ -1,4 +1,4 @@
-//! Lists the files of `scenarios/`, whose texts become part of the program, and decides whether programs can be nodes.
+//! Lists the files of `scenarios/`, whose texts become part of the program.
 
 use std::ffi::OsStr;
 use std::fmt::Write;
@@ -6,14 +6,6 @@ use std::path::Path;
 use std::{env, fs, io};
 
 fn main() -> io::Result<()> {
-    let is = |name: &str, value: &str| env::var_os(name).is_some_and(|actual| actual == value);
-    println!("cargo::rustc-check-cfg=cfg(has_ptrace)");
-    if is("CARGO_CFG_TARGET_OS", "linux")
-        && (is("CARGO_CFG_TARGET_ARCH", "x86_64") || is("CARGO_CFG_TARGET_ARCH", "aarch64"))
-    {
-        println!("cargo::rustc-cfg=has_ptrace");
-    }
-
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
     println!("cargo::rerun-if-changed={}", folder.display());
     let mut shipped: Vec<(String, String)> = Vec::new();

@@ -5,7 +5,7 @@
 //! # The data flow, which is also the reading order
 //!
 //! ```text
-//! scenario.json -> scenario -> run -> simulation (kernel + world + nodes + clients)
+//! scenario.json -> scenario -> run -> simulation (event queue + world + nodes + clients)
 //!                                          |
 //!                                    trace + history -> checkers -> verdict -> report
 //!
@@ -13,8 +13,8 @@
 //! ```
 //!
 //! - A [`scenario`] describes the cluster, the workload and the faults.
-//! - The [`kernel`] has time, the event queue and random numbers. The [`node`] interface and the [`world`] (network, disks,
-//!   clocks, faults) use it.
+//! - The [`primitives`] are time, the event queue and random numbers. The [`node`] interface and the [`world`] (network, disks,
+//!   clocks, faults) use them.
 //! - [`client`]s send operations, and write a [`history`]. Nodes report what they do as [`claim`]s, such as "leads generation 3".
 //!   The [`trace`] has all events of a run.
 //! - The [`simulation`] is the event loop. It orders events, and leaves their effects to the world and the nodes.
@@ -25,36 +25,40 @@
 //! - [`words`] gives each event its sentence and its label. [`story`] explains what led to a violation.
 //! - [`report`] renders the results; [`cli`] is the command line.
 //!
+//! # Features
+//!
+//! Both are on by default.
+//!
+//! - `book`: [`patterns`], [`components`], [`systems`] and [`SCENARIOS`]. Without it, a scenario can name only your own systems.
+//! - `cli`: [`cli`] and [`report`].
+//!
 //! # A node of your own
 //!
 //! Implement [`node::Node`], report claims for the checkers, and start with
 //! [`Simulation::builder`](simulation::Simulation::builder). `docs/examples/own_node.rs` is a complete example. [`prelude`] has
 //! the imports that you need, and `cli::main` gives your program the whole command line.
 
+pub mod prelude;
+
 #[doc(inline)]
-pub use elara_checkers as checkers;
-#[doc(inline)]
-pub use elara_core::{claim, command_line, history, kernel, node, system, trace, words};
-#[doc(inline)]
-pub use elara_patterns as patterns;
-#[cfg(has_ptrace)]
+pub use elara_base::{claim, command_line, history, node, primitives, system, trace, words};
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #[doc(inline)]
 pub use elara_process as process;
 #[doc(inline)]
-pub use elara_simulation as simulation;
-#[doc(inline)]
 pub use elara_simulation::{client, world};
 #[doc(inline)]
-pub use elara_systems as systems;
+pub use {
+    elara_checkers as checkers, elara_explore as explore, elara_run as run,
+    elara_scenario as scenario, elara_simulation as simulation, elara_story as story,
+};
+#[cfg(feature = "cli")]
 #[doc(inline)]
-pub use elara_systems::components;
+pub use {elara_cli as cli, elara_report as report};
+#[cfg(feature = "book")]
+#[doc(inline)]
+pub use {elara_patterns as patterns, elara_systems as systems, elara_systems::components};
 
-pub mod scenario;
-pub mod run;
-pub mod story;
-pub mod explore;
-pub mod prelude;
-#[cfg(feature = "cli")]
-pub mod report;
-#[cfg(feature = "cli")]
-pub mod cli;
+/// The files of `scenarios/`: the name of each (its path there, without `.json`), and its text.
+#[cfg(feature = "book")]
+pub static SCENARIOS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));

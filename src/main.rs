@@ -5,5 +5,6 @@ use std::process::ExitCode;
 use elara::run::{programs, systems};
 
 fn main() -> ExitCode {
-    elara::cli::main(&[systems::all(), programs::programs()].concat())
+    let systems = [systems::all(), programs::programs()].concat();
+    elara::cli::main_with_scenarios(&systems, elara::SCENARIOS)
 }

@@ -4,9 +4,9 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use elara::kernel::ids::NodeId;
 use elara::node::context::Context;
 use elara::node::{Message, Node};
+use elara::primitives::ids::NodeId;
 use elara::simulation::Simulation;
 
 use crate::common;

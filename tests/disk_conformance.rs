@@ -10,10 +10,10 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use elara::kernel::distribution::Distribution;
-use elara::kernel::random::{Purpose, Stream};
-use elara::kernel::time::Instant;
 use elara::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
+use elara::primitives::distribution::Distribution;
+use elara::primitives::random::{Purpose, Stream};
+use elara::primitives::time::Instant;
 use elara::world::disk::SimulatedDisk;
 use elara::world::options::DiskOptions;
 use proptest::prelude::*;

@@ -163,7 +163,7 @@ fn claims() -> String {
         "# Claims and checkers\n\n\
          elara cannot look into a node. So nodes claim what they do, with `ctx.claim(..)`, and clients write a history. The\n\
          checkers read both. A node that claims nothing is checked by its answers only. Each claim is described where it is\n\
-         declared, in and below [`src/core/claim.rs`](../src/core/claim.rs).\n\
+         declared, in and below [`src/base/claim.rs`](../src/base/claim.rs).\n\
          [`docs/examples/replicated-log`](examples/replicated-log/src/main.rs) makes the claims of a log.\n\
          [Stories](stories.md) derive root causes from the same claims.\n\n\
          The third column says when a checker runs by default: *always*; *if promised* in the system's `Description`; or\n\

@@ -1,10 +1,10 @@
 //! Stories that once said something false. `tests/long/true_stories.rs` looks for more.
 
 use elara::claim::Claim;
-use elara::kernel::ids::{Generation, NodeId};
 use elara::node::Node;
 use elara::node::context::Context;
 use elara::node::disk::OpenMode;
+use elara::primitives::ids::{Generation, NodeId};
 use elara::report::compare::{ComparedRun, Comparison, Side};
 use elara::run::options::RunOptions;
 use elara::run::report::{RunReport, ViolationReport};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use elara::client::script::script_from_trace;
-use elara::kernel::random::Probability;
-use elara::kernel::time::Instant;
+use elara::primitives::random::Probability;
+use elara::primitives::time::Instant;
 use elara::run::options::RunOptions;
 use elara::run::report::{Event, Fact, RunReport, RunVerdict};
 use elara::scenario::Scenario;

@@ -81,7 +81,7 @@ fn a_minority_has_as_long_to_refuse_as_its_clients_wait() {
     let mut scenario = crate::common::load("scenarios/west-coast-partition.json");
     let seconds = std::time::Duration::from_secs;
     (scenario.workload.timeout, scenario.workload.backoff) = (seconds(10), seconds(2));
-    scenario.workload.think = elara::kernel::distribution::Distribution::Constant(seconds(1));
+    scenario.workload.think = elara::primitives::distribution::Distribution::Constant(seconds(1));
     let run = crate::common::run(&scenario, 1, &[]);
     assert!(run.held.contains(&"quiet-minority".to_owned()), "{run}");
 }

@@ -68,7 +68,7 @@ impl Node for Host {
 
 fn run(trigger: Option<Trigger>, fault: Fault) -> Outcome {
     let slow = DiskOptions {
-        sync: elara::kernel::distribution::Distribution::Constant(MILLI),
+        sync: elara::primitives::distribution::Distribution::Constant(MILLI),
         ..DiskOptions::default()
     };
     let run = Simulation::builder(|_| Host::default())
@@ -110,7 +110,7 @@ fn power_can_fail_between_two_writes_of_the_crate() {
 #[test]
 fn a_panic_of_the_crate_ends_the_process_and_is_no_violation() {
     let effect = DiskFault {
-        sync_failure: Some(elara::kernel::random::Probability::ALWAYS),
+        sync_failure: Some(elara::primitives::random::Probability::ALWAYS),
         ..DiskFault::default()
     };
     let outcome = run(None, MachineFault::Disk(effect).on(n(0)));

@@ -37,7 +37,7 @@ mod sweep;
 mod sweep_cli;
 mod tidy;
 mod triggers;
-#[cfg(has_ptrace)]
+#[cfg(target_os = "linux")]
 mod trust;
 mod txn_kv;
 mod warnings;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use elara::kernel::distribution::Distribution;
-use elara::kernel::ids::NodeId;
+use elara::primitives::distribution::Distribution;
+use elara::primitives::ids::NodeId;
 use elara::simulation::Simulation;
 use elara::simulation::options::RecordingLevel;
 use elara::system::SystemConfig;

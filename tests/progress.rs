@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use elara::checkers::CheckerOptions;
 use elara::history::{Operation, Value, functions};
-use elara::kernel::random::Probability;
-use elara::kernel::time::LocalTime;
 use elara::node::context::Context;
 use elara::node::{Node, Reply, Request};
+use elara::primitives::random::Probability;
+use elara::primitives::time::LocalTime;
 use elara::run::report::RunVerdict;
 use elara::scenario::Scenario;
 use elara::simulation::Simulation;

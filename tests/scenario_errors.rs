@@ -50,7 +50,7 @@ fn line<'a>(block: &'a str, name: &str) -> Option<&'a str> {
 fn each_mistake_is_reported_with_its_place_and_its_fix() {
     let blocks: Vec<&str> = CASES.split("\n\n").collect();
     assert!(blocks.len() > 90, "all cases are read");
-    let systems = elara::systems::descriptions();
+    let systems = elara::scenario::book::descriptions();
     let systems: Vec<String> = systems.iter().map(|it| format!("`{}`", it.name)).collect();
     let (last, others) = systems.split_last().expect("there are several");
     let systems = format!("{} or {last}", others.join(", "));

@@ -7,15 +7,15 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use elara::SCENARIOS;
 use elara::checkers::ServiceLevel;
-use elara::cli::shipped::SHIPPED;
 use elara::client::script::ScriptedOperation;
 use elara::client::workload::{ClientGroup, Routing, Workload, WorkloadEnd};
 use elara::history::{self, Operation};
-use elara::kernel::distribution::Distribution;
-use elara::kernel::ids::{ClientId, NodeId};
-use elara::kernel::random::Probability;
-use elara::kernel::time::Instant;
+use elara::primitives::distribution::Distribution;
+use elara::primitives::ids::{ClientId, NodeId};
+use elara::primitives::random::Probability;
+use elara::primitives::time::Instant;
 use elara::run::systems::{System, all};
 use elara::scenario::Scenario;
 use elara::scenario::expectations::{
@@ -573,7 +573,7 @@ fn objects(value: &Value, path: &str, found: &mut Vec<String>) {
 fn parser_and_schema_refuse_the_same_unknown_keys() {
     // One object for each place in the format and each set of keys: some scenarios list hundreds of messages.
     let mut tried = BTreeSet::new();
-    for (name, text) in SHIPPED {
+    for (name, text) in SCENARIOS {
         let value: Value = serde_json::from_str(text).expect("it is JSON");
         let mut paths = Vec::new();
         objects(&value, "", &mut paths);
@@ -596,7 +596,7 @@ fn parser_and_schema_refuse_the_same_unknown_keys() {
 
 #[test]
 fn every_object_may_have_a_comment_that_changes_nothing() {
-    for (name, text) in SHIPPED {
+    for (name, text) in SCENARIOS {
         let mut value: Value = serde_json::from_str(text).expect("it is JSON");
         let mut paths = Vec::new();
         objects(&value, "", &mut paths);
@@ -613,7 +613,7 @@ fn every_object_may_have_a_comment_that_changes_nothing() {
 #[test]
 fn parser_and_schema_require_the_same_keys() {
     // A recorded failure that lists its operations needs their times.
-    for (name, text) in SHIPPED.iter().filter(|(name, _)| !name.starts_with("without/")) {
+    for (name, text) in SCENARIOS.iter().filter(|(name, _)| !name.starts_with("without/")) {
         let value: Value = serde_json::from_str(text).expect("it is JSON");
         for key in value.as_object().expect("it is an object").keys() {
             let mut less = value.clone();
@@ -631,7 +631,7 @@ fn parser_and_schema_require_the_same_keys() {
 
 #[test]
 fn every_shipped_scenario_is_read_and_fits_the_schema() {
-    for (name, text) in SHIPPED {
+    for (name, text) in SCENARIOS {
         let scenario = parse(text).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert!(!scenario.about.is_empty(), "{name} says what it is about");
         let value = serde_json::from_str(text).expect("it is JSON");
@@ -670,7 +670,7 @@ fn every_key_is_in_the_reference() {
     let mut keys = Vec::new();
     schema::keys(schema(), &mut keys);
     // `elara explain` describes what belongs to one system.
-    let systems = elara::systems::descriptions();
+    let systems = elara::scenario::book::descriptions();
     let options = systems.iter().flat_map(|system| system.options).map(|option| option.name);
     let functions = systems.iter().flat_map(|system| system.functions).copied();
     let explained: Vec<&str> = options.chain(functions).collect();

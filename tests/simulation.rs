@@ -4,13 +4,13 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use elara::kernel::distribution::Distribution;
-use elara::kernel::ids::NodeId;
-use elara::kernel::random::Probability;
-use elara::kernel::time::Instant;
 use elara::node::context::Context;
 use elara::node::disk::{DiskError, DiskTicket, OpenMode};
 use elara::node::{Node, Reply, Request};
+use elara::primitives::distribution::Distribution;
+use elara::primitives::ids::NodeId;
+use elara::primitives::random::Probability;
+use elara::primitives::time::Instant;
 use elara::simulation::Simulation;
 use elara::simulation::builder::SimulationBuilder;
 use elara::simulation::options::RecordingLevel;

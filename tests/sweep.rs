@@ -1,7 +1,6 @@
 //! Sweeps from Rust, over a system of your own: what they find depends on the seeds alone, not on threads, shards, or when
 //! somebody stops them.
 
-use elara::kernel::sorted::SortedSet;
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -12,11 +11,12 @@ use elara::explore::pool::Pool;
 use elara::explore::seeds::{Seeds, Shard};
 use elara::explore::summary::{Stopped, SweepReport};
 use elara::explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
-use elara::kernel::ids::NodeId;
 use elara::node::context::Context;
 use elara::node::disk::{FileId, OpenMode};
 use elara::node::host::Host;
 use elara::node::{Message, Node, Reply, Request};
+use elara::primitives::ids::NodeId;
+use elara::primitives::sorted::SortedSet;
 use elara::report::json::render_sweeps;
 use elara::run::options::RunOptions;
 use elara::run::run_on;

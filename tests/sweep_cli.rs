@@ -4,10 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
-use crate::common::stderr;
-
 use serde_json::Value;
 use temp_dir::TempDir;
+
+use crate::common::stderr;
 
 /// A store whose leaders need no majority: the node that is cut off goes on alone, and what it acknowledged is lost.
 const SPLIT: &str = r#"{

@@ -11,41 +11,28 @@ use crate::common;
 
 /// The allowed imports inside a crate; Cargo keeps the crates apart. A module may always import itself.
 const IMPORTS: &[(&str, &str)] = &[
-    ("core/kernel", ""),
-    ("core/claim", "kernel"),
-    ("core/command_line", ""),
-    ("core/history", "kernel"),
-    ("core/node", "kernel claim history"),
-    ("core/system", "kernel history"),
-    ("core/trace", "kernel claim history node"),
-    ("core/words", "kernel claim history node trace"),
-    ("core/figure", "kernel words"),
-    ("simulation/world", "kernel node system trace"),
-    ("simulation/client", "kernel history node system trace world"),
-    ("scenario", "kernel history world client checkers patterns system systems"),
-    (
-        "run",
-        "kernel claim history node trace words world client checkers process simulation system systems scenario",
-    ),
-    ("story", "kernel claim history trace words world scenario run"),
-    (
-        "explore",
-        "kernel history trace words world client checkers system systems scenario run story",
-    ),
-    ("report", "kernel words run story explore"),
+    ("base/primitives", ""),
+    ("base/book", "node system"),
+    ("base/claim", "primitives"),
+    ("base/command_line", ""),
+    ("base/history", "primitives"),
+    ("base/node", "primitives claim history"),
+    ("base/system", "primitives history"),
+    ("base/trace", "primitives claim history node"),
+    ("base/words", "primitives claim history node trace"),
+    ("base/figure", "primitives words"),
+    ("simulation/world", ""),
+    ("simulation/client", "world"),
 ];
 
-/// Those that may import whatever their crate can.
-const FREE: &str = "build checkers cli core/lib lib main patterns prelude process proptest simulation systems tokio";
-
 /// Where a run must be the same for ever: no order by address, no wall clock, no thread, no environment.
-const DETERMINISTIC: &[&str] = &["core", "patterns", "checkers", "simulation", "systems"];
+const DETERMINISTIC: &[&str] = &["base", "patterns", "checkers", "simulation", "systems"];
 
 const BANNED: &[(&str, &str)] = &[
     ("HashMap", "its order differs from run to run; use SortedMap or Vec"),
     ("HashSet", "its order differs from run to run; use SortedSet or Vec"),
-    ("std::time::Instant", "the wall clock; use kernel::time::Instant"),
-    ("SystemTime", "the wall clock; use kernel::time::Instant"),
+    ("std::time::Instant", "the wall clock; use primitives::time::Instant"),
+    ("SystemTime", "the wall clock; use primitives::time::Instant"),
     ("std::thread", "a run is one thread"),
     ("std::env", "a run depends on its scenario and seed only"),
     ("std::fs", "only the command line touches files"),
@@ -139,7 +126,7 @@ fn imports_point_down_the_table_only() {
         let shown = path.display();
         let Some((module, allowed)) = IMPORTS.iter().find(|(module, _)| is_in(&path, module))
         else {
-            if !FREE.split(' ').any(|module| is_in(&path, module)) {
+            if is_in(&path, "base") && !is_in(&path, "base/lib") {
                 problems.push(format!("{shown}: its module has no row in the import table"));
             }
             continue;
@@ -153,21 +140,60 @@ fn imports_point_down_the_table_only() {
                     "{shown}:{number}: `{module}` must not import `{name}`; change the design, not this test",
                 ));
             }
-            if line.contains("elara_") {
-                problems.push(format!("{shown}:{number}: import other crates through `crate::`"));
+            if line.contains("elara_checkers") {
+                problems.push(format!("{shown}:{number}: `{module}` must not know the checkers"));
             }
         }
     }
     none(&problems);
 }
 
-/// Their crate could import the rest of elara-core too.
 #[test]
-fn patterns_know_only_the_kernel() {
+fn every_folder_of_src_is_a_crate_in_the_diagram_of_the_architecture() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut folders = BTreeSet::new();
+    for entry in fs::read_dir(root.join("src")).expect("the sources") {
+        let path = entry.expect("an entry").path();
+        if path.is_dir() {
+            let name = path.file_name().expect("a name").display().to_string();
+            let manifest = fs::read_to_string(path.join("Cargo.toml")).unwrap_or_default();
+            let is_crate = manifest.contains(&format!("name = \"elara-{name}\""));
+            assert!(is_crate, "make src/{name} the crate elara-{name}, or a module of one");
+            folders.insert(name);
+        }
+    }
+    let page = fs::read_to_string(root.join("docs/architecture.md")).expect("a text");
+    let diagram = page.split("## Crates").nth(1).and_then(|rest| rest.split("```").nth(1));
+    let words = diagram.expect("a diagram").split_whitespace();
+    let drawn: BTreeSet<String> = words
+        .filter_map(|word| word.strip_suffix('/'))
+        .filter(|name| !name.is_empty())
+        .map(str::to_owned)
+        .collect();
+    assert_eq!(drawn, folders, "docs/architecture.md draws each folder of src as `name/`");
+}
+
+/// A packaged crate has only its own folder.
+#[test]
+fn crates_include_no_file_from_outside() {
     let mut problems = Vec::new();
-    for (path, text) in sources("src/patterns") {
-        for (number, line) in code_lines(&text) {
-            if line.split("elara_core").skip(1).any(|rest| !rest.starts_with("::kernel")) {
+    for (path, text) in product() {
+        for (number, _) in code_lines(&text).filter(|(_, line)| line.contains("!(\"../")) {
+            problems.push(format!("{}:{number}: move the file here", path.display()));
+        }
+    }
+    none(&problems);
+}
+
+/// Their crate could import the rest of elara-base too.
+#[test]
+fn patterns_know_only_the_primitives() {
+    let mut problems = Vec::new();
+    // The crate's root is the table of the patterns.
+    for (path, text) in sources("src/patterns").iter().filter(|(path, _)| !path.ends_with("lib.rs"))
+    {
+        for (number, line) in code_lines(text) {
+            if line.split("elara_base").skip(1).any(|rest| !rest.starts_with("::primitives")) {
                 problems.push(format!("{}:{number}: a pattern knows no nodes", path.display()));
             }
         }
@@ -384,13 +410,13 @@ fn systems_name_the_patterns_that_they_use() {
         names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
     };
     let mut problems = Vec::new();
-    for system in elara::systems::descriptions() {
+    for system in elara::scenario::book::descriptions() {
         let mut modules = vec![format!("systems/{}", system.name.replace('-', "_"))];
         let mut patterns = BTreeSet::new();
         let mut next = 0;
         while let Some(module) = modules.get(next).cloned() {
             next += 1;
-            patterns.extend(uses(&module, "crate::patterns::"));
+            patterns.extend(uses(&module, "elara_patterns::"));
             let components = uses(&module, "crate::components::");
             let components = components.iter().map(|name| format!("systems/components/{name}"));
             let new: Vec<_> = components.filter(|name| !modules.contains(name)).collect();
@@ -404,8 +430,8 @@ fn systems_name_the_patterns_that_they_use() {
     none(&problems);
 }
 
-/// Where systems may be named: where they are, and in the list of the scenario files.
-const NAMING: &[&str] = &["systems", "patterns", "cli/shipped"];
+/// Where systems may be named.
+const NAMING: &[&str] = &["systems", "patterns"];
 
 /// Everybody else reads what a system says about itself.
 #[test]
@@ -432,7 +458,7 @@ fn only_systems_name_a_system() {
 fn only_ablations_build_parts_that_are_not_the_default() {
     let mut problems = Vec::new();
     for (path, text) in product() {
-        let is_below = ["core", "simulation"].iter().any(|module| is_in(&path, module));
+        let is_below = ["base", "simulation"].iter().any(|module| is_in(&path, module));
         if path.ends_with("ablations.rs") || is_below {
             continue;
         }
@@ -452,7 +478,7 @@ fn only_ablations_build_parts_that_are_not_the_default() {
 const EXPLAINING: &[&str] = &["story", "report", "explore/account", "explore/causes"];
 const PARSING: &[&str] = &["report/markdown", "report/page.rs"];
 
-/// Words of events that only `core/words` may have.
+/// Words of events that only `base/words` may have.
 const EVENT_WORDS: &[&str] = &[
     "becomes leader",
     "votes for {",

@@ -2,10 +2,10 @@
 //! that node would have done next does not happen.
 
 use elara::claim::{Claim, Role};
-use elara::kernel::distribution::Distribution;
-use elara::kernel::ids::{Generation, LogIndex, NodeId};
 use elara::node::Node;
 use elara::node::context::Context;
+use elara::primitives::distribution::Distribution;
+use elara::primitives::ids::{Generation, LogIndex, NodeId};
 use elara::simulation::Simulation;
 use elara::simulation::builder::SimulationBuilder;
 use elara::simulation::options::RecordingLevel;

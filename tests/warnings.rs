@@ -1,6 +1,6 @@
 //! Settings that defeat the purpose of a scenario get a warning, which names the place and the effect.
 
-use elara::cli::shipped::SHIPPED;
+use elara::SCENARIOS;
 use elara::run::warnings::warnings;
 use elara::scenario::Scenario;
 
@@ -33,7 +33,7 @@ fn warnings_of(set: &[&str]) -> Vec<String> {
 #[test]
 fn no_shipped_scenario_has_a_warning() {
     let mut found = Vec::new();
-    for (name, text) in SHIPPED {
+    for (name, text) in SCENARIOS {
         let scenario = Scenario::parse(name, text.as_bytes(), &[]);
         // Programs in any language are systems on Linux only.
         let Ok(scenario) = scenario else { continue };

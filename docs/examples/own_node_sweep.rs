@@ -13,7 +13,6 @@ use elara::explore::sweep::{SweepOptions, sweep};
 use elara::prelude::*;
 use elara::run::options::RunOptions;
 use elara::run::run_on;
-
 use own_node::Counter;
 pub use own_node::never_twice;
 

@@ -1,9 +1,10 @@
 //! The checkers of a run: each observes the events that it needs, and returns a verdict at the end.
 
-use crate::kernel::time::Instant;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+
 use crate::registry::{self, Build, CheckerBuilder, CheckerEntry};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest};
 use crate::{Checker, CheckerOptions, Figure, Verdict, Violation};
 
 /// A built-in checker. Unlike a [`Checker`], it can read the shared [`RunState`], and its name and interest are in the registry.
@@ -201,9 +202,10 @@ impl Checkers {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::claim::Role;
+    use elara_base::primitives::ids::GroupId;
+
     use super::*;
-    use crate::claim::Role;
-    use crate::kernel::ids::GroupId;
     use crate::testing::Script;
 
     /// The verdict of a checker if the events belong to these groups in turn.

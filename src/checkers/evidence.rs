@@ -3,11 +3,11 @@
 
 use std::fmt;
 
-use crate::claim::Claim;
-use crate::kernel::ids::{ClientId, NodeId, RequestId};
-use crate::kernel::time::Instant;
-use crate::trace::{Event, Fact, Moment};
-use crate::words::Words;
+use elara_base::claim::Claim;
+use elara_base::primitives::ids::{ClientId, NodeId, RequestId};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Moment};
+use elara_base::words::Words;
 
 /// A violated property, found by a checker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -65,8 +65,9 @@ impl HashIndex {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::digest::Digest;
+
     use super::*;
-    use crate::kernel::digest::Digest;
 
     #[test]
     fn inserted_ids_are_found() {

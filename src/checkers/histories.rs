@@ -13,7 +13,8 @@ pub mod service_level;
 pub mod session_guarantees;
 pub mod workloads;
 
-use crate::history::{Operation, functions};
+use elara_base::history::{Operation, functions};
+
 use crate::registry::CheckerEntry;
 
 pub(crate) const CHECKERS: &[CheckerEntry] = &[

@@ -6,8 +6,6 @@
 //! The run is *unknown* if all checkers are vacuous, or if a required one is: one that the system's description lists under
 //! `promises`, one that the scenario asks for, or a custom one.
 
-use elara_core::{claim, history, kernel, trace, words};
-
 mod checker_set;
 pub mod delivery;
 mod evidence;
@@ -30,15 +28,14 @@ pub mod transactions;
 pub mod versions;
 
 pub use checker_set::Checkers;
-pub use elara_core::figure::{Figure, FigureValue};
+pub use elara_base::figure::{Figure, FigureValue};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest};
 pub use evidence::{Actor, Evidence, Observation, Violation};
 pub use options::{Bounds, CheckerOptions, PartitionedMinority, ScenarioKey, ServiceLevel};
 pub use quiet_period::QuietPeriod;
 pub use registry::{CheckerEntry, PANIC, PropertyKind, Severity, checkers};
 pub use rule::Rule;
-
-use crate::kernel::time::Instant;
-use crate::trace::{Event, Interest};
 
 /// The verdict of a checker. In a run, a violation is a [`Violation`]; in a recorded history, it is a
 /// [`Counterexample`](recorded::Counterexample).

@@ -18,8 +18,12 @@ mod mutex;
 mod queue;
 mod set;
 
+use std::fmt;
+use std::hash::Hash;
+
 pub use bank::Bank;
 pub use counter::Counter;
+use elara_base::history::{Operation, Value};
 pub use fenced_lock::FencedLock;
 pub use key_value::KeyValue;
 pub use kv::Kv;
@@ -27,11 +31,6 @@ pub use multi_register::MultiRegister;
 pub use mutex::Mutex;
 pub use queue::Queue;
 pub use set::Set;
-
-use std::fmt;
-use std::hash::Hash;
-
-use crate::history::{Operation, Value};
 
 /// Whether an operation can change an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::kernel::ids::{ClientId, NodeId};
-use crate::kernel::random::Probability;
-use crate::kernel::time::Instant;
+use elara_base::primitives::ids::{ClientId, NodeId};
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
 
 /// The parts of a scenario that checkers need.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::Instant;
-use crate::trace::{Event, Fact};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NodeState {
@@ -26,10 +26,10 @@ enum NodeState {
 /// #         pub use std::time::Duration;
 /// #
 /// #         pub use elara_checkers::{Checker, Verdict, QuietPeriod, Violation};
-/// #         pub use elara_core::claim::Claim;
-/// #         pub use elara_core::kernel::ids::NodeId;
-/// #         pub use elara_core::kernel::time::Instant as VirtualInstant;
-/// #         pub use elara_core::trace::{Event, Fact, Interest};
+/// #         pub use elara_base::claim::Claim;
+/// #         pub use elara_base::primitives::ids::NodeId;
+/// #         pub use elara_base::primitives::time::Instant as VirtualInstant;
+/// #         pub use elara_base::trace::{Event, Fact, Interest};
 /// #     }
 /// # }
 /// use std::collections::BTreeSet;
@@ -76,7 +76,7 @@ enum NodeState {
 /// }
 /// ```
 ///
-/// A `QuietPeriod` needs the events of the class [`Interest::FAULTS`](crate::trace::Interest::FAULTS).
+/// A `QuietPeriod` needs the events of the class [`Interest::FAULTS`](elara_base::trace::Interest::FAULTS).
 #[derive(Clone, Debug, Default)]
 pub struct QuietPeriod {
     began: Option<Instant>,

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::sorted::SortedMap;
 
 /// The maximum number of entries in a checker's map or queue.
 pub(super) const CAPACITY: usize = 1 << 16;

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
+use elara_base::history::{HistoryEvent, Phase};
+use elara_base::primitives::ids::{GroupId, RequestId};
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact};
+
 use crate::checker_set::BuiltInChecker;
-use crate::history::{HistoryEvent, Phase};
-use crate::kernel::ids::{GroupId, RequestId};
-use crate::kernel::sorted::SortedSet;
-use crate::kernel::time::Instant;
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact};
 use crate::{Checker, Verdict, Violation};
 
 /// The work limit for a verdict.

@@ -1,8 +1,9 @@
 //! All checkers by name: `elara list`, `elara explain` and the runner share this list.
 
+use elara_base::trace::Interest;
+
 use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
-use crate::trace::Interest;
 use crate::{
     CheckerOptions, delivery, histories, log, membership, ownership, transactions, versions,
 };
@@ -153,8 +154,9 @@ pub fn names() -> Vec<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::time::Instant;
+
     use super::*;
-    use crate::kernel::time::Instant;
     use crate::{Checkers, Verdict};
 
     #[test]

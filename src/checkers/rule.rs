@@ -1,10 +1,11 @@
 //! A custom checker from one closure.
 
-use crate::claim::Claim;
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
-use crate::trace::{Event, Interest};
+use elara_base::claim::Claim;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest};
+
 use crate::{Checker, Verdict, Violation};
 
 /// Checks all [custom claims](Claim::Custom) with one name. The closure gets the node and the two numbers of each claim (the

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::ids::{GroupId, LogIndex};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact};
+
 use crate::CheckerOptions;
-use crate::kernel::ids::{GroupId, LogIndex};
-use crate::kernel::time::Instant;
 use crate::log::logs::ReplicatedLog;
 use crate::quiet_period::QuietPeriod;
-use crate::trace::{Event, Fact};
 
 /// The state of a run that all checkers share. Checkers observe an event before this state includes it.
 pub(super) struct RunState {

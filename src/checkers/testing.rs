@@ -4,16 +4,17 @@ pub(crate) mod random;
 
 use std::time::Duration;
 
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::claim::versioning::{VersionId, Versioning};
+use elara_base::claim::{Claim, Role};
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
+use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Endpoint, Event, Fact, Stop};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::membership::{Membership, Opinion};
-use crate::claim::versioning::{VersionId, Versioning};
-use crate::claim::{Claim, Role};
-use crate::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
-use crate::kernel::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::run_state::RunState;
-use crate::trace::{Endpoint, Event, Fact, Stop};
 use crate::{Bounds, CheckerOptions, Checkers, Verdict};
 
 /// A trace under construction. Log entries are written `(index, generation)`.

@@ -37,14 +37,14 @@ mod tests;
 #[cfg(test)]
 mod tests_evidence;
 
-pub use consistency::{CONSISTENCIES, Consistency};
-
 use std::fmt;
 
+pub use consistency::{CONSISTENCIES, Consistency};
+use elara_base::history::{Phase, Value};
+use elara_base::primitives::ids::ClientId;
+use elara_base::primitives::sorted::SortedMap;
+
 use crate::Verdict;
-use crate::history::{Phase, Value};
-use crate::kernel::ids::ClientId;
-use crate::kernel::sorted::SortedMap;
 use crate::registry::CheckerEntry;
 use crate::transactions::consistency::{Isolation, Order};
 use crate::transactions::cycles::{Cycle, Step, cycles};

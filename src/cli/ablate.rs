@@ -6,22 +6,23 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::time::Instant as WallClock;
 
-use crate::cli::arguments::Format;
-use crate::cli::arguments::ablate::AblateArguments;
-use crate::cli::program::Program;
-use crate::cli::progress::SweepBar;
-use crate::cli::registry::{EntryKind, ListEntry, entries};
-use crate::cli::terminal::Terminal;
-use crate::cli::trust::CommandSource;
-use crate::cli::{Failure, interrupt};
-use crate::explore::ablate::{AblateOptions, AblationReport, AblationRow, ablate as run_pairs};
-use crate::explore::pool::Pool;
-use crate::kernel::time::nanos;
-use crate::patterns::PATTERNS;
-use crate::report::{self, Exit};
-use crate::run::systems::System;
-use crate::scenario::expectations::PairedRun;
-use crate::scenario::{KnownName, Scenario, did_you_mean};
+use elara_base::primitives::time::nanos;
+use elara_explore::ablate::{AblateOptions, AblationReport, AblationRow, ablate as run_pairs};
+use elara_explore::pool::Pool;
+use elara_report::Exit;
+use elara_run::systems::System;
+use elara_scenario::book::PATTERNS;
+use elara_scenario::expectations::PairedRun;
+use elara_scenario::{KnownName, Scenario, did_you_mean};
+
+use crate::arguments::Format;
+use crate::arguments::ablate::AblateArguments;
+use crate::program::Program;
+use crate::progress::SweepBar;
+use crate::registry::{EntryKind, ListEntry, entries};
+use crate::terminal::Terminal;
+use crate::trust::CommandSource;
+use crate::{Failure, interrupt};
 
 /// A scenario, and the paired runs to make.
 struct Job<'a> {
@@ -42,9 +43,9 @@ pub fn ablate(arguments: &AblateArguments, program: &Program<'_>) -> Result<Exit
     report.wall_ns = nanos(start.elapsed());
     let style = program.terminal.style(arguments.verbosity.detail());
     Terminal::print(&match arguments.format {
-        Format::Text => report::ablate::render(&report, style),
-        Format::Json => report::json::render_ablation(&report),
-        Format::Junit => report::junit::render_ablation(&report),
+        Format::Text => elara_report::ablate::render(&report, style),
+        Format::Json => elara_report::json::render_ablation(&report),
+        Format::Junit => elara_report::junit::render_ablation(&report),
     })?;
     Ok(Exit::of_ablation(&report))
 }
@@ -106,7 +107,7 @@ fn select_jobs<'a>(
     let mut matched = vec![false; names.len()];
     let mut jobs = Vec::new();
     if files.is_empty() || !names.is_empty() {
-        let shipped = program.shipped();
+        let shipped = program.shipped.scenarios();
         if names.is_empty() && shipped.is_empty() {
             return Err(Failure::Other("name scenario files that have `ablations`".into()));
         }

@@ -10,24 +10,24 @@ pub mod sweep;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use elara_base::primitives::time::Instant;
+use elara_report::text::Detail;
+use elara_report::{perfetto, shiviz, trace};
+use elara_run::report::RunReport;
+use elara_scenario::parse_duration;
+use elara_scenario::seed;
 
-use crate::cli::arguments::ablate::AblateArguments;
-use crate::cli::arguments::check::CheckArguments;
-use crate::cli::arguments::compare::CompareArguments;
-use crate::cli::arguments::program::ProgramArguments;
-use crate::cli::arguments::shrink::ShrinkArguments;
-use crate::cli::arguments::sweep::{MergeArguments, SweepArguments};
-use crate::cli::browser::{BrowserArguments, Open};
-use crate::cli::completions::CompletionsArguments;
-use crate::cli::new::NewArguments;
-use crate::cli::registry::EntryKind;
-use crate::cli::watch::WatchArguments;
-use crate::kernel::time::Instant;
-use crate::report::text::Detail;
-use crate::report::{perfetto, shiviz, trace};
-use crate::run::report::RunReport;
-use crate::scenario::parse_duration;
-use crate::scenario::seed;
+use crate::arguments::ablate::AblateArguments;
+use crate::arguments::check::CheckArguments;
+use crate::arguments::compare::CompareArguments;
+use crate::arguments::program::ProgramArguments;
+use crate::arguments::shrink::ShrinkArguments;
+use crate::arguments::sweep::{MergeArguments, SweepArguments};
+use crate::browser::{BrowserArguments, Open};
+use crate::completions::CompletionsArguments;
+use crate::new::NewArguments;
+use crate::registry::EntryKind;
+use crate::watch::WatchArguments;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -4,18 +4,19 @@
 
 use std::time::{Duration, Instant as WallClock};
 
-use crate::cli::arguments::TextOrJson;
-use crate::cli::arguments::check::CheckArguments;
-use crate::cli::program::Program;
-use crate::cli::run::write_page;
-use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files};
-use crate::history::recorded::RecordedError;
-use crate::kernel::time::nanos;
-use crate::report::page::CheckPage;
-use crate::report::text::Detail;
-use crate::report::{self, Exit};
-use crate::run::check::{self, Assumed, CheckReport, History, Level, Model, Recording};
+use elara_base::history::recorded::RecordedError;
+use elara_base::primitives::time::nanos;
+use elara_report::Exit;
+use elara_report::page::CheckPage;
+use elara_report::text::Detail;
+use elara_run::check::{self, Assumed, CheckReport, History, Level, Model, Recording};
+
+use crate::arguments::TextOrJson;
+use crate::arguments::check::CheckArguments;
+use crate::program::Program;
+use crate::run::write_page;
+use crate::terminal::Terminal;
+use crate::{Failure, files};
 
 /// The steps of the first attempt, if `--for` limits the time instead of the steps.
 const FIRST_BUDGET: u64 = 1 << 20;
@@ -59,7 +60,7 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
             write_page(path, &CheckPage::of(&report, &operations))?;
         }
         if arguments.format == TextOrJson::Text {
-            Terminal::print(&report::check::render(
+            Terminal::print(&elara_report::check::render(
                 &report,
                 program.terminal.style(Detail::Normal),
             ))?;
@@ -68,7 +69,7 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
         reports.push(report);
     }
     if arguments.format == TextOrJson::Json {
-        Terminal::print(&report::json::render_checks(&reports))?;
+        Terminal::print(&elara_report::json::render_checks(&reports))?;
     }
     Ok(exit)
 }

@@ -1,24 +1,25 @@
 //! `elara compare`: shows where two runs diverge, and what happened in each of them.
 
-use crate::cli::arguments::TextOrJson;
-use crate::cli::arguments::compare::CompareArguments;
-use crate::cli::program::Program;
-use crate::cli::run::{whole, write_page};
-use crate::cli::terminal::Terminal;
-use crate::cli::trust::CommandSource;
-use crate::cli::{Failure, files, interrupt, progress};
-use crate::report::compare::{ComparedRun, Comparison, text};
-use crate::report::diagram::render_pair;
-use crate::report::page::{ComparePage, RunPage};
-use crate::report::scene::Scene;
-use crate::report::text::Detail;
-use crate::report::{Exit, json};
-use crate::run::options::RunOptions;
-use crate::run::report::RunReport;
-use crate::run::run_until;
-use crate::run::systems::System;
-use crate::scenario::Scenario;
-use crate::story::side_by_side;
+use elara_report::compare::{ComparedRun, Comparison, text};
+use elara_report::diagram::render_pair;
+use elara_report::page::{ComparePage, RunPage};
+use elara_report::scene::Scene;
+use elara_report::text::Detail;
+use elara_report::{Exit, json};
+use elara_run::options::RunOptions;
+use elara_run::report::RunReport;
+use elara_run::run_until;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+use elara_story::side_by_side;
+
+use crate::arguments::TextOrJson;
+use crate::arguments::compare::CompareArguments;
+use crate::program::Program;
+use crate::run::{whole, write_page};
+use crate::terminal::Terminal;
+use crate::trust::CommandSource;
+use crate::{Failure, files, interrupt, progress};
 
 /// One of the two runs to make.
 #[derive(Clone)]
@@ -84,8 +85,7 @@ fn select_variants(
     if seeds.len() > 2 {
         return Err(Failure::Other("two runs have at most two seeds".into()));
     }
-    let systems = program.descriptions();
-    let text = files::read_scenario(first, &systems)?;
+    let text = files::read_scenario(first, &program.shipped)?;
     let scenario = program.parse_and_warn(first, &text, set)?;
     let base = Variant {
         label: String::new(),
@@ -100,7 +100,7 @@ fn select_variants(
     if let Some(second) = second {
         // Standard input can be read once.
         if second != first {
-            other.text = files::read_scenario(second, &systems)?;
+            other.text = files::read_scenario(second, &program.shipped)?;
             program.parse_and_warn(second, &other.text, set)?;
         }
         other.name.clone_from(second);

@@ -2,11 +2,11 @@
 
 use clap::Args;
 use clap_complete::Shell;
+use elara_report::Exit;
 
-use crate::cli::Failure;
-use crate::cli::program::{Program, command};
-use crate::cli::terminal::Terminal;
-use crate::report::Exit;
+use crate::Failure;
+use crate::program::{Program, command};
+use crate::terminal::Terminal;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -27,7 +27,7 @@ pub fn completions(
     arguments: &CompletionsArguments,
     program: &Program<'_>,
 ) -> Result<Exit, Failure> {
-    Terminal::print(&script(arguments.shell, command(program.name, &program.descriptions())))?;
+    Terminal::print(&script(arguments.shell, command(program.name, &program.shipped)))?;
     Ok(Exit::AsExpected)
 }
 
@@ -43,7 +43,7 @@ mod tests {
     use clap::{CommandFactory, ValueEnum};
 
     use super::*;
-    use crate::cli::arguments::Arguments;
+    use crate::arguments::Arguments;
 
     #[test]
     fn each_script_has_every_command() {

@@ -1,19 +1,20 @@
 //! `elara list` and `elara explain`.
 
+use elara_base::book::{Pattern, PatternOrigin};
+use elara_base::system::Ablation;
+use elara_report::Exit;
+use elara_report::text::{ColorMode, TextColor, wrapped};
+use elara_run::programs::programs;
+use elara_scenario::book::PATTERNS;
+use elara_scenario::{Scenario, did_you_mean};
 use serde_json::{Value, json};
 
-use crate::cli::Failure;
-use crate::cli::arguments::{ListArguments, TextOrJson};
-use crate::cli::patterns;
-use crate::cli::program::Program;
-use crate::cli::registry::{EntryKind, ListEntry, entries};
-use crate::cli::terminal::Terminal;
-use crate::patterns::{PATTERNS, Pattern, PatternOrigin};
-use crate::report::Exit;
-use crate::report::text::{ColorMode, TextColor, wrapped};
-use crate::run::programs::programs;
-use crate::scenario::{Scenario, did_you_mean};
-use crate::system::Ablation;
+use crate::Failure;
+use crate::arguments::{ListArguments, TextOrJson};
+use crate::patterns;
+use crate::program::Program;
+use crate::registry::{EntryKind, ListEntry, entries};
+use crate::terminal::Terminal;
 
 const PROGRAM_WORKLOADS_HEADING: &str =
     "workloads for a program of your own: `elara run --node COMMAND --workload NAME`";
@@ -33,7 +34,7 @@ pub fn list(arguments: &ListArguments, program: &Program<'_>) -> Result<Exit, Fa
 }
 
 fn render_json(entries: &[ListEntry], program: &Program<'_>) -> String {
-    let scenarios = program.shipped();
+    let scenarios = program.shipped.scenarios();
     let all: Value = entries.iter().map(|entry| entry_json(entry, program, &scenarios)).collect();
     format!("{all:#}\n")
 }

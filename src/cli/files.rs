@@ -5,23 +5,25 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write, stdin};
 use std::path::{Path, PathBuf};
 
-use crate::cli::{Failure, shipped};
-use crate::scenario::{SIZE_MAX, did_you_mean, too_large};
-use crate::system::Description;
+use elara_scenario::{SIZE_MAX, did_you_mean, too_large};
+
+use crate::Failure;
+use crate::shipped::Shipped;
 
 /// The name for standard input.
 pub const STANDARD_INPUT: &str = "-";
 
-/// Reads a scenario: a file, standard input (`-`), or else a shipped scenario of this name for one of these systems.
-pub fn read_scenario(name: &str, systems: &[&'static Description]) -> Result<Vec<u8>, Failure> {
+/// Reads a scenario: a file, standard input (`-`), or else a shipped scenario of this name.
+pub fn read_scenario(name: &str, shipped: &Shipped<'_>) -> Result<Vec<u8>, Failure> {
     if name == STANDARD_INPUT {
         return read_within_limit(name, stdin().lock());
     }
     let path = Path::new(name);
     if !path.exists() {
-        return shipped::text(name, systems)
+        return shipped
+            .text(name)
             .map(|text| text.as_bytes().to_vec())
-            .ok_or_else(|| Failure::Other(not_found_message(name, systems)));
+            .ok_or_else(|| Failure::Other(not_found_message(name, shipped)));
     }
     let to_failure = |error| cannot_read(name, &error);
     let metadata = fs::metadata(path).map_err(to_failure)?;
@@ -66,12 +68,12 @@ fn cannot_read(name: impl Display, error: &io::Error) -> Failure {
     Failure::Other(format!("cannot read {name}: {error}"))
 }
 
-fn not_found_message(name: &str, systems: &[&'static Description]) -> String {
+fn not_found_message(name: &str, shipped: &Shipped<'_>) -> String {
     let with_ending = format!("{name}.json");
     if Path::new(&with_ending).exists() {
         return format!("there is no file `{name}`; did you mean `{with_ending}`?");
     }
-    let known = shipped::scenarios(systems);
+    let known = shipped.scenarios();
     if known.is_empty() {
         return format!("there is no file `{name}`");
     }

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
+use elara_explore::merge::{self, ShardReport};
+use elara_explore::summary::SweepReport;
+use elara_report::Exit;
 use serde_json::Value;
 
-use crate::cli::arguments::sweep::MergeArguments;
-use crate::cli::program::Program;
-use crate::cli::{Failure, files, sweep};
-use crate::explore::merge::{self, ShardReport};
-use crate::explore::summary::SweepReport;
-use crate::report::Exit;
+use crate::arguments::sweep::MergeArguments;
+use crate::program::Program;
+use crate::{Failure, files, sweep};
 
 /// Merges files. A sweep over several scenarios has a list of documents, so the n-th documents of all files belong together.
 pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, Failure> {

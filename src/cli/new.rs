@@ -3,18 +3,18 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use elara_base::command_line::quoted;
+use elara_base::system::{Ablation, Description, OptionSchema};
+use elara_report::Exit;
+use elara_scenario::Scenario;
+use elara_scenario::systems::default_value;
 use serde_json::{Value, json};
 
-use crate::cli::node::new_node;
-use crate::cli::node::program::{Language, new_program};
-use crate::cli::program::Program;
-use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files};
-use crate::command_line::quoted;
-use crate::report::Exit;
-use crate::scenario::Scenario;
-use crate::scenario::systems::default_value;
-use crate::system::{Ablation, Description, OptionSchema};
+use crate::node::new_node;
+use crate::node::program::{Language, new_program};
+use crate::program::Program;
+use crate::terminal::Terminal;
+use crate::{Failure, files};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -123,10 +123,10 @@ fn scenario_text(name: &str, systems: &[&'static Description]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use elara_run::options::RunOptions;
+    use elara_scenario::book::descriptions;
+
     use super::*;
-    use crate::run;
-    use crate::run::options::RunOptions;
-    use crate::systems::descriptions;
 
     fn first() -> Scenario {
         let text = starting_point("first", &descriptions());
@@ -138,7 +138,7 @@ mod tests {
     fn the_starting_point_passes_with_every_seed() {
         for seed in 1..=2 {
             let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-            let report = run::run(&first(), &options).expect("it can be run");
+            let report = elara_run::run(&first(), &options).expect("it can be run");
             assert!(report.as_expected, "seed {seed}: {:?}", report.unknown_because);
         }
     }
@@ -151,7 +151,7 @@ mod tests {
             let caught = (1..=ablation.within_seeds).any(|seed| {
                 let without = ablation.off.clone();
                 let options = RunOptions { seed: Some(seed), without, ..RunOptions::default() };
-                let report = run::run(&scenario, &options).expect("it can be run");
+                let report = elara_run::run(&scenario, &options).expect("it can be run");
                 report.violations.iter().any(|found| ablation.violates.contains(&found.checker))
             });
             assert!(caught, "no violation without {:?}", ablation.off);

@@ -1,12 +1,13 @@
 //! The command that a reader of a run's report most likely wants next. It works when it is pasted.
 
-use crate::cli::arguments::RunArguments;
-use crate::cli::program::Program;
-use crate::command_line::quoted;
-use crate::explore::failure::file_name;
-use crate::run::report::{RunReport, RunVerdict};
-use crate::scenario::Scenario;
-use crate::scenario::expectations::Checks;
+use elara_base::command_line::quoted;
+use elara_explore::failure::file_name;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Checks;
+
+use crate::arguments::RunArguments;
+use crate::program::Program;
 
 /// Where the scenario of a run comes from.
 #[derive(Clone, Copy)]

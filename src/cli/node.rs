@@ -6,10 +6,11 @@ pub mod program;
 
 use std::path::Path;
 
-use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files};
-use crate::command_line::quoted;
-use crate::report::Exit;
+use elara_base::command_line::quoted;
+use elara_report::Exit;
+
+use crate::terminal::Terminal;
+use crate::{Failure, files};
 
 /// The files, by their paths in the crate.
 const FILES: [(&str, &str); 4] = [

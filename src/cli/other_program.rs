@@ -9,12 +9,12 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::thread;
 
+use elara_report::{Exit, trace};
+use elara_run::report::RunReport;
+use elara_scenario::Scenario;
 use serde_json::Value;
 
-use crate::cli::trust::TRUST_VARIABLE;
-use crate::report::{Exit, trace};
-use crate::run::report::RunReport;
-use crate::scenario::Scenario;
+use crate::trust::TRUST_VARIABLE;
 
 /// Whether this checker finds a violation when the other program runs a scenario.
 pub fn fails(program: &Path, scenario: &Scenario, checker: &str) -> Result<bool, String> {

@@ -3,17 +3,19 @@
 //! It is generated, so that it is always up to date: from the header of each pattern's file, the descriptions of the systems, the
 //! paired runs of the shipped scenarios, and a small run that fails without the pattern.
 
-use crate::cli::program::{Program, descriptions, with_program_name};
-use crate::command_line;
-use crate::explore::shrink::explained::explain;
-use crate::kernel::sorted::SortedMap;
-use crate::patterns::{PATTERNS, Pattern, PatternOrigin};
-use crate::report::diagram;
-use crate::report::markdown::plain;
-use crate::report::scene::Scene;
-use crate::report::shrink::story_text;
-use crate::run::systems::{self, System};
-use crate::scenario::Scenario;
+use elara_base::book::{Pattern, PatternOrigin};
+use elara_base::command_line;
+use elara_base::primitives::sorted::SortedMap;
+use elara_explore::shrink::explained::explain;
+use elara_report::diagram;
+use elara_report::markdown::plain;
+use elara_report::scene::Scene;
+use elara_report::shrink::story_text;
+use elara_run::systems::{self, System};
+use elara_scenario::Scenario;
+use elara_scenario::book::PATTERNS;
+
+use crate::program::{Program, descriptions, with_program_name};
 
 /// The folder in `scenarios/` with small scenarios that fail without a pattern.
 pub const WITHOUT: &str = "without";
@@ -36,7 +38,7 @@ elara run west-coast-partition --without majority-quorum   # ... and does not ha
 elara ablate majority-quorum                               # every scenario that shows it, with it and without it
 ```
 
-This page is generated, with its runs: `ELARA_WRITE_PATTERNS=1 cargo test --release --test long patterns::` writes it.
+This page is generated, with its runs: `ELARA_WRITE_PATTERNS=1 cargo test --profile quick --test long patterns::` writes it.
 ";
 
 const OTHER_PUBLICATIONS: &str = "
@@ -74,7 +76,7 @@ pub fn page(scenarios: &[(String, Scenario)]) -> Page {
 
 /// The section about a pattern, for a terminal.
 pub(super) fn terminal_text(pattern: &Pattern, program: &Program<'_>) -> String {
-    let (text, _) = section(pattern, program.systems, &program.shipped());
+    let (text, _) = section(pattern, program.systems, &program.shipped.scenarios());
     plain(&with_program_name(program.name, &text))
 }
 
@@ -207,7 +209,7 @@ mod tests {
 
     #[test]
     fn every_pattern_file_is_listed() {
-        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/patterns");
+        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../patterns");
         let files = std::fs::read_dir(folder).expect("the patterns");
         let files = files.map(|entry| entry.expect("a file").path());
         let crate_itself = ["Cargo.toml", "lib.rs"];

@@ -10,26 +10,32 @@ use std::env;
 use std::path::Path;
 
 use clap::{Command, CommandFactory};
+use elara_base::book::Pattern;
+use elara_base::command_line::quoted;
+use elara_base::system::Description;
+use elara_run::systems::System;
+use elara_run::warnings::{Warning, warnings};
+use elara_scenario::book::PATTERNS;
+use elara_scenario::schema::schema;
+use elara_scenario::{KnownName, Scenario};
 
-use crate::cli::arguments::Arguments;
-use crate::cli::terminal::Terminal;
-use crate::cli::trust::{CommandSource, Trust};
-use crate::cli::{Failure, files, shipped};
-use crate::command_line::quoted;
-use crate::patterns::{PATTERNS, Pattern};
-use crate::run::systems::System;
-use crate::run::warnings::{Warning, warnings};
-use crate::scenario::schema::schema;
-use crate::scenario::{KnownName, Scenario};
-use crate::system::Description;
+use crate::arguments::Arguments;
+use crate::shipped::Shipped;
+use crate::terminal::Terminal;
+use crate::trust::{CommandSource, Trust};
+use crate::{Failure, files};
 
 /// The name of the program in built-in texts.
 const ELARA: &str = "elara";
+
+/// The scenarios and patterns of the book that the examples in the help use.
+const BOOK_NAMES: [&str; 3] = ["west-coast-partition", "majority-quorum", "pre-vote"];
 
 /// The context of every command.
 pub struct Program<'a> {
     pub name: &'static str,
     pub systems: &'a [&'a dyn System],
+    pub shipped: Shipped<'a>,
     pub terminal: Terminal,
     pub trust: Trust,
 }
@@ -46,18 +52,13 @@ impl<'a> Program<'a> {
         format!("{:#}\n", schema(&self.descriptions(), &custom))
     }
 
-    /// The shipped scenarios for the systems of this program.
-    pub fn shipped(&self) -> Vec<(String, Scenario)> {
-        shipped::scenarios(&self.descriptions())
-    }
-
     /// Reads a scenario, applies the overrides, and [admits](Self::admit) it.
     pub fn load_scenario(
         &self,
         name: &str,
         set: &[String],
     ) -> Result<(Scenario, &'a dyn System), Failure> {
-        let text = files::read_scenario(name, &self.descriptions())?;
+        let text = files::read_scenario(name, &self.shipped)?;
         self.parse_scenario(name, &text, set)
     }
 
@@ -188,19 +189,17 @@ pub fn with_program_name(program: &str, text: &str) -> String {
 }
 
 /// The command line of a program with these systems, without the examples that they cannot run.
-pub fn command(name: &'static str, systems: &[&'static Description]) -> Command {
-    let mut all_names: Vec<&str> = PATTERNS.iter().map(|pattern| pattern.name).collect();
-    all_names.extend(shipped::SHIPPED.iter().map(|(name, _)| *name));
+pub fn command(name: &'static str, shipped: &Shipped<'_>) -> Command {
     let is_known = |name: &&str| {
         let has_ablation =
             |system: &&Description| system.ablations.iter().any(|ablation| ablation.name == *name);
-        shipped::text(name, systems).is_some() || systems.iter().any(has_ablation)
+        shipped.text(name).is_some() || shipped.systems.iter().any(has_ablation)
     };
     let text = |command: &Command| command.get_before_help().map(ToString::to_string);
     let adapt_examples = |command: Command| {
         let Some(text) = text(&command) else { return command };
         let can_run = |line: &&str| {
-            let is_unavailable = |word| all_names.contains(&word) && !is_known(&word);
+            let is_unavailable = |word| BOOK_NAMES.contains(&word) && !is_known(&word);
             !line.split(' ').any(is_unavailable)
         };
         let lines: Vec<String> =
@@ -217,18 +216,27 @@ pub fn command(name: &'static str, systems: &[&'static Description]) -> Command 
 
 #[cfg(test)]
 mod tests {
+    use elara_base::system::DEFAULT_DESCRIPTION;
+
     use super::*;
-    use crate::run::systems;
-    use crate::system::DEFAULT_DESCRIPTION;
 
     #[test]
     fn your_own_program_only_shows_examples_that_it_can_run() {
-        let help = |mut command: Command| command.render_long_help().to_string();
-        let ours = help(command("elara", &descriptions(&systems::all())));
-        assert!(ours.contains("  elara run west-coast-partition  "), "{ours}");
-        let own = help(command("counters", &[&DEFAULT_DESCRIPTION]));
+        let shipped = Shipped { texts: &[], systems: vec![&DEFAULT_DESCRIPTION] };
+        let mut command = command("counters", &shipped);
+        let mut own = command.render_long_help().to_string();
+        own.extend(
+            command.get_subcommands().filter_map(|it| Some(it.get_before_help()?.to_string())),
+        );
         assert!(own.contains("  counters run my.json --seed 7  "), "{own}");
-        assert!(!own.contains("west-coast") && !own.contains("majority-quorum"), "{own}");
+        let examples = own.lines().filter(|line| line.starts_with("  counters "));
+        for word in
+            examples.filter_map(|line| line.trim().split("  ").next()).flat_map(|it| it.split(' '))
+        {
+            let file = format!("{}/../../scenarios/{word}.json", env!("CARGO_MANIFEST_DIR"));
+            let is_pattern = PATTERNS.iter().any(|pattern| pattern.name == word);
+            assert!(!is_pattern && !Path::new(&file).exists(), "add `{word}` to BOOK_NAMES");
+        }
     }
 
     #[test]

@@ -7,11 +7,10 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant as WallClock};
 
+use elara_base::primitives::time::nanos;
+use elara_explore::shrink::ShrinkProgress;
+use elara_run::options::Progress;
 use indicatif::{HumanDuration, ProgressBar, ProgressStyle};
-
-use crate::explore::shrink::ShrinkProgress;
-use crate::kernel::time::nanos;
-use crate::run::options::Progress;
 
 /// A run that ends earlier shows no progress.
 const BAR_DELAY: Duration = Duration::from_secs(1);

@@ -3,19 +3,20 @@
 use std::{iter, slice};
 
 use clap::ValueEnum;
+use elara_base::book::Pattern;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::system::Description;
+use elara_checkers::registry::{self as checkers, CheckerEntry};
+use elara_report::text::wrapped;
+use elara_run::check::{Level, Model, models};
+use elara_scenario::book::PATTERNS;
+use elara_scenario::fault::{FAULTS, FaultSpec};
+use elara_scenario::systems::default_value;
+use elara_scenario::workload::FUNCTIONS;
+use elara_scenario::{KnownName, Scenario};
 use serde_json::Value;
 
-use crate::checkers::registry::{self as checkers, CheckerEntry};
-use crate::cli::program::Program;
-use crate::kernel::sorted::SortedMap;
-use crate::patterns::{PATTERNS, Pattern};
-use crate::report::text::wrapped;
-use crate::run::check::{Level, Model, models};
-use crate::scenario::fault::{FAULTS, FaultSpec, Timing};
-use crate::scenario::systems::default_value;
-use crate::scenario::workload::FUNCTIONS;
-use crate::scenario::{KnownName, Scenario};
-use crate::system::Description;
+use crate::program::Program;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum EntryKind {
@@ -172,7 +173,11 @@ pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
         entries.extend(functions.map(|name| ListEntry::new(EntryKind::Workloads, name, &about)));
     }
     entries.extend(
-        program.shipped().iter().map(|(name, scenario)| scenario_entry(name, scenario, program)),
+        program
+            .shipped
+            .scenarios()
+            .iter()
+            .map(|(name, scenario)| scenario_entry(name, scenario, program)),
     );
     entries.extend(GLOSSARY.iter().map(|(name, about, synonyms)| {
         ListEntry::new(EntryKind::Words, name, about).synonyms(synonyms)
@@ -255,7 +260,7 @@ fn model_entry(model: &Model, program: &Program<'_>) -> ListEntry {
 
 fn fault_entry(spec: &FaultSpec, width: usize) -> ListEntry {
     let mut text = format!("  {}\n\nKeys:\n", spec.example);
-    for key in spec.schema(Timing::Scheduled).keys {
+    for key in spec.keys() {
         text += &format_row(&format!("  {}", key.name), key.about, width);
         text += &describe_value(&key.value_schema, 4, width);
     }
@@ -310,11 +315,12 @@ fn scenario_entry(name: &str, scenario: &Scenario, program: &Program<'_>) -> Lis
 
 #[cfg(test)]
 mod tests {
+    use elara_run::systems;
+    use elara_scenario::book::descriptions;
+
     use super::*;
-    use crate::cli::arguments::ColorChoice;
-    use crate::cli::terminal::Terminal;
-    use crate::run::systems;
-    use crate::systems::descriptions;
+    use crate::arguments::ColorChoice;
+    use crate::terminal::Terminal;
 
     #[test]
     fn descriptions_name_checkers_and_patterns_that_exist() {
@@ -336,8 +342,9 @@ mod tests {
     #[test]
     fn names_are_unique_within_a_kind() {
         let terminal = Terminal::new(ColorChoice::Never);
-        let trust = crate::cli::trust::Trust::default();
-        let program = Program { name: "elara", systems: &systems::all(), terminal, trust };
+        let trust = crate::trust::Trust::default();
+        let shipped = crate::shipped::Shipped { texts: &[], systems: Vec::new() };
+        let program = Program { name: "elara", systems: &systems::all(), shipped, terminal, trust };
         let mut all: Vec<_> =
             entries(&program).into_iter().map(|entry| (entry.kind, entry.name)).collect();
         let before = all.len();

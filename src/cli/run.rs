@@ -5,25 +5,25 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant as WallClock;
 
+use elara_base::primitives::time::nanos;
+use elara_report::page::RunPage;
+use elara_report::scene::Scene;
+use elara_report::{Exit, history, page};
+use elara_run::check::remarks_of;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, StopCause};
+use elara_run::systems::System;
+use elara_run::{repeat, resolve_swarm, run_until};
+use elara_scenario::Scenario;
+use elara_story::Story;
 use serde::Serialize;
 
-use crate::cli::arguments::program::LogArguments;
-use crate::cli::arguments::{Format, OutputArguments, ReplayArguments, RunArguments, TraceFile};
-use crate::cli::next::{self, ScenarioSource};
-use crate::cli::program::Program;
-use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files, interrupt, other_program, progress};
-use crate::kernel::time::nanos;
-use crate::report::page::RunPage;
-use crate::report::scene::Scene;
-use crate::report::{self, Exit, history, page};
-use crate::run::check::remarks_of;
-use crate::run::options::RunOptions;
-use crate::run::report::{RunReport, StopCause};
-use crate::run::systems::System;
-use crate::run::{repeat, resolve_swarm, run_until};
-use crate::scenario::Scenario;
-use crate::story::Story;
+use crate::arguments::program::LogArguments;
+use crate::arguments::{Format, OutputArguments, ReplayArguments, RunArguments, TraceFile};
+use crate::next::{self, ScenarioSource};
+use crate::program::Program;
+use crate::terminal::Terminal;
+use crate::{Failure, files, interrupt, other_program, progress};
 
 /// A scenario, and how to run it.
 struct Job<'a> {
@@ -228,7 +228,12 @@ fn run_and_report(
     if output.format == Format::Text {
         let style = program.terminal.style(output.verbosity.detail());
         let next = next::command(job.origin, &job.scenario, &report, program);
-        Terminal::print(&report::text::render(&report, story.as_ref(), next.as_deref(), style))?;
+        Terminal::print(&elara_report::text::render(
+            &report,
+            story.as_ref(),
+            next.as_deref(),
+            style,
+        ))?;
     }
     let mut exit = Exit::of(&report);
     if job.check_determinism {
@@ -346,7 +351,7 @@ fn write_pictures(
     }
     let scene = Scene::around(report, story, output.at);
     if let Some(path) = &output.diagram {
-        files::write_atomically(path, &report::diagram::render(&scene))?;
+        files::write_atomically(path, &elara_report::diagram::render(&scene))?;
     }
     if let Some(path) = &output.report {
         let scenario = &job.scenario.to_json();
@@ -377,7 +382,9 @@ fn print_document(
 ) -> Result<(), Failure> {
     match output.format {
         Format::Text => Ok(()),
-        Format::Json => Terminal::print(&report::json::render(runs.iter().map(|(run, _)| run))),
-        Format::Junit => Terminal::print(&report::junit::render(runs)),
+        Format::Json => {
+            Terminal::print(&elara_report::json::render(runs.iter().map(|(run, _)| run)))
+        }
+        Format::Junit => Terminal::print(&elara_report::junit::render(runs)),
     }
 }

@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::cli::{Failure, files};
-use crate::explore::remembered::{self, Remembered};
-use crate::explore::summary::SweepReport;
-use crate::kernel::sorted::SortedSet;
+use elara_base::primitives::sorted::SortedSet;
+use elara_explore::remembered::{self, Remembered};
+use elara_explore::summary::SweepReport;
+
+use crate::{Failure, files};
 
 /// The file with the failing seeds of one scenario.
 #[derive(Debug)]

@@ -6,8 +6,9 @@
 
 use std::num::NonZeroU64;
 
-use crate::cli::Failure;
-use crate::explore::seeds::Shard;
+use elara_explore::seeds::Shard;
+
+use crate::Failure;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShardChoice {

@@ -1,33 +1,40 @@
 //! The shipped scenarios are part of the program, so that `elara run NAME` works everywhere.
 
-use crate::cli::program::known_name;
-use crate::patterns::PATTERNS;
-use crate::scenario::Scenario;
-use crate::system::Description;
+use elara_base::system::Description;
+use elara_scenario::Scenario;
+use elara_scenario::book::PATTERNS;
 
-/// The name of each shipped scenario (its path under `scenarios/`, without `.json`), and its text. `src/build.rs` lists them.
-pub const SHIPPED: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
+use crate::program::known_name;
 
-/// The text of a shipped scenario, if it is about one of these systems. The name of a pattern selects its scenario.
-#[must_use]
-pub fn text(name: &str, systems: &[&'static Description]) -> Option<&'static str> {
-    let exact = SHIPPED.iter().find(|(known, _)| *known == name);
-    let (name, text) = exact.or_else(|| {
-        let pattern = PATTERNS.iter().find(|pattern| known_name(pattern).matches(name))?;
-        let suffix = format!("-{}", pattern.name);
-        SHIPPED.iter().find(|(path, _)| path.starts_with("patterns/") && path.ends_with(&suffix))
-    })?;
-    parse(name, text, systems).map(|_| *text)
+/// The scenarios of a program, and the systems that can run them.
+pub struct Shipped<'a> {
+    /// The name and the text of each scenario.
+    pub texts: &'a [(&'a str, &'a str)],
+    pub systems: Vec<&'static Description>,
 }
 
-/// The shipped scenarios that are about these systems, with their names.
-#[must_use]
-pub fn scenarios(systems: &[&'static Description]) -> Vec<(String, Scenario)> {
-    let parsed = SHIPPED.iter().map(|(name, text)| (*name, parse(name, text, systems)));
-    parsed.filter_map(|(name, scenario)| Some((name.to_owned(), scenario?))).collect()
-}
+impl<'a> Shipped<'a> {
+    /// The text of a scenario, if it is about one of the systems. The name of a pattern selects its scenario.
+    pub fn text(&self, name: &str) -> Option<&'a str> {
+        let exact = self.texts.iter().find(|(known, _)| *known == name);
+        let (name, text) = exact.or_else(|| {
+            let pattern = PATTERNS.iter().find(|pattern| known_name(pattern).matches(name))?;
+            let suffix = format!("-{}", pattern.name);
+            self.texts
+                .iter()
+                .find(|(path, _)| path.starts_with("patterns/") && path.ends_with(&suffix))
+        })?;
+        self.parse(name, text).map(|_| *text)
+    }
 
-/// Tests check that every shipped scenario is valid, so parsing only fails if its system is not among these.
-fn parse(name: &str, text: &str, systems: &[&'static Description]) -> Option<Scenario> {
-    Scenario::parse_with(systems, name, text.as_bytes(), &[]).ok()
+    /// The scenarios that are about the systems, with their names.
+    pub fn scenarios(&self) -> Vec<(String, Scenario)> {
+        let parsed = self.texts.iter().map(|(name, text)| (*name, self.parse(name, text)));
+        parsed.filter_map(|(name, scenario)| Some((name.to_owned(), scenario?))).collect()
+    }
+
+    /// Tests check that every shipped scenario is valid, so parsing only fails if its system is not among these.
+    fn parse(&self, name: &str, text: &str) -> Option<Scenario> {
+        Scenario::parse_with(&self.systems, name, text.as_bytes(), &[]).ok()
+    }
 }

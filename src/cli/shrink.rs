@@ -8,25 +8,26 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
 
-use crate::cli::arguments::TextOrJson;
-use crate::cli::arguments::shrink::ShrinkArguments;
-use crate::cli::program::Program;
-use crate::cli::progress::ShrinkBar;
-use crate::cli::run::{scene, write_page};
-use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files, interrupt, other_program};
-use crate::explore::pool::Pool;
-use crate::explore::shrink::{OtherProgram, ShrinkOptions, Shrunk, shrink as shrink_failure};
-use crate::kernel::time::nanos;
-use crate::report::Exit;
-use crate::report::page::RunPage;
-use crate::report::shrink::{SavedRecord, json, text};
-use crate::report::text::Detail;
-use crate::run::options::RunOptions;
-use crate::run::report::RunReport;
-use crate::run::run_on;
-use crate::run::systems::System;
-use crate::scenario::Scenario;
+use elara_base::primitives::time::nanos;
+use elara_explore::pool::Pool;
+use elara_explore::shrink::{OtherProgram, ShrinkOptions, Shrunk, shrink as shrink_failure};
+use elara_report::Exit;
+use elara_report::page::RunPage;
+use elara_report::shrink::{SavedRecord, json, text};
+use elara_report::text::Detail;
+use elara_run::options::RunOptions;
+use elara_run::report::RunReport;
+use elara_run::run_on;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+
+use crate::arguments::TextOrJson;
+use crate::arguments::shrink::ShrinkArguments;
+use crate::program::Program;
+use crate::progress::ShrinkBar;
+use crate::run::{scene, write_page};
+use crate::terminal::Terminal;
+use crate::{Failure, files, interrupt, other_program};
 
 /// Shrinks a failure, writes it to a file, and prints its story.
 pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit, Failure> {

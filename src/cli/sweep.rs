@@ -5,31 +5,31 @@
 use std::path::Path;
 use std::time::{Duration, Instant as WallClock};
 
-use crate::cli::arguments::Format;
-use crate::cli::arguments::sweep::{SweepArguments, SweepOutput};
-use crate::cli::program::Program;
-use crate::cli::progress::SweepBar;
-use crate::cli::run::{scene, write_page};
-use crate::cli::seed_file::SeedFile;
-use crate::cli::shard::ShardChoice;
-use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files, interrupt};
-use crate::explore;
-use crate::explore::failure::{failure_scenario, file_name, sanitize_file_name};
-use crate::explore::pool::Pool;
-use crate::explore::seeds::Seeds;
-use crate::explore::summary::{Stopped, SweepReport};
-use crate::explore::sweep::{EndedRun, SweepObserver, SweepOptions, sweep_with_observer};
-use crate::kernel::sorted::SortedSet;
-use crate::kernel::time::nanos;
-use crate::report::page::{RunPage, SweepPage};
-use crate::report::scene::Scene;
-use crate::report::{self, Exit};
-use crate::run::options::RunOptions;
-use crate::run::report::{RunRecording, RunReport, StopCause};
-use crate::run::run_on;
-use crate::run::systems::System;
-use crate::scenario::Scenario;
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::nanos;
+use elara_explore::failure::{failure_scenario, file_name, sanitize_file_name};
+use elara_explore::pool::Pool;
+use elara_explore::seeds::Seeds;
+use elara_explore::summary::{Stopped, SweepReport};
+use elara_explore::sweep::{EndedRun, SweepObserver, SweepOptions, sweep_with_observer};
+use elara_report::Exit;
+use elara_report::page::{RunPage, SweepPage};
+use elara_report::scene::Scene;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunRecording, RunReport, StopCause};
+use elara_run::run_on;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+
+use crate::arguments::Format;
+use crate::arguments::sweep::{SweepArguments, SweepOutput};
+use crate::program::Program;
+use crate::progress::SweepBar;
+use crate::run::{scene, write_page};
+use crate::seed_file::SeedFile;
+use crate::shard::ShardChoice;
+use crate::terminal::Terminal;
+use crate::{Failure, files, interrupt};
 
 /// The seeds if only the time is limited: more than a sweep can run in a month.
 const UNLIMITED_SEEDS: Seeds = Seeds { from: 1, to: 1_000_000_000 };
@@ -84,7 +84,7 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
 /// Runs a failure again, with its trace.
 fn trace_failure(
     job: &Job<'_>,
-    failure: &explore::failure::Failure,
+    failure: &elara_explore::failure::Failure,
 ) -> Result<TracedFailure, Failure> {
     let (seed, without) = (Some(failure.seed), job.options.without.clone());
     let events_max = failure.stopped.as_ref().filter(|stop| stop.cause == StopCause::Interrupted);
@@ -218,7 +218,7 @@ pub fn print_text(
         return Ok(());
     }
     let style = program.terminal.style(output.verbosity.detail());
-    Terminal::print(&report::sweep::render(report, style))
+    Terminal::print(&elara_report::sweep::render(report, style))
 }
 
 /// Prints the worst causes as notices, because JSON and XML output usually goes to a file.
@@ -259,12 +259,12 @@ pub fn finish(
         write_page(path, &SweepPage { sweep: reports, examples: pages.collect() })?;
     }
     if let Some(path) = &output.out {
-        files::write_atomically(path, &report::json::render_sweeps(reports))?;
+        files::write_atomically(path, &elara_report::json::render_sweeps(reports))?;
     }
     match output.format {
         Format::Text => {}
-        Format::Json => Terminal::print(&report::json::render_sweeps(reports))?,
-        Format::Junit => Terminal::print(&report::junit::render_sweeps(reports))?,
+        Format::Json => Terminal::print(&elara_report::json::render_sweeps(reports))?,
+        Format::Junit => Terminal::print(&elara_report::junit::render_sweeps(reports))?,
     }
     let exits = reports.iter().map(Exit::of_sweep);
     Ok(exits.fold(Exit::AsExpected, Exit::more_severe))

@@ -4,11 +4,12 @@
 
 use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
 
-use crate::cli::Failure;
-use crate::cli::arguments::ColorChoice;
-use crate::cli::program::with_program_name;
-use crate::report::text::{ColorMode, Detail, Style, TextColor, WIDTH};
-use crate::scenario::{ScenarioError, SourceExcerpt};
+use elara_report::text::{ColorMode, Detail, Style, TextColor, WIDTH};
+use elara_scenario::{ScenarioError, SourceExcerpt};
+
+use crate::Failure;
+use crate::arguments::ColorChoice;
+use crate::program::with_program_name;
 
 const WIDTH_MIN: usize = 60;
 /// Longer lines are hard to read.

@@ -12,10 +12,11 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 use std::{env, iter};
 
-use crate::cli::Failure;
-use crate::cli::terminal::{Terminal, is_ci, printable};
-use crate::scenario::systems::ShellCommand;
-use crate::scenario::{ErrorLocation, Scenario};
+use elara_scenario::systems::ShellCommand;
+use elara_scenario::{ErrorLocation, Scenario};
+
+use crate::Failure;
+use crate::terminal::{Terminal, is_ci, printable};
 
 /// With the value 1, all commands run without a question.
 pub const TRUST_VARIABLE: &str = "ELARA_TRUST";

@@ -12,15 +12,15 @@ use std::time::{Duration, SystemTime};
 use std::{env, fs};
 
 use clap::Args;
+use elara_base::system::OptionValue;
+use elara_report::Exit;
+use elara_scenario::Scenario;
 
-use crate::cli::arguments::RunArguments;
-use crate::cli::program::Program;
-use crate::cli::terminal::Terminal;
-use crate::cli::trust::CommandSource;
-use crate::cli::{Failure, files, interrupt};
-use crate::report::Exit;
-use crate::scenario::Scenario;
-use crate::system::OptionValue;
+use crate::arguments::RunArguments;
+use crate::program::Program;
+use crate::terminal::Terminal;
+use crate::trust::CommandSource;
+use crate::{Failure, files, interrupt};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -100,7 +100,7 @@ fn read_valid(
     program: &Program<'_>,
 ) -> Option<(Scenario, Vec<u8>)> {
     let systems = program.descriptions();
-    let text = files::read_scenario(name, &systems).ok()?;
+    let text = files::read_scenario(name, &program.shipped).ok()?;
     Some((Scenario::parse_with(&systems, name, &text, &arguments.set).ok()?, text))
 }
 

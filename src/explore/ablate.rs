@@ -9,23 +9,23 @@
 //! Both sides use the same seeds and faults, so only the pattern differs. The seed with the violation is always run with every
 //! pattern on too.
 
-use crate::kernel::sorted::SortedSet;
 use std::ops::ControlFlow::{Break, Continue};
 
+use elara_base::primitives::sorted::SortedSet;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, ViolationReport};
+use elara_run::systems::System;
+use elara_run::{RunError, run_until};
+use elara_scenario::Scenario;
+use elara_scenario::expectations::{Expectation, PairedRun};
+use elara_story::Story;
 use serde::Serialize;
 
-use crate::explore::account::traced;
-use crate::explore::pool::Pool;
-use crate::explore::seeds::Seeds;
-use crate::explore::summary::{Stopped, SweepReport};
-use crate::explore::sweep::{SweepObserver, SweepOptions, sweep_with_observer};
-use crate::run::options::RunOptions;
-use crate::run::report::{RunReport, ViolationReport};
-use crate::run::systems::System;
-use crate::run::{RunError, run_until};
-use crate::scenario::Scenario;
-use crate::scenario::expectations::{Expectation, PairedRun};
-use crate::story::Story;
+use crate::account::traced;
+use crate::pool::Pool;
+use crate::seeds::Seeds;
+use crate::summary::{Stopped, SweepReport};
+use crate::sweep::{SweepObserver, SweepOptions, sweep_with_observer};
 
 /// The default number of seeds to run with every pattern on.
 pub const SEEDS_DEFAULT: u64 = 20;
@@ -136,7 +136,7 @@ pub struct RunWithoutPattern {
 /// Makes the paired runs of a scenario: one row for each entry of its `ablations`, or none if it was stopped.
 ///
 /// # Errors
-/// As [`run_on`](crate::run::run_on).
+/// As [`run_on`](elara_run::run_on).
 pub fn ablate(
     system: &dyn System,
     scenario: &Scenario,

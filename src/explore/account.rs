@@ -3,13 +3,14 @@
 //! Checkers name requests and entries by their ids. Only the trace says whose write an id is, and a search keeps no traces. So
 //! the few runs that a report shows are repeated with one.
 
-use crate::explore::failure::{first_broken, violations_by_harm};
-use crate::run::options::RunOptions;
-use crate::run::report::{RunReport, StopCause, ViolationReport};
-use crate::run::run_on;
-use crate::run::systems::System;
-use crate::scenario::Scenario;
-use crate::story::Story;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, StopCause, ViolationReport};
+use elara_run::run_on;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+use elara_story::Story;
+
+use crate::failure::{first_broken, violations_by_harm};
 
 /// The problem of a run that was expected to have a violation.
 const NOT_FOUND: &str = "the expected violation was not found";

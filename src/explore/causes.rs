@@ -21,13 +21,13 @@
 
 use std::cmp::Reverse;
 
+use elara_base::primitives::sorted::SortedMap;
+use elara_checkers::Severity;
+use elara_run::report::ViolationReport;
 use serde::{Deserialize, Serialize};
 
-use crate::checkers::Severity;
-use crate::explore::account::Account;
-use crate::explore::failure::Failure;
-use crate::kernel::sorted::SortedMap;
-use crate::run::report::ViolationReport;
+use crate::account::Account;
+use crate::failure::Failure;
 
 /// The cause of a failure in which clients got a wrong answer, but no internal rule was broken.
 const WRONG_ANSWER: &str = "wrong answer";

@@ -1,14 +1,14 @@
 //! Defines which runs are failures, and records failures for replay.
 
-use serde::{Deserialize, Serialize};
-
-use crate::explore::causes::cause;
-use crate::run::expand;
-use crate::run::report::{
+use elara_run::expand;
+use elara_run::report::{
     EarlyStop, Expectation, RunReport, RunVerdict, Severity, StopCause, ViolationReport,
 };
-use crate::scenario::Scenario;
-use crate::scenario::expectations::RecordedFailure;
+use elara_scenario::Scenario;
+use elara_scenario::expectations::RecordedFailure;
+use serde::{Deserialize, Serialize};
+
+use crate::causes::cause;
 
 /// A run whose verdict was not expected. An unknown verdict is not a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

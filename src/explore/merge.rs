@@ -3,12 +3,12 @@
 //! Counts are added up. Reports of different sweeps, or with a missing shard, are rejected: their sum would look like a valid
 //! result.
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::sorted::SortedMap;
 
-use crate::explore::account::Account;
-use crate::explore::causes::{CauseReport, Causes};
-use crate::explore::seeds::Shard;
-use crate::explore::summary::SweepReport;
+use crate::account::Account;
+use crate::causes::{CauseReport, Causes};
+use crate::seeds::Shard;
+use crate::summary::SweepReport;
 
 /// The report of one shard, and its file.
 #[derive(Clone, Debug)]

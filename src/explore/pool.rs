@@ -7,7 +7,6 @@
 //!
 //! So the number of threads changes only the duration. Calls for items after the one that ends the work are wasted.
 
-use crate::kernel::sorted::SortedMap;
 use std::any::Any;
 use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
@@ -15,6 +14,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
+
+use elara_base::primitives::sorted::SortedMap;
 
 /// The usual stack size of a main thread, so that a run that works alone also works in a pool.
 const STACK_BYTES: usize = 8 << 20;

@@ -2,9 +2,9 @@
 //!
 //! A range may have a billion seeds, so seeds are not stored but computed from their position.
 
-use crate::kernel::sorted::SortedSet;
+use elara_base::primitives::sorted::SortedSet;
 
-use crate::explore::seeds::{Seeds, Shard};
+use crate::seeds::{Seeds, Shard};
 
 #[derive(Clone, Debug)]
 pub(super) struct SeedQueue {

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::explore::failure::Failure;
+use crate::failure::Failure;
 
 /// A seed that has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -36,23 +36,23 @@ mod simplify;
 mod times;
 pub mod explained;
 
-pub use error::ShrinkError;
-
 use std::time::Duration;
 
-use crate::checkers::registry;
-use crate::explore::failure::{file_name, violations_by_harm};
-use crate::explore::pool::Pool;
-use crate::explore::shrink::explained::{ExplainedRun, explain};
-use crate::explore::shrink::runner::{CandidateRunner, FailingRun, violation_by};
-use crate::kernel::time::Instant;
-use crate::run::options::RunOptions;
-use crate::run::report::{RunReport, StopCause};
-use crate::run::systems::System;
-use crate::run::{expand, run_valid};
-use crate::scenario::Scenario;
-use crate::scenario::expectations::{Checks, Expectation, RecordedFailure};
-use crate::story::Story;
+use elara_base::primitives::time::Instant;
+use elara_checkers::registry;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, StopCause};
+use elara_run::systems::System;
+use elara_run::{expand, run_valid};
+use elara_scenario::Scenario;
+use elara_scenario::expectations::{Checks, Expectation, RecordedFailure};
+use elara_story::Story;
+pub use error::ShrinkError;
+
+use crate::failure::{file_name, violations_by_harm};
+use crate::pool::Pool;
+use crate::shrink::explained::{ExplainedRun, explain};
+use crate::shrink::runner::{CandidateRunner, FailingRun, violation_by};
 
 /// The maximal number of rounds, in case two edits undo each other.
 const ROUNDS_MAX: usize = 20;

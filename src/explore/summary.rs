@@ -3,14 +3,13 @@
 //! Merging the documents of all shards gives the same document as a sweep without shards, so nothing in it depends on the order
 //! of the runs.
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
-
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_run::report::{RunReport, RunVerdict};
 use serde::{Deserialize, Serialize};
 
-use crate::explore::causes::CauseReport;
-use crate::explore::failure::Failure;
-use crate::explore::seeds::{Seeds, Shard};
-use crate::run::report::{RunReport, RunVerdict};
+use crate::causes::CauseReport;
+use crate::failure::Failure;
+use crate::seeds::{Seeds, Shard};
 
 /// The maximal number of reasons for unknown verdicts. The first in alphabetical order are kept, the same for all shards.
 pub const REASONS_MAX: usize = 100;

@@ -6,26 +6,27 @@
 //! About one seed in twenty is run twice, to check that runs are deterministic. The choice depends on the seed only, so every
 //! shard and every repetition chooses the same seeds. At the end, the example of each cause is run again for its story.
 
-use crate::kernel::sorted::SortedSet;
 use std::any::Any;
 use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::explore::account::Account;
-use crate::explore::causes::Causes;
-use crate::explore::failure::Failure;
-use crate::explore::pool::Pool;
-use crate::explore::queue::{QueuedRun, SeedQueue};
-use crate::explore::seeds::{Seeds, Shard};
-use crate::explore::summary::{CheckerRuns, SecondRun, Stopped, SweepReport};
-use crate::kernel::digest::Digest;
-use crate::run::options::RunOptions;
-use crate::run::repeat::difference;
-use crate::run::report::{RunReport, StopCause};
-use crate::run::systems::System;
-use crate::run::{RunError, run_until};
-use crate::scenario::Scenario;
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::sorted::SortedSet;
+use elara_run::options::RunOptions;
+use elara_run::repeat::difference;
+use elara_run::report::{RunReport, StopCause};
+use elara_run::systems::System;
+use elara_run::{RunError, run_until};
+use elara_scenario::Scenario;
+
+use crate::account::Account;
+use crate::causes::Causes;
+use crate::failure::Failure;
+use crate::pool::Pool;
+use crate::queue::{QueuedRun, SeedQueue};
+use crate::seeds::{Seeds, Shard};
+use crate::summary::{CheckerRuns, SecondRun, Stopped, SweepReport};
 
 const RERUN_ONE_IN: u64 = 20;
 
@@ -72,7 +73,7 @@ pub struct EndedRun<'a> {
 /// Runs a scenario with many seeds.
 ///
 /// # Errors
-/// As [`run_on`](crate::run::run_on); the first error ends the sweep.
+/// As [`run_on`](elara_run::run_on); the first error ends the sweep.
 ///
 /// # Panics
 /// If a run panics outside node code: that is a bug of elara or of a checker.

@@ -1,6 +1,9 @@
 //! Scenarios as tests: one-line helpers for `#[test]` functions and property tests.
 //!
 //! ```no_run
+//! # mod elara {
+//! #     pub use elara_explore as explore;
+//! # }
 //! use elara::explore::testing::expect_ok;
 //!
 //! #[test]
@@ -18,21 +21,22 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::{fmt, fs, io, process, thread};
 
-use crate::explore::account::Account;
-use crate::explore::failure::{failure_scenario, file_name};
-use crate::explore::seeds::Seeds;
-use crate::explore::summary::SweepReport;
-use crate::explore::sweep::{SweepOptions, sweep};
-use crate::run::options::RunOptions;
-use crate::run::repeat::explain_replay_mismatch;
-use crate::run::report::{RunReport, RunVerdict};
-use crate::run::systems::{System, shipped};
-use crate::run::{RunError, run_on};
-use crate::scenario::Scenario;
-use crate::scenario::expectations::Expectation;
-use crate::scenario::systems::is_built_in;
-use crate::system::Description;
-use crate::systems::descriptions;
+use elara_base::system::Description;
+use elara_run::options::RunOptions;
+use elara_run::repeat::explain_replay_mismatch;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::systems::{System, shipped};
+use elara_run::{RunError, run_on};
+use elara_scenario::Scenario;
+use elara_scenario::book::descriptions;
+use elara_scenario::expectations::Expectation;
+use elara_scenario::systems::is_built_in;
+
+use crate::account::Account;
+use crate::failure::{failure_scenario, file_name};
+use crate::seeds::Seeds;
+use crate::summary::SweepReport;
+use crate::sweep::{SweepOptions, sweep};
 
 /// The folder for recorded failures.
 pub const FOLDER: &str = "target/elara";

@@ -19,7 +19,7 @@
 
 use std::hash::Hasher;
 
-use crate::kernel::digest::Digest;
+use elara_base::primitives::digest::Digest;
 
 const BITS_PER_KEY: usize = 10;
 const PROBES: u64 = 7;

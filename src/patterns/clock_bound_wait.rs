@@ -18,8 +18,8 @@
 
 use std::time::Duration;
 
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::WallTime;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::WallTime;
 
 /// Results that are not visible yet, by timestamp.
 #[derive(Clone, Debug)]

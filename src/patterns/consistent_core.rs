@@ -26,8 +26,9 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::time::LocalTime;
+
 use crate::idempotent_receiver::LogTime;
-use crate::kernel::time::LocalTime;
 use crate::lease::{Grant, LeaseTable};
 use crate::state_watch::ChangeHistory;
 

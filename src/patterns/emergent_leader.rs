@@ -22,8 +22,8 @@
 
 use std::time::Duration;
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::time::LocalTime;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::LocalTime;
 
 /// A node between its join and its leave. A node that leaves and joins again is a new member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -15,8 +15,8 @@
 //!
 //! **Source**: Joshi (2023), ch. 19; DeCandia et al., *Dynamo* (2007), section 6.2.
 
-use crate::kernel::ids::Generation;
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::ids::Generation;
+use elara_base::primitives::sorted::SortedMap;
 
 /// The table of partitions and their nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -19,9 +19,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::kernel::ids::LogIndex;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::LocalTime;
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
 
 /// A round of heartbeats that proves leadership. Rounds are numbered in the order in which they start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -15,7 +15,7 @@
 //! **Source**: Joshi, *Patterns of Distributed Systems* (2023), ch. 9. *Term* in Raft (Ongaro and Ousterhout 2014, §5.1),
 //! *ballot* in Paxos, *view* in Viewstamped Replication, *epoch* in Zab and Kafka.
 
-use crate::kernel::ids::Generation;
+use elara_base::primitives::ids::Generation;
 
 /// The result of comparing a message's generation with the node's own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

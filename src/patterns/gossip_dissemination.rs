@@ -23,7 +23,7 @@
 //!
 //! **Source**: Joshi (2023), ch. 28; Demers et al., *Epidemic Algorithms for Replicated Database Maintenance* (1987).
 
-use crate::kernel::ids::NodeId;
+use elara_base::primitives::ids::NodeId;
 
 /// The version of a record. Versions are compared by generation first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -164,8 +164,9 @@ pub const fn rounds(nodes: usize) -> u32 {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::random::{Probability, Purpose, Stream};
+
     use super::*;
-    use crate::kernel::random::{Probability, Purpose, Stream};
 
     fn node(number: u32, generation: u64) -> Records<&'static str> {
         Records::new(NodeId(number), generation, "started")

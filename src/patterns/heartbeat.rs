@@ -23,13 +23,13 @@
 
 use std::time::Duration;
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::time::LocalTime;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::LocalTime;
 
 /// The receiver's timers, one for each sender.
 ///
 /// ```
-/// # use elara_core::kernel::{ids::NodeId, time::LocalTime};
+/// # use elara_base::primitives::{ids::NodeId, time::LocalTime};
 /// # use elara_patterns::heartbeat::HeartbeatMonitor;
 /// # use std::time::Duration;
 /// # let at = |millis: u64| LocalTime::from_nanos(millis * 1_000_000);

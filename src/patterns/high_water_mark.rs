@@ -16,7 +16,7 @@
 //!
 //! **Source**: Joshi (2023), ch. 10. *Commit index* in Raft.
 
-use crate::kernel::ids::LogIndex;
+use elara_base::primitives::ids::LogIndex;
 
 /// The highest index that a majority is known to have stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

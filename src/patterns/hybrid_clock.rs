@@ -19,7 +19,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::kernel::time::{WallTime, nanos};
+use elara_base::primitives::time::{WallTime, nanos};
 
 /// The size of the counter, in the lower bits of a timestamp. If it overflows, it carries into the time, so timestamps still
 /// grow.

@@ -19,9 +19,9 @@
 
 use std::time::Duration;
 
-use crate::kernel::ids::RequestId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::nanos;
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::nanos;
 
 /// The timestamp of a log entry, in nanoseconds. It never decreases, and is the same on all replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -14,8 +14,8 @@
 //!
 //! **Source**: Joshi (2023), ch. 20; Chang et al., *Bigtable* (2006), section 5.
 
-use crate::kernel::ids::Generation;
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::ids::Generation;
+use elara_base::primitives::sorted::SortedMap;
 
 /// A range of keys. Keys are numbers here. For text keys, take their first bytes as a number: this preserves their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

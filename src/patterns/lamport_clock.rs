@@ -16,7 +16,7 @@
 //!
 //! **Source**: Joshi (2023), ch. 22; Lamport, *Time, Clocks, and the Ordering of Events in a Distributed System*, 1978.
 
-use crate::kernel::ids::NodeId;
+use elara_base::primitives::ids::NodeId;
 
 /// A timestamp. Timestamps are totally ordered, and the default comes first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

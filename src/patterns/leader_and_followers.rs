@@ -24,8 +24,8 @@
 //!
 //! **Source**: Joshi (2023), ch. 6; Ongaro and Ousterhout (2014), fig. 4; pre-vote: Ongaro's dissertation (2014), §9.6.
 
-use crate::kernel::ids::NodeId;
-pub use crate::kernel::role::{Role, RoleEvent};
+use elara_base::primitives::ids::NodeId;
+pub use elara_base::primitives::role::{Role, RoleEvent};
 
 /// The role of a node, and its leader.
 ///

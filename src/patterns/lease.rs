@@ -22,9 +22,10 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::{LocalTime, nanos};
+
 use crate::idempotent_receiver::LogTime;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::{LocalTime, nanos};
 
 /// A lease. All rights of a holder end with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

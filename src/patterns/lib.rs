@@ -5,8 +5,6 @@
 //! of each file has the same parts: the problem, the rule, the invariant that a checker tests, what your code must do, and the
 //! source.
 
-use elara_core::kernel;
-
 pub mod bloom_filter;
 pub mod clock_bound_wait;
 pub mod consistent_core;
@@ -45,31 +43,8 @@ pub mod version_vector;
 pub mod versioned_value;
 pub mod write_ahead_log;
 
-use crate::PatternOrigin::{Chapter, Publication};
-
-/// A pattern, or an additional rule of a protocol.
-#[derive(Clone, Copy, Debug)]
-pub struct Pattern {
-    /// Its name, in kebab-case.
-    pub name: &'static str,
-    /// Where it is described.
-    pub origin: PatternOrigin,
-    /// Its purpose, in one sentence.
-    pub about: &'static str,
-    /// Other words by which people look for it, in kebab-case: synonyms, its parts, and the problem that it solves.
-    pub synonyms: &'static [&'static str],
-    /// The content of its file; empty if it has none.
-    pub source: &'static str,
-}
-
-/// The publication that describes a pattern.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PatternOrigin {
-    /// A chapter of the book.
-    Chapter(u8),
-    /// A publication other than the book.
-    Publication(&'static str),
-}
+use elara_base::book::PatternOrigin::{Chapter, Publication};
+pub use elara_base::book::{Pattern, PatternOrigin};
 
 macro_rules! patterns {
     ($($origin:expr, $name:literal $(in $file:literal)?: $about:literal $(, also $($synonym:literal)+)?;)*) => {
@@ -232,12 +207,6 @@ pub const PATTERNS: &[Pattern] = patterns! {
     Publication("Das et al. 2002, 4.2"), "incarnation":
         "Numbers the refutations of a node, so that they override older suspicions.";
 };
-
-/// The synonyms of a pattern; none if there is no such pattern.
-#[must_use]
-pub fn synonyms(name: &str) -> &'static [&'static str] {
-    PATTERNS.iter().find(|pattern| pattern.name == name).map_or(&[], |pattern| pattern.synonyms)
-}
 
 #[cfg(test)]
 mod tests {

@@ -16,7 +16,7 @@
 //! **Source**: Joshi, chapter 5; Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm* (extended), 2014,
 //! section 7. Also: log compaction point, purge index, retention.
 
-use crate::kernel::ids::{Generation, LogIndex};
+use elara_base::primitives::ids::{Generation, LogIndex};
 
 /// The last deleted entry, which your code keeps with the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

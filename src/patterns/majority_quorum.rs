@@ -15,8 +15,8 @@
 //! **Source**: Joshi (2023), ch. 8; joint consensus: Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm*
 //! (2014), §6. `VoteResult` is that of etcd's `quorum` package.
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedSet;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedSet;
 
 /// The reply of a member to a request for its vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

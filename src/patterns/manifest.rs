@@ -15,8 +15,8 @@
 //! **Source**: `LevelDB`, `doc/impl.md` (MANIFEST, version edits). What happens without the right order: Pillai et al., *All File
 //! Systems Are Not Created Equal*, OSDI 2014.
 
-use crate::kernel::ids::LogIndex;
-use crate::kernel::sorted::SortedSet;
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::sorted::SortedSet;
 
 /// The number of a file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

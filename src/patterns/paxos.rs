@@ -17,8 +17,9 @@
 //!
 //! **Source**: Lamport, *Paxos Made Simple*, 2001, section 2; Joshi (2023), ch. 11.
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedSet;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedSet;
+
 use crate::majority_quorum::majority;
 
 /// The number of an attempt. The node breaks ties, so no two nodes share a number. The default is lower than all others.

@@ -20,7 +20,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::kernel::time::LocalTime;
+use elara_base::primitives::time::LocalTime;
 
 /// The number of intervals in the mean.
 const WINDOW: usize = 100;

@@ -19,7 +19,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use crate::kernel::ids::{Generation, LogIndex};
+use elara_base::primitives::ids::{Generation, LogIndex};
 
 /// The index and generation of a log entry. They identify the entry and all entries before it.
 ///

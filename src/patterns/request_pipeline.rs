@@ -16,7 +16,7 @@
 
 use std::collections::VecDeque;
 
-use crate::kernel::ids::LogIndex;
+use elara_base::primitives::ids::LogIndex;
 
 /// The requests in flight from a leader to one follower.
 #[derive(Clone, Debug)]

@@ -14,8 +14,8 @@
 //!
 //! **Source**: Joshi (2023), ch. 14.
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::LocalTime;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::LocalTime;
 
 /// The pending requests, by key.
 #[derive(Clone, Debug)]

@@ -19,9 +19,9 @@
 
 mod header;
 
+use elara_base::primitives::ids::{Generation, LogIndex};
 pub use header::{ChainBreak, HEADER_BYTES, LogId, SegmentHeader, file_name, first_index_of};
 
-use crate::kernel::ids::{Generation, LogIndex};
 use crate::write_ahead_log::LogTail;
 
 /// The position of a record in its segment, with its generation and checksum.

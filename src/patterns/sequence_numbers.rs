@@ -19,8 +19,8 @@
 use std::cmp::Reverse;
 use std::ops::Bound;
 
-use crate::kernel::ids::LogIndex;
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::sorted::SortedMap;
 
 /// One version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -22,8 +22,8 @@
 
 use std::time::Duration;
 
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::LocalTime;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
 
 /// One message on a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

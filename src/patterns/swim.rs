@@ -26,9 +26,9 @@
 
 use std::time::Duration;
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::Stream;
-use crate::kernel::time::LocalTime;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::time::LocalTime;
 
 #[derive(Clone, Copy, Debug, Default)]
 struct PeerState {
@@ -130,8 +130,9 @@ pub fn refute(incarnation: u64, suspected: u64) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::random::Purpose;
+
     use super::*;
-    use crate::kernel::random::Purpose;
 
     const N2: NodeId = NodeId(1);
 

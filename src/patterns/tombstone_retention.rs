@@ -16,7 +16,7 @@
 //! that of `LevelDB`'s `DoCompactionWork`, with a version for each snapshot as in `RocksDB`. Also: grace period of tombstones
 //! (Cassandra, where other replicas take the role of the older files).
 
-use crate::kernel::ids::LogIndex;
+use elara_base::primitives::ids::LogIndex;
 
 /// A version that a merge may keep or drop.
 #[derive(Clone, Copy, Debug)]

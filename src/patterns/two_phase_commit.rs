@@ -17,7 +17,7 @@
 //! **Source**: Joshi (2023), ch. 21; Gray, *Notes on Data Base Operating Systems* (1978); Bernstein, Hadzilacos and Goodman
 //! (1987), ch. 7. Without a decision, abort: *presumed abort*, Mohan et al. (1986).
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 
 /// Tracks the responses that a coordinator still needs: votes in the first phase, acknowledgements in the second.
 #[derive(Clone, Debug)]

@@ -19,8 +19,8 @@
 
 use std::cmp::Ordering;
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
 
 /// The id of a write. The first write of a node has the number 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

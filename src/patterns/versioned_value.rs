@@ -15,7 +15,7 @@
 //!
 //! **Source**: Joshi (2023), ch. 17; Bernstein and Goodman, *Multiversion Concurrency Control* (1983).
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::sorted::SortedMap;
 
 /// Values by key and version. `None` is a deletion. A version is a number or a timestamp.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

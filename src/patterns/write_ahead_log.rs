@@ -25,12 +25,12 @@
 mod record;
 mod tail;
 
+use elara_base::primitives::ids::{Generation, LogIndex};
 pub use record::{
     HEADER_BYTES, LAG_UNKNOWN, PAYLOAD_BYTES_MAX, RecordView, contains_record, framed_bytes,
 };
 pub use tail::LogEnd;
 
-use crate::kernel::ids::{Generation, LogIndex};
 use crate::write_ahead_log::record::IntactRecord;
 
 /// The last record of a log, which the next one must follow.

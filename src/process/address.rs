@@ -6,9 +6,9 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::Range;
 
+use elara_base::primitives::ids::NodeId;
 use nix::libc;
 
-use crate::kernel::ids::NodeId;
 use crate::memory::Memory;
 
 /// The address of the first node. The other nodes have the next ones.

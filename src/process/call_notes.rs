@@ -6,13 +6,14 @@
 use std::cell::Cell;
 use std::fmt;
 
+use elara_base::node::context::Machine;
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::primitives::digest::Digest;
+
 use crate::arch::{INTERRUPTED, SyscallStop, sys};
 use crate::connection::write_preview;
 use crate::guest::{Guest, ThreadId};
-use crate::kernel::digest::Digest;
 use crate::memory::Memory;
-use crate::node::context::Machine;
-use crate::node::note::{Note, NoteKind};
 
 thread_local!(static IS_ENABLED: Cell<bool> = const { Cell::new(false) });
 

@@ -4,6 +4,7 @@ use std::os::fd::AsFd;
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::node::context::Machine;
 use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::ptrace;
@@ -15,7 +16,6 @@ use crate::clock::{self, TIME_CALLS};
 use crate::file_calls::is_file_call;
 use crate::guest::{Guest, Thread, ThreadId, Wait};
 use crate::memory::Memory;
-use crate::node::context::Machine;
 use crate::process::Process;
 use crate::sandbox::{POLL_SLEEP, POLLS_MAX, random_bytes};
 use crate::socket_calls::SOCKET_CALLS;

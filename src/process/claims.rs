@@ -3,12 +3,11 @@
 //! With them, elara's checkers of elections and logs check programs too. The crate `elara-claims` writes these messages for
 //! services in Rust.
 
+use elara_base::claim::{Claim, Role};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_base::primitives::names::interned;
 use serde_json::Value as Json;
-
-use crate::claim::{Claim, Role};
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::{Generation, LogIndex};
-use crate::kernel::names::interned;
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Report {

@@ -10,6 +10,8 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::node::context::Machine;
+use elara_base::primitives::random::Stream;
 use nix::libc;
 use nix::sys::ptrace::{self, AddressType};
 use nix::sys::wait::{WaitPidFlag, waitpid};
@@ -18,9 +20,7 @@ use nix::unistd::Pid;
 use crate::arch::{self, Syscall, sys};
 use crate::calls::Next;
 use crate::guest::{Guest, ThreadId, Wait};
-use crate::kernel::random::Stream;
 use crate::memory::Memory;
-use crate::node::context::Machine;
 use crate::process::Process;
 use crate::sandbox::POLLS_MAX;
 use crate::start::execute;

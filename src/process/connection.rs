@@ -10,10 +10,10 @@ use std::collections::VecDeque;
 use std::fmt::{self, Write};
 use std::time::Duration;
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::Stream;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::LocalTime;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
 
 /// The receive window, in bytes.
 pub const WINDOW: u64 = 256 * 1024;

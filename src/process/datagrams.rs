@@ -10,12 +10,12 @@ use std::os::fd::OwnedFd;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use rustix::net::SocketAddrUnix;
 
 use crate::address::Address;
 use crate::connection::write_preview;
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::names::NodeNames;
 
 /// The port at which elara answers DNS queries, at any address.

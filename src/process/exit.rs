@@ -1,9 +1,10 @@
 //! The checker that every run of programs has.
 
-use crate::checkers::{Checker, Verdict, Violation};
-use crate::kernel::time::Instant;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest, Stop};
+use elara_checkers::{Checker, Verdict, Violation};
+
 use crate::program::ENDED;
-use crate::trace::{Event, Fact, Interest, Stop};
 
 /// Checks that no program exits.
 #[derive(Debug, Default)]

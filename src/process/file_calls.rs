@@ -5,6 +5,8 @@ use std::io::{Seek, SeekFrom};
 use std::path::Path;
 use std::rc::Rc;
 
+use elara_base::node::context::Machine;
+use elara_base::primitives::digest::Digest;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
 
@@ -12,9 +14,7 @@ use crate::arch::{Syscall, sys};
 use crate::calls::Next;
 use crate::folder::{Change, FileNumber};
 use crate::guest::{Guest, ThreadId};
-use crate::kernel::digest::Digest;
 use crate::memory::Memory;
-use crate::node::context::Machine;
 use crate::process::Process;
 use crate::start::WRITE_FLAGS;
 

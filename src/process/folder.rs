@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::node::context::Machine;
-use crate::node::disk::{DiskError, DiskResult, DiskTicket, FileId, OpenMode};
+use elara_base::node::context::Machine;
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket, FileId, OpenMode};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 
 /// The unit in which watched files are compared, in bytes.
 const SECTOR: usize = 512;

@@ -21,9 +21,6 @@
 
 #![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 
-use elara_checkers as checkers;
-use elara_core::{claim, command_line, history, kernel, node, system, trace, words};
-
 pub mod address;
 mod arch;
 pub mod call_notes;

@@ -4,8 +4,9 @@ use std::io::{self, Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 
+use elara_base::primitives::ids::NodeId;
+
 use crate::connection::Connection;
-use crate::kernel::ids::NodeId;
 
 #[derive(Debug)]
 pub(crate) struct Link {

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::kernel::ids::NodeId;
+use elara_base::primitives::ids::NodeId;
 
 /// The names of the nodes of a cluster.
 #[derive(Clone, Debug)]

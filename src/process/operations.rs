@@ -3,10 +3,10 @@
 //! Both ends are elara's own code, so the lines are short JSON arrays that begin with the reply token. A Maelstrom message would
 //! take longer to write and to parse than many operations take.
 
-use crate::history::{Operation, Value};
-use crate::kernel::ids::NodeId;
-use crate::kernel::names::interned;
-use crate::node::{Reply, ReplyToken, Request};
+use elara_base::history::{Operation, Value};
+use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::names::interned;
 
 /// The start of a reply, which distinguishes it from the other output of the service.
 const REPLY: &str = "elara-reply ";

@@ -9,19 +9,21 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::history::Operation;
+use elara_base::node::context::Context;
+use elara_base::node::disk::{DiskResult, DiskTicket};
+use elara_base::node::host::{Host, Nodes};
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::node::{self, Node, ReplyToken, Request, Symptoms};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::names::interned;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
+use elara_base::words::count_of;
+
 use crate::connection::{Segment, SegmentContent};
 use crate::datagrams::Datagram;
-use crate::history::Operation;
-use crate::kernel::ids::NodeId;
-use crate::kernel::names::interned;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::LocalTime;
 use crate::names::NodeNames;
-use crate::node::context::Context;
-use crate::node::disk::{DiskResult, DiskTicket};
-use crate::node::host::{Host, Nodes};
-use crate::node::note::{Note, NoteKind};
-use crate::node::{self, Node, ReplyToken, Request, Symptoms};
 use crate::program::output::{Output, error_message};
 use crate::program::setup::{FirstStages, Stage};
 use crate::protocol::checker::REJECTED;
@@ -29,7 +31,6 @@ use crate::protocol::{Message, Protocol, excerpt};
 use crate::sandbox::{Pause, Sandbox, StartError, Starter, Step};
 use crate::services::Services;
 use crate::topology::TOPOLOGIES;
-use crate::words::count_of;
 
 /// The prefix of the stop reason if a program has ended. [`Exit`](crate::exit::Exit) checks it.
 pub(crate) const ENDED: &str = "the program ended: ";

@@ -12,11 +12,10 @@ mod transactions;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use elara_base::node;
+use elara_base::primitives::names::interned;
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
-
-use crate::kernel::names::interned;
-use crate::node;
 
 /// The destination of a program's claims.
 pub const ELARA: &str = "elara";

@@ -5,16 +5,16 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::node::context::Machine;
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::time::LocalTime;
 use nix::libc;
 
 use crate::folder::Folder;
 use crate::guest::Guest;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::Stream;
-use crate::kernel::time::LocalTime;
 use crate::names::NodeNames;
-use crate::node::context::Machine;
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
 use crate::program::ProgramMessage;
 use crate::sockets::Sockets;
 

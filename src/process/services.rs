@@ -5,10 +5,9 @@
 
 use std::collections::VecDeque;
 
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::sorted::SortedMap;
 use serde_json::{Value as Json, json};
-
-use crate::kernel::random::Stream;
-use crate::kernel::sorted::SortedMap;
 
 /// The names of the services.
 pub const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
@@ -156,8 +155,9 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::random::Purpose;
+
     use super::*;
-    use crate::kernel::random::Purpose;
 
     fn call(services: &mut Services, service: &str, node: u32, request: &Json) -> Json {
         let mut random =

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use elara_base::node::context::Machine;
 use nix::libc;
 
 use crate::address::{Address, Family, write_address};
@@ -9,7 +10,6 @@ use crate::arch::{Syscall, sys};
 use crate::calls::{Next, is_ready};
 use crate::guest::{Guest, ThreadId, Wait};
 use crate::memory::Memory;
-use crate::node::context::Machine;
 use crate::process::Process;
 
 pub(crate) const SOCKET_CALLS: [i64; 10] = [

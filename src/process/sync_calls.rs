@@ -4,14 +4,14 @@ use std::fs;
 use std::path::PathBuf;
 use std::rc::Rc;
 
+use elara_base::node::context::Machine;
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
 use nix::libc;
 
 use crate::arch::{Syscall, sys};
 use crate::calls::Next;
 use crate::folder::FileNumber;
 use crate::guest::{Guest, ThreadId, Wait};
-use crate::node::context::Machine;
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
 use crate::process::Process;
 
 /// `sync_file_range` is not among them: it flushes neither metadata nor the cache of the device.

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use elara_base::node::context::Machine;
 use nix::libc;
 use nix::sys::ptrace;
 use nix::sys::signal::{Signal, kill};
@@ -11,7 +12,6 @@ use nix::unistd::Pid;
 use crate::arch::{Syscall, sys};
 use crate::calls::Next;
 use crate::guest::{Guest, ThreadId, Wait};
-use crate::node::context::Machine;
 use crate::process::Process;
 use crate::sandbox::CALLS_PER_TURN;
 use crate::watchdog::WatchdogGuard;

@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
+use elara_base::history::functions;
+use elara_base::node::host::Host;
+use elara_base::system::{Assumption, Description, OptionKind, OptionSchema, SystemConfig};
+use elara_checkers::Checker;
+use elara_checkers::histories::availability::EachFunctionSucceeds;
+use elara_checkers::histories::eventual::{Sum, Union};
+use elara_checkers::histories::workloads::{Echo, Unique};
 use serde_json::{Value as Json, json};
 
-use crate::checkers::Checker;
-use crate::checkers::histories::availability::EachFunctionSucceeds;
-use crate::checkers::histories::eventual::{Sum, Union};
-use crate::checkers::histories::workloads::{Echo, Unique};
 use crate::exit::Exit;
-use crate::history::functions;
 use crate::names::NodeNames;
-use crate::node::host::Host;
 use crate::program::ProgramSettings;
 use crate::protocol::Protocol;
 use crate::protocol::checker::WellFormed;
 use crate::sandbox;
-use crate::system::{Assumption, Description, OptionKind, OptionSchema, SystemConfig};
 use crate::topology::TOPOLOGIES;
 
 /// A workload: the requests of clients, and the checkers of the responses.

@@ -11,21 +11,20 @@
 
 use std::time::Duration;
 
-use proptest::collection::vec;
-use proptest::option;
-use proptest::prelude::{Strategy, any};
-use proptest::sample::{select, subsequence};
-use proptest::strategy::BoxedStrategy;
-
 use elara::client::workload::{ClientGroup, Routing, Workload};
-use elara::kernel::distribution::Distribution;
-use elara::kernel::time::Instant;
+use elara::primitives::distribution::Distribution;
+use elara::primitives::time::Instant;
 use elara::scenario::Scenario;
 use elara::world::cluster::Cluster;
 use elara::world::fault::ScheduledFault;
 use elara::world::nemesis::Nemesis;
 use elara::world::nemesis::swarm::draw_one_fault;
 use elara::world::options::NetworkOptions;
+use proptest::collection::vec;
+use proptest::option;
+use proptest::prelude::{Strategy, any};
+use proptest::sample::{select, subsequence};
+use proptest::strategy::BoxedStrategy;
 
 /// The maximum number of faults in a schedule.
 const FAULTS_MAX: usize = 6;
@@ -163,15 +162,14 @@ pub fn scenario_with(
 
 #[cfg(test)]
 mod tests {
-    use elara::kernel::sorted::SortedSet;
-
+    use elara::primitives::sorted::SortedSet;
+    use elara::scenario::fault::FAULTS;
+    use elara::scenario::systems::SystemChoice;
+    use elara::world::cluster::Region;
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;
 
     use super::*;
-    use elara::scenario::fault::FAULTS;
-    use elara::scenario::systems::SystemChoice;
-    use elara::world::cluster::Region;
 
     /// Five nodes in two regions, or a single node.
     fn base(nodes: usize) -> Scenario {

@@ -1,8 +1,9 @@
 //! The report of paired runs as text: a row for each pattern that was switched off, with its naive replacement and the command
 //! that shows the violation.
 
-use crate::explore::ablate::{AblationReport, AblationRow};
-use crate::report::text::{
+use elara_explore::ablate::{AblationReport, AblationRow};
+
+use crate::text::{
     ColorMode, Detail, Style, TextColor, count_of, span, with_thousands_separators, wrapped,
 };
 
@@ -153,7 +154,7 @@ fn outcome(report: &AblationReport, colors: ColorMode) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::sample;
+    use crate::sample;
 
     #[test]
     fn each_row_has_the_violation_and_the_command_that_repeats_it() {

@@ -1,8 +1,9 @@
 //! The part of the text report about random faults: those that a swarm drew, those that were held back, and the nodes that were
 //! healed.
 
-use crate::report::text::wrapped;
-use crate::run::report::RunReport;
+use elara_run::report::RunReport;
+
+use crate::text::wrapped;
 
 /// The generators that a swarm drew, one per line.
 pub fn swarm_generators(run: &RunReport) -> String {

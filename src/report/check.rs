@@ -1,8 +1,9 @@
 //! The result of a check as text: the answer in the first line, then what was checked, and the evidence.
 
-use crate::report::text::{Style, TextColor, count_of, span, with_thousands_separators, wrapped};
-use crate::run::check::{AnomalyReport, CheckReport};
-use crate::run::report::RunVerdict;
+use elara_run::check::{AnomalyReport, CheckReport};
+use elara_run::report::RunVerdict;
+
+use crate::text::{Style, TextColor, count_of, span, with_thousands_separators, wrapped};
 
 /// The maximal number of listed operations.
 const OPERATIONS_MAX: usize = 12;

@@ -5,11 +5,11 @@
 mod divergence;
 pub mod text;
 
+use elara_run::report::{RunReport, RunVerdict};
+use elara_story::{StepSeverity, Story, StoryStep};
 use serde::Serialize;
 
-pub use crate::report::compare::divergence::Divergence;
-use crate::run::report::{RunReport, RunVerdict};
-use crate::story::{StepSeverity, Story, StoryStep};
+pub use crate::compare::divergence::Divergence;
 
 /// One of two runs that are compared. It must have its trace.
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +18,7 @@ pub struct ComparedRun<'a> {
     pub label: &'a str,
     /// The run.
     pub run: &'a RunReport,
-    /// Its story ([`side_by_side`](crate::story::side_by_side)).
+    /// Its story ([`side_by_side`](elara_story::side_by_side)).
     pub story: &'a Story,
 }
 
@@ -138,8 +138,9 @@ fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::time::Instant;
+
     use super::*;
-    use crate::kernel::time::Instant;
 
     #[test]
     fn a_step_that_both_runs_have_is_there_once() {
@@ -156,7 +157,7 @@ mod tests {
         };
         let first = story(&[(1, "n1 leads"), (5, "n1 steps down")]);
         let second = story(&[(1, "n1 leads"), (3, "n2 leads too"), (6, "n1 steps down")]);
-        let run = crate::report::sample::split_brain();
+        let run = crate::sample::split_brain();
         let compared = [&first, &second].map(|story| ComparedRun { label: "", run: &run, story });
         let found: Vec<_> =
             steps(compared).into_iter().map(|step| (step.at_ns, step.run, step.text)).collect();

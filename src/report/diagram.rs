@@ -16,11 +16,12 @@ mod style;
 mod time;
 mod walls;
 
-use crate::report::diagram::canvas::{Anchor, Canvas, wrapped};
-use crate::report::diagram::style::STYLE;
-use crate::report::scene::Scene;
-use crate::report::xml::escaped;
-use crate::run::report::RunVerdict;
+use elara_run::report::RunVerdict;
+
+use crate::diagram::canvas::{Anchor, Canvas, wrapped};
+use crate::diagram::style::STYLE;
+use crate::scene::Scene;
+use crate::xml::escaped;
 
 /// The width and the margin of the picture, in pixels.
 const WIDTH: i32 = 1000;

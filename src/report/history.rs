@@ -1,9 +1,8 @@
 //! The history of a run as a file in Jepsen's format: JSON lines, or EDN.
 
+use elara_run::check::Remark;
+use elara_run::report::{HistoryEvent, Phase, Value};
 use serde_json::{Map, Value as Json, json};
-
-use crate::run::check::Remark;
-use crate::run::report::{HistoryEvent, Phase, Value};
 
 /// One line of a file.
 struct Line<'a> {
@@ -107,10 +106,11 @@ fn to_edn(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::{EndedBy, Operation, functions};
+    use elara_base::primitives::ids::{ClientId, RequestId};
+    use elara_base::primitives::time::Instant;
+
     use super::*;
-    use crate::history::{EndedBy, Operation, functions};
-    use crate::kernel::ids::{ClientId, RequestId};
-    use crate::kernel::time::Instant;
 
     fn event(phase: Phase, operation: Operation, reason: &'static str) -> HistoryEvent {
         HistoryEvent {

@@ -1,12 +1,12 @@
 //! Reports as JSON documents.
 
+use elara_explore::ablate::AblationReport;
+use elara_explore::summary::SweepReport;
+use elara_run::check::CheckReport;
+use elara_run::report::RunReport;
 use serde::Serialize;
 
-use crate::explore::ablate::AblationReport;
-use crate::explore::summary::SweepReport;
-use crate::report::compare::Comparison;
-use crate::run::check::CheckReport;
-use crate::run::report::RunReport;
+use crate::compare::Comparison;
 
 /// One run as a JSON object; several as a list of them.
 #[must_use]
@@ -51,7 +51,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::report::sample;
+    use crate::sample;
 
     #[test]
     fn a_run_has_the_documented_keys_in_order() {

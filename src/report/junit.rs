@@ -7,14 +7,15 @@
 //! Readers of this format differ. GitLab shows the text of a failure but not its `message`, so the text repeats it. It also keeps
 //! only one case of each name, so names are unique. Jenkins takes the part before the last dot of a class for its package.
 
-use crate::explore::ablate::AblationReport;
-use crate::explore::account::Account;
-use crate::explore::causes::CauseReport;
-use crate::explore::failure::Failure;
-use crate::explore::summary::SweepReport;
-use crate::report::xml::escaped;
-use crate::run::report::{RunReport, RunVerdict};
-use crate::story::Story;
+use elara_explore::ablate::AblationReport;
+use elara_explore::account::Account;
+use elara_explore::causes::CauseReport;
+use elara_explore::failure::Failure;
+use elara_explore::summary::SweepReport;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_story::Story;
+
+use crate::xml::escaped;
 
 const HEAD: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n";
 
@@ -202,11 +203,11 @@ fn in_seconds(nanos: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::kernel::sorted::SortedSet;
+    use elara_base::primitives::sorted::SortedSet;
+    use elara_explore::summary::UnknownReason;
 
     use super::*;
-    use crate::explore::summary::UnknownReason;
-    use crate::report::sample;
+    use crate::sample;
 
     #[test]
     fn a_violation_is_a_failure_and_carries_its_replay() {

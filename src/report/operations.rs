@@ -1,8 +1,9 @@
 //! Describes how clients' operations ended. The history has a reason as an identifier, such as `no-leader`; reports have it in
 //! words.
 
-use crate::report::text::with_thousands_separators;
-use crate::run::report::{OperationCounts, RunReport};
+use elara_run::report::{OperationCounts, RunReport};
+
+use crate::text::with_thousands_separators;
 
 pub fn outcome_counts(counts: OperationCounts) -> String {
     let [ok, fail, info] = [counts.ok, counts.fail, counts.info].map(with_thousands_separators);

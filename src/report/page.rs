@@ -3,18 +3,17 @@
 //! The script and the style are the files in `page/` (`page/main.js` says how to call them). The data is compressed JSON:
 //! events repeat the same fields and texts, so compression makes it about ten times smaller.
 
-use crate::kernel::sorted::SortedSet;
-
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::words::Sentence;
+use elara_explore::summary::SweepReport;
+use elara_run::check::{CheckReport, OperationReport};
+use elara_run::report::RunReport;
 use miniz_oxide::deflate::compress_to_vec_zlib;
 use serde::{Serialize, Serializer};
 
-use crate::explore::summary::SweepReport;
-use crate::report::compare::Comparison;
-use crate::report::scene::{Rank, Scene, SceneEvent};
-use crate::report::trace::{EXACT_INTEGER_MAX, Record};
-use crate::run::check::{CheckReport, OperationReport};
-use crate::run::report::RunReport;
-use crate::words::Sentence;
+use crate::compare::Comparison;
+use crate::scene::{Rank, Scene, SceneEvent};
+use crate::trace::{EXACT_INTEGER_MAX, Record};
 
 const TEMPLATE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/style.css");
@@ -221,9 +220,10 @@ fn strip_module_syntax(line: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use elara_explore::failure::Failure;
+    use elara_run::check::{AnomalyReport, Phase};
+
     use super::*;
-    use crate::explore::failure::Failure;
-    use crate::run::check::{AnomalyReport, Phase};
 
     fn operation(number: usize) -> OperationReport {
         let (from, to) = (number * 2, Some(number * 2 + 1));

@@ -7,11 +7,9 @@
 //! Viewers only attach an arrow to a slice if its end is strictly inside, and they drop overlapping slices on a thread. So a
 //! slice is at least three nanoseconds long, and the next one begins after its end.
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
-
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_run::report::{Claim, Endpoint, Event, Fact, HistoryEvent, Phase, RunReport};
 use serde_json::{Value, json};
-
-use crate::run::report::{Claim, Endpoint, Event, Fact, HistoryEvent, Phase, RunReport};
 
 const SLICE_NS_MIN: u64 = 3;
 /// The process id of faults, phases and violations.
@@ -319,7 +317,7 @@ fn duration_us(nanos: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::sample;
+    use crate::sample;
 
     /// A time or a length in whole nanoseconds, as viewers read it.
     fn nanos(value: &Value) -> u64 {

@@ -1,25 +1,27 @@
 //! Hand-written reports for the tests of all formats: a split brain, a sweep that lost writes, and two paired runs.
 
-use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
 
-use crate::explore::ablate::{AblationReport, AblationRow, RunWithoutPattern, RunsWithPattern};
-use crate::explore::account::Account;
-use crate::explore::causes::CauseReport;
-use crate::explore::failure::Failure;
-use crate::explore::seeds::Seeds;
-use crate::explore::summary::{CheckerRuns, Stopped, SweepReport, UnknownReason};
-use crate::kernel::ids::{Generation, GroupId, NodeId};
-use crate::kernel::time::Instant;
-use crate::run::options::RunOptions;
-use crate::run::report::{
+use elara_base::primitives::ids::{Generation, GroupId, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_explore::ablate::{AblationReport, AblationRow, RunWithoutPattern, RunsWithPattern};
+use elara_explore::account::Account;
+use elara_explore::causes::CauseReport;
+use elara_explore::failure::Failure;
+use elara_explore::seeds::Seeds;
+use elara_explore::summary::{CheckerRuns, Stopped, SweepReport, UnknownReason};
+use elara_run::options::RunOptions;
+use elara_run::report::{
     DiskStatistics, Downtime, Event, Fact, FaultSpan, Latency, LeaderSpan, MessageCounts,
     OperationCounts, Overview, RunPhase, RunReport, RunVerdict, TimelineStep, ViolationReport,
 };
-use crate::run::run;
-use crate::scenario::Scenario;
-use crate::world::cluster::{Cluster, Region};
-use crate::world::fault::{Fault, Partition, PartitionMode, PartitionShape, PowerFailure, Target};
+use elara_run::run;
+use elara_scenario::Scenario;
+use elara_simulation::world::cluster::{Cluster, Region};
+use elara_simulation::world::fault::{
+    Fault, Partition, PartitionMode, PartitionShape, PowerFailure, Target,
+};
 
 fn at(seconds: u64) -> Instant {
     Instant::from_nanos(seconds * 1_000_000_000)

@@ -11,18 +11,18 @@ pub(super) mod selection;
 mod spans;
 mod window;
 
+use elara_base::primitives::time::Instant;
+use elara_base::words::Words;
+use elara_run::report::{Interest, Phase, RunReport, RunVerdict, ViolationReport};
+use elara_story::{StepSeverity, Story};
 use serde::Serialize;
 
-use crate::kernel::time::Instant;
-use crate::report::scene::disks::NodeFiles;
-pub use crate::report::scene::events::{Rank, SceneEvent};
-pub use crate::report::scene::operations::{Activity, Proof, SceneOperation};
-pub use crate::report::scene::spans::{Absence, SceneFault, SceneRole};
-use crate::report::scene::window::Window;
-use crate::report::text::expectation;
-use crate::run::report::{Interest, Phase, RunReport, RunVerdict, ViolationReport};
-use crate::story::{StepSeverity, Story};
-use crate::words::Words;
+use crate::scene::disks::NodeFiles;
+pub use crate::scene::events::{Rank, SceneEvent};
+pub use crate::scene::operations::{Activity, Proof, SceneOperation};
+pub use crate::scene::spans::{Absence, SceneFault, SceneRole};
+use crate::scene::window::Window;
+use crate::text::expectation;
 
 /// The data of a picture of a run.
 #[derive(Clone, Debug, Default, Serialize)]

@@ -3,13 +3,12 @@
 //! The first line is the regular expression by which `ShiViz` reads the rest. The second line, its delimiter between runs, is
 //! empty. The vector clock of an event merges the clock of the previous event on its host with that of its cause.
 
-use crate::kernel::sorted::SortedMap;
-
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::words::Words;
+use elara_run::report::{Endpoint, Event, RunReport};
 use serde_json::{Map, Value, json};
 
-use crate::report::trace::{Record, kind};
-use crate::run::report::{Endpoint, Event, RunReport};
-use crate::words::Words;
+use crate::trace::{Record, kind};
 
 /// How `ShiViz` reads an event: two lines, the first of which has the clock.
 const EXPRESSION: &str = r"(?<host>\S*) (?<clock>{.*})\n(?<time>\S*) (?<event>.*)";
@@ -93,7 +92,7 @@ fn describe(event: &Event, run: &RunReport, words: &Words<'_>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::sample;
+    use crate::sample;
 
     /// `ShiViz` requires that the clock of a host counts its events one by one, only refers to existing events, and includes
     /// their clocks.

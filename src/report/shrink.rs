@@ -1,9 +1,9 @@
 //! The report of a shrunk failure: its size before and after, its story, and how to replay it.
 
+use elara_explore::shrink::{Shrunk, Size};
 use serde_json::{Value, json};
 
-use crate::explore::shrink::{Shrunk, Size};
-use crate::report::text::{ColorMode, Detail, Style, TextColor, span, wrapped};
+use crate::text::{ColorMode, Detail, Style, TextColor, span, wrapped};
 
 /// Where the command line saved the shrunk failure, and how long shrinking took.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,13 +133,14 @@ fn size(size: &Size) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::time::Instant;
+    use elara_scenario::Scenario;
+    use elara_scenario::systems::SystemChoice;
+    use elara_simulation::world::cluster::Cluster;
+    use elara_story::{Story, StoryStep};
+
     use super::*;
-    use crate::kernel::time::Instant;
-    use crate::report::sample;
-    use crate::scenario::Scenario;
-    use crate::scenario::systems::SystemChoice;
-    use crate::story::{Story, StoryStep};
-    use crate::world::cluster::Cluster;
+    use crate::sample;
 
     fn shrunk() -> Shrunk {
         let cluster = Cluster::of_size(3);

@@ -2,12 +2,12 @@
 //! it. The first line is the verdict. Of a story only the headline is here, because a report of hundreds of runs must fit on
 //! a page.
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::sorted::SortedMap;
+use elara_explore::causes::CauseReport;
+use elara_explore::failure::Failure;
+use elara_explore::summary::{Stopped, SweepReport};
 
-use crate::explore::causes::CauseReport;
-use crate::explore::failure::Failure;
-use crate::explore::summary::{Stopped, SweepReport};
-use crate::report::text::{
+use crate::text::{
     Detail, Page, Style, TextColor, comma_list, count_of, one_line, span,
     with_thousands_separators, wrapped,
 };
@@ -232,9 +232,10 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
 
 #[cfg(test)]
 mod tests {
+    use elara_explore::account::Account;
+
     use super::*;
-    use crate::explore::account::Account;
-    use crate::report::sample;
+    use crate::sample;
 
     #[test]
     fn the_report_summarises_all_runs() {

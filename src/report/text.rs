@@ -7,14 +7,15 @@ mod phases;
 mod programs;
 mod steps;
 
-use crate::explore::account::also_violated;
-use crate::kernel::time::Instant;
-use crate::report::shrink::story_text;
-use crate::report::{chaos, timeline};
-use crate::run::report::{Expectation, RunReport, RunVerdict};
-use crate::story::Story;
-pub(super) use crate::words::count_of;
-pub(super) use crate::words::with_thousands_separators;
+use elara_base::primitives::time::Instant;
+pub(super) use elara_base::words::count_of;
+pub(super) use elara_base::words::with_thousands_separators;
+use elara_explore::account::also_violated;
+use elara_run::report::{Expectation, RunReport, RunVerdict};
+use elara_story::Story;
+
+use crate::shrink::story_text;
+use crate::{chaos, timeline};
 
 /// The level of detail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

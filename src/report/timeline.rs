@@ -7,10 +7,11 @@
 
 use std::ops::Range;
 
-use crate::kernel::ids::{GroupId, NodeId};
-use crate::kernel::time::Instant;
-use crate::report::text::{ColorMode, Style, TextColor, span};
-use crate::run::report::{LeaderSpan, Overview, TimelineStep};
+use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::primitives::time::Instant;
+use elara_run::report::{LeaderSpan, Overview, TimelineStep};
+
+use crate::text::{ColorMode, Style, TextColor, span};
 
 /// The number of labels on the axis.
 const TICKS: u64 = 5;
@@ -202,7 +203,7 @@ impl Chart<'_> {
     }
 
     fn busiest_step(&self, group: usize, cell: &Range<u64>) -> TimelineStep {
-        let step = crate::kernel::time::nanos(self.overview.step).max(1);
+        let step = elara_base::primitives::time::nanos(self.overview.step).max(1);
         let first = (cell.start / step) as usize;
         let last = ((cell.end - 1) / step) as usize;
         let steps = self.overview.timeline[group].iter().skip(first).take(last - first + 1);
@@ -221,9 +222,10 @@ fn overlaps(from: Instant, to: Instant, cell: &Range<u64>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use elara_run::report::RunReport;
+
     use super::*;
-    use crate::report::sample;
-    use crate::run::report::RunReport;
+    use crate::sample;
 
     #[test]
     fn a_time_in_which_clients_only_wait_is_an_outage() {

@@ -4,11 +4,10 @@
 
 pub(super) mod claims;
 
+use elara_base::words::Words;
+use elara_run::report::{DiskFile, Event, Fact, HistoryEvent, NoteKind, Reply, RunReport, Stop};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
-
-use crate::run::report::{DiskFile, Event, Fact, HistoryEvent, NoteKind, Reply, RunReport, Stop};
-use crate::words::Words;
 
 /// The greatest number up to which JavaScript and `jq` round no integer.
 pub(super) const EXACT_INTEGER_MAX: u64 = 1 << 53;

@@ -4,10 +4,10 @@
 //! proves anything, and the run ends *unknown*. Violations found before that moment still count, and so do those of rules that
 //! hold even if disks lose data.
 
-use crate::checkers::registry;
-use crate::kernel::time::Instant;
-use crate::simulation::outcome::FaultSpan;
-use crate::world::assumptions::{Assumptions, BrokenAssumption, PastFault, SilentLoss};
+use elara_base::primitives::time::Instant;
+use elara_checkers::registry;
+use elara_simulation::outcome::FaultSpan;
+use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, PastFault, SilentLoss};
 
 /// The first assumption that was broken: by the faults, or by a disk that lost what it had reported as durable.
 pub(super) fn broken_by(

@@ -24,22 +24,22 @@ mod transactions;
 use std::fmt;
 use std::sync::Arc;
 
+pub use elara_base::history::Phase;
+pub use elara_base::history::recorded::Remark;
+use elara_base::history::recorded::{Marks, RecordedError};
+use elara_base::history::{HistoryEvent, Value};
+use elara_base::words::{count_of, with_thousands_separators};
+use elara_checkers::transactions::{Malformed, TransactionEvent, Workload};
 use serde::Serialize;
 
-use crate::checkers::transactions::{Malformed, TransactionEvent, Workload};
-pub use crate::history::Phase;
-pub use crate::history::recorded::Remark;
-use crate::history::recorded::{Marks, RecordedError};
-use crate::history::{HistoryEvent, Value};
-pub use crate::run::check::drawing::OperationReport;
-pub use crate::run::check::levels::Level;
-pub use crate::run::check::models::{Model, models};
-pub use crate::run::check::properties::Property;
-pub use crate::run::check::reading::{History, read};
-use crate::run::check::remarks::Remarks;
-pub use crate::run::check::remarks::remarks_of;
-use crate::run::report::RunVerdict;
-use crate::words::{count_of, with_thousands_separators};
+pub use crate::check::drawing::OperationReport;
+pub use crate::check::levels::Level;
+pub use crate::check::models::{Model, models};
+pub use crate::check::properties::Property;
+pub use crate::check::reading::{History, read};
+use crate::check::remarks::Remarks;
+pub use crate::check::remarks::remarks_of;
+use crate::report::RunVerdict;
 
 /// The result of a check, and the JSON document of `elara check --format json`: same fields, names and order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

@@ -1,26 +1,25 @@
 //! Selects the checkers of a run and sets their options from the scenario.
 
-use crate::kernel::sorted::SortedSet;
 use std::time::Duration;
 
-use crate::checkers::histories::progress;
-use crate::checkers::registry::{self, AppliesTo, CheckerEntry, PropertyKind};
-use crate::checkers::{
-    Bounds, Checker, CheckerOptions, Checkers, PartitionedMinority, ScenarioKey,
-};
-use crate::client::workload::WorkloadEnd;
-use crate::kernel::ids::{ClientId, NodeId};
-use crate::kernel::random::Probability;
-use crate::run::RunError;
-use crate::run::warnings::why_times_cannot_work;
-use crate::scenario::Scenario;
-use crate::scenario::expectations::Checks;
-use crate::simulation::PANIC;
-use crate::system::{Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds};
-use crate::world::assumptions::Budget;
-use crate::world::cluster::Cluster;
-use crate::world::fault::{Fault, MachineFault, Target};
-use crate::world::nemesis::HealScope;
+use elara_base::primitives::ids::{ClientId, NodeId};
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::system::{Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds};
+use elara_checkers::histories::progress;
+use elara_checkers::registry::{self, AppliesTo, CheckerEntry, PropertyKind};
+use elara_checkers::{Bounds, Checker, CheckerOptions, Checkers, PartitionedMinority, ScenarioKey};
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Checks;
+use elara_simulation::PANIC;
+use elara_simulation::client::workload::WorkloadEnd;
+use elara_simulation::world::assumptions::Budget;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{Fault, MachineFault, Target};
+use elara_simulation::world::nemesis::HealScope;
+
+use crate::RunError;
+use crate::warnings::why_times_cannot_work;
 
 /// The checkers of a run.
 pub(super) struct RunCheckers {

@@ -3,8 +3,9 @@
 
 use std::fmt;
 
-use crate::kernel::time::Instant;
-use crate::run::report::{RunReport, RunVerdict};
+use elara_base::primitives::time::Instant;
+
+use crate::report::{RunReport, RunVerdict};
 
 const EVIDENCE_MAX: usize = 5;
 

@@ -1,10 +1,11 @@
 //! Draws the faults that a scenario leaves to the seed: which generators a swarm uses, and when each fault happens.
 
-use crate::run::RunError;
-use crate::scenario::expectations::Checks;
-use crate::scenario::{self, Scenario};
-use crate::world::nemesis::swarm::swarm;
-use crate::world::nemesis::{self, HealScope, Nemesis, swizzle};
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Checks;
+use elara_simulation::world::nemesis::swarm::swarm;
+use elara_simulation::world::nemesis::{self, HealScope, Nemesis, swizzle};
+
+use crate::RunError;
 
 /// Rejects a swarm if none of its fault kinds can happen here: its runs would test nothing.
 pub(super) fn validate_swarm(scenario: &Scenario) -> Result<(), RunError> {
@@ -67,7 +68,7 @@ pub(super) fn swarm_lines(scenario: &Scenario, seed: u64) -> Vec<String> {
     let Nemesis::Generators(generators) = &resolved.nemesis else { return Vec::new() };
     let mut lines: Vec<String> = generators
         .iter()
-        .map(|generator| scenario::nemesis::format_generator(generator, &resolved.cluster))
+        .map(|generator| elara_scenario::nemesis::format_generator(generator, &resolved.cluster))
         .collect();
     if resolved.tail == Some(HealScope::Core) {
         lines.push("\"tail\": \"core\"".into());

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::kernel::time::Instant;
+use elara_base::primitives::time::Instant;
 
 /// Options of one run.
 #[derive(Clone, Debug, Default)]

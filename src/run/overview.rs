@@ -1,28 +1,29 @@
 //! Builds the report of a run from the outcome of its simulation.
 
-use crate::kernel::ids::{ClientId, NodeId};
-use crate::kernel::sorted::SortedMap;
 use std::mem::take;
 use std::time::Duration;
 
-use crate::checkers::histories::progress;
-use crate::checkers::registry::PropertyKind;
-use crate::checkers::{Evidence, Observation, PANIC, Severity, registry};
-use crate::kernel::time::nanos;
-use crate::run::assumptions::{broken_by, excuses};
-use crate::run::report::{
+use elara_base::primitives::ids::{ClientId, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::nanos;
+use elara_checkers::histories::progress;
+use elara_checkers::registry::PropertyKind;
+use elara_checkers::{Evidence, Observation, PANIC, Severity, registry};
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Expectation;
+use elara_simulation::outcome::{FaultSpan, Outcome};
+use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption};
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{
+    Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
+};
+
+use crate::assumptions::{broken_by, excuses};
+use crate::report::{
     EarlyStop, Latency, MessageCounts, NodeSymptoms, Overview, RunRecording, RunReport, RunVerdict,
     ViolationReport,
 };
-use crate::run::warnings::Warning;
-use crate::scenario::Scenario;
-use crate::scenario::expectations::Expectation;
-use crate::simulation::outcome::{FaultSpan, Outcome};
-use crate::world::assumptions::{Assumptions, BrokenAssumption};
-use crate::world::cluster::Cluster;
-use crate::world::fault::{
-    Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
-};
+use crate::warnings::Warning;
 
 /// The inputs of a run that its report needs.
 pub(super) struct RunContext<'a> {
@@ -175,7 +176,7 @@ fn violations(
     if !outcome.violations.is_empty() && !outcome.trace.is_empty() {
         words = words.with_trace(&outcome.trace, &outcome.texts);
     }
-    let to_report = |(checker, violation): &(&str, crate::checkers::Violation)| {
+    let to_report = |(checker, violation): &(&str, elara_checkers::Violation)| {
         let mut found = violation.clone();
         if *checker == progress::NAME {
             found.evidence.extend(waiting_evidence(outcome, overview));

@@ -1,113 +1,76 @@
 //! Runs an external program as the system under test. This needs Linux on x86-64 or arm64.
 
-pub mod maelstrom;
-
+use elara_base::node::host::Host;
+use elara_base::system::{Description, SystemConfig};
+use elara_base::trace::{Event, Fact};
+use elara_checkers::Checker;
+use elara_process::call_notes::why_it_differs;
+pub(crate) use elara_process::call_notes::with_call_notes;
+use elara_process::workloads::{WORKLOADS, Workload};
 use serde_json::Value;
 
-use crate::run::systems::System;
-use crate::trace::Event;
+use crate::systems::System;
 
-#[cfg(has_ptrace)]
-mod linux {
-    use crate::process::call_notes::why_it_differs;
-    pub use crate::process::call_notes::with_call_notes;
-    use crate::process::workloads::{WORKLOADS, Workload};
-
-    use super::{Event, System, Value};
-    use crate::checkers::Checker;
-    use crate::node::host::Host;
-    use crate::system::{Description, SystemConfig};
-    use crate::trace::Fact;
-
-    impl System for Workload {
-        fn description(&self) -> &'static Description {
-            self.description
-        }
-
-        fn host(&self, config: SystemConfig) -> Box<dyn Host> {
-            Self::host(self, &config)
-        }
-
-        fn checkers(&self) -> Vec<Box<dyn Checker>> {
-            Self::checkers(self)
-        }
+impl System for Workload {
+    fn description(&self) -> &'static Description {
+        self.description
     }
 
-    /// One system per Maelstrom workload. The command of the program is an option of that system.
-    #[must_use]
-    pub fn programs() -> Vec<&'static dyn System> {
-        WORKLOADS.iter().map(|workload| workload as &dyn System).collect()
+    fn host(&self, config: SystemConfig) -> Box<dyn Host> {
+        Self::host(self, &config)
     }
 
-    /// The keys of a scenario's `workload` that say which operations clients draw.
-    pub(super) fn operations_of(name: &str) -> Option<Value> {
-        let workload = WORKLOADS.iter().find(|workload| workload.description.name == name)?;
-        Some((workload.operations)())
-    }
-
-    /// Explains why two runs of a program differ. `runs` has the trace of each run, and the first event that differs. The
-    /// explanation shows the system calls just before these events, and an earlier call whose result elara does not control.
-    pub fn explain_divergence(runs: [(&[Event], &Event); 2]) -> Option<String> {
-        let [one, other] = runs.map(|(trace, event)| calls_before(trace, event));
-        let (one, other) = one.iter().zip(&other).find(|(one, other)| text(one) != text(other))?;
-        let earlier = runs[0].0.iter().rev().skip_while(|event| event.number >= one.number);
-        let mut earlier = earlier.filter(|event| event.node == one.node);
-        let cause = earlier.find_map(|event| {
-            let reason = why_it_differs(text(event)?)?;
-            Some(format!("\na possible cause:\n  {event}, and {reason}"))
-        });
-        let cause = cause.unwrap_or_default();
-        Some(format!("\nbecause of these system calls:\n  {one}\n  {other}{cause}"))
-    }
-
-    /// The system calls of the event's node since its previous input, from the notes in the trace.
-    fn calls_before<'a>(trace: &'a [Event], last: &Event) -> Vec<&'a Event> {
-        let before = trace.iter().rev().skip_while(|event| event.number >= last.number);
-        let before = before.filter(|event| event.node == last.node);
-        let is_input = |event: &&Event| {
-            let input = &event.fact;
-            matches!(input, Fact::Started { .. } | Fact::Delivered { .. } | Fact::Requested(_))
-                || matches!(input, Fact::TimerFired { .. })
-        };
-        let notes = before.take_while(|event| !is_input(event));
-        let mut calls: Vec<&Event> = notes.filter(|event| text(event).is_some()).collect();
-        calls.reverse();
-        calls
-    }
-
-    fn text(event: &Event) -> Option<&str> {
-        match &event.fact {
-            Fact::Note(note) => Some(&note.text),
-            _ => None,
-        }
+    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+        Self::checkers(self)
     }
 }
-
-#[cfg(has_ptrace)]
-use linux::operations_of;
-#[cfg(has_ptrace)]
-pub use linux::programs;
-#[cfg(has_ptrace)]
-pub(super) use linux::{explain_divergence, with_call_notes};
 
 /// One system per Maelstrom workload. The command of the program is an option of that system.
-#[cfg(not(has_ptrace))]
 #[must_use]
 pub fn programs() -> Vec<&'static dyn System> {
-    Vec::new()
+    WORKLOADS.iter().map(|workload| workload as &dyn System).collect()
 }
 
-#[cfg(not(has_ptrace))]
-fn operations_of(_: &str) -> Option<Value> {
-    None
+/// The keys of a scenario's `workload` that say which operations clients draw.
+#[must_use]
+pub fn operations_of(name: &str) -> Option<Value> {
+    let workload = WORKLOADS.iter().find(|workload| workload.description.name == name)?;
+    Some((workload.operations)())
 }
 
-#[cfg(not(has_ptrace))]
-pub(super) fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
-    run()
+/// Explains why two runs of a program differ. `runs` has the trace of each run, and the first event that differs. The
+/// explanation shows the system calls just before these events, and an earlier call whose result elara does not control.
+pub(crate) fn explain_divergence(runs: [(&[Event], &Event); 2]) -> Option<String> {
+    let [one, other] = runs.map(|(trace, event)| calls_before(trace, event));
+    let (one, other) = one.iter().zip(&other).find(|(one, other)| text(one) != text(other))?;
+    let earlier = runs[0].0.iter().rev().skip_while(|event| event.number >= one.number);
+    let mut earlier = earlier.filter(|event| event.node == one.node);
+    let cause = earlier.find_map(|event| {
+        let reason = why_it_differs(text(event)?)?;
+        Some(format!("\na possible cause:\n  {event}, and {reason}"))
+    });
+    let cause = cause.unwrap_or_default();
+    Some(format!("\nbecause of these system calls:\n  {one}\n  {other}{cause}"))
 }
 
-#[cfg(not(has_ptrace))]
-pub(super) fn explain_divergence(_: [(&[Event], &Event); 2]) -> Option<String> {
-    None
+/// The system calls of the event's node since its previous input, from the notes in the trace.
+fn calls_before<'a>(trace: &'a [Event], last: &Event) -> Vec<&'a Event> {
+    let before = trace.iter().rev().skip_while(|event| event.number >= last.number);
+    let before = before.filter(|event| event.node == last.node);
+    let is_input = |event: &&Event| {
+        let input = &event.fact;
+        matches!(input, Fact::Started { .. } | Fact::Delivered { .. } | Fact::Requested(_))
+            || matches!(input, Fact::TimerFired { .. })
+    };
+    let notes = before.take_while(|event| !is_input(event));
+    let mut calls: Vec<&Event> = notes.filter(|event| text(event).is_some()).collect();
+    calls.reverse();
+    calls
+}
+
+fn text(event: &Event) -> Option<&str> {
+    match &event.fact {
+        Fact::Note(note) => Some(&note.text),
+        _ => None,
+    }
 }

@@ -1,9 +1,10 @@
 //! Finds the first difference between runs that should be identical.
 
-use crate::run::programs::{explain_divergence, with_call_notes};
-use crate::run::report::{RunRecording, RunReport};
-use crate::scenario::expectations::RecordedFailure;
-use crate::trace::{Event, Fact};
+use elara_base::trace::{Event, Fact};
+use elara_scenario::expectations::RecordedFailure;
+
+use crate::programs::{explain_divergence, with_call_notes};
+use crate::report::{RunRecording, RunReport};
 
 /// The number of runs to compare: some causes, such as races, show only in some runs.
 const RUNS: usize = 4;

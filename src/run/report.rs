@@ -5,36 +5,36 @@
 //!
 //! Types of other modules are re-exported because reports import run data from here only.
 
-use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
 
-use serde::Serialize;
-
-pub use crate::checkers::{Actor, Evidence, FigureValue, Observation, Severity, Violation};
-pub use crate::claim::agreement::{Agreement, CommitVote, Decision};
-pub use crate::claim::delivery::{ChannelFrame, Delivery};
-pub use crate::claim::membership::{Membership, Opinion};
-pub use crate::claim::ownership::{KeyRange, Ownership};
-pub use crate::claim::versioning::{Stamp, VersionId, Versioning};
-pub use crate::claim::{Claim, Role, RoleEvent};
-pub use crate::history::{HistoryEvent, Phase, Value, functions};
-use crate::kernel::ids::{ClientId, NodeId};
-use crate::kernel::time::Instant;
-pub use crate::kernel::traced::Traced;
-pub use crate::node::disk::{DiskAction, DiskError, DiskFile};
-pub use crate::node::note::{Note, NoteKind};
-pub use crate::node::{Reply, Symptoms};
-pub use crate::run::stop::{Busy, Deed, EarlyStop, StopCause};
-pub use crate::scenario::expectations::Expectation;
-pub use crate::simulation::outcome::{
+pub use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
+pub use elara_base::claim::delivery::{ChannelFrame, Delivery};
+pub use elara_base::claim::membership::{Membership, Opinion};
+pub use elara_base::claim::ownership::{KeyRange, Ownership};
+pub use elara_base::claim::versioning::{Stamp, VersionId, Versioning};
+pub use elara_base::claim::{Claim, Role, RoleEvent};
+pub use elara_base::history::{HistoryEvent, Phase, Value, functions};
+pub use elara_base::node::disk::{DiskAction, DiskError, DiskFile};
+pub use elara_base::node::note::{Note, NoteKind};
+pub use elara_base::node::{Reply, Symptoms};
+use elara_base::primitives::ids::{ClientId, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+pub use elara_base::primitives::traced::Traced;
+pub use elara_base::trace::index::{TraceIndex, TracedOperation};
+pub use elara_base::trace::latest::latest_claims;
+pub use elara_base::trace::{Endpoint, Event, Fact, Interest, LossReason, Stop, first_difference};
+pub use elara_base::words::Words;
+pub use elara_checkers::{Actor, Evidence, FigureValue, Observation, Severity, Violation};
+pub use elara_scenario::expectations::Expectation;
+pub use elara_simulation::outcome::{
     Downtime, FaultSpan, HeldBackFault, LeaderSpan, OperationCounts, RunPhase, TimelineStep,
 };
-pub use crate::trace::index::{TraceIndex, TracedOperation};
-pub use crate::trace::latest::latest_claims;
-pub use crate::trace::{Endpoint, Event, Fact, Interest, LossReason, Stop, first_difference};
-pub use crate::words::Words;
-use crate::world::cluster::Cluster;
-pub use crate::world::disk::DiskStatistics;
+use elara_simulation::world::cluster::Cluster;
+pub use elara_simulation::world::disk::DiskStatistics;
+use serde::Serialize;
+
+pub use crate::stop::{Busy, Deed, EarlyStop, StopCause};
 
 /// The result of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

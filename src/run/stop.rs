@@ -2,13 +2,13 @@
 
 use std::fmt;
 
+use elara_base::primitives::time::Instant;
+use elara_base::words::with_thousands_separators;
+pub use elara_simulation::outcome::StopCause;
+use elara_simulation::outcome::{Outcome, RepeatedAction};
 use serde::{Deserialize, Serialize};
 
-use crate::kernel::time::Instant;
-use crate::run::report::Overview;
-pub use crate::simulation::outcome::StopCause;
-use crate::simulation::outcome::{Outcome, RepeatedAction};
-use crate::words::with_thousands_separators;
+use crate::report::Overview;
 
 /// The stop of a run before its end. Its `Display` is the sentence for reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

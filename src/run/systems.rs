@@ -4,14 +4,16 @@
 
 use std::sync::Arc;
 
-use crate::checkers::Checker;
-use crate::kernel::ids::NodeId;
-use crate::node::Node;
-use crate::node::host::{Host, Nodes};
-use crate::run::RunError;
-use crate::scenario::systems::SystemChoice;
-use crate::system::{DEFAULT_DESCRIPTION, Description, SystemConfig};
-use crate::systems::{SYSTEMS, ShippedSystem};
+use elara_base::book::ShippedSystem;
+use elara_base::node::Node;
+use elara_base::node::host::{Host, Nodes};
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::{DEFAULT_DESCRIPTION, Description, SystemConfig};
+use elara_checkers::Checker;
+use elara_scenario::book::SYSTEMS;
+use elara_scenario::systems::SystemChoice;
+
+use crate::RunError;
 
 /// A system under test. One value serves many runs, on several threads.
 pub trait System: Sync {

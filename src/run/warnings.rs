@@ -5,12 +5,13 @@
 
 use std::time::Duration;
 
-use crate::kernel::random::Probability;
-use crate::run::checker_selection::progress_within;
-use crate::scenario::{Scenario, duration_text};
-use crate::system::{LatencyBounds, LowerBound, SystemConfig, TooLow};
-use crate::world::fault::Fault;
-use crate::world::nemesis::Nemesis;
+use elara_base::primitives::random::Probability;
+use elara_base::system::{LatencyBounds, LowerBound, SystemConfig, TooLow};
+use elara_scenario::{Scenario, duration_text};
+use elara_simulation::world::fault::Fault;
+use elara_simulation::world::nemesis::Nemesis;
+
+use crate::checker_selection::progress_within;
 
 /// A recovery usually takes a tenth of its time limit, which allows for several failed elections.
 const RECOVERY_LIMIT_FACTOR: u32 = 10;

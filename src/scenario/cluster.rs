@@ -2,19 +2,19 @@
 
 use std::cell::RefCell;
 
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedSet;
+use elara_simulation::world::cluster::{Cluster, Region};
 use serde_json::{Value, json};
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedSet;
-use crate::scenario::codec::Codec;
-use crate::scenario::entries::{entries, reject_duplicate};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent, shorten};
-use crate::scenario::keys::{Keys, Object};
-use crate::scenario::schema::{self, reference};
-use crate::scenario::target;
-use crate::scenario::values::{count, expected_number, non_empty_list_of, text};
-use crate::world::cluster::{Cluster, Region};
+use crate::codec::Codec;
+use crate::entries::{entries, reject_duplicate};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent, shorten};
+use crate::keys::{Keys, Object};
+use crate::schema::{self, reference};
+use crate::target;
+use crate::values::{count, expected_number, non_empty_list_of, text};
 
 const NODES_MAX: u64 = 10_000;
 const REGIONS_MAX: usize = 1_000;

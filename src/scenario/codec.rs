@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::{Instant, nanos};
+use elara_simulation::world::cluster::Cluster;
 use serde_json::{Value, json};
 
-use crate::kernel::random::Probability;
-use crate::kernel::time::{Instant, nanos};
-use crate::scenario::error::Decoded;
-use crate::scenario::json::Json;
-use crate::scenario::keys::{Context, Keys, Object};
-use crate::scenario::named::{Named, names, read_named, write_named};
-use crate::scenario::schema::{self, reference};
-use crate::scenario::values::{
+use crate::error::Decoded;
+use crate::json::Json;
+use crate::keys::{Context, Keys, Object};
+use crate::named::{Named, names, read_named, write_named};
+use crate::schema::{self, reference};
+use crate::values::{
     count, count32, duration, duration_text, flag, list_of, positive_duration, probability,
     probability_value, signed_duration, signed_duration_text, size, size_value, text, thousandths,
 };
-use crate::world::cluster::Cluster;
 
 pub struct Codec<T> {
     pub schema: fn() -> Value,

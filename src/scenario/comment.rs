@@ -2,8 +2,8 @@
 //!
 //! They are removed from the tree first, so that no decoder needs to handle them.
 
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent};
 
 pub const KEY: &str = "$comment";
 

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::distribution::Distribution;
+use elara_simulation::world::cluster::Cluster;
 use serde_json::{Value, json};
 
-use crate::kernel::distribution::Distribution;
-use crate::scenario::codec::{Codec, DURATION, decimal};
-use crate::scenario::entries::{Variant, variant};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent};
-use crate::scenario::keys::{Context, Keys};
-use crate::scenario::schema::{self, reference};
-use crate::scenario::values::{duration, duration_text, duration_within, range};
-use crate::world::cluster::Cluster;
+use crate::codec::{Codec, DURATION, decimal};
+use crate::entries::{Variant, variant};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent};
+use crate::keys::{Context, Keys};
+use crate::schema::{self, reference};
+use crate::values::{duration, duration_text, duration_within, range};
 
 /// The maximal mean, median or minimum of a distribution with a tail. Its largest sample still fits 64-bit nanoseconds.
 const TAIL_MAX: Duration = Duration::from_secs(3_600);
@@ -147,9 +147,10 @@ pub fn value_or_range(
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::time::nanos;
+
     use super::*;
-    use crate::kernel::time::nanos;
-    use crate::scenario::values::DURATION_MAX;
+    use crate::values::DURATION_MAX;
 
     #[test]
     fn extreme_distributions_do_not_overflow_the_kernel() {

@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent, JsonEntry, shorten};
-use crate::scenario::suggest::{self, KnownName};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent, JsonEntry, shorten};
+use crate::suggest::{self, KnownName};
 
 /// An object whose only key selects one of several variants.
 #[derive(Clone, Copy)]

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::scenario::SIZE_MAX;
-use crate::scenario::json::{Json, Origin};
-use crate::scenario::syntax::{self, Diagnosis};
+use crate::SIZE_MAX;
+use crate::json::{Json, Origin};
+use crate::syntax::{self, Diagnosis};
 
 /// A scenario that cannot be used. Its text is one line: location, path, problem, fix.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::system::Ablation;
+use elara_checkers::{ServiceLevel, registry};
+use elara_simulation::world::fault::Target;
 use serde_json::json;
 
-use crate::checkers::{ServiceLevel, registry};
-use crate::kernel::random::Probability;
-use crate::kernel::time::Instant;
-use crate::scenario::codec::{Codec, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number};
-use crate::scenario::entries::{Variant, variant};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent};
-use crate::scenario::keys::{Context, Keys, Object};
-use crate::scenario::schema::{self, reference};
-use crate::scenario::systems::{is_built_in, read_pattern};
-use crate::scenario::target::TARGET;
-use crate::scenario::values::{duration_text, list_of, non_empty_list_of, one_of, text};
-use crate::system::Ablation;
-use crate::world::fault::Target;
+use crate::codec::{Codec, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number};
+use crate::entries::{Variant, variant};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent};
+use crate::keys::{Context, Keys, Object};
+use crate::schema::{self, reference};
+use crate::systems::{is_built_in, read_pattern};
+use crate::target::TARGET;
+use crate::values::{duration_text, list_of, non_empty_list_of, one_of, text};
 
 /// The checkers of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,33 +6,32 @@
 
 use std::time::Duration;
 
-use crate::kernel::distribution::Distribution;
-use crate::kernel::time::Instant;
-use crate::scenario::codec::{
-    Codec, DURATION, FLAG, NUMBER, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME, word,
-};
-use crate::scenario::distribution::DISTRIBUTION;
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::fault_kind::find_spec;
-use crate::scenario::fault_objects::{
-    clock_keys, cpu_keys, disk_keys, drop_keys, link_keys, point_keys,
-};
-use crate::scenario::json::{Json, JsonContent};
-use crate::scenario::keys::{Keys, ObjectSchema};
-use crate::scenario::named::Named;
-use crate::scenario::nemesis;
-use crate::scenario::partition;
-use crate::scenario::schema::{self, reference};
-use crate::scenario::suggest::KnownName;
-use crate::scenario::systems::distinct_nodes;
-use crate::scenario::target::{self, FAULT_TARGET};
-use crate::scenario::trigger::{self, TRIGGER};
-use crate::scenario::values::{duration, duration_text, list_of, one_of};
-use crate::world::cluster::Cluster;
-use crate::world::fault::{
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::time::Instant;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{
     ClockFault, DiskFault, DropMessage, Fault, LinkChange, LinkFault, MachineFault, Partition,
     PartitionMode, PartitionShape, PowerFailure, ScheduledFault, Swizzle, Target,
 };
+
+use crate::codec::{
+    Codec, DURATION, FLAG, NUMBER, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME, word,
+};
+use crate::distribution::DISTRIBUTION;
+use crate::error::{Decoded, Problem};
+use crate::fault_kind::find_spec;
+use crate::fault_objects::{clock_keys, cpu_keys, disk_keys, drop_keys, link_keys, point_keys};
+use crate::json::{Json, JsonContent};
+use crate::keys::{KeySchema, Keys, ObjectSchema};
+use crate::named::Named;
+use crate::nemesis;
+use crate::partition;
+use crate::schema::{self, reference};
+use crate::suggest::KnownName;
+use crate::systems::distinct_nodes;
+use crate::target::{self, FAULT_TARGET};
+use crate::trigger::{self, TRIGGER};
+use crate::values::{duration, duration_text, list_of, one_of};
 
 /// A kind of fault: its syntax and its effect.
 #[derive(Clone, Copy, Debug)]
@@ -361,6 +360,12 @@ fn read_members(json: &Json, cluster: &Cluster) -> Decoded<Target> {
 impl FaultSpec {
     pub(crate) const fn known_name(&self) -> KnownName<'static> {
         KnownName { name: self.name, synonyms: self.synonyms }
+    }
+
+    /// The keys of this fault in a timeline.
+    #[must_use]
+    pub fn keys(&self) -> Vec<KeySchema> {
+        self.schema(Timing::Scheduled).keys
     }
 
     pub(crate) fn schema(&self, timing: Timing) -> ObjectSchema {

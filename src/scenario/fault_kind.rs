@@ -1,9 +1,9 @@
 //! Finds the kind of a fault by its keys, or the kind that its author meant.
 
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::fault::{FAULTS, FaultSpec, Timing};
-use crate::scenario::json::{Json, JsonContent, JsonEntry, shorten};
-use crate::scenario::suggest;
+use crate::error::{Decoded, Problem};
+use crate::fault::{FAULTS, FaultSpec, Timing};
+use crate::json::{Json, JsonContent, JsonEntry, shorten};
+use crate::suggest;
 
 /// The only fault name that is also a key of other faults. `{"kill": ..., "restart": ...}` is a misspelled crash, not a restart.
 const RESTART: &str = "restart";

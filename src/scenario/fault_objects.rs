@@ -2,21 +2,23 @@
 
 use std::time::Duration;
 
+use elara_simulation::world::fault::{
+    ClockFault, DiskFault, DropMessage, LinkChange, LinkFault, Target,
+};
 use serde_json::json;
 
-use crate::scenario::codec::{
+use crate::codec::{
     Codec, DURATION, FLAG, ORDINAL, POSITIVE_DURATION, PROBABILITY, SIGNED_DURATION, TEXT, number32,
 };
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::Json;
-use crate::scenario::keys::{Context, Keys};
-use crate::scenario::machine::DRIFT_MAX;
-use crate::scenario::network::{change_keys, link_ends};
-use crate::scenario::schema::{self, reference};
-use crate::scenario::suggest;
-use crate::scenario::target::{self, TARGET};
-use crate::scenario::values::{integer, non_empty_list_of, one_of};
-use crate::world::fault::{ClockFault, DiskFault, DropMessage, LinkChange, LinkFault, Target};
+use crate::error::{Decoded, Problem};
+use crate::json::Json;
+use crate::keys::{Context, Keys};
+use crate::machine::DRIFT_MAX;
+use crate::network::{change_keys, link_ends};
+use crate::schema::{self, reference};
+use crate::suggest;
+use crate::target::{self, TARGET};
+use crate::values::{integer, non_empty_list_of, one_of};
 
 const TARGETS: Codec<Vec<Target>> = Codec::new(
     || schema::pair(&reference("target")),

@@ -12,19 +12,19 @@
 use std::cell::{Cell, OnceCell};
 use std::time::Duration;
 
+use elara_base::primitives::time::Instant;
+use elara_base::system::{DEFAULT_DESCRIPTION, Description};
+use elara_simulation::world::cluster::Cluster;
 use serde_json::{Map, Value};
 
-use crate::kernel::time::Instant;
-use crate::scenario::codec::Codec;
-use crate::scenario::entries::{Presence, reject_duplicate};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent, JsonEntry};
-use crate::scenario::schema;
-use crate::scenario::suggest::{KnownName, one_of};
-use crate::scenario::unknown_key::unknown_key;
-use crate::scenario::workload::Functions;
-use crate::system::{DEFAULT_DESCRIPTION, Description};
-use crate::world::cluster::Cluster;
+use crate::codec::Codec;
+use crate::entries::{Presence, reject_duplicate};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent, JsonEntry};
+use crate::schema;
+use crate::suggest::{KnownName, one_of};
+use crate::unknown_key::unknown_key;
+use crate::workload::Functions;
 
 /// The parts of the scenario that have been read so far. Later keys are validated against them.
 pub struct Context<'a> {
@@ -99,10 +99,15 @@ pub struct ObjectSchema {
     pub keys: Vec<KeySchema>,
 }
 
+/// The description of a key of an object.
+#[derive(Clone, Debug)]
 pub struct KeySchema {
+    /// Its name in a file.
     pub name: &'static str,
+    /// Its meaning, in a few words.
     pub about: &'static str,
-    pub presence: Presence,
+    pub(crate) presence: Presence,
+    /// The JSON Schema of its value.
     pub value_schema: Value,
 }
 

@@ -1,13 +1,13 @@
 //! The behaviour of each node's disk, clock and processor.
 
+use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits};
 use serde_json::json;
 
-use crate::scenario::codec::{Codec, DURATION, FLAG, NANOS, ORDINAL, PROBABILITY, SIZE};
-use crate::scenario::distribution::{DISTRIBUTION, value_or_range};
-use crate::scenario::keys::{Keys, Object};
-use crate::scenario::schema::{self, reference};
-use crate::scenario::values::{integer, signed_duration, signed_duration_text};
-use crate::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits};
+use crate::codec::{Codec, DURATION, FLAG, NANOS, ORDINAL, PROBABILITY, SIZE};
+use crate::distribution::{DISTRIBUTION, value_or_range};
+use crate::keys::{Keys, Object};
+use crate::schema::{self, reference};
+use crate::values::{integer, signed_duration, signed_duration_text};
 
 /// The maximal drift, in parts per million: a clock that runs at one and a half times the true speed.
 pub const DRIFT_MAX: i64 = 500_000;

@@ -1,18 +1,18 @@
 //! The key `network.messages`: rules that drop, delay, duplicate or corrupt single messages.
 
+use elara_base::primitives::ids::ClientId;
+use elara_base::primitives::sorted::SortedSet;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::network::fates::{DeliveryPlan, ExplicitFate, LinkEnd, MessageFate};
 use serde_json::{Value, json};
 
-use crate::kernel::ids::ClientId;
-use crate::kernel::sorted::SortedSet;
-use crate::scenario::codec::{Codec, DURATION, FLAG, NUMBER, objects, read_object};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::Json;
-use crate::scenario::keys::{Context, Keys, Object};
-use crate::scenario::schema;
-use crate::scenario::target;
-use crate::scenario::values::list_of;
-use crate::world::cluster::Cluster;
-use crate::world::network::fates::{DeliveryPlan, ExplicitFate, LinkEnd, MessageFate};
+use crate::codec::{Codec, DURATION, FLAG, NUMBER, objects, read_object};
+use crate::error::{Decoded, Problem};
+use crate::json::Json;
+use crate::keys::{Context, Keys, Object};
+use crate::schema;
+use crate::target;
+use crate::values::list_of;
 
 pub const FATES: Codec<Vec<MessageFate>> = Codec { read, ..objects() };
 

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::scenario::error::Decoded;
-use crate::scenario::json::Json;
-use crate::scenario::values::one_of;
+use crate::error::Decoded;
+use crate::json::Json;
+use crate::values::one_of;
 
 /// A type with names for some of its values.
 pub trait Named: Clone + PartialEq + 'static {

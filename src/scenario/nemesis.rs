@@ -2,26 +2,26 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::distribution::Distribution;
+use elara_simulation::world::assumptions::Budget;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis, swarm};
 use serde_json::{Value, json};
 
-use crate::kernel::distribution::Distribution;
-use crate::scenario::codec::{Codec, FLAG};
-use crate::scenario::distribution::DISTRIBUTION;
-use crate::scenario::entries::{Variant, variant};
-use crate::scenario::error::Problem;
-use crate::scenario::fault::{FAULTS, FaultSpec, Timing, fault_keys, spec_of};
-use crate::scenario::fault_kind::find_spec;
-use crate::scenario::json::JsonContent;
-use crate::scenario::keys::Keys;
-use crate::scenario::named::Named;
-use crate::scenario::schema::{self, reference};
-use crate::scenario::suggest::KnownName;
-use crate::scenario::trigger::{self, TRIGGER};
-use crate::scenario::values::{list_of, non_empty_list_of, one_of};
-use crate::scenario::write::one_line;
-use crate::world::assumptions::Budget;
-use crate::world::cluster::Cluster;
-use crate::world::nemesis::{Generator, HealScope, Nemesis, swarm};
+use crate::codec::{Codec, FLAG};
+use crate::distribution::DISTRIBUTION;
+use crate::entries::{Variant, variant};
+use crate::error::Problem;
+use crate::fault::{FAULTS, FaultSpec, Timing, fault_keys, spec_of};
+use crate::fault_kind::find_spec;
+use crate::json::JsonContent;
+use crate::keys::Keys;
+use crate::named::Named;
+use crate::schema::{self, reference};
+use crate::suggest::KnownName;
+use crate::trigger::{self, TRIGGER};
+use crate::values::{list_of, non_empty_list_of, one_of};
+use crate::write::one_line;
 
 pub(super) const NEMESIS: Codec<Nemesis> = Codec::new(
     || {

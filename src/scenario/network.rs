@@ -1,15 +1,16 @@
 //! The behaviour of the network in a scenario.
 
-use crate::scenario::codec::{Codec, FLAG, PROBABILITY, SIZE};
-use crate::scenario::distribution::DISTRIBUTION;
-use crate::scenario::error::Problem;
-use crate::scenario::keys::{Keys, Object};
-use crate::scenario::messages::FATES;
-use crate::scenario::schema::{self, reference};
-use crate::scenario::target::{REGION, region_value};
-use crate::scenario::values::{list_of, size, size_value};
-use crate::world::fault::LinkChange;
-use crate::world::options::{LinkOptions, NetworkOptions, RegionLink};
+use elara_simulation::world::fault::LinkChange;
+use elara_simulation::world::options::{LinkOptions, NetworkOptions, RegionLink};
+
+use crate::codec::{Codec, FLAG, PROBABILITY, SIZE};
+use crate::distribution::DISTRIBUTION;
+use crate::error::Problem;
+use crate::keys::{Keys, Object};
+use crate::messages::FATES;
+use crate::schema::{self, reference};
+use crate::target::{REGION, region_value};
+use crate::values::{list_of, size, size_value};
 
 impl Object for NetworkOptions {
     fn blank() -> Self {

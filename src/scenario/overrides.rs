@@ -2,8 +2,8 @@
 //!
 //! Options and files go through the same decoders, so both get the same validation. An error names the option instead of a line.
 
-use crate::scenario::error::{ErrorLocation, ScenarioError};
-use crate::scenario::json::{IdAllocator, Json, JsonContent, JsonEntry, Origin};
+use crate::error::{ErrorLocation, ScenarioError};
+use crate::json::{IdAllocator, Json, JsonContent, JsonEntry, Origin};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {

@@ -1,20 +1,20 @@
 //! Partitions: which links are affected, and how.
 
+use elara_base::primitives::ids::NodeId;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{Partition, PartitionMode, PartitionShape, Target};
 use serde_json::{Value, json};
 
-use crate::kernel::ids::NodeId;
-use crate::scenario::codec::{Codec, POSITIVE_DURATION};
-use crate::scenario::distribution::DISTRIBUTION;
-use crate::scenario::entries::{Variant, variant};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent};
-use crate::scenario::keys::{Context, Keys};
-use crate::scenario::named::{Named, names, read_named, write_named};
-use crate::scenario::schema::{self, reference};
-use crate::scenario::target::{self, TARGET};
-use crate::scenario::values::{non_empty_list_of, one_of};
-use crate::world::cluster::Cluster;
-use crate::world::fault::{Partition, PartitionMode, PartitionShape, Target};
+use crate::codec::{Codec, POSITIVE_DURATION};
+use crate::distribution::DISTRIBUTION;
+use crate::entries::{Variant, variant};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent};
+use crate::keys::{Context, Keys};
+use crate::named::{Named, names, read_named, write_named};
+use crate::schema::{self, reference};
+use crate::target::{self, TARGET};
+use crate::values::{non_empty_list_of, one_of};
 
 pub fn keys(partition: &mut Partition, keys: &mut Keys<'_>) {
     keys.key("partition", "the sides that cannot reach each other, or another form")

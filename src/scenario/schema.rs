@@ -1,21 +1,20 @@
 //! The JSON Schema (draft 2020-12) of scenario files, made from the same keys as the parser.
 
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::system::{Description, OptionKind};
+use elara_checkers::registry;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use crate::checkers::registry;
-use crate::kernel::sorted::SortedSet;
-use crate::scenario;
-use crate::scenario::codec::schema_of;
-use crate::scenario::comment;
-use crate::scenario::distribution::DISTRIBUTIONS;
-use crate::scenario::entries::{Presence, Variant};
-use crate::scenario::fault::{FAULTS, Timing};
-use crate::scenario::keys::{KeySchema, Keys, ObjectSchema};
-use crate::scenario::systems::{SystemChoice, default_value, is_built_in};
-use crate::scenario::target::{ONE_OF, ROLES};
-use crate::scenario::workload::{WEIGHT_MAX, functions_with};
-use crate::system::{Description, OptionKind};
+use crate::codec::schema_of;
+use crate::comment;
+use crate::distribution::DISTRIBUTIONS;
+use crate::entries::{Presence, Variant};
+use crate::fault::{FAULTS, Timing};
+use crate::keys::{KeySchema, Keys, ObjectSchema};
+use crate::systems::{SystemChoice, default_value, is_built_in};
+use crate::target::{ONE_OF, ROLES};
+use crate::workload::{WEIGHT_MAX, functions_with};
 
 const DURATION: &str = r"^\s*[0-9]+(\.[0-9]+)?\s*(ns|us|µs|ms|s|m|min|h)\s*$";
 const SIGNED_DURATION: &str = r"^-?\s*[0-9]+(\.[0-9]+)?\s*(ns|us|µs|ms|s|m|min|h)\s*$";
@@ -28,7 +27,7 @@ pub fn schema(systems: &[&'static Description], checkers: &[&'static str]) -> Va
     let mut root = Map::new();
     root.insert("$schema".into(), json!("https://json-schema.org/draft/2020-12/schema"));
     root.insert("title".into(), json!("elara scenario"));
-    let Value::Object(object) = scenario::root_schema() else {
+    let Value::Object(object) = crate::root_schema() else {
         unreachable!("the schema of an object is an object")
     };
     root.extend(object);

@@ -2,21 +2,21 @@
 
 use std::borrow::Cow;
 
+use elara_base::history::{Operation, Value, functions};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_simulation::client::script::ScriptedOperation;
 use serde_json::json;
 
-use crate::client::script::ScriptedOperation;
-use crate::history::{Operation, Value, functions};
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
-use crate::scenario::codec::{Codec, TIME, number32, objects, read_object};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent};
-use crate::scenario::keys::{Context, Keys, Object};
-use crate::scenario::schema::{self, reference};
-use crate::scenario::target;
-use crate::scenario::values::{count32, duration, duration_text, list_of, text};
-use crate::scenario::workload::{check_served, function_names};
+use crate::codec::{Codec, TIME, number32, objects, read_object};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent};
+use crate::keys::{Context, Keys, Object};
+use crate::schema::{self, reference};
+use crate::target;
+use crate::values::{count32, duration, duration_text, list_of, text};
+use crate::workload::{check_served, function_names};
 
 pub(super) const SCRIPT: Codec<Vec<ScriptedOperation>> = Codec { read, ..objects() };
 

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::scenario::codec::Codec;
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent};
-use crate::scenario::schema;
+use crate::codec::Codec;
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent};
+use crate::schema;
 
 /// Describes valid seeds, for messages.
 pub const EXPECTED: &str = "a seed: a whole number below 2^64, or a git commit hash";

@@ -2,28 +2,28 @@
 //!
 //! The system's [`Description`] has the valid options, patterns and coverage marks.
 
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::{
+    DEFAULT_DESCRIPTION, Description, OptionKind, OptionSchema, OptionValue, SystemConfig,
+};
+use elara_simulation::world::cluster::Cluster;
 use serde_json::{Value, json};
 
-use crate::kernel::ids::NodeId;
-use crate::patterns::synonyms;
-use crate::scenario::codec::{Codec, object};
-use crate::scenario::entries::{entries, reject_duplicate};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, shorten};
-use crate::scenario::keys::{Keys, Object};
-use crate::scenario::schema::{self, reference};
-use crate::scenario::suggest::{self, KnownName};
-use crate::scenario::target::{node_value, read_node};
-use crate::scenario::values::{
+use crate::book::descriptions;
+use crate::book::synonyms;
+use crate::codec::{Codec, object};
+use crate::entries::{entries, reject_duplicate};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, shorten};
+use crate::keys::{Keys, Object};
+use crate::schema::{self, reference};
+use crate::suggest::{self, KnownName};
+use crate::target::{node_value, read_node};
+use crate::values::{
     count, duration_text, list_of, non_empty_list_of, one_of, positive_duration, range, size,
     size_value, text,
 };
-use crate::scenario::workload::Functions;
-use crate::system::{
-    DEFAULT_DESCRIPTION, Description, OptionKind, OptionSchema, OptionValue, SystemConfig,
-};
-use crate::systems::descriptions;
-use crate::world::cluster::Cluster;
+use crate::workload::Functions;
 
 /// The system that a scenario runs, and its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +64,9 @@ impl SystemChoice {
     pub fn named(name: &str) -> Self {
         let known = descriptions();
         let found = known.iter().find(|system| system.name == name);
-        Self::of(found.unwrap_or_else(|| panic!("no system `{name}` comes with elara")))
+        Self::of(found.unwrap_or_else(|| {
+            panic!("no system `{name}` comes with elara's feature `book`, or that feature is off")
+        }))
     }
 
     /// Adds an option.
@@ -101,7 +103,7 @@ impl SystemChoice {
     /// The first unknown pattern, with a suggestion.
     ///
     /// # Panics
-    /// If the system does not have one of the options: see [`Scenario::validate`](crate::scenario::Scenario::validate).
+    /// If the system does not have one of the options: see [`Scenario::validate`](crate::Scenario::validate).
     pub fn config(&self, without: &[String]) -> Result<SystemConfig, String> {
         without
             .iter()
@@ -112,7 +114,8 @@ impl SystemChoice {
 }
 
 /// Whether a system comes with elara. Any other may have its own functions and checkers.
-pub(crate) fn is_built_in(system: &Description) -> bool {
+#[must_use]
+pub fn is_built_in(system: &Description) -> bool {
     // Your own system may have the same name as one of elara's, so this compares addresses.
     *system != DEFAULT_DESCRIPTION
         && descriptions().iter().any(|built_in| std::ptr::eq(*built_in, system))

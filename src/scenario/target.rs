@@ -1,17 +1,17 @@
 //! The targets of faults.
 
+use elara_base::primitives::ids::NodeId;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::Target;
 use serde_json::{Value, json};
 
-use crate::kernel::ids::NodeId;
-use crate::scenario::codec::Codec;
-use crate::scenario::entries::{Variant, variant};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent, shorten};
-use crate::scenario::schema::{self, reference};
-use crate::scenario::suggest::{self, KnownName};
-use crate::scenario::values::non_empty_list_of;
-use crate::world::cluster::Cluster;
-use crate::world::fault::Target;
+use crate::codec::Codec;
+use crate::entries::{Variant, variant};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent, shorten};
+use crate::schema::{self, reference};
+use crate::suggest::{self, KnownName};
+use crate::values::non_empty_list_of;
 
 /// The reserved target names, each with its target and its synonyms.
 pub const ROLES: [(&str, Target, &[&str]); 8] = [

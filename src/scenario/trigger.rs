@@ -1,15 +1,15 @@
 //! The trigger of a fault: the key `upon`.
 
+use elara_simulation::world::fault::{Fault, Trigger};
 use serde_json::json;
 
-use crate::scenario::codec::Codec;
-use crate::scenario::entries::{Variant, variant};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent};
-use crate::scenario::named::{Named, names, read_named, write_named};
-use crate::scenario::schema;
-use crate::scenario::values::count;
-use crate::world::fault::{Fault, Trigger};
+use crate::codec::Codec;
+use crate::entries::{Variant, variant};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent};
+use crate::named::{Named, names, read_named, write_named};
+use crate::schema;
+use crate::values::count;
 
 /// The triggers without parameters.
 impl Named for Trigger {

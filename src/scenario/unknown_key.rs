@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 
-use crate::scenario::comment;
-use crate::scenario::error::Problem;
-use crate::scenario::json::{JsonEntry, shorten};
-use crate::scenario::keys::Context;
-use crate::scenario::schema::schema;
-use crate::scenario::suggest::{KnownName, did_you_mean, nearest, one_of};
+use crate::comment;
+use crate::error::Problem;
+use crate::json::{JsonEntry, shorten};
+use crate::keys::Context;
+use crate::schema::schema;
+use crate::suggest::{KnownName, did_you_mean, nearest, one_of};
 
 /// The number of nesting levels that are searched for a misplaced key. Deeper objects are parts of faults.
 const DEPTH_MAX: usize = 3;

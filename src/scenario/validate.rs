@@ -3,12 +3,12 @@
 //! All validation is in the parser, so the scenario is written and read back. That takes less than a thousandth of the time of
 //! a typical run.
 
-use crate::scenario::error::{ErrorLocation, Problem, ScenarioError};
-use crate::scenario::json::{IdAllocator, Json};
-use crate::scenario::{Scenario, comment, read, to_value};
+use crate::error::{ErrorLocation, Problem, ScenarioError};
+use crate::json::{IdAllocator, Json};
+use crate::{Scenario, comment, read, to_value};
 
 impl Scenario {
-    /// Checks a scenario that was made in code as strictly as a file. [`run`](crate::run::run) does this first.
+    /// Checks a scenario that was made in code as strictly as a file. [`run`](elara_run::run) does this first.
     ///
     /// # Errors
     /// The problem that [`parse`](Self::parse) finds in the text of [`to_json`](Self::to_json), or a value that this text cannot

@@ -5,14 +5,14 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::nanos;
 use serde_json::{Value, json};
 
-use crate::kernel::random::Probability;
-use crate::kernel::time::nanos;
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent, shorten};
-use crate::scenario::suggest::{self, KnownName};
-use crate::scenario::units::{
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent, shorten};
+use crate::suggest::{self, KnownName};
+use crate::units::{
     SIZE_UNITS, TIME_UNITS, guess_value, parse_decimal, parse_with_unit, split_unit,
 };
 
@@ -302,7 +302,7 @@ pub fn probability_value(probability: Probability) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::json::IdAllocator;
+    use crate::json::IdAllocator;
 
     fn parse(text: &str) -> Json {
         Json::parse(text, &mut IdAllocator::default()).expect("it is JSON")

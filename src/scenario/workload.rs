@@ -2,26 +2,24 @@
 
 use std::borrow::Cow;
 
+use elara_base::history::functions;
+use elara_base::system::Description;
+use elara_simulation::client::workload::{ClientGroup, Routing, Workload, WorkloadEnd};
 use serde_json::{Value, json};
 
-use crate::client::workload::{ClientGroup, Routing, Workload, WorkloadEnd};
-use crate::history::functions;
-use crate::scenario::codec::{
-    Codec, FLAG, NUMBER, POSITIVE_DURATION, number, number32, objects, word,
-};
-use crate::scenario::distribution::DISTRIBUTION;
-use crate::scenario::entries::{entries, reject_duplicate};
-use crate::scenario::error::{Decoded, Problem};
-use crate::scenario::json::{Json, JsonContent, JsonEntry, shorten};
-use crate::scenario::keys::{Keys, Object};
-use crate::scenario::named::Named;
-use crate::scenario::schema::{self, reference};
-use crate::scenario::script::SCRIPT;
-use crate::scenario::suggest::{self, KnownName};
-use crate::scenario::systems::is_built_in;
-use crate::scenario::target::REGION;
-use crate::scenario::values::{count32, integer, range};
-use crate::system::Description;
+use crate::codec::{Codec, FLAG, NUMBER, POSITIVE_DURATION, number, number32, objects, word};
+use crate::distribution::DISTRIBUTION;
+use crate::entries::{entries, reject_duplicate};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonContent, JsonEntry, shorten};
+use crate::keys::{Keys, Object};
+use crate::named::Named;
+use crate::schema::{self, reference};
+use crate::script::SCRIPT;
+use crate::suggest::{self, KnownName};
+use crate::systems::is_built_in;
+use crate::target::REGION;
+use crate::values::{count32, integer, range};
 
 /// The functions that clients can call, each with its description and its synonyms.
 pub const FUNCTIONS: [(&str, &str, &[&str]); 8] = [

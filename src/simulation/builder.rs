@@ -6,19 +6,20 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::node::Node;
+use elara_base::node::host::{Host, Nodes};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::system::SessionSupport;
+use elara_base::trace::{Event, first_difference};
+use elara_checkers::{Checker, CheckerOptions, Checkers};
+
 use crate::Simulation;
-use crate::checkers::{Checker, CheckerOptions, Checkers};
 use crate::client::workload::Workload;
-use crate::kernel::distribution::Distribution;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::Probability;
-use crate::kernel::time::Instant;
-use crate::node::Node;
-use crate::node::host::{Host, Nodes};
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::Outcome;
-use crate::system::SessionSupport;
-use crate::trace::{Event, first_difference};
 use crate::world::cluster::Cluster;
 use crate::world::fault::{Fault, ScheduledFault, Trigger};
 use crate::world::options::{DiskOptions, NetworkOptions};
@@ -46,10 +47,10 @@ impl Simulation {
     ///
     /// ```
     /// # mod elara {
-    /// #     pub use elara_core::{kernel, node};
+    /// #     pub use elara_base::{node, primitives};
     /// #     pub use elara_simulation as simulation;
     /// # }
-    /// use elara::kernel::ids::NodeId;
+    /// use elara::primitives::ids::NodeId;
     /// use elara::node::context::Context;
     /// use elara::node::{Message, Node};
     /// use elara::simulation::Simulation;

@@ -20,16 +20,17 @@ pub mod workload;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use elara_base::history::{HistoryEvent, Operation, Value, functions};
+use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::ids::{ClientId, NodeId};
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+use elara_base::system::SessionSupport;
+
 use crate::client::generator::OperationGenerator;
 use crate::client::generator::keys::KeyChooser;
 use crate::client::script::ScriptedOperation;
 use crate::client::workload::{Routing, Workload, WorkloadEnd};
-use crate::history::{HistoryEvent, Operation, Value, functions};
-use crate::kernel::ids::{ClientId, NodeId};
-use crate::kernel::random::{Purpose, Stream};
-use crate::kernel::time::Instant;
-use crate::node::{Reply, ReplyToken, Request};
-use crate::system::SessionSupport;
 use crate::world::cluster::Cluster;
 
 /// An action that the simulation carries out for a client.

@@ -1,14 +1,15 @@
 //! Connects the clients to the simulation: wakes them, carries out their actions, and passes replies to them.
 
+use elara_base::history::{Operation, Value, functions};
+use elara_base::node::{Reply, ReplyToken};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Endpoint, Fact};
+
 use crate::client::final_reads::final_reads;
 use crate::client::generator::{OperationGenerator, logs};
 use crate::client::workload::WorkloadEnd;
 use crate::client::{Action, Client, ListedOperation};
-use crate::history::{Operation, Value, functions};
-use crate::kernel::ids::NodeId;
-use crate::kernel::time::Instant;
-use crate::node::{Reply, ReplyToken};
-use crate::trace::{Endpoint, Fact};
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
 pub(super) struct ClientSlot {

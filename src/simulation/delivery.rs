@@ -2,16 +2,17 @@
 
 use std::fmt::{self, Write};
 
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::NodeId;
-use crate::kernel::traced::Traced;
-use crate::node::host::{Host, Input, MessageHandle, MessageKey};
-use crate::node::{Reply, ReplyToken, Request};
+use elara_base::node::host::{Host, Input, MessageHandle, MessageKey};
+use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::traced::Traced;
+use elara_base::trace::excerpt::TraceText;
+use elara_base::trace::{Endpoint, Fact, LossReason};
+
 use crate::observe::Observer;
 use crate::options::RecordingLevel;
 use crate::panics::run_node_code;
-use crate::trace::excerpt::TraceText;
-use crate::trace::{Endpoint, Fact, LossReason};
 use crate::world::network::{ArrivalFate, Envelope, Fate, Frame, NetworkStatistics};
 use crate::{QueuedEvent, Simulation};
 

@@ -8,16 +8,17 @@ mod tail;
 mod target;
 mod trigger;
 
-use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
 
+use elara_base::history::{Operation, Value};
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Fact, Stop};
+
 use crate::faults::trigger::ArmedFault;
-use crate::history::{Operation, Value};
-use crate::kernel::ids::{Generation, NodeId};
-use crate::kernel::random::{Purpose, Stream};
-use crate::kernel::time::Instant;
 use crate::outcome::{FaultSpan, HeldBackFault, MissedFault};
-use crate::trace::{Fact, Stop};
 use crate::world::assumptions::SilentLoss;
 use crate::world::fault::{Fault, MachineFault, ScheduledFault, Target};
 use crate::world::network::effect::LinkEffect;

@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-use crate::claim::Claim;
-use crate::kernel::ids::{GroupId, NodeId};
+use elara_base::claim::Claim;
+use elara_base::node::context::{Machine, MachineParts};
+use elara_base::node::disk::{DiskAction, DiskTicket};
+use elara_base::node::effects::Effect;
+use elara_base::node::host::Input;
+use elara_base::node::timers::TimerKey;
+use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::system::SETUP_DONE;
+use elara_base::trace::{Fact, Stop};
+
 use crate::machine::{PendingEffect, QueuedInput};
-use crate::node::context::{Machine, MachineParts};
-use crate::node::disk::{DiskAction, DiskTicket};
-use crate::node::effects::Effect;
-use crate::node::host::Input;
-use crate::node::timers::TimerKey;
 use crate::panics::run_node_code;
-use crate::system::SETUP_DONE;
-use crate::trace::{Fact, Stop};
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
 /// The delay after which an operator restarts a node that stopped itself in the quiet phase because of an earlier disk fault.

@@ -19,7 +19,7 @@ pub struct Latencies {
 impl Latencies {
     /// Adds one duration.
     pub fn add(&mut self, duration: Duration) {
-        let nanos = crate::kernel::time::nanos(duration);
+        let nanos = elara_base::primitives::time::nanos(duration);
         if self.counts.is_empty() {
             self.counts = vec![0; BUCKETS];
         }

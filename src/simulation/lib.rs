@@ -29,9 +29,6 @@
 
 use std::ops::ControlFlow;
 
-use elara_checkers as checkers;
-use elara_core::{claim, history, kernel, node, system, trace};
-
 pub mod builder;
 pub mod client;
 mod clients;
@@ -48,30 +45,31 @@ pub mod outcome;
 mod panics;
 pub mod world;
 
-use crate::checkers::Checkers;
-pub use crate::checkers::PANIC;
+use elara_base::node::Node;
+use elara_base::node::disk::DiskTicket;
+use elara_base::node::effects::Effects;
+use elara_base::node::host::{Host, Nodes};
+use elara_base::node::timers::TimerKey;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::queue::EventQueue;
+use elara_base::primitives::slab::Slab;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Endpoint, Fact};
+use elara_checkers::Checkers;
+pub use elara_checkers::PANIC;
+
 use crate::client::Action;
 use crate::clients::ClientSlot;
 use crate::delivery::Packet;
 use crate::faults::{FaultId, Faults, ScheduleIndex};
-use crate::kernel::ids::NodeId;
-use crate::kernel::queue::EventQueue;
-use crate::kernel::slab::Slab;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::limits::Budget;
 use crate::links::OrderedStreams;
 use crate::machine::SimulatedMachine;
-use crate::node::Node;
-use crate::node::disk::DiskTicket;
-use crate::node::effects::Effects;
-use crate::node::host::{Host, Nodes};
-use crate::node::timers::TimerKey;
 use crate::observe::Observer;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::Outcome;
 use crate::panics::{catch_node_panic, run_node_code};
-use crate::trace::{Endpoint, Fact};
 use crate::world::clock::Clocks;
 use crate::world::nemesis::swizzle;
 use crate::world::network::Network;

@@ -9,17 +9,18 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use elara_base::node::timers::TimerKey;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::excerpt::TraceText;
+use elara_base::trace::{Event, Fact};
+
 use crate::Simulation;
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::machine::MAILBOX_MAX;
-use crate::node::timers::TimerKey;
 use crate::options::SimulationOptions;
 use crate::outcome::{Cutoff, RepeatedAction, StopCause};
 use crate::panics::run_node_code;
-use crate::trace::excerpt::TraceText;
-use crate::trace::{Event, Fact};
 
 /// The number of events between two checks.
 const CHECK_INTERVAL: u64 = 1_024;

@@ -9,16 +9,17 @@
 //!     -> 500 ms of silence -> Down          -> hello, both ways -> Up
 //! ```
 
-use crate::kernel::sorted::SortedMap;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use elara_base::node::LinkState;
+use elara_base::node::host::Input;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::trace::{Endpoint, Fact};
+
 use crate::delivery::PacketContent;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::Probability;
-use crate::node::LinkState;
-use crate::node::host::Input;
-use crate::trace::{Endpoint, Fact};
 use crate::world::fault::LinkChange;
 use crate::world::network::Envelope;
 use crate::world::network::effect::{Impairment, InFlight, LinkEffect};

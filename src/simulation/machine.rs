@@ -1,19 +1,20 @@
 //! One node's machine: its process, disk and timers, and the queued inputs.
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::claim::Role;
+use elara_base::claim::Role;
+use elara_base::node::disk::{DiskFile, DiskTicket};
+use elara_base::node::effects::Effect;
+use elara_base::node::host::{Host, Input, MessageHandle};
+use elara_base::node::timers::Timers;
+use elara_base::primitives::ids::{Generation, GroupId, NodeId};
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+use elara_base::primitives::traced::Traced;
+
 use crate::faults::FaultId;
-use crate::kernel::ids::{Generation, GroupId, NodeId};
-use crate::kernel::random::{Purpose, Stream};
-use crate::kernel::time::Instant;
-use crate::kernel::traced::Traced;
-use crate::node::disk::{DiskFile, DiskTicket};
-use crate::node::effects::Effect;
-use crate::node::host::{Host, Input, MessageHandle};
-use crate::node::timers::Timers;
 use crate::options::SimulationOptions;
 use crate::panics::run_node_code;
 use crate::world::disk::{Interruption, SimulatedDisk};

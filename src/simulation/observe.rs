@@ -1,21 +1,22 @@
 //! Passes each fact to the trace, to the checkers that subscribe to it, and to the summary for reports.
 
-use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
 
+use elara_base::claim::{Claim, Role};
+use elara_base::history::{HistoryEvent, Operation, Phase, functions};
+use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, FactOrigin, Interest, Stop, Trace};
+use elara_checkers::{Checkers, PANIC, Severity, Verdict, Violation};
+
 use crate::Simulation;
-use crate::checkers::{Checkers, PANIC, Severity, Verdict, Violation};
-use crate::claim::{Claim, Role};
-use crate::history::{HistoryEvent, Operation, Phase, functions};
-use crate::kernel::ids::{GroupId, NodeId};
-use crate::kernel::time::Instant;
 use crate::limits::Tally;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::{
     Cutoff, Downtime, LeaderSpan, OperationCounts, Outcome, RunPhase, TimelineStep,
 };
 use crate::panics::NodePanic;
-use crate::trace::{Event, Fact, FactOrigin, Interest, Stop, Trace};
 use crate::world::network::NetworkStatistics;
 
 const TIMELINE_STEPS: u64 = 72;
@@ -200,7 +201,7 @@ impl Observer {
             self.invoked_at[client] = event.at;
             return;
         }
-        let step_ns = crate::kernel::time::nanos(self.outcome.step);
+        let step_ns = elara_base::primitives::time::nanos(self.outcome.step);
         let [first, last] =
             [self.invoked_at[client], event.at].map(|at| (at.as_nanos() / step_ns) as usize);
         let steps = &mut self.outcome.timeline[group];

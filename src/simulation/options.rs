@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use elara_base::system::SessionSupport;
+
 use crate::client::workload::Workload;
-use crate::system::SessionSupport;
 use crate::world::assumptions::Assumptions;
 use crate::world::cluster::Cluster;
 use crate::world::fault::{Fault, ScheduledFault};
@@ -33,7 +34,7 @@ pub struct SimulationOptions {
     pub workload: Workload,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
-    /// Whether clients and random faults wait for the mark [`SETUP_DONE`](crate::system::SETUP_DONE).
+    /// Whether clients and random faults wait for the mark [`SETUP_DONE`](elara_base::system::SETUP_DONE).
     pub has_setup: bool,
     /// Whether the audit reads the whole state of every node, instead of each key once.
     pub reads_every_node: bool,

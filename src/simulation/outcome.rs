@@ -1,17 +1,17 @@
 //! The result of a run: verdicts, counters, and the data for reports.
 
-use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
 
+use elara_base::history::{HistoryEvent, Phase};
+use elara_base::node::Symptoms;
+use elara_base::primitives::ids::{Generation, GroupId, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Endpoint, Event};
+use elara_checkers::{Figure, Violation};
 use serde::{Deserialize, Serialize};
 
-use crate::checkers::{Figure, Violation};
-use crate::history::{HistoryEvent, Phase};
-use crate::kernel::ids::{Generation, GroupId, NodeId};
-use crate::kernel::time::Instant;
 use crate::latency::Latencies;
-use crate::node::Symptoms;
-use crate::trace::{Endpoint, Event};
 use crate::world::assumptions::SilentLoss;
 use crate::world::disk::DiskStatistics;
 use crate::world::fault::{Fault, MachineFault};

@@ -9,8 +9,8 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind};
 use std::sync::Once;
 
-use crate::kernel::ids::NodeId;
-use crate::node::hosted::panic_text;
+use elara_base::node::hosted::panic_text;
+use elara_base::primitives::ids::NodeId;
 
 thread_local! {
     /// The node whose code is running.

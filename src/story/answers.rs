@@ -1,17 +1,18 @@
 //! Explains why an answer to a client was stale or slow, or why it came before the write was durable.
 
-use crate::claim::agreement::Agreement;
-use crate::claim::ownership::Ownership;
-use crate::claim::{Claim, Role};
-use crate::kernel::ids::{Generation, LogIndex, NodeId, RequestId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::run::report::{Event, Fact, Note, Stop};
-use crate::story::inquiry::{Inquiry, is_sync, loses_unsynced};
-use crate::story::{StepSeverity, StoryStep, format_time};
-use crate::trace::Interest;
-use crate::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
-use crate::words::join_list;
-use crate::world::fault::Fault;
+use elara_base::claim::agreement::Agreement;
+use elara_base::claim::ownership::Ownership;
+use elara_base::claim::{Claim, Role};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::trace::Interest;
+use elara_base::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
+use elara_base::words::join_list;
+use elara_run::report::{Event, Fact, Note, Stop};
+use elara_simulation::world::fault::Fault;
+
+use crate::inquiry::{Inquiry, is_sync, loses_unsynced};
+use crate::{StepSeverity, StoryStep, format_time};
 
 /// The syncs during a request are mentioned if there are at least this many, and at least one per appended entry.
 const SYNCS_MIN: usize = 5;

@@ -1,15 +1,16 @@
 //! The operations of clients, their answers, and their retries.
 
-use crate::claim::Claim;
-use crate::history::{Operation, Phase, Value, functions};
-use crate::run::report::{Event, Fact, Severity};
-use crate::story::answers::ServedAnswer;
-use crate::story::headline::is_still_read;
-use crate::story::inquiry::{Draft, Inquiry, elapsed};
-use crate::story::staleness::{StaleRead, returned};
-use crate::story::{StepSeverity, StoryStep};
-use crate::trace::index::TracedOperation;
-use crate::words::operations;
+use elara_base::claim::Claim;
+use elara_base::history::{Operation, Phase, Value, functions};
+use elara_base::trace::index::TracedOperation;
+use elara_base::words::operations;
+use elara_run::report::{Event, Fact, Severity};
+
+use crate::answers::ServedAnswer;
+use crate::headline::is_still_read;
+use crate::inquiry::{Draft, Inquiry, elapsed};
+use crate::staleness::{StaleRead, returned};
+use crate::{StepSeverity, StoryStep};
 
 /// If a run has at most this many operations, all of them are shown.
 const ALL_SHOWN_MAX: usize = 6;

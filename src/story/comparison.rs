@@ -1,15 +1,16 @@
 //! The stories of two compared runs. Both cover the same operations and the same time, even if only one run failed.
 
-use crate::claim::Claim;
-use crate::claim::membership::Membership;
-use crate::kernel::ids::RequestId;
-use crate::kernel::sorted::SortedSet;
-use crate::kernel::time::Instant;
-use crate::run::report::{Event, Fact, FaultSpan, NoteKind, RunReport};
-use crate::scenario::Scenario;
-use crate::story::inquiry::Inquiry;
-use crate::story::{STEPS_MAX, StepSeverity, Story, StoryStep, describe_ablations};
-use crate::trace::Interest;
+use elara_base::claim::Claim;
+use elara_base::claim::membership::Membership;
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::Interest;
+use elara_run::report::{Event, Fact, FaultSpan, NoteKind, RunReport};
+use elara_scenario::Scenario;
+
+use crate::inquiry::Inquiry;
+use crate::{STEPS_MAX, StepSeverity, Story, StoryStep, describe_ablations};
 
 /// The stories of two runs, each of which must have its trace. If only one of them has a violation, the story of the other one
 /// shows how the same operations ended there.

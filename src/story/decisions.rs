@@ -4,16 +4,17 @@
 //! broken; this finds the decision that was wrong. Not every design follows Raft's rules, so a decision that only Raft forbids is
 //! a mistake only if it did harm.
 
-use crate::claim::agreement::Agreement;
-use crate::claim::{Claim, Role};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::run::report::{Event, Fact};
-use crate::story::inquiry::{Draft, Inquiry, ReplicaId, is_sync, loses_unsynced};
-use crate::story::logs::{Entry, Logs};
-use crate::story::subject::Subject;
-use crate::story::{StepSeverity, clients};
-use crate::trace::Interest;
-use crate::words::Words;
+use elara_base::claim::agreement::Agreement;
+use elara_base::claim::{Claim, Role};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::trace::Interest;
+use elara_base::words::Words;
+use elara_run::report::{Event, Fact};
+
+use crate::inquiry::{Draft, Inquiry, ReplicaId, is_sync, loses_unsynced};
+use crate::logs::{Entry, Logs};
+use crate::subject::Subject;
+use crate::{StepSeverity, clients};
 
 /// Checks a claim against the state before it, and adds a step if it is a mistake.
 pub(super) fn check<'a>(

@@ -2,15 +2,16 @@
 
 use std::mem::take;
 
-use crate::claim::{Claim, Role, RoleEvent};
-use crate::kernel::ids::{Generation, GroupId, NodeId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::run::report::{Event, Fact, FaultSpan, NoteKind, Severity};
-use crate::story::inquiry::{Draft, Inquiry, ReplicaId};
-use crate::story::{StepSeverity, StoryStep};
-use crate::trace::Interest;
-use crate::words::join_list;
-use crate::world::fault::Fault;
+use elara_base::claim::{Claim, Role, RoleEvent};
+use elara_base::primitives::ids::{Generation, GroupId, NodeId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::trace::Interest;
+use elara_base::words::join_list;
+use elara_run::report::{Event, Fact, FaultSpan, NoteKind, Severity};
+use elara_simulation::world::fault::Fault;
+
+use crate::inquiry::{Draft, Inquiry, ReplicaId};
+use crate::{StepSeverity, StoryStep};
 
 /// This many split votes in a row are no bad luck any more.
 const SPLIT_VOTES_MIN: usize = 3;

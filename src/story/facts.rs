@@ -1,18 +1,19 @@
 //! Steps for the evidence of a violation, and for what happened to single nodes and messages.
 
-use crate::claim::Claim;
-use crate::claim::membership::{Membership, Opinion};
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedSet;
-use crate::kernel::time::Instant;
-use crate::run::report::{
+use elara_base::claim::Claim;
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::Interest;
+use elara_base::words::Reference;
+use elara_run::report::{
     Actor, DiskError, Event, Evidence, Fact, LossReason, Observation, Severity, Stop,
 };
-use crate::story::inquiry::{Draft, Inquiry};
-use crate::story::{StepSeverity, StoryStep};
-use crate::trace::Interest;
-use crate::words::Reference;
-use crate::world::options::DiskOptions;
+use elara_simulation::world::options::DiskOptions;
+
+use crate::inquiry::{Draft, Inquiry};
+use crate::{StepSeverity, StoryStep};
 
 /// At most this many pieces of evidence are shown.
 const PROOF_MAX: usize = 6;

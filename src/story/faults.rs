@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use crate::claim::Claim;
-use crate::kernel::ids::{Generation, NodeId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
-use crate::run::report::{Downtime, Event, Fact, FaultSpan, Overview};
-use crate::story::inquiry::{Draft, Inquiry, is_sync, loses_synced, loses_unsynced};
-use crate::story::{StepSeverity, StoryStep, words};
-use crate::trace::Interest;
-use crate::words::join_list;
-use crate::world::fault::{Fault, MachineFault};
+use elara_base::claim::Claim;
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::Interest;
+use elara_base::words::join_list;
+use elara_run::report::{Downtime, Event, Fact, FaultSpan, Overview};
+use elara_simulation::world::fault::{Fault, MachineFault};
+
+use crate::inquiry::{Draft, Inquiry, is_sync, loses_synced, loses_unsynced};
+use crate::{StepSeverity, StoryStep, words};
 
 /// The faults before the violation that had an effect, with the data that disks lost.
 pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
@@ -136,7 +137,8 @@ fn unsynced_vote(inquiry: &Inquiry<'_>, loss: &Event) -> Option<(u64, NodeId, Ge
 }
 
 /// Describes a fault as a clause, with its duration if it ended before `end`.
-pub(crate) fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
+#[must_use]
+pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
     let duration = if span.to < end { span.to.since(span.from) } else { Duration::ZERO };
     let describe_fault =
         |duration| words::describe_fault(&span.fault, &span.nodes, &overview.cluster, duration);
@@ -172,9 +174,10 @@ fn why_no_effect<'a>(
 
 #[cfg(test)]
 mod tests {
+    use elara_simulation::world::cluster::Cluster;
+    use elara_simulation::world::fault::Target;
+
     use super::*;
-    use crate::world::cluster::Cluster;
-    use crate::world::fault::Target;
 
     /// Describes a fault of a node that is down from 1 s to 2 s.
     fn at(millis: u64, fault: Fault) -> String {

@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-use crate::history::{Phase, Value, functions};
-use crate::kernel::ids::RequestId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::run::report::{LeaderSpan, RunReport, Severity, ViolationReport};
-use crate::story::answers::ServedAnswer;
-use crate::story::inquiry::{Draft, Inquiry, elapsed, loses_synced, loses_unsynced};
-use crate::story::staleness::{StaleRead, returned};
-use crate::story::{StepSeverity, StoryStep};
-use crate::trace::index::TracedOperation;
-use crate::words::operations::{answer, balance_sum, noun};
-use crate::words::{format_duration, with_thousands_separators};
+use elara_base::history::{Phase, Value, functions};
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::trace::index::TracedOperation;
+use elara_base::words::operations::{answer, balance_sum, noun};
+use elara_base::words::{format_duration, with_thousands_separators};
+use elara_run::report::{LeaderSpan, RunReport, Severity, ViolationReport};
+
+use crate::answers::ServedAnswer;
+use crate::inquiry::{Draft, Inquiry, elapsed, loses_synced, loses_unsynced};
+use crate::staleness::{StaleRead, returned};
+use crate::{StepSeverity, StoryStep};
 
 /// The maximal number of other violations that clients see.
 const OTHER_VIOLATIONS_MAX: usize = 2;
@@ -183,7 +184,8 @@ fn stale_read(
 
 /// Whether a final read still returns a lost write, from a node that does not follow the last leader. The run must have its
 /// history.
-pub(crate) fn is_still_read(run: &RunReport, violation: &ViolationReport) -> bool {
+#[must_use]
+pub fn is_still_read(run: &RunReport, violation: &ViolationReport) -> bool {
     let (history, audit) = (&run.recording.history, run.audit());
     let (before, during) = history.split_at(history.partition_point(|event| event.at < audit));
     let (mut readers, mut read) = (SortedSet::new(), SortedMap::new());

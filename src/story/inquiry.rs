@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-use crate::history::Value;
-use crate::kernel::ids::{GroupId, NodeId, RequestId};
-use crate::kernel::time::Instant;
-use crate::run::report::{
+use elara_base::history::Value;
+use elara_base::primitives::ids::{GroupId, NodeId, RequestId};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::Interest;
+use elara_base::trace::index::{TraceIndex, TracedOperation};
+use elara_base::words::{Words, format_duration};
+use elara_run::report::{
     DiskAction, Endpoint, Event, Fact, LossReason, NoteKind, RunReport, Severity, ViolationReport,
 };
-use crate::story::subject::Subjects;
-use crate::story::{StepSeverity, StoryStep, clients};
-use crate::trace::Interest;
-use crate::trace::index::{TraceIndex, TracedOperation};
-use crate::words::{Words, format_duration};
+
+use crate::subject::Subjects;
+use crate::{StepSeverity, StoryStep, clients};
 
 /// A replica: a node in a group.
 pub(super) type ReplicaId = (NodeId, GroupId);

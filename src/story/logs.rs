@@ -3,15 +3,16 @@
 //! This file has the steps that need that state: a node comes back from a restart, or removes entries. [`decisions`] finds the
 //! wrong decisions.
 
-use crate::claim::agreement::Agreement;
-use crate::claim::{Claim, Role};
-use crate::kernel::ids::{Generation, GroupId, LogIndex, NodeId};
-use crate::kernel::sorted::SortedMap;
-use crate::run::report::{Event, Fact};
-use crate::story::inquiry::{Draft, Inquiry, ReplicaId};
-use crate::story::{StepSeverity, StoryStep, decisions};
-use crate::trace::Interest;
-use crate::words::with_thousands_separators;
+use elara_base::claim::agreement::Agreement;
+use elara_base::claim::{Claim, Role};
+use elara_base::primitives::ids::{Generation, GroupId, LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::trace::Interest;
+use elara_base::words::with_thousands_separators;
+use elara_run::report::{Event, Fact};
+
+use crate::inquiry::{Draft, Inquiry, ReplicaId};
+use crate::{StepSeverity, StoryStep, decisions};
 
 /// An entry of a log, and the event that appended it.
 #[derive(Clone, Copy, Debug)]

@@ -1,14 +1,15 @@
 //! Turns notes, the log messages that nodes write to the trace, into steps of a story.
 
-use crate::claim::Claim;
-use crate::claim::membership::Membership;
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::run::report::{Endpoint, Event, Fact, Note, NoteKind};
-use crate::story::inquiry::{Draft, Inquiry};
-use crate::story::{StepSeverity, StoryStep};
-use crate::trace::Interest;
-use crate::words::Reference;
+use elara_base::claim::Claim;
+use elara_base::claim::membership::Membership;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::trace::Interest;
+use elara_base::words::Reference;
+use elara_run::report::{Endpoint, Event, Fact, Note, NoteKind};
+
+use crate::inquiry::{Draft, Inquiry};
+use crate::{StepSeverity, StoryStep};
 
 /// A note that occurs more often than this is shown only once.
 const REPEATS_MAX: usize = 5;

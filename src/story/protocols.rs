@@ -2,17 +2,18 @@
 //!
 //! They are derived from the claims alone, so any system that makes these claims gets the same explanations.
 
-use crate::claim::Claim;
-use crate::claim::agreement::{Agreement, CommitVote, Decision};
-use crate::claim::membership::Membership;
-use crate::claim::ownership::Ownership;
-use crate::claim::versioning::Stamp;
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::run::report::{Event, Fact};
-use crate::story::inquiry::{Draft, Inquiry};
-use crate::story::{StepSeverity, clients, decisions};
-use crate::trace::Interest;
+use elara_base::claim::Claim;
+use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
+use elara_base::claim::membership::Membership;
+use elara_base::claim::ownership::Ownership;
+use elara_base::claim::versioning::Stamp;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::trace::Interest;
+use elara_run::report::{Event, Fact};
+
+use crate::inquiry::{Draft, Inquiry};
+use crate::{StepSeverity, clients, decisions};
 
 /// A transaction, and the participants that have applied it.
 struct Transaction<'a> {

@@ -1,10 +1,11 @@
 //! Selects the steps of a story from their drafts, and marks the root cause.
 
-use crate::kernel::time::Instant;
-use crate::run::report::Fact;
-use crate::story::inquiry::{Draft, Inquiry};
-use crate::story::subject::Subject;
-use crate::story::{SAME_TIME, STEPS_MAX, StepSeverity, StoryStep};
+use elara_base::primitives::time::Instant;
+use elara_run::report::Fact;
+
+use crate::inquiry::{Draft, Inquiry};
+use crate::subject::Subject;
+use crate::{SAME_TIME, STEPS_MAX, StepSeverity, StoryStep};
 
 /// Only this many of the latest mistakes are compared with the subject of the violation.
 const MISTAKES_COMPARED: usize = 1_000;

@@ -5,10 +5,11 @@
 
 use std::time::Duration;
 
-use crate::history::{Phase, Value, functions};
-use crate::run::report::ViolationReport;
-use crate::story::inquiry::Inquiry;
-use crate::trace::index::TracedOperation;
+use elara_base::history::{Phase, Value, functions};
+use elara_base::trace::index::TracedOperation;
+use elara_run::report::ViolationReport;
+
+use crate::inquiry::Inquiry;
 
 /// A read that returned an old value.
 pub(super) struct StaleRead<'a> {

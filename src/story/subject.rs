@@ -1,11 +1,12 @@
 //! The subject of a violation: log entries, instances of consensus, or requests of clients.
 
-use crate::claim::Claim;
-use crate::claim::agreement::Agreement;
-use crate::kernel::ids::{GroupId, LogIndex, RequestId};
-use crate::run::report::{Event, Fact, Violation};
-use crate::story::answers::log_entry_of;
-use crate::trace::index::TraceIndex;
+use elara_base::claim::Claim;
+use elara_base::claim::agreement::Agreement;
+use elara_base::primitives::ids::{GroupId, LogIndex, RequestId};
+use elara_base::trace::index::TraceIndex;
+use elara_run::report::{Event, Fact, Violation};
+
+use crate::answers::log_entry_of;
 
 /// The subject of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

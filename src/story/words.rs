@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::kernel::distribution::Distribution;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::Probability;
-use crate::words::{format_duration, join_list};
-use crate::world::cluster::Cluster;
-use crate::world::fault::{
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::words::{format_duration, join_list};
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{
     ClockFault, DiskFault, Fault, LinkChange, LinkFault, MachineFault, Partition, PartitionMode,
     PartitionShape, PowerFailure, Target,
 };

@@ -25,9 +25,10 @@ pub mod fenced_store;
 
 #[cfg(test)]
 mod tests {
-    use crate::kernel::sorted::SortedSet;
     use std::fs;
     use std::path::{Path, PathBuf};
+
+    use elara_base::primitives::sorted::SortedSet;
 
     use super::{core_state, fenced_store, lsm, membership, paxos, raft, replicated, storage};
 

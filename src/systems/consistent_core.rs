@@ -12,9 +12,9 @@
 //!
 //! The owner of a partition keeps its objects in memory. It answers reads from there, and computes updates; the store only writes
 //! the results. If a partition had two owners at the same time, they would return stale values and overwrite each other's
-//! updates. Four patterns prevent this: the [core](crate::patterns::consistent_core) assigns the partitions,
-//! [leases](crate::patterns::lease) expire, every data node [watches](crate::patterns::state_watch) the owners, and the store
-//! refuses old [fencing tokens](crate::patterns::fencing_token).
+//! updates. Four patterns prevent this: the [core](elara_patterns::consistent_core) assigns the partitions,
+//! [leases](elara_patterns::lease) expire, every data node [watches](elara_patterns::state_watch) the owners, and the store
+//! refuses old [fencing tokens](elara_patterns::fencing_token).
 
 pub mod ablations;
 pub mod core_member;
@@ -25,6 +25,16 @@ mod serving;
 
 use std::rc::Rc;
 use std::time::Duration;
+
+use elara_base::node::context::Context;
+use elara_base::node::disk::{DiskResult, DiskTicket};
+use elara_base::node::{self, Node, Reply, Request};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::consistent_core::OwnerChange;
+use elara_patterns::emergent_leader::Member;
+use elara_patterns::lease::HeldLease;
 
 use crate::components::codec::MESSAGE_HEADER_BYTES;
 use crate::components::core_state::{MemberReport, Owners, StampedReport};
@@ -38,15 +48,6 @@ use crate::components::raft::messages::RaftMessage;
 use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
 use crate::consistent_core::core_member::CoreMember;
 use crate::consistent_core::data_node::{DataNode, WatchState};
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::{GroupId, NodeId};
-use crate::kernel::time::LocalTime;
-use crate::node::context::Context;
-use crate::node::disk::{DiskResult, DiskTicket};
-use crate::node::{self, Node, Reply, Request};
-use crate::patterns::consistent_core::OwnerChange;
-use crate::patterns::emergent_leader::Member;
-use crate::patterns::lease::HeldLease;
 
 /// The settings of a node.
 #[derive(Clone)]

@@ -6,12 +6,13 @@
 pub mod ablations;
 pub mod description;
 
+use elara_base::node::context::Context;
+use elara_base::node::{Node, Request};
+use elara_base::primitives::ids::NodeId;
+
 use crate::components::membership::Membership;
 use crate::components::membership::messages::{MembershipMessage, Timer};
 use crate::components::membership::options::{Rules, Settings};
-use crate::kernel::ids::NodeId;
-use crate::node::context::Context;
-use crate::node::{Node, Request};
 
 /// The rules that an ablation may replace.
 #[derive(Clone, Copy, Default)]

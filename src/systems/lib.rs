@@ -1,10 +1,7 @@
 //! The shipped systems, built from patterns.
 //!
-//! A system sees only its [`Context`](crate::node::context::Context), not the simulated world behind it. The rest of elara sees
-//! only its [`Description`].
-
-use elara_core::{claim, history, kernel, node, system};
-use elara_patterns as patterns;
+//! A system sees only its [`Context`](elara_base::node::context::Context), not the simulated world behind it. The rest of elara
+//! sees only its [`Description`](elara_base::system::Description).
 
 pub mod components;
 pub mod options;
@@ -17,19 +14,11 @@ pub mod consistent_core;
 pub mod partition_log;
 pub mod txn_kv;
 
-use crate::kernel::ids::NodeId;
-use crate::node::Node;
-use crate::node::host::{Host, Nodes};
-use crate::system::{DEFAULT_DESCRIPTION, Description, SystemConfig};
-
-/// A shipped system.
-#[derive(Clone, Copy, Debug)]
-pub struct ShippedSystem {
-    /// Its description.
-    pub description: &'static Description,
-    /// Creates its nodes for a configuration.
-    pub host: fn(SystemConfig) -> Box<dyn Host>,
-}
+pub use elara_base::book::ShippedSystem;
+use elara_base::node::Node;
+use elara_base::node::host::{Host, Nodes};
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::SystemConfig;
 
 /// The systems, in the order of `elara list`. To add a system, add a folder and a row in this table.
 pub static SYSTEMS: &[ShippedSystem] = &[
@@ -76,10 +65,4 @@ pub static SYSTEMS: &[ShippedSystem] = &[
 
 fn nodes<N: Node>(node: fn(NodeId, &SystemConfig) -> N, config: SystemConfig) -> Box<dyn Host> {
     Box::new(Nodes::new(move |id| node(id, &config)))
-}
-
-/// The descriptions of all shipped systems, and the default one for custom systems.
-#[must_use]
-pub fn descriptions() -> Vec<&'static Description> {
-    SYSTEMS.iter().map(|system| system.description).chain([&DEFAULT_DESCRIPTION]).collect()
 }

@@ -12,20 +12,21 @@ pub mod description;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::history::{Value, functions};
+use elara_base::node::context::Context;
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::node::{Node, Reply, ReplyToken, Request};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
+use elara_patterns::follower_reads::WaitForIndex;
+
 use crate::components::key_value::Update;
 use crate::components::key_value::objects::{decode_value, encode_value};
 use crate::components::lsm::{KeyChange, LsmOptions, LsmRules, LsmStore, OpenError};
 use crate::components::storage::{
     READ_RETRY_INTERVAL, ReadAttempts, StorageStart, WRITE_BACK_EVERY, WritePolicy, stop_on_failure,
 };
-use crate::history::{Value, functions};
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::{Generation, LogIndex, NodeId, RequestId};
-use crate::node::context::Context;
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
-use crate::node::{Node, Reply, ReplyToken, Request};
-use crate::patterns::follower_reads::WaitForIndex;
 
 /// The maximum number of sorted runs (files) that a lookup reads: one with the key, and false positives of the bloom filters.
 const RUNS_READ_MAX: u64 = 4;

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use elara_base::system::{LowerBound, OptionKind, OptionSchema, SystemConfig};
+
 use crate::components::engine::EngineOptions;
 use crate::components::key_value::KeyValue;
 use crate::components::lsm::LsmOptions;
 use crate::components::replicated::ServiceOptions;
-use crate::system::{LowerBound, OptionKind, OptionSchema, SystemConfig};
 
 /// The options of the service.
 #[must_use]

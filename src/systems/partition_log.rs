@@ -36,24 +36,25 @@ pub mod metadata;
 
 use std::time::Duration;
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::history::Value;
+use elara_base::node::context::Context;
+use elara_base::node::disk::{DiskResult, DiskTicket};
+use elara_base::node::{Message, Node, Reply, Request};
+use elara_base::primitives::ids::{GroupId, LogIndex, NodeId, RequestId};
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::majority_quorum::Voters;
+use elara_patterns::replicated_log::{LogEntry, Position};
+use elara_patterns::single_socket_channel::{ChannelReceiver, ChannelSender, Frame};
+
 use crate::components::codec::{MESSAGE_HEADER_BYTES, Reader, Writer};
 use crate::components::engine::{Command, EngineOptions, Payload};
 use crate::components::group::{GroupInput, GroupTimer};
 use crate::components::raft::messages::RaftMessage;
 use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
-use crate::history::Value;
-use crate::kernel::ids::{GroupId, LogIndex, NodeId, RequestId};
-use crate::kernel::sorted::SortedSet;
-use crate::kernel::time::LocalTime;
-use crate::node::context::Context;
-use crate::node::disk::{DiskResult, DiskTicket};
-use crate::node::{Message, Node, Reply, Request};
 use crate::partition_log::broker::Broker;
 use crate::partition_log::metadata::Assignment;
-use crate::patterns::majority_quorum::Voters;
-use crate::patterns::replicated_log::{LogEntry, Position};
-use crate::patterns::single_socket_channel::{ChannelReceiver, ChannelSender, Frame};
 
 /// The coverage marks of a partition.
 pub const MARKS: &[&str] = &[

@@ -11,8 +11,8 @@
 //!
 //! Any two majorities share a node, so each request sees the writes of earlier ones. There are two kinds of objects, because
 //! there are two ways to handle concurrent writes. In a *register*, the last write wins: a [Lamport
-//! clock](crate::patterns::lamport_clock) says which one that is. In a *cart*, no write may be lost: [version
-//! vectors](crate::patterns::version_vector) detect concurrent versions, and the next client merges them.
+//! clock](elara_patterns::lamport_clock) says which one that is. In a *cart*, no write may be lost: [version
+//! vectors](elara_patterns::version_vector) detect concurrent versions, and the next client merges them.
 //!
 //! `coordinator` runs the two rounds, `replica` stores the objects of one node, and `object` merges them.
 
@@ -24,18 +24,19 @@ pub mod replica;
 
 use std::time::Duration;
 
-use crate::claim::Claim;
-use crate::claim::versioning::Stamp;
+use elara_base::claim::Claim;
+use elara_base::claim::versioning::Stamp;
+use elara_base::history::{Value, functions};
+use elara_base::node::context::Context;
+use elara_base::node::disk::DiskResult;
+use elara_base::node::{Message, Node, Reply, Request};
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::{WallReading, WallTime};
+use elara_patterns::lamport_clock::{LamportClock, Timestamp};
+
 use crate::components::codec::MESSAGE_HEADER_BYTES;
 use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
-use crate::history::{Value, functions};
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::{WallReading, WallTime};
-use crate::node::context::Context;
-use crate::node::disk::DiskResult;
-use crate::node::{Message, Node, Reply, Request};
-use crate::patterns::lamport_clock::{LamportClock, Timestamp};
 use crate::quorum_kv::coordinator::{PendingRequest, ReplicaResponse};
 use crate::quorum_kv::object::{Key, Object};
 use crate::quorum_kv::replica::Replica;

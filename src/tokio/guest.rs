@@ -8,9 +8,9 @@ use std::process::exit;
 use std::rc::Rc;
 
 use elara::history::{Operation, Value};
-use elara::kernel::ids::NodeId;
-use elara::kernel::names::interned;
 use elara::node::Reply;
+use elara::primitives::ids::NodeId;
+use elara::primitives::names::interned;
 use elara::process::address::Address;
 use elara::process::operations;
 use serde_json::{Value as Json, json};

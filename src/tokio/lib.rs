@@ -48,8 +48,8 @@ mod service;
 mod tests;
 
 pub use elara::history::{Operation, Value};
-pub use elara::kernel::ids::NodeId;
 pub use elara::node::Reply;
+pub use elara::primitives::ids::NodeId;
 
 pub use crate::guest::{IntoReply, Node};
 pub use crate::service::{Cluster, Service, service};

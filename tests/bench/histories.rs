@@ -9,9 +9,9 @@ use elara::checkers::histories::linearizability::{self, Linearizability};
 use elara::checkers::models::{KeyValue, Kv, SequentialSpecification};
 use elara::checkers::recorded::{HistoryVerdict, SearchOptions};
 use elara::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
-use elara::kernel::ids::{ClientId, RequestId};
-use elara::kernel::random::{Purpose, Stream};
-use elara::kernel::time::Instant;
+use elara::primitives::ids::{ClientId, RequestId};
+use elara::primitives::random::{Purpose, Stream};
+use elara::primitives::time::Instant;
 
 /// One operation of a recorded history. Times are in microseconds.
 struct Planned {

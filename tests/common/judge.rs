@@ -10,8 +10,8 @@ use elara::claim::agreement::Agreement;
 use elara::claim::membership::Membership;
 use elara::claim::{Claim, Role};
 use elara::history::Phase;
-use elara::kernel::ids::NodeId;
-use elara::kernel::time::Instant;
+use elara::primitives::ids::NodeId;
+use elara::primitives::time::Instant;
 use elara::run::report::{Actor, Event, Fact, Observation, RunReport};
 use elara::story::{StepSeverity, Story, StoryStep};
 

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::Duration;
 
-use elara::kernel::distribution::Distribution;
-use elara::kernel::time::Instant;
+use elara::primitives::distribution::Distribution;
+use elara::primitives::time::Instant;
 use elara::run::options::RunOptions;
 use elara::run::report::RunReport;
 use elara::scenario::Scenario;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use elara::kernel::distribution::Distribution;
-use elara::kernel::ids::NodeId;
 use elara::node::context::Context;
 use elara::node::disk::OpenMode;
 use elara::node::{Message, Node};
+use elara::primitives::distribution::Distribution;
+use elara::primitives::ids::NodeId;
 use elara::simulation::Simulation;
 use elara::simulation::builder::SimulationBuilder;
 use elara::simulation::options::RecordingLevel;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use elara::kernel::ids::NodeId;
-use elara::kernel::random::Probability;
-use elara::kernel::time::Instant;
+use elara::primitives::ids::NodeId;
+use elara::primitives::random::Probability;
+use elara::primitives::time::Instant;
 use elara::run::report::{RunReport, RunVerdict};
 use elara::scenario::Scenario;
 use elara::scenario::expectations::Checks;

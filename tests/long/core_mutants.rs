@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use elara::components::core_state::{MemberReport, Owners};
 use elara::components::fenced_store::StoreAction;
-use elara::kernel::ids::{GroupId, NodeId};
-use elara::kernel::time::LocalTime;
 use elara::node::context::{Context, PartContext};
 use elara::node::disk::{DiskError, DiskTicket};
 use elara::node::effects::Outbox;
 use elara::node::{Node, Request};
 use elara::patterns::emergent_leader::Member;
+use elara::primitives::ids::{GroupId, NodeId};
+use elara::primitives::time::LocalTime;
 use elara::run::options::RunOptions;
 use elara::run::report::{RunReport, RunVerdict};
 use elara::run::run_on;

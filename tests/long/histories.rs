@@ -99,7 +99,7 @@ fn the_history_of_each_ablation_has_the_verdict_of_its_run() {
     }
 }
 
-#[cfg(has_ptrace)]
+#[cfg(target_os = "linux")]
 #[test]
 fn the_history_of_each_workload_has_the_verdict_of_its_run() {
     for system in elara::run::programs::programs() {

@@ -1,6 +1,6 @@
 //! The tests that make many runs: sweeps, mutants, ablations, properties, shrinking, and what the documentation shows.
 //!
-//! `cargo test --release --test long` runs them; a plain `cargo test` leaves them out, because they take minutes without
+//! `cargo test --profile quick --test long` runs them; a plain `cargo test` leaves them out, because they take minutes without
 //! optimisation.
 
 #[allow(dead_code, reason = "the quick tests use the rest")]
@@ -16,7 +16,7 @@ mod digests;
 mod explanations;
 mod gossip_membership;
 mod histories;
-#[cfg(has_ptrace)]
+#[cfg(target_os = "linux")]
 mod maelstrom;
 mod membership_mutants;
 mod nemesis;
@@ -26,7 +26,7 @@ mod own_nodes;
 mod partition_mutants;
 mod patterns;
 mod paxos_mutants;
-#[cfg(has_ptrace)]
+#[cfg(target_os = "linux")]
 mod programs;
 mod quorum_mutants;
 mod raft_mutants;

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use elara::kernel::distribution::Distribution;
-use elara::kernel::ids::NodeId;
-use elara::kernel::random::Probability;
-use elara::kernel::time::Instant;
+use elara::primitives::distribution::Distribution;
+use elara::primitives::ids::NodeId;
+use elara::primitives::random::Probability;
+use elara::primitives::time::Instant;
 use elara::run::options::RunOptions;
 use elara::run::report::{Overview, RunVerdict};
 use elara::run::{expand, resolve_swarm};

@@ -3,8 +3,8 @@
 use elara::run::report::{RunReport, RunVerdict};
 use elara::run::warnings::warnings;
 use elara::scenario::Scenario;
+use elara::scenario::book::descriptions;
 use elara::system::{DEFAULT_DESCRIPTION, Description, OptionValue};
-use elara::systems::descriptions;
 
 use crate::common;
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use elara::checkers::{Checker, Verdict, Violation};
 use elara::claim::Claim;
-use elara::kernel::distribution::Distribution;
-use elara::kernel::ids::NodeId;
-use elara::kernel::random::Probability;
-use elara::kernel::time::Instant;
 use elara::node::context::Context;
 use elara::node::{LinkState, Message, Node};
+use elara::primitives::distribution::Distribution;
+use elara::primitives::ids::NodeId;
+use elara::primitives::random::Probability;
+use elara::primitives::time::Instant;
 use elara::run::options::RunOptions;
 use elara::run::report::{RunReport, RunVerdict};
 use elara::run::run_on;

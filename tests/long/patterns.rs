@@ -1,5 +1,5 @@
 //! `docs/patterns.md`, the runs in it (a small scenario that fails without each pattern), and the pictures in
-//! `docs/pictures/`. All are generated: `ELARA_WRITE_PATTERNS=1 cargo test --release --test long patterns::` writes them.
+//! `docs/pictures/`. All are generated: `ELARA_WRITE_PATTERNS=1 cargo test --profile quick --test long patterns::` writes them.
 //! Only a run that does not fail any more is cut down again, so you may improve a run by hand.
 
 use std::collections::BTreeSet;
@@ -7,9 +7,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use elara::SCENARIOS;
 use elara::checkers::Severity;
 use elara::cli::patterns::{WITHOUT, page};
-use elara::cli::shipped::SHIPPED;
 use elara::explore::failure::Failure;
 use elara::explore::seeds::Seeds;
 use elara::explore::shrink::explained::explain;
@@ -158,7 +158,7 @@ fn keep_fresh(file: &str, text: &str) {
 fn from_disk() -> Vec<(String, Scenario)> {
     let named =
         |(name, _): &(&str, _)| (name.to_string(), common::load(&format!("scenarios/{name}.json")));
-    SHIPPED.iter().map(named).collect()
+    SCENARIOS.iter().map(named).collect()
 }
 
 fn path(file: &str) -> PathBuf {

@@ -8,8 +8,8 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use elara::cli::maelstrom::Test;
 use elara::run::options::RunOptions;
-use elara::run::programs::maelstrom::Test;
 use elara::run::programs::programs;
 use elara::run::report::{RunReport, RunVerdict};
 use elara::run::run_on;
@@ -82,7 +82,7 @@ const ALWAYS_CUT: &str = r#"nemesis=[{ "partition": "random-sides", "every": "2s
 
 #[test]
 fn an_id_is_given_out_twice_only_if_the_sync_is_forgotten() {
-    let command = "python3 docs/examples/programs/ids.py";
+    let command = "python3 src/cli/node/ids.py";
     let Some(report) = run(command, "unique-ids", &[POWER_FAILS]) else { return };
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     let again = run(command, "unique-ids", &[POWER_FAILS]).expect("it ran before");
@@ -103,7 +103,7 @@ fn messages_that_are_sent_once_are_lost_in_a_cut() {
 
 #[test]
 fn a_program_with_many_threads_is_repeatable_too() {
-    let command = "node docs/examples/programs/store.js";
+    let command = "node src/cli/node/store.js";
     let Some(report) = run(command, "lin-kv", &[ALWAYS_CUT]) else { return };
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
     let again = run(command, "lin-kv", &[ALWAYS_CUT]).expect("it ran before");

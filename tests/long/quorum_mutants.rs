@@ -1,8 +1,8 @@
 //! Mistakes that people make with version vectors and Lamport clocks, each a small wrong part in quorum-kv, and the checker that
 //! finds it.
 
-use elara::kernel::ids::NodeId;
 use elara::patterns::lamport_clock::Timestamp;
+use elara::primitives::ids::NodeId;
 use elara::run::options::RunOptions;
 use elara::run::report::{RunReport, RunVerdict};
 use elara::run::run_on;

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use elara::claim::{Claim, Role};
-use elara::kernel::ids::{Generation, LogIndex, NodeId};
 use elara::node::context::Context;
 use elara::node::disk::OpenMode;
 use elara::node::{Message, Node};
+use elara::primitives::ids::{Generation, LogIndex, NodeId};
 use elara::run::options::RunOptions;
 use elara::run::report::{RunReport, RunVerdict};
 use elara::run::run_on;

@@ -1,7 +1,7 @@
 //! Crash points of recovery, enumerated: all nodes lose power under load, and each loses it again right after the k-th
 //! disk operation of its recovery, for every k. Nothing that was acknowledged may be missing, whatever k is.
 
-use elara::kernel::random::Probability;
+use elara::primitives::random::Probability;
 use elara::run::report::RunVerdict;
 use elara::world::fault::Fault;
 

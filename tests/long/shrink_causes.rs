@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use elara::explore::shrink::{ShrinkOptions, Shrunk, shrink};
 use elara::history::Value;
-use elara::kernel::time::WallTime;
 use elara::prelude::*;
+use elara::primitives::time::WallTime;
 use elara::run::options::RunOptions;
 use elara::run::run_on;
 

@@ -1,6 +1,6 @@
 //! Explanations are checked like verdicts: the stories of every ablation, over many seeds, are compared with their traces.
 //!
-//! `FAILURES=34 cargo test --release --test long true_stories -- --nocapture` checks 34 failing runs of each ablation, and
+//! `FAILURES=34 cargo test --profile quick --test long true_stories -- --nocapture` checks 34 failing runs of each ablation, and
 //! `STORIES=FOLDER` writes their stories there.
 
 #![allow(clippy::disallowed_methods, reason = "the size of the test comes from the environment")]

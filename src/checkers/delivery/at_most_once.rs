@@ -6,14 +6,15 @@
 //!
 //! Only recent requests are remembered, so a second execution long after the first is missed.
 
+use elara_base::claim::Claim;
+use elara_base::primitives::ids::{GroupId, LogIndex, NodeId, RequestId};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::kernel::ids::{GroupId, LogIndex, NodeId, RequestId};
-use crate::kernel::time::Instant;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

@@ -7,14 +7,15 @@
 
 use std::collections::VecDeque;
 
+use elara_base::claim::Claim;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -67,10 +68,11 @@ impl BuiltInChecker for BoundedResources {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::trace::Fact;
+
     use super::*;
     use crate::Observation;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
-    use crate::trace::Fact;
 
     const NAME: &str = "bounded-resources";
 

@@ -6,16 +6,17 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use elara_base::history::{EndedBy, HistoryEvent, Phase, functions};
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::{count_of, with_thousands_separators};
+
 use crate::checker_set::BuiltInChecker;
-use crate::history::{EndedBy, HistoryEvent, Phase, functions};
-use crate::kernel::ids::RequestId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::Instant;
 use crate::options::ScenarioKey;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest};
-use crate::words::{count_of, with_thousands_separators};
 use crate::{Checker, QuietPeriod, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -169,10 +170,11 @@ impl Checker for EachFunctionSucceeds {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::Operation;
+    use elara_base::primitives::random::Probability;
+
     use super::*;
     use crate::CheckerOptions;
-    use crate::history::Operation;
-    use crate::kernel::random::Probability;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, read, write};
 
     fn availability(script: &Script, per_million: u64) -> Verdict {

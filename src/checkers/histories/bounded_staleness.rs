@@ -14,14 +14,15 @@
 
 use std::time::Duration;
 
+use elara_base::history::{HistoryEvent, Phase, functions};
+use elara_base::primitives::time::nanos;
+use elara_base::trace::Interest;
+
 use crate::histories::linearizability::check_recording;
 use crate::histories::ordering::{Call, Recording};
-use crate::history::{HistoryEvent, Phase, functions};
-use crate::kernel::time::nanos;
 use crate::models::{Effect, KeyValue, SequentialSpecification};
 use crate::recorded::{HistoryChecker, HistoryVerdict, SearchOptions};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
-use crate::trace::Interest;
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     name: NAME,
@@ -147,8 +148,9 @@ fn backdate_invocations(
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::{Operation, Value};
+
     use super::*;
-    use crate::history::{Operation, Value};
     use crate::models::KeyValue;
     use crate::testing::{
         Script, assert_ok, assert_unknown, assert_violation, assert_violation_at, call, read, write,

@@ -20,14 +20,15 @@
 //!
 //! A write of unknown outcome took effect if a process read its value.
 
+use elara_base::history::{HistoryEvent, Value};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::Interest;
+
 use crate::histories::ordering::{Call, Failures, Recording};
-use crate::history::{HistoryEvent, Value};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::models::{Effect, KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
-use crate::trace::Interest;
 use crate::{Evidence, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

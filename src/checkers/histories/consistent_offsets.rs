@@ -13,24 +13,25 @@
 //!
 //! Offsets need not be contiguous, and a poll may return any number of events. A committed offset may be stale or decrease.
 //!
-//! [Consumers](crate::history::logs) are promised less, as in Maelstrom: it is enough that *some* poll returns an event. So a log
-//! may drop the events at its beginning that were polled, and a node may serve only some of the logs.
+//! [Consumers](elara_base::history::logs) are promised less, as in Maelstrom: it is enough that *some* poll returns an event. So a
+//! log may drop the events at its beginning that were polled, and a node may serve only some of the logs.
 //!
 //! Source: the Kafka workloads of Jepsen and Maelstrom. Input: the history of operations on logs. Only the last 65,536 events of
 //! each log are remembered.
 
 mod event_log;
 
+use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::count_of;
+
 use crate::checker_set::BuiltInChecker;
 use crate::histories::consistent_offsets::event_log::{EventLog, contradiction, history_of};
-use crate::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::recorded::{HistoryVerdict, Settling, replay};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest};
-use crate::words::count_of;
 use crate::{Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

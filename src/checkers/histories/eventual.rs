@@ -9,13 +9,14 @@
 
 use std::time::Duration;
 
-use crate::history::{HistoryEvent, Phase, Value, functions};
-use crate::kernel::ids::{NodeId, RequestId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::Instant;
+use elara_base::history::{HistoryEvent, Phase, Value, functions};
+use elara_base::primitives::ids::{NodeId, RequestId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::{count_of, format_duration, join_list};
+
 use crate::recorded::Settling;
-use crate::trace::{Event, Fact, Interest};
-use crate::words::{count_of, format_duration, join_list};
 use crate::{Checker, Figure, FigureValue, QuietPeriod, Verdict, Violation};
 
 /// The time that Maelstrom gives a system to converge.

@@ -31,9 +31,10 @@
 mod online;
 mod segment;
 
+use elara_base::trace::Interest;
+
 use crate::models::KeyValue;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
-use crate::trace::Interest;
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     name: "linearizability",

@@ -14,15 +14,16 @@
 //! A `fail` is an answer only if the state can cause it, as for a compare-and-set that does not match. A system that fails every
 //! write makes no progress.
 
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+
 use crate::checker_set::BuiltInChecker;
 use crate::histories::is_read;
-use crate::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
-use crate::kernel::ids::{ClientId, RequestId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest};
 use crate::{Evidence, Verdict, Violation};
 
 /// The name of the checker.

@@ -14,15 +14,16 @@
 //! The cost grows with the number of processes (Gibbons and Korach 1997), and without real time the search can prune less than
 //! for linearizability. So linearizability is checked first: a linearizable history is also sequentially consistent.
 
+use elara_base::history::HistoryEvent;
+use elara_base::trace::Interest;
+use elara_base::words::count_of;
+
 use crate::Violation;
 use crate::histories::linearizability;
 use crate::histories::ordering::{Call, Failures, LongestOrder, ProgramOrder, Recording, Search};
-use crate::history::HistoryEvent;
 use crate::models::{KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, SearchOptions};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
-use crate::trace::Interest;
-use crate::words::count_of;
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     name: NAME,
@@ -107,8 +108,9 @@ fn violation<S: SequentialSpecification + ?Sized>(
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::{Operation, Value};
+
     use super::*;
-    use crate::history::{Operation, Value};
     use crate::models::Queue;
     use crate::testing::{
         Script, assert_ok, assert_unknown, assert_violation, assert_violation_at,

@@ -11,15 +11,16 @@
 
 use std::time::Duration;
 
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+
 use crate::checker_set::BuiltInChecker;
-use crate::history::{EndedBy, HistoryEvent, Operation, Phase};
-use crate::kernel::ids::{ClientId, RequestId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::options::{ScenarioKey, ServiceLevel};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -153,9 +154,10 @@ impl BuiltInChecker for ServiceLevelChecker {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::random::Probability;
+
     use super::*;
     use crate::CheckerOptions;
-    use crate::kernel::random::Probability;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, read, write};
 
     /// Half of the operations within 10 ms, 50 per second, and no outage above 90 ms.

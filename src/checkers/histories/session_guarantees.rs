@@ -11,18 +11,18 @@
 
 mod values;
 
+use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
 pub use values::{Guarantee, check};
 
 use crate::checker_set::BuiltInChecker;
 use crate::histories::is_read;
-use crate::history::{HistoryEvent, Operation, Phase, Value, functions};
-use crate::kernel::ids::{ClientId, RequestId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::models::Effect;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -113,9 +113,10 @@ impl BuiltInChecker for SessionGuarantees {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::{GroupId, RequestId};
+
     use super::*;
     use crate::CheckerOptions;
-    use crate::kernel::ids::{GroupId, RequestId};
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
 
     const NAME: &str = "session-guarantees";

@@ -1,9 +1,10 @@
 //! The checkers of Maelstrom's workloads `echo` and `unique-ids`, for runs and for [recorded](crate::recorded::replay) histories.
 
-use crate::history::{HistoryEvent, Phase, Value};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
-use crate::trace::{Event, Fact, Interest};
+use elara_base::history::{HistoryEvent, Phase, Value};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+
 use crate::{Checker, Verdict, Violation};
 
 fn history_event(event: &Event) -> Option<&HistoryEvent> {

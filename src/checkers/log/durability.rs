@@ -10,16 +10,17 @@
 mod final_log;
 mod records;
 
+use elara_base::claim::Claim;
+use elara_base::history::{HistoryEvent, Phase};
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::history::{HistoryEvent, Phase};
-use crate::kernel::ids::RequestId;
-use crate::kernel::time::Instant;
 use crate::log::durability::final_log::{AppliedEntry, ContestedIndices, EntryFate, FinalLog};
 use crate::log::durability::records::{WriteRecord, WriteRecords};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

@@ -3,14 +3,15 @@
 //! Source: Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm*, 2014, figure 3. The votes of recent
 //! generations are kept as evidence: they show which node voted twice.
 
+use elara_base::claim::{Claim, Role};
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::{Claim, Role};
-use crate::kernel::ids::{Generation, NodeId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

@@ -3,12 +3,13 @@
 //! A leader may compact its log into a snapshot; it must not install one that reaches past the end of its log or conflicts with
 //! it. Source: Ongaro and Ousterhout 2014, figure 3.
 
+use elara_base::claim::Claim;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::kernel::time::Instant;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest};
 use crate::{Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

@@ -7,15 +7,16 @@
 //! The majority is counted only if the number of voters is known and constant. A node whose disk was replaced still counts
 //! towards the majority for every index that was durable on the old disk, because it may have acknowledged those entries.
 
+use elara_base::claim::{Claim, Role};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::{Claim, Role};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::kernel::time::Instant;
 use crate::log::logs::{LogEntry, NodeLog, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

@@ -5,15 +5,16 @@
 //! the first entry. Truncated entries are compared too: the leader of a generation creates each of its entries once, after a
 //! prefix that never changes.
 
+use elara_base::claim::Claim;
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::kernel::time::Instant;
 use crate::log::logs::{LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

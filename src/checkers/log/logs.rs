@@ -5,11 +5,12 @@
 
 use std::collections::VecDeque;
 
-use crate::claim::{Claim, Role};
-use crate::kernel::ids::{Generation, LogIndex, NodeId, RequestId};
-use crate::kernel::sorted::SortedMap;
+use elara_base::claim::{Claim, Role};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::trace::{Event, Fact, Moment, Stop};
+
 use crate::log::window::{IndexWindow, SLACK};
-use crate::trace::{Event, Fact, Moment, Stop};
 
 /// The number of state digests to remember: nodes take snapshots at different indices.
 const STATES_MAX: usize = 1024;

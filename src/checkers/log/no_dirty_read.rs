@@ -9,14 +9,15 @@
 //! after the faults, and only if its node had time to catch up. Not covered: entries that were shown too early but survived
 //! (`leader-completeness` checks commits), and entries that no reader requests again.
 
+use elara_base::claim::Claim;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::kernel::time::Instant;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

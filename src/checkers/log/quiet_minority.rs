@@ -10,16 +10,17 @@
 //! invoked during the partition may complete after it. The period should begin when the nodes have had time to notice the
 //! partition. Source: Ongaro 2014 (dissertation), sections 6.2 (a leader steps down) and 9.6 (pre-vote).
 
+use elara_base::claim::Claim;
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
+use elara_base::primitives::ids::{ClientId, Generation, GroupId, NodeId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Endpoint, Event, Fact, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
-use crate::kernel::ids::{ClientId, Generation, GroupId, NodeId, RequestId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::options::ScenarioKey;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Endpoint, Event, Fact, Interest, Moment};
 use crate::{Evidence, PartitionedMinority, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -238,9 +239,10 @@ impl BuiltInChecker for QuietMinority {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::Operation;
+
     use super::*;
     use crate::CheckerOptions;
-    use crate::history::Operation;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
 
     const NAME: &str = "quiet-minority";

@@ -15,15 +15,16 @@
 //! If a recovery is interrupted, the next complete one is compared with the log as it was before the interrupted one: recovering
 //! twice must give the same result as recovering once. Source: Mohan et al., *ARIES*, 1992, section 1.1.
 
+use elara_base::claim::Claim;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest, Stop};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::kernel::time::Instant;
 use crate::log::logs::{ClaimedLog, LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest, Stop};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

@@ -4,14 +4,15 @@
 //! costs time, not correctness. Source: Ongaro 2014 (dissertation), section 9.6; Howard and Abraham, *Raft does not guarantee
 //! liveness in the face of network faults*, 2020.
 
+use elara_base::claim::{Claim, Role};
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::{Claim, Role};
-use crate::kernel::ids::{Generation, NodeId};
-use crate::kernel::time::Instant;
 use crate::options::ScenarioKey;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

@@ -4,13 +4,14 @@
 //! gaps, and nodes that have applied the same prefix are in the same state (Schneider 1990, *Implementing Fault-Tolerant Services
 //! Using the State Machine Approach*, section 2).
 
+use elara_base::claim::Claim;
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::kernel::ids::LogIndex;
-use crate::kernel::time::Instant;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use crate::kernel::ids::LogIndex;
+use elara_base::primitives::ids::LogIndex;
 
 /// The maximum number of entries that are kept for a lagging node.
 pub(super) const SLACK: u64 = 1 << 16;

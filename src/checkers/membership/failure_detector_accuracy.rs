@@ -11,15 +11,16 @@
 
 use std::time::Duration;
 
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::membership::{Membership, Opinion};
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest, Moment};
 use crate::{Bounds, Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -142,10 +143,11 @@ impl BuiltInChecker for FailureDetectorAccuracy {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::claim::membership::Membership;
-    use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, settling};
     use Opinion::{Ignores, Suspects, Trusts};
+    use elara_base::claim::membership::Membership;
+
+    use super::*;
+    use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, settling};
 
     const NAME: &str = "failure-detector-accuracy";
 

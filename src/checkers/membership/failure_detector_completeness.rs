@@ -11,13 +11,14 @@
 
 use std::time::Duration;
 
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::membership::{Membership, Opinion};
-use crate::kernel::time::Instant;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -111,10 +112,11 @@ impl BuiltInChecker for FailureDetectorCompleteness {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::claim::membership::Membership;
-    use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, settling};
     use Opinion::{Ignores, Suspects, Trusts};
+    use elara_base::claim::membership::Membership;
+
+    use super::*;
+    use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, settling};
 
     const NAME: &str = "failure-detector-completeness";
 

@@ -1,13 +1,14 @@
 //! The opinions of nodes about each other, according to their claims: the checkers of failure detectors share them. A node loses
 //! its opinions when it stops.
 
-use crate::claim::Claim;
-use crate::claim::membership::{Membership, Opinion};
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
+use elara_base::claim::Claim;
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Moment};
+
 use crate::quiet_period::QuietPeriod;
-use crate::trace::{Event, Fact, Moment};
 
 /// A node's opinion about another, and when it began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,8 @@
 //! Accounts between which money is moved.
 
-use crate::history::{Operation, Value, functions};
-use crate::kernel::sorted::SortedMap;
+use elara_base::history::{Operation, Value, functions};
+use elara_base::primitives::sorted::SortedMap;
+
 use crate::models::{Effect, RemainingOperation, SequentialSpecification};
 
 /// A bank with `transfer` of `[from, to, amount]`, and `read` or `balances` of all accounts. An account may be overdrawn. One

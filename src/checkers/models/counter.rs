@@ -1,6 +1,7 @@
 //! A counter.
 
-use crate::history::{Operation, Value, functions};
+use elara_base::history::{Operation, Value, functions};
+
 use crate::models::{Effect, RequiredState, SequentialSpecification};
 
 const ADD: &str = "add";

@@ -1,7 +1,8 @@
 //! A lock with fencing tokens, so that the protected resource can reject a former holder (Kleppmann 2016, *How to do
 //! distributed locking*).
 
-use crate::history::{Operation, Value};
+use elara_base::history::{Operation, Value};
+
 use crate::models::{Effect, SequentialSpecification};
 
 const ACQUIRE: &str = "acquire";

@@ -1,7 +1,8 @@
 //! A value under a key, as elara's own systems serve it, and simpler registers.
 
-use crate::history::functions::{APPEND, CAS, DELETE, INCREMENT, READ, READ_BOUNDED, WRITE};
-use crate::history::{Operation, Value};
+use elara_base::history::functions::{APPEND, CAS, DELETE, INCREMENT, READ, READ_BOUNDED, WRITE};
+use elara_base::history::{Operation, Value};
+
 use crate::models::{Effect, RequiredState, SequentialSpecification};
 
 /// A value under a key; `Nil` until it is written, and after it is deleted. Each variant knows certain functions, and ignores the

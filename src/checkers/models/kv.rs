@@ -1,6 +1,7 @@
 //! A string under a key, as in Porcupine's key-value model.
 
-use crate::history::{Operation, Value};
+use elara_base::history::{Operation, Value};
+
 use crate::models::{Effect, RequiredState, SequentialSpecification};
 
 const GET: &str = "get";

@@ -1,7 +1,8 @@
 //! Registers that are read and written together.
 
-use crate::history::functions::TRANSACTION;
-use crate::history::{Operation, Value};
+use elara_base::history::functions::TRANSACTION;
+use elara_base::history::{Operation, Value};
+
 use crate::models::{Effect, SequentialSpecification};
 
 /// Registers with `txn`, a list of steps `["r", key, nil]` and `["w", key, value]`; all nil at first. Unlike in the

@@ -1,6 +1,7 @@
 //! A lock.
 
-use crate::history::{Operation, Value};
+use elara_base::history::{Operation, Value};
+
 use crate::models::{Effect, RequiredState, SequentialSpecification};
 
 const ACQUIRE: &str = "acquire";

@@ -1,6 +1,7 @@
 //! A queue, first in, first out.
 
-use crate::history::{Operation, Value};
+use elara_base::history::{Operation, Value};
+
 use crate::models::{Effect, RemainingOperation, SequentialSpecification};
 
 const ENQUEUE: &str = "enqueue";

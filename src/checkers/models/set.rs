@@ -1,6 +1,7 @@
 //! A set of values.
 
-use crate::history::{Operation, Value, functions};
+use elara_base::history::{Operation, Value, functions};
+
 use crate::models::{Effect, RemainingOperation, RequiredState, SequentialSpecification};
 
 const ADD: &str = "add";

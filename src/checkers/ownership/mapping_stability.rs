@@ -8,16 +8,17 @@
 //! Input: `Mapped`, `Placed`. Not covered: whether the data moved with its partition (`durability`, `linearizability`), and
 //! whether the partitions are distributed evenly.
 
+use elara_base::claim::Claim;
+use elara_base::claim::ownership::Ownership;
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::claim::ownership::Ownership;
-use crate::kernel::ids::{Generation, NodeId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::Instant;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

@@ -8,15 +8,16 @@
 //! Input: `Owns`, `Disowns` and `WriteAccepted`. The key space is assumed to reach from the first key ever owned to the last. Not
 //! covered: keys outside it, and reads from stale owners.
 
+use elara_base::claim::Claim;
+use elara_base::claim::ownership::{KeyRange, Ownership};
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::claim::ownership::{KeyRange, Ownership};
-use crate::kernel::ids::{Generation, NodeId};
-use crate::kernel::time::Instant;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

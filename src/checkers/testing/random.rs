@@ -1,11 +1,11 @@
 //! Random histories of registers, for tests that compare a checker with a search of all orders.
 
+use elara_base::history::{HistoryEvent, Operation, Value};
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 
-use crate::history::{HistoryEvent, Operation, Value};
 use crate::testing::Script;
 
 /// An operation in a random history of registers, with the value that it writes or reads. Each write has its own value; 0 is nil.

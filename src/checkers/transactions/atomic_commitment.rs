@@ -10,16 +10,17 @@
 //! of a timeout, its timeout is too short. Not covered: the effect of a decision on the data (see `snapshot-read` and the
 //! checkers of transactions).
 
+use elara_base::claim::Claim;
+use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::claim::agreement::{Agreement, CommitVote, Decision};
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
@@ -231,11 +232,12 @@ impl BuiltInChecker for AtomicCommitment {
 
 #[cfg(test)]
 mod tests {
+    use CommitVote::{No, Yes};
+    use Decision::{Abort, Commit};
+
     use super::*;
     use crate::CheckerOptions;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, settling};
-    use CommitVote::{No, Yes};
-    use Decision::{Abort, Commit};
 
     const NAME: &str = "atomic-commitment";
 

@@ -98,8 +98,9 @@ fn pop_component(
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::random::{Purpose, Stream};
+
     use super::*;
-    use crate::kernel::random::{Purpose, Stream};
 
     struct Lists(Vec<Vec<u32>>);
 

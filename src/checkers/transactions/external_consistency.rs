@@ -9,13 +9,14 @@
 //! Input: transactions (`txn`) of `r` and `w` in the history, whose `ok` has the commit timestamp as its version. Not covered:
 //! the order of transactions without a timestamp, and of overlapping ones.
 
+use elara_base::history::{HistoryEvent, Phase};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+
 use crate::checker_set::BuiltInChecker;
-use crate::history::{HistoryEvent, Phase};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest};
 use crate::transactions::multiversion::{KeyValuePair, MultiversionHistory, StampedTransaction};
 use crate::{Verdict, Violation};
 
@@ -135,8 +136,9 @@ impl BuiltInChecker for ExternalConsistency {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::{Operation, Value, functions};
+
     use super::*;
-    use crate::history::{Operation, Value, functions};
     use crate::testing::{
         Script, assert_ok, assert_unknown, assert_violation, assert_violation_at,
     };

@@ -1,7 +1,8 @@
 //! The anomalies in a history: all are counted, and a few of each kind are described.
 
-use crate::history::Value;
-use crate::kernel::sorted::SortedMap;
+use elara_base::history::Value;
+use elara_base::primitives::sorted::SortedMap;
+
 use crate::transactions::table::{Status, TransactionTable};
 use crate::transactions::{Anomaly, Consistency, Function};
 

@@ -206,8 +206,9 @@ impl Graph {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::sorted::SortedSet;
+
     use super::*;
-    use crate::kernel::sorted::SortedSet;
 
     /// The pairs of transactions with a path through gates only.
     fn pairs(graph: &Graph) -> SortedSet<(u32, u32)> {

@@ -3,9 +3,10 @@
 
 use std::hash::Hash;
 
+use elara_base::history::Value;
+use elara_base::primitives::digest::Digest;
+
 use crate::hash_index::HashIndex;
-use crate::history::Value;
-use crate::kernel::digest::Digest;
 
 /// Equal values in different scopes (keys, for example) get different ids.
 #[derive(Debug, Default)]

@@ -10,8 +10,9 @@
 
 mod messages;
 
-use crate::history::Value;
-use crate::kernel::sorted::SortedSet;
+use elara_base::history::Value;
+use elara_base::primitives::sorted::SortedSet;
+
 use crate::transactions::findings::{Findings, format_list};
 use crate::transactions::graph::{DependencyKind, GraphBuilder};
 use crate::transactions::table::{Access, NONE, Status, TransactionTable};

@@ -8,10 +8,11 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use crate::history::{HistoryEvent, Operation, Phase, Value, functions};
-use crate::kernel::ids::{ClientId, RequestId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::Instant;
+use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+
 use crate::recent::CAPACITY;
 use crate::transactions::txn::parse_operations;
 use crate::transactions::{Function, MicroOperation};
@@ -239,9 +240,10 @@ fn writes(operation: &Operation) -> Vec<KeyValuePair> {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::trace::Fact;
+
     use super::*;
     use crate::testing::{Script, assert_violation_at};
-    use crate::trace::Fact;
 
     fn transactions_of(script: &Script) -> MultiversionHistory {
         let mut transactions = MultiversionHistory::default();

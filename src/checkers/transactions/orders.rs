@@ -4,7 +4,8 @@
 //! of them, but their number grows with the concurrency. A chain of gates needs three edges per transaction, however concurrent
 //! the history is.
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::sorted::SortedMap;
+
 use crate::transactions::graph::{DependencyKind, GraphBuilder};
 use crate::transactions::table::{NONE, Status, TransactionTable};
 

@@ -19,7 +19,8 @@
 pub(super) mod polygraph;
 mod version_order;
 
-use crate::history::Value;
+use elara_base::history::Value;
+
 use crate::transactions::Function;
 use crate::transactions::consistency::{Isolation, Order};
 use crate::transactions::findings::Findings;

@@ -8,12 +8,13 @@
 //! Input: transactions (`txn`) of `r` and `w`, whose version is the commit timestamp, or `balances`. Not checked: reads of a
 //! value whose write has an unknown outcome, and the reads of transactions that also write (see `external-consistency`).
 
+use elara_base::history::{HistoryEvent, Phase, Value, functions};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+
 use crate::checker_set::BuiltInChecker;
-use crate::history::{HistoryEvent, Phase, Value, functions};
-use crate::kernel::time::Instant;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest};
 use crate::transactions::multiversion::{MultiversionHistory, StampedTransaction};
 use crate::{Evidence, Verdict, Violation};
 
@@ -94,8 +95,9 @@ impl BuiltInChecker for SnapshotRead {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::Operation;
+
     use super::*;
-    use crate::history::Operation;
     use crate::recent;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
 

@@ -3,9 +3,10 @@
 //! A *version* is a value of a register, or an element of a list, which stands for the list that its append produced. Each has at
 //! most one writer, which Elle calls *recoverability*. A history that writes a value to a key twice is rejected.
 
-use crate::history::{Phase, Value};
-use crate::kernel::ids::ClientId;
-use crate::kernel::sorted::SortedMap;
+use elara_base::history::{Phase, Value};
+use elara_base::primitives::ids::ClientId;
+use elara_base::primitives::sorted::SortedMap;
+
 use crate::transactions::intern::Interner;
 use crate::transactions::{Function, Malformed, MicroOperation, TransactionEvent, Workload};
 

@@ -1,11 +1,12 @@
 //! Transactions in elara's own histories: the function `txn`, whose value is a list of `["r"|"append"|"w", key, value]`.
 
-use crate::history::functions::TRANSACTION;
-use crate::history::{HistoryEvent, Phase, Value};
-use crate::kernel::ids::RequestId;
-use crate::kernel::time::Instant;
+use elara_base::history::functions::TRANSACTION;
+use elara_base::history::{HistoryEvent, Phase, Value};
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
-use crate::trace::{Event, Fact, Interest};
 use crate::transactions::{
     Anomalies, Anomaly, CONSISTENCIES, Consistency, Function, MicroOperation, TransactionEvent,
     TransactionsVerdict, Workload, check,
@@ -173,8 +174,9 @@ impl Checker for TransactionChecker {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::Operation;
+
     use super::*;
-    use crate::history::Operation;
     use crate::testing::{Script, assert_unknown, assert_violation, assert_violation_at};
     use crate::transactions::tests::operations as parsed;
 

@@ -4,8 +4,9 @@
 //! wrong. An evicted version may have known any other one. Then the answer is [`Ancestry::Unknown`], which never causes a
 //! violation.
 
-use crate::claim::versioning::VersionId;
-use crate::kernel::sorted::SortedSet;
+use elara_base::claim::versioning::VersionId;
+use elara_base::primitives::sorted::SortedSet;
+
 use crate::recent::Recent;
 
 /// A version of an object.

@@ -11,15 +11,16 @@
 
 use std::time::Duration;
 
+use elara_base::claim::Claim;
+use elara_base::claim::versioning::Stamp;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::{Instant, WallTime};
+use elara_base::trace::{Event, Interest};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::claim::versioning::Stamp;
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::{Instant, WallTime};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest};
 use crate::{Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

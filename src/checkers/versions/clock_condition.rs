@@ -8,16 +8,17 @@
 //! Input: `Stamped`; `Wrote`, `Supersedes` and `Discarded`. Not covered: causes that the node does not know, because a message or
 //! a client carried no stamp (`session-guarantees` and `linearizability` see the effects).
 
+use elara_base::claim::Claim;
+use elara_base::claim::versioning::{Stamp, VersionId, Versioning};
+use elara_base::primitives::ids::{NodeId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::claim::versioning::{Stamp, VersionId, Versioning};
-use crate::kernel::ids::{NodeId, RequestId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Interest, Moment};
 use crate::versions::causality::{Ancestry, Causality, Version};
 use crate::{Evidence, Verdict, Violation};
 
@@ -141,8 +142,9 @@ impl BuiltInChecker for ClockCondition {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::time::WallTime;
+
     use super::*;
-    use crate::kernel::time::WallTime;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, dot, request};
 
     const NAME: &str = "clock-condition";

@@ -11,17 +11,18 @@
 
 use std::collections::VecDeque;
 
+use elara_base::claim::Claim;
+use elara_base::history::Phase;
+use elara_base::history::functions::READ;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::history::Phase;
-use crate::history::functions::READ;
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::quiet_period::QuietPeriod;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest, Moment};
 use crate::{Evidence, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {

@@ -9,17 +9,18 @@
 //! Input: `Wrote`, `Supersedes`, `Answered` and `Returned`, and the history, which says when a write was acknowledged and when a
 //! read was invoked. Not covered: the values of siblings after a client has merged them, and writes without an acknowledgement.
 
+use elara_base::claim::Claim;
+use elara_base::claim::versioning::{VersionId, Versioning};
+use elara_base::history::{HistoryEvent, Phase};
+use elara_base::primitives::ids::{NodeId, RequestId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest, Moment};
+
 use crate::checker_set::BuiltInChecker;
-use crate::claim::Claim;
-use crate::claim::versioning::{VersionId, Versioning};
-use crate::history::{HistoryEvent, Phase};
-use crate::kernel::ids::{NodeId, RequestId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::Instant;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::trace::{Event, Fact, Interest, Moment};
 use crate::versions::causality::{Ancestry, Causality, Version};
 use crate::{Evidence, Verdict, Violation};
 
@@ -234,8 +235,9 @@ impl BuiltInChecker for NoLostUpdate {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::{Operation, functions};
+
     use super::*;
-    use crate::history::{Operation, functions};
     use crate::testing::{
         Script, assert_ok, assert_unknown, assert_violation, dot, request, settling,
     };
@@ -253,7 +255,7 @@ mod tests {
     impl Script {
         /// The n-th operation of the script reads object 7, and finds these versions.
         fn finds(self, sequence: u64, dots: &[(u32, u64)]) -> Self {
-            let read = Operation::new(functions::READ, 7, crate::history::Value::Nil);
+            let read = Operation::new(functions::READ, 7, elara_base::history::Value::Nil);
             self.invoke(9, read).answers(sequence, dots)
         }
 

@@ -4,8 +4,8 @@ use std::num::{NonZeroU64, NonZeroUsize};
 
 use clap::Args;
 
-use crate::cli::arguments::sweep::parse_jobs;
-use crate::cli::arguments::{Format, Verbosity};
+use crate::arguments::sweep::parse_jobs;
+use crate::arguments::{Format, Verbosity};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use elara_base::history::Value;
+use elara_base::history::recorded::Reader;
+use elara_run::check::Objects;
+use elara_scenario::parse_duration;
 
-use crate::cli::arguments::TextOrJson;
-use crate::cli::browser::BrowserArguments;
-use crate::history::Value;
-use crate::history::recorded::Reader;
-use crate::run::check::Objects;
-use crate::scenario::parse_duration;
+use crate::arguments::TextOrJson;
+use crate::browser::BrowserArguments;
 
 const EXAMPLES: &str = "\
 Examples:

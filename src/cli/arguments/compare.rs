@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli::arguments::{TextOrJson, parse_seed};
-use crate::cli::browser::BrowserArguments;
+use crate::arguments::{TextOrJson, parse_seed};
+use crate::browser::BrowserArguments;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, ValueEnum};
+use elara_base::command_line::quoted;
+use elara_run::report::{Event, Fact, RunReport};
+use elara_scenario::{duration_text, parse_duration};
 
-use crate::command_line::quoted;
-use crate::run::programs::maelstrom::{FaultKind, LatencyDistribution, Test};
-use crate::run::report::{Event, Fact, RunReport};
-use crate::scenario::{duration_text, parse_duration};
+use crate::maelstrom::{FaultKind, LatencyDistribution, Test};
 
 #[derive(Args, Debug)]
 #[command(next_help_heading = "A program as a node, with the options of `maelstrom test`")]

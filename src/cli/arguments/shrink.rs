@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use elara_explore::shrink::RUNS_MAX_DEFAULT;
 
-use crate::cli::arguments::sweep::{parse_jobs, parse_time};
-use crate::cli::arguments::{TextOrJson, parse_seed};
-use crate::cli::browser::BrowserArguments;
-use crate::explore::shrink::RUNS_MAX_DEFAULT;
+use crate::arguments::sweep::{parse_jobs, parse_time};
+use crate::arguments::{TextOrJson, parse_seed};
+use crate::browser::BrowserArguments;
 
 const EXAMPLES: &str = "\
 Examples:

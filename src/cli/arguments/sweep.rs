@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use elara_explore::seeds::Seeds;
+use elara_scenario::parse_duration;
 
-use crate::cli::arguments::{Format, Verbosity};
-use crate::cli::browser::BrowserArguments;
-use crate::cli::shard::ShardChoice;
-use crate::explore::seeds::Seeds;
-use crate::scenario::parse_duration;
+use crate::arguments::{Format, Verbosity};
+use crate::browser::BrowserArguments;
+use crate::shard::ShardChoice;
 
 const SWEEP_EXAMPLES: &str = "\
 Examples:

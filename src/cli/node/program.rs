@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use clap::ValueEnum;
+use elara_base::command_line::quoted;
+use elara_report::Exit;
 
-use crate::cli::terminal::Terminal;
-use crate::cli::{Failure, files};
-use crate::command_line::quoted;
-use crate::report::Exit;
+use crate::terminal::Terminal;
+use crate::{Failure, files};
 
 /// The languages with an example. Any other language works too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -43,7 +43,7 @@ impl Language {
         match self {
             Self::Python => Example {
                 extension: "py",
-                text: include_str!("../../../docs/examples/programs/ids.py"),
+                text: include_str!("ids.py"),
                 run_command: "python3 FILE",
                 build_command: "",
                 workload: IDS_WORKLOAD,
@@ -51,7 +51,7 @@ impl Language {
             },
             Self::Go => Example {
                 extension: "go",
-                text: include_str!("../../../docs/examples/programs/ids.go"),
+                text: include_str!("ids.go"),
                 run_command: "./NAME",
                 build_command: "go build -o NAME FILE",
                 workload: IDS_WORKLOAD,
@@ -59,7 +59,7 @@ impl Language {
             },
             Self::Javascript => Example {
                 extension: "js",
-                text: include_str!("../../../docs/examples/programs/store.js"),
+                text: include_str!("store.js"),
                 run_command: "node FILE",
                 build_command: "",
                 workload: "-w lin-kv --node-count 3 --time-limit 20 --rate 20",

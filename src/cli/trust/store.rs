@@ -10,9 +10,8 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use elara_scenario::systems::ShellCommand;
 use serde_json::json;
-
-use crate::scenario::systems::ShellCommand;
 
 /// Whether the user has accepted a command in the working directory.
 pub fn contains(command: &ShellCommand) -> bool {

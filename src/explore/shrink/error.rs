@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::run::RunError;
-use crate::run::report::RunVerdict;
+use elara_run::RunError;
+use elara_run::report::RunVerdict;
 
 /// Why a run cannot be shrunk.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,13 +1,14 @@
 //! Replays a failure with its trace, which its story needs.
 
-use crate::explore::shrink::runner::violation_by;
-use crate::explore::shrink::{ShrinkError, violated_checkers};
-use crate::run::options::RunOptions;
-use crate::run::report::{RunReport, StopCause};
-use crate::run::systems::System;
-use crate::run::{RunError, run_valid};
-use crate::scenario::Scenario;
-use crate::story::Story;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, StopCause};
+use elara_run::systems::System;
+use elara_run::{RunError, run_valid};
+use elara_scenario::Scenario;
+use elara_story::Story;
+
+use crate::shrink::runner::violation_by;
+use crate::shrink::{ShrinkError, violated_checkers};
 
 /// A failing run, and its story.
 #[derive(Clone, Debug)]

@@ -2,17 +2,18 @@
 //!
 //! Each step is a candidate like any other: if the explicit scenario does not fail, that part stays random.
 
-use crate::client::script::{ScriptedOperation, script_from_trace};
-use crate::explore::shrink::lists::{self, client_count};
-use crate::explore::shrink::simplify::constant;
-use crate::explore::shrink::{ScenarioEdit, Shrinker, edit};
-use crate::kernel::distribution::Distribution;
-use crate::run::options::RunOptions;
-use crate::run::report::FaultSpan;
-use crate::run::run_valid;
-use crate::run::systems::System;
-use crate::scenario::Scenario;
-use crate::world::network::fates::fates_from_trace;
+use elara_base::primitives::distribution::Distribution;
+use elara_run::options::RunOptions;
+use elara_run::report::FaultSpan;
+use elara_run::run_valid;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+use elara_simulation::client::script::{ScriptedOperation, script_from_trace};
+use elara_simulation::world::network::fates::fates_from_trace;
+
+use crate::shrink::lists::{self, client_count};
+use crate::shrink::simplify::constant;
+use crate::shrink::{ScenarioEdit, Shrinker, edit};
 
 /// The maximal number of messages with an explicit fate (lost, delayed, duplicated or damaged). If the failure needs more, fates
 /// stay random.

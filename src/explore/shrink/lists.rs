@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use crate::client::workload::Routing;
-use crate::explore::shrink::node_removal::{map_link_ends, without_node};
-use crate::explore::shrink::{ScenarioEdit, Shrinker};
-use crate::kernel::ids::ClientId;
-use crate::scenario::Scenario;
-use crate::world::network::fates::LinkEnd;
+use elara_base::primitives::ids::ClientId;
+use elara_scenario::Scenario;
+use elara_simulation::client::workload::Routing;
+use elara_simulation::world::network::fates::LinkEnd;
+
+use crate::shrink::node_removal::{map_link_ends, without_node};
+use crate::shrink::{ScenarioEdit, Shrinker};
 
 /// Removes the faults that the failure does not need.
 pub(super) fn remove_faults(shrinker: &mut Shrinker<'_>) -> bool {

@@ -1,11 +1,11 @@
 //! Removes a node from a scenario.
 
-use crate::kernel::ids::NodeId;
-use crate::scenario::Scenario;
-use crate::scenario::expectations::WatchedMinority;
-use crate::system::OptionValue;
-use crate::world::fault::{Fault, Partition, PartitionShape, ScheduledFault, Target};
-use crate::world::network::fates::LinkEnd;
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::OptionValue;
+use elara_scenario::Scenario;
+use elara_scenario::expectations::WatchedMinority;
+use elara_simulation::world::fault::{Fault, Partition, PartitionShape, ScheduledFault, Target};
+use elara_simulation::world::network::fates::LinkEnd;
 
 /// The scenario without a node; `None` if another part needs the node.
 pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scenario> {
@@ -104,11 +104,12 @@ fn new_id(node: NodeId, removed: NodeId) -> Option<NodeId> {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::time::Instant;
+    use elara_scenario::systems::SystemChoice;
+    use elara_simulation::world::cluster::Cluster;
+    use elara_simulation::world::fault::MachineFault;
+
     use super::*;
-    use crate::kernel::time::Instant;
-    use crate::scenario::systems::SystemChoice;
-    use crate::world::cluster::Cluster;
-    use crate::world::fault::MachineFault;
 
     fn scenario_with(fault: Fault) -> Scenario {
         let cluster = Cluster::of_size(4);
@@ -137,7 +138,7 @@ mod tests {
         let pairs = PartitionShape::Pairs(vec![(NodeId(1), NodeId(2))]);
         let cut = Partition {
             shape: pairs,
-            mode: crate::world::fault::PartitionMode::Cut,
+            mode: elara_simulation::world::fault::PartitionMode::Cut,
             flapping: None,
             keeps_in_flight: false,
         };

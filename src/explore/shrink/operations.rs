@@ -1,12 +1,13 @@
 //! Removes operations: they are a scenario's longest list, and the hardest to shrink.
 
-use crate::kernel::sorted::SortedSet;
 use std::time::Duration;
 
-use crate::client::script::ScriptedOperation;
-use crate::explore::shrink::{ScenarioEdit, Shrinker, edit, explicit};
-use crate::history::{Value, functions};
-use crate::kernel::distribution::Distribution;
+use elara_base::history::{Value, functions};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::sorted::SortedSet;
+use elara_simulation::client::script::ScriptedOperation;
+
+use crate::shrink::{ScenarioEdit, Shrinker, edit, explicit};
 
 /// A script with at most this many operations is short enough to read.
 const SHORT_SCRIPT_MAX: usize = 12;

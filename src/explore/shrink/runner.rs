@@ -3,17 +3,18 @@
 //! Candidates run in parallel, but the result does not depend on the number of threads: the first failing candidate in their
 //! order wins, and later ones are not counted.
 
-use crate::kernel::sorted::SortedSet;
 use std::ops::ControlFlow::{self, Break, Continue};
 
-use crate::explore::shrink::{ShrinkError, ShrinkOptions};
-use crate::kernel::digest::Digest;
-use crate::run::options::RunOptions;
-use crate::run::report::{RunReport, Severity, StopCause, ViolationReport};
-use crate::run::run_valid;
-use crate::run::systems::System;
-use crate::scenario::Scenario;
-use crate::story::is_still_read;
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::sorted::SortedSet;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, Severity, StopCause, ViolationReport};
+use elara_run::run_valid;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+use elara_story::is_still_read;
+
+use crate::shrink::{ShrinkError, ShrinkOptions};
 
 /// The maximal number of events of a candidate, as a multiple of the failing run's. A longer run is not simpler, and may never
 /// end.

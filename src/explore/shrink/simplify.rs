@@ -3,19 +3,20 @@
 
 use std::time::Duration;
 
-use crate::client::workload::{Routing, Workload};
-use crate::explore::shrink::{ScenarioEdit, Shrinker, edit};
-use crate::history::{Operation, Value, functions};
-use crate::kernel::distribution::Distribution;
-use crate::kernel::random::Probability;
-use crate::kernel::time::nanos;
-use crate::scenario::Scenario;
-use crate::system::{OptionKind, OptionValue};
-use crate::world::fault::{
+use elara_base::history::{Operation, Value, functions};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::nanos;
+use elara_base::system::{OptionKind, OptionValue};
+use elara_scenario::Scenario;
+use elara_simulation::client::workload::{Routing, Workload};
+use elara_simulation::world::fault::{
     ClockFault, DiskFault, Fault, LinkChange, MachineFault, PartitionMode, PartitionShape,
     PowerFailure, ScheduledFault, Target,
 };
-use crate::world::options::{ClockOptions, CpuOptions, DiskOptions};
+use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions};
+
+use crate::shrink::{ScenarioEdit, Shrinker, edit};
 
 /// Removes all randomness from the network and the machines at once.
 pub(super) fn remove_randomness(shrinker: &mut Shrinker<'_>) -> bool {

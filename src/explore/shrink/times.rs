@@ -1,11 +1,12 @@
 //! Shortens a run: ends it after the violation, removes idle time, and rounds times.
 
-use crate::kernel::sorted::SortedSet;
 use std::time::Duration;
 
-use crate::explore::shrink::{ScenarioEdit, Shrinker, edit};
-use crate::kernel::time::{Instant, nanos};
-use crate::scenario::Scenario;
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::{Instant, nanos};
+use elara_scenario::Scenario;
+
+use crate::shrink::{ScenarioEdit, Shrinker, edit};
 
 /// Shorter gaps are not worth removing.
 const GAP_MIN: Duration = Duration::from_millis(20);
@@ -198,10 +199,11 @@ fn round_up(span: Duration, unit: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use elara_scenario::systems::SystemChoice;
+    use elara_simulation::world::cluster::Cluster;
+    use elara_simulation::world::fault::{MachineFault, ScheduledFault, Target};
+
     use super::*;
-    use crate::scenario::systems::SystemChoice;
-    use crate::world::cluster::Cluster;
-    use crate::world::fault::{MachineFault, ScheduledFault, Target};
 
     fn at(millis: u64) -> Instant {
         Instant::ZERO + Duration::from_millis(millis)

@@ -1,7 +1,8 @@
 //! The names of a segmented log's files, and the headers that link them.
 
-use crate::kernel::crc32c;
-use crate::kernel::ids::{Generation, LogIndex};
+use elara_base::primitives::crc32c;
+use elara_base::primitives::ids::{Generation, LogIndex};
+
 use crate::write_ahead_log::LogTail;
 
 /// The size of a segment's header in bytes: one sector.

@@ -8,8 +8,8 @@
 //! All numbers are little-endian. The checksum covers the length and everything after the checksum. `prev_crc` is the checksum of
 //! the previous record. It links the records, so an old record in reused space is not mistaken for the next one.
 
-use crate::kernel::crc32c;
-use crate::kernel::ids::{Generation, LogIndex};
+use elara_base::primitives::crc32c;
+use elara_base::primitives::ids::{Generation, LogIndex};
 
 /// The size of a record's header, in bytes.
 pub const HEADER_BYTES: usize = 30;

@@ -56,8 +56,9 @@ pub(super) fn classify(rest: &[u8], tail: LogTail) -> LogEnd {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::{Generation, LogIndex};
+
     use super::*;
-    use crate::kernel::ids::{Generation, LogIndex};
     use crate::write_ahead_log::tests::{log, replayed};
     use crate::write_ahead_log::{LAG_UNKNOWN, RecordView};
 

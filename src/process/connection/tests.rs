@@ -1,7 +1,8 @@
 //! Two ends of a connection on a network that loses, duplicates and reorders segments.
 
+use elara_base::primitives::random::Purpose;
+
 use super::*;
-use crate::kernel::random::Purpose;
 
 const ID: ConnectionId = ConnectionId { opener: NodeId(0), number: 7 };
 

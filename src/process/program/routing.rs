@@ -1,9 +1,10 @@
 //! The way of messages to and from a program: other nodes, clients and services.
 
+use elara_base::node::context::Context;
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::node::{ReplyToken, Request};
+
 use crate::claims::{self, Report};
-use crate::node::context::Context;
-use crate::node::note::{Note, NoteKind};
-use crate::node::{ReplyToken, Request};
 use crate::operations;
 use crate::program::setup::{Stage, is_setup_client};
 use crate::program::{Program, ProgramMessage, Timer};

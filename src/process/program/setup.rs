@@ -5,16 +5,16 @@ use std::cell::Cell;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use elara_base::node::context::Context;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::system::SETUP_DONE;
 use serde_json::{Value as Json, json};
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::node::context::Context;
 use crate::program::{Program, Timer};
 use crate::protocol::checker::{INIT_SENT, SETUP_ANSWERED, TOPOLOGY_SENT};
 use crate::protocol::replies::result_field;
 use crate::protocol::{Message, Protocol, excerpt};
-use crate::system::SETUP_DONE;
 use crate::topology::neighbours;
 
 /// The senders of `init` and `topology`. In Maelstrom they are two clients, and some programs rely on the form of their names.

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use crate::checkers::{Checker, Evidence, Figure, FigureValue, QuietPeriod, Verdict, Violation};
-use crate::history::{Phase, functions};
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
+use elara_base::history::{Phase, functions};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest, Stop};
+use elara_base::words::format_duration;
+use elara_checkers::{Checker, Evidence, Figure, FigureValue, QuietPeriod, Verdict, Violation};
+
 use crate::protocol::replies::MALFORMED;
-use crate::trace::{Event, Fact, Interest, Stop};
-use crate::words::format_duration;
 
 /// The prefix of the stop reason if a program has written something that no receiver could read.
 pub(crate) const REJECTED: &str = "elara stopped the program: ";

@@ -1,8 +1,8 @@
 //! The messages of the workload `kafka`. Its keys are strings, and each reply is a map by key.
 
+use elara_base::history::{Operation, Value, functions, logs};
 use serde_json::{Map, Value as Json, json};
 
-use crate::history::{Operation, Value, functions, logs};
 use crate::protocol::excerpt;
 use crate::protocol::replies::{integer, value_of};
 

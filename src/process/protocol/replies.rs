@@ -3,11 +3,11 @@
 //! As in Maelstrom, a reply has the type of its request with `_ok`, `in_reply_to`, its results and perhaps a `msg_id`, and no
 //! other field. An error may have any fields.
 
+use elara_base::history::{Operation, Value, functions};
+use elara_base::node::Reply;
+use elara_base::primitives::names::interned;
 use serde_json::Value as Json;
 
-use crate::history::{Operation, Value, functions};
-use crate::kernel::names::interned;
-use crate::node::Reply;
 use crate::protocol::requests::{self, ECHO_PREFIX};
 use crate::protocol::transactions::completed_transaction;
 use crate::protocol::{Message, Protocol, excerpt, kafka};

@@ -1,8 +1,8 @@
 //! The bodies of the requests that clients send to a program.
 
+use elara_base::history::{Operation, functions};
 use serde_json::{Value as Json, json};
 
-use crate::history::{Operation, functions};
 use crate::protocol::{Protocol, kafka};
 
 /// The start of each text that the workload `echo` sends. A number follows.
@@ -28,8 +28,9 @@ pub fn body(operation: &Operation, protocol: Protocol) -> Json {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::Value;
+
     use super::*;
-    use crate::history::Value;
 
     #[test]
     fn requests_contain_only_values_that_maelstrom_sends() {

@@ -3,9 +3,9 @@
 //! Maelstrom checks only the form of each micro-operation, and then believes the reply. So it never learns of a write that a
 //! reply leaves out or changes. Its protocol demands that writes come back unchanged, and so does elara.
 
+use elara_base::history::{Operation, Value};
 use serde_json::{Value as Json, json};
 
-use crate::history::{Operation, Value};
 use crate::protocol::replies::value_of;
 use crate::protocol::{Protocol, excerpt};
 
@@ -55,8 +55,9 @@ fn problem_of(requested: &Json, returned: &Json, protocol: Protocol) -> Option<&
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::functions::TRANSACTION;
+
     use super::*;
-    use crate::history::functions::TRANSACTION;
 
     fn completed(txn: &Json, protocol: Protocol) -> Result<Value, String> {
         let write = if protocol == Protocol::ListAppend { "append" } else { "w" };

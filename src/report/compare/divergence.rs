@@ -11,12 +11,12 @@
 
 use std::mem::discriminant;
 
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::words::{Sentence, Words, pictures};
+use elara_run::report::{Claim, DiskAction, Endpoint, Event, Fact, RunReport, first_difference};
 use serde::Serialize;
 
-use crate::kernel::sorted::SortedSet;
-use crate::report::text::span;
-use crate::run::report::{Claim, DiskAction, Endpoint, Event, Fact, RunReport, first_difference};
-use crate::words::{Sentence, Words, pictures};
+use crate::text::span;
 
 /// The maximal number of consequences that are named.
 const SHOWN_MAX: usize = 3;
@@ -218,10 +218,11 @@ fn excerpt(text: &str, other: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::LogIndex;
+    use elara_run::report::{Reply, Traced};
+
     use super::*;
-    use crate::kernel::ids::LogIndex;
-    use crate::report::sample;
-    use crate::run::report::{Reply, Traced};
+    use crate::sample;
 
     fn run(facts: Vec<(u64, Fact)>) -> RunReport {
         sample::with_trace(

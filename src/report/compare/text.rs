@@ -2,12 +2,11 @@
 
 use std::mem::take;
 
-use crate::kernel::time::Instant;
-use crate::report::compare::{ComparedStep, Comparison, Divergence, RunSummary, Side};
-use crate::report::text::{
-    Detail, Style, TextColor, precise, span, with_thousands_separators, wrapped,
-};
-use crate::run::report::{RunReport, RunVerdict};
+use elara_base::primitives::time::Instant;
+use elara_run::report::{RunReport, RunVerdict};
+
+use crate::compare::{ComparedStep, Comparison, Divergence, RunSummary, Side};
+use crate::text::{Detail, Style, TextColor, precise, span, with_thousands_separators, wrapped};
 
 /// The width of the first column, which has names and times, and the space after it.
 const NAMES: usize = 11;

@@ -1,12 +1,13 @@
 //! The boxes on the lanes, the vertical lines of nodes and clients. They show events, and operations with their results.
 
-use crate::report::diagram::canvas::{Anchor, Canvas, width, wrapped};
-use crate::report::diagram::moments::Layout;
-use crate::report::diagram::time::SpaceNeed;
-use crate::report::scene::Scene;
-use crate::report::scene::selection::{NodeEvent, Selection};
-use crate::report::xml::escaped;
-use crate::run::report::{Agreement, Claim, Phase, Role};
+use elara_run::report::{Agreement, Claim, Phase, Role};
+
+use crate::diagram::canvas::{Anchor, Canvas, width, wrapped};
+use crate::diagram::moments::Layout;
+use crate::diagram::time::SpaceNeed;
+use crate::scene::Scene;
+use crate::scene::selection::{NodeEvent, Selection};
+use crate::xml::escaped;
 
 const FONT_SIZE: i32 = 11;
 const LINE_HEIGHT: i32 = 13;

@@ -1,7 +1,8 @@
 //! An SVG canvas that knows where its texts are, so that no text covers another one.
 
-use crate::report::xml::escaped;
 use std::fmt::{Arguments, Write};
+
+use crate::xml::escaped;
 
 /// Left, top, right and bottom.
 pub(super) type Area = [i32; 4];

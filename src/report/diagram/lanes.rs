@@ -1,18 +1,18 @@
 //! Lanes: one for each node, with its roles and downtimes, and one for each client.
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::words::pictures::leader_labels;
+use elara_run::report::{Phase, Role};
 
-use crate::report::diagram::EDGE;
-use crate::report::diagram::boxes::outcome_class;
-use crate::report::diagram::canvas::{Anchor, Canvas, area, wrapped};
-use crate::report::diagram::legend::{self, Legend};
-use crate::report::diagram::moments::{LANE, Layout, TIMES};
-use crate::report::diagram::walls::sort_by_side;
-use crate::report::scene::selection::{Message, Selection};
-use crate::report::scene::{Absence, Scene, SceneOperation, SceneRole};
-use crate::report::xml::escaped;
-use crate::run::report::{Phase, Role};
-use crate::words::pictures::leader_labels;
+use crate::diagram::EDGE;
+use crate::diagram::boxes::outcome_class;
+use crate::diagram::canvas::{Anchor, Canvas, area, wrapped};
+use crate::diagram::legend::{self, Legend};
+use crate::diagram::moments::{LANE, Layout, TIMES};
+use crate::diagram::walls::sort_by_side;
+use crate::scene::selection::{Message, Selection};
+use crate::scene::{Absence, Scene, SceneOperation, SceneRole};
+use crate::xml::escaped;
 
 /// If there are at most this many nodes, all of them are shown, even idle ones.
 const ALL_SHOWN_MAX: usize = 5;

@@ -1,9 +1,9 @@
 //! The legend. It only explains the symbols that occur in the picture.
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::sorted::SortedMap;
 
-use crate::report::diagram::EDGE;
-use crate::report::diagram::canvas::{Anchor, Canvas, width};
+use crate::diagram::EDGE;
+use crate::diagram::canvas::{Anchor, Canvas, width};
 
 const LINE_HEIGHT: i32 = 20;
 const NOTE_LINE_HEIGHT: i32 = 15;

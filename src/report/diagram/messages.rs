@@ -1,11 +1,11 @@
 //! Messages are arrows. The style of an arrow shows the fate of its message.
 
-use crate::report::diagram::canvas::{Anchor, Canvas, area, width};
-use crate::report::diagram::legend::Legend;
-use crate::report::diagram::moments::Layout;
-use crate::report::diagram::walls::Wall;
-use crate::report::scene::selection::{Fate, Message};
-use crate::report::xml::escaped;
+use crate::diagram::canvas::{Anchor, Canvas, area, width};
+use crate::diagram::legend::Legend;
+use crate::diagram::moments::Layout;
+use crate::diagram::walls::Wall;
+use crate::scene::selection::{Fate, Message};
+use crate::xml::escaped;
 
 /// The ends of an arrow, as `[x1, y1, x2, y2]`.
 fn ends(layout: &Layout<'_>, message: &Message) -> Option<[i32; 4]> {

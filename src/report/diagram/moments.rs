@@ -1,16 +1,16 @@
 //! A short run, message by message: time runs downwards, each node and each client has a lane, messages are arrows between lanes,
 //! and the steps of the story are on the right.
 
-use crate::report::diagram::boxes::EventBox;
-use crate::report::diagram::canvas::{Canvas, wrapped};
-use crate::report::diagram::legend::Legend;
-use crate::report::diagram::steps::Steps;
-use crate::report::diagram::time::{SpaceNeed, TimeScale};
-use crate::report::diagram::walls::{Wall, walls};
-use crate::report::diagram::{EDGE, WIDTH, boxes, heading, lanes, messages};
-use crate::report::scene::Scene;
-use crate::report::scene::selection::Selection;
-use crate::report::text::with_thousands_separators;
+use crate::diagram::boxes::EventBox;
+use crate::diagram::canvas::{Canvas, wrapped};
+use crate::diagram::legend::Legend;
+use crate::diagram::steps::Steps;
+use crate::diagram::time::{SpaceNeed, TimeScale};
+use crate::diagram::walls::{Wall, walls};
+use crate::diagram::{EDGE, WIDTH, boxes, heading, lanes, messages};
+use crate::scene::Scene;
+use crate::scene::selection::Selection;
+use crate::text::with_thousands_separators;
 
 /// The widths of the times on the left, and of the steps on the right.
 pub(super) const TIMES: i32 = 58;

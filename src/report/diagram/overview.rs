@@ -2,15 +2,16 @@
 //!
 //! Time runs to the right at a constant scale, because the reader must see how long things took.
 
-use crate::report::diagram::canvas::{Anchor, Canvas, area, width, wrapped};
-use crate::report::diagram::legend::{self, Legend};
-use crate::report::diagram::steps::step_text;
-use crate::report::diagram::walls::{separates, sort_by_side};
-use crate::report::diagram::{EDGE, WIDTH, heading, lanes};
-use crate::report::scene::{Absence, Scene, SceneFault, SceneRole};
-use crate::report::xml::escaped;
-use crate::run::report::Role;
-use crate::words::pictures::leader_labels;
+use elara_base::words::pictures::leader_labels;
+use elara_run::report::Role;
+
+use crate::diagram::canvas::{Anchor, Canvas, area, width, wrapped};
+use crate::diagram::legend::{self, Legend};
+use crate::diagram::steps::step_text;
+use crate::diagram::walls::{separates, sort_by_side};
+use crate::diagram::{EDGE, WIDTH, heading, lanes};
+use crate::scene::{Absence, Scene, SceneFault, SceneRole};
+use crate::xml::escaped;
 
 const NAME_WIDTH: i32 = 76;
 /// The minimal height of a lane, the height of each of its groups, the gap below it, and the extra gap for a partition.

@@ -1,10 +1,11 @@
 //! The steps of the story: numbered texts on the right, and the same numbers at their events.
 
-use crate::report::diagram::canvas::{Anchor, Canvas, wrapped};
-use crate::report::diagram::moments::{Layout, STEPS};
-use crate::report::diagram::time::SpaceNeed;
-use crate::report::scene::{Scene, SceneEvent, SceneStep};
-use crate::run::report::Fact;
+use elara_run::report::Fact;
+
+use crate::diagram::canvas::{Anchor, Canvas, wrapped};
+use crate::diagram::moments::{Layout, STEPS};
+use crate::diagram::time::SpaceNeed;
+use crate::scene::{Scene, SceneEvent, SceneStep};
 
 const FONT_SIZE: i32 = 13;
 const LINE_HEIGHT: i32 = 17;

@@ -2,21 +2,22 @@
 
 use std::path::Path;
 
+use elara_base::primitives::ids::{Generation, RequestId};
+use elara_explore::shrink::explained::explain;
+use elara_run::options::RunOptions;
+use elara_run::report::{Endpoint, Fact, Phase, Role, RunReport, Value};
+use elara_run::run;
+use elara_run::systems::shipped;
+use elara_scenario::Scenario;
+use elara_story::{StepSeverity, Story};
+
 use super::*;
-use crate::explore::shrink::explained::explain;
-use crate::kernel::ids::{Generation, RequestId};
-use crate::report::diagram::canvas::{overlap, width};
-use crate::report::sample;
-use crate::report::scene::selection::Selection;
-use crate::report::scene::{
+use crate::diagram::canvas::{overlap, width};
+use crate::sample;
+use crate::scene::selection::Selection;
+use crate::scene::{
     Lane, Proof, Rank, SceneEvent, SceneFault, SceneOperation, SceneRole, SceneStep,
 };
-use crate::run::options::RunOptions;
-use crate::run::report::{Endpoint, Fact, Phase, Role, RunReport, Value};
-use crate::run::run;
-use crate::run::systems::shipped;
-use crate::scenario::Scenario;
-use crate::story::{StepSeverity, Story};
 
 /// Short failures of different kinds.
 const FAILURES: &[&str] = &[
@@ -40,7 +41,8 @@ fn failure(name: &str) -> Scene {
 
 fn explained(name: &str) -> (RunReport, Story) {
     let file = format!("scenarios/without/{name}.json");
-    let bytes = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join(&file)).expect("shipped");
+    let bytes = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file))
+        .expect("shipped");
     let scenario = Scenario::parse(&file, &bytes, &[]).expect("it is valid");
     let system = shipped(&scenario.system).expect("it comes with elara");
     let checker = &scenario.failure.as_ref().expect("it records a failure").checker;

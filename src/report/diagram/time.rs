@@ -3,7 +3,7 @@
 //! Time runs downwards, but not evenly: the distance between two moments depends on the height of their labels. A long time
 //! without events is cut short, with a visible break.
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::primitives::sorted::SortedMap;
 
 /// The minimal distance between two moments.
 const GAP: i32 = 15;

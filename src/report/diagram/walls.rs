@@ -1,6 +1,6 @@
 //! Partitions: walls between the lanes of nodes that cannot reach each other.
 
-use crate::report::scene::{Scene, SceneFault};
+use crate::scene::{Scene, SceneFault};
 
 /// A wall in the picture: its position, and the time of the partition.
 #[derive(Debug)]

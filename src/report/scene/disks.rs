@@ -1,10 +1,9 @@
 //! The files of each node, as its disk operations in the trace describe them.
 
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_run::report::{DiskAction, DiskFile, Event, Fact};
 use serde::Serialize;
-
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
-use crate::run::report::{DiskAction, DiskFile, Event, Fact};
 
 /// The maximal number of nodes whose files are shown, and of files for each node.
 const NODES_MAX: usize = 5;
@@ -134,9 +133,10 @@ fn apply_operation<'a>(
 
 #[cfg(test)]
 mod tests {
+    use elara_run::report::Traced;
+
     use super::*;
-    use crate::report::sample;
-    use crate::run::report::Traced;
+    use crate::sample;
 
     /// The names have what once separated the parts of an operation's description.
     #[test]

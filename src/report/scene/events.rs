@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::report::scene::Scene;
-use crate::report::scene::selection::Selection;
-use crate::report::trace::kind;
-use crate::run::report::{Claim, DiskAction, Event, Fact, RunReport};
-use crate::words::{Sentence, Words, pictures};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::words::{Sentence, Words, pictures};
+use elara_run::report::{Claim, DiskAction, Event, Fact, RunReport};
+
+use crate::scene::Scene;
+use crate::scene::selection::Selection;
+use crate::trace::kind;
 
 /// A message is late if it took more than this many times the median delay of its link.
 const LATE_FACTOR: u64 = 4;
@@ -51,26 +52,26 @@ pub enum Rank {
 }
 
 impl SceneEvent {
-    pub(in crate::report) const fn number(&self) -> u64 {
+    pub(crate) const fn number(&self) -> u64 {
         self.event.number
     }
 
-    pub(in crate::report) const fn at_ns(&self) -> u64 {
+    pub(crate) const fn at_ns(&self) -> u64 {
         self.event.at.as_nanos()
     }
 
-    pub(in crate::report) const fn claim(&self) -> Option<Claim> {
+    pub(crate) const fn claim(&self) -> Option<Claim> {
         if let Fact::Claimed(claim) = self.event.fact { Some(claim) } else { None }
     }
 
     /// The digest of the log entry that the event is about.
-    pub(in crate::report) fn entry(&self) -> Option<u64> {
+    pub(crate) fn entry(&self) -> Option<u64> {
         self.claim()?.entry()
     }
 }
 
 /// The position of the event with this number.
-pub(in crate::report) fn position(events: &[SceneEvent], number: u64) -> Option<usize> {
+pub(crate) fn position(events: &[SceneEvent], number: u64) -> Option<usize> {
     let position = events.partition_point(|event| event.event.number < number);
     (events.get(position)?.number() == number).then_some(position)
 }
@@ -196,7 +197,7 @@ pub(super) fn rank(scene: &mut Scene) {
     key.extend(Selection::of(scene).events(scene));
     let group = |event: &Event| match event.fact {
         Fact::Sent { kind, .. } => Some((true, kind)),
-        Fact::Claimed(claim) => Some((false, crate::report::trace::claims::topic(claim))),
+        Fact::Claimed(claim) => Some((false, crate::trace::claims::topic(claim))),
         Fact::History(_) => Some((false, kind(&event.fact))),
         _ => None,
     };
@@ -238,11 +239,12 @@ fn usual_rank(fact: &Fact, count: usize) -> Rank {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::{Generation, LogIndex};
+    use elara_run::report::{Endpoint, Traced};
+    use elara_story::Story;
+
     use super::*;
-    use crate::kernel::ids::{Generation, LogIndex};
-    use crate::report::sample;
-    use crate::run::report::{Endpoint, Traced};
-    use crate::story::Story;
+    use crate::sample;
 
     #[test]
     fn a_message_is_late_if_others_on_the_same_link_are_faster() {

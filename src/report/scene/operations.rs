@@ -1,12 +1,11 @@
 //! The operations of clients in a scene: each with its result, and all of them counted over time.
 
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::nanos;
+use elara_base::words::{operations::short_request, pictures};
+use elara_run::report::{Phase, RunReport, TracedOperation, Value, ViolationReport, functions};
 use serde::Serialize;
-
-use crate::kernel::ids::RequestId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::nanos;
-use crate::run::report::{Phase, RunReport, TracedOperation, Value, ViolationReport, functions};
-use crate::words::{operations::short_request, pictures};
 
 /// The maximal number of operations in a scene, besides those that the violation names.
 const OPERATIONS_MAX: usize = 20_000;

@@ -3,11 +3,12 @@
 //! The evidence, the steps of the story, leaders and client operations have a weight. Each passes it on to its cause, reduced at
 //! every step, so that an election is explained by its votes and not by everything before it.
 
-use crate::kernel::ids::RequestId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::report::scene::events::position;
-use crate::report::scene::{Scene, SceneEvent};
-use crate::run::report::{Agreement, Claim, Fact, Membership, Phase, Role};
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_run::report::{Agreement, Claim, Fact, Membership, Phase, Role};
+
+use crate::scene::events::position;
+use crate::scene::{Scene, SceneEvent};
 
 /// The maximal number of events that are marked as causes.
 const CAUSES_MAX: usize = 6;
@@ -24,7 +25,7 @@ const ENTRY_WEIGHT: u32 = 23;
 const RETRY_COST: u32 = 100;
 
 /// The weights of events, and the events that led to the violation, both by position in the scene.
-pub(in crate::report) struct Relevance<'a> {
+pub(crate) struct Relevance<'a> {
     events: &'a [SceneEvent],
     pub weights: Vec<u32>,
     pub is_causal: Vec<bool>,

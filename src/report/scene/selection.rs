@@ -3,12 +3,13 @@
 //! Each of these has a weight, and passes a smaller one on to its cause. Events without weight are routine, such as heartbeats
 //! and their answers, and are only counted.
 
-use crate::kernel::ids::GroupId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::report::scene::events::position;
-use crate::report::scene::relevance::Relevance;
-use crate::report::scene::{Proof, Scene, SceneEvent, SceneOperation};
-use crate::run::report::{Claim, Fact, LossReason, Value};
+use elara_base::primitives::ids::GroupId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_run::report::{Claim, Fact, LossReason, Value};
+
+use crate::scene::events::position;
+use crate::scene::relevance::Relevance;
+use crate::scene::{Proof, Scene, SceneEvent, SceneOperation};
 
 /// The maximal numbers of messages, events of nodes and operations in a picture.
 const MESSAGES_MAX: usize = 34;
@@ -19,7 +20,7 @@ const WEIGHT_MIN: u32 = 20;
 
 /// The fate of a message. It did not arrive if its fate is `Lost` or a later one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::report) enum Fate {
+pub(crate) enum Fate {
     Arrived,
     Late,
     Duplicate,
@@ -30,7 +31,7 @@ pub(in crate::report) enum Fate {
 
 /// A message to draw.
 #[derive(Clone, Debug)]
-pub(in crate::report) struct Message {
+pub(crate) struct Message {
     pub from: usize,
     pub to: usize,
     pub sent: u64,
@@ -49,7 +50,7 @@ pub(in crate::report) struct Message {
 
 /// An event of a node to draw.
 #[derive(Clone, Debug)]
-pub(in crate::report) struct NodeEvent {
+pub(crate) struct NodeEvent {
     pub lane: usize,
     pub at: u64,
     pub claim: Option<(GroupId, Claim)>,
@@ -64,7 +65,7 @@ pub(in crate::report) struct NodeEvent {
 
 /// The selected parts of a scene.
 #[derive(Debug)]
-pub(in crate::report) struct Selection {
+pub(crate) struct Selection {
     pub messages: Vec<Message>,
     pub node_events: Vec<NodeEvent>,
     /// Indices into the operations of the scene.

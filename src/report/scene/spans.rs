@@ -1,11 +1,10 @@
 //! The spans of time in a scene: faults, the absences of nodes, and their roles.
 
+use elara_base::primitives::ids::{Generation, GroupId, NodeId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::words::pictures;
+use elara_run::report::{Claim, Event, Fact, Role, RunReport};
 use serde::Serialize;
-
-use crate::kernel::ids::{Generation, GroupId, NodeId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::run::report::{Claim, Event, Fact, Role, RunReport};
-use crate::words::pictures;
 
 /// The number of colours for generations.
 const COLOURS: usize = 6;

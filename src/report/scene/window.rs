@@ -5,8 +5,8 @@
 
 use std::ops::Range;
 
-use crate::run::report::{Claim, Event, Fact, Interest, Role, TraceIndex, latest_claims};
-use crate::story::Story;
+use elara_run::report::{Claim, Event, Fact, Interest, Role, TraceIndex, latest_claims};
+use elara_story::Story;
 
 /// The number of an event, and how many events are missing before it.
 type Gap = (u64, u64);
@@ -95,11 +95,12 @@ impl Window {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::{GroupId, LogIndex, NodeId};
+    use elara_base::primitives::time::Instant;
+    use elara_run::report::Stop;
+    use elara_story::StoryStep;
+
     use super::*;
-    use crate::kernel::ids::{GroupId, LogIndex, NodeId};
-    use crate::kernel::time::Instant;
-    use crate::run::report::Stop;
-    use crate::story::StoryStep;
 
     #[test]
     fn steps_keep_their_surroundings_and_complete_parts_begin_with_the_latest_claims() {

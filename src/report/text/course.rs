@@ -1,9 +1,10 @@
 //! The story of a run without a violation: its faults and leaders, what they meant for the clients, and who recovered from disk.
 
-use crate::kernel::time::{Instant, nanos};
-use crate::report::text::phases::{event_lines, events};
-use crate::report::text::{count_of, rows, span, with_thousands_separators};
-use crate::run::report::{OperationCounts, Overview, RunReport, TimelineStep};
+use elara_base::primitives::time::{Instant, nanos};
+use elara_run::report::{OperationCounts, Overview, RunReport, TimelineStep};
+
+use crate::text::phases::{event_lines, events};
+use crate::text::{count_of, rows, span, with_thousands_separators};
 
 /// The maximal number of rows for faults and leaders.
 const ROWS_MAX: usize = 8;

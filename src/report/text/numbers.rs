@@ -1,9 +1,10 @@
 //! The part of a verbose report that counts operations, messages and coverage, and has the checkers' own evidence.
 
-use crate::kernel::sorted::SortedMap;
-use crate::report::text::{Page, TextColor, comma_list, span, with_thousands_separators};
-use crate::report::{chaos, operations};
-use crate::run::report::{RunReport, ViolationReport};
+use elara_base::primitives::sorted::SortedMap;
+use elara_run::report::{RunReport, ViolationReport};
+
+use crate::text::{Page, TextColor, comma_list, span, with_thousands_separators};
+use crate::{chaos, operations};
 
 /// All counts of a run, and the evidence of each violation.
 pub(super) fn render(run: &RunReport, page: &mut Page) {

@@ -1,10 +1,11 @@
 //! The part "What happened" of a verbose report: each phase of the run, with its faults, leaders and failed checks.
 
-use crate::kernel::time::{Instant, nanos};
-use crate::report::operations;
-use crate::report::text::{Style, TextColor, course, precise, span, wrapped};
-use crate::run::report::{Claim, Fact, Role, RunReport, Severity, Stop};
-use crate::story::faults;
+use elara_base::primitives::time::{Instant, nanos};
+use elara_run::report::{Claim, Fact, Role, RunReport, Severity, Stop};
+use elara_story::faults;
+
+use crate::operations;
+use crate::text::{Style, TextColor, course, precise, span, wrapped};
 
 /// The width of the time before an event.
 const TIME_COLUMNS: usize = 15;

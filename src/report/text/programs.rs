@@ -1,8 +1,9 @@
 //! The fields of a report that runs of programs have: the last words of a broken node, and the measurements.
 
-use crate::report::text::Page;
-use crate::run::report::{NodeSymptoms, RunReport, RunVerdict, Symptoms};
-use crate::words::join_list;
+use elara_base::words::join_list;
+use elara_run::report::{NodeSymptoms, RunReport, RunVerdict, Symptoms};
+
+use crate::text::Page;
 
 /// The nodes that have ended or are silent. The nodes run the same program, so only a verbose report has the lines of them all.
 pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {

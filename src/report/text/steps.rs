@@ -2,10 +2,11 @@
 
 use std::cmp::Reverse;
 
-use crate::report::shrink::story_text;
-use crate::report::text::{count_of, rows};
-use crate::run::report::{Claim, Fact, RunReport};
-use crate::story::{StepSeverity, Story, StoryStep};
+use elara_run::report::{Claim, Fact, RunReport};
+use elara_story::{StepSeverity, Story, StoryStep};
+
+use crate::shrink::story_text;
+use crate::text::{count_of, rows};
 
 /// The steps get this many rows even if the rest of the report leaves fewer, as the timeline of a large cluster does.
 const ROWS_MIN: usize = 10;

@@ -1,8 +1,9 @@
 //! Reports as people read them.
 
+use elara_story::{StepSeverity, StoryStep};
+
 use super::*;
-use crate::report::sample;
-use crate::story::{StepSeverity, StoryStep};
+use crate::sample;
 
 const NEXT: Option<&str> =
     Some("elara shrink west-coast-partition --without majority-quorum --seed 7");

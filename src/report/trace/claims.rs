@@ -1,13 +1,13 @@
 //! The fields of claims. No pattern here has a `..`, so a new field of a claim is a compile error until the trace has it.
 
-use serde_json::{Value, json};
-
-use crate::kernel::ids::{NodeId, RequestId};
-use crate::report::trace::{Fields, number};
-use crate::run::report::{
+use elara_base::primitives::ids::{NodeId, RequestId};
+use elara_run::report::{
     Agreement, ChannelFrame, Claim, CommitVote, Decision, Delivery, KeyRange, Membership, Opinion,
     Overview, Ownership, RoleEvent, Stamp, VersionId, Versioning,
 };
+use serde_json::{Value, json};
+
+use crate::trace::{Fields, number};
 
 /// The name of a claim, and its fields.
 type Named = (&'static str, Fields);
@@ -43,9 +43,9 @@ field_values! { overview;
     u32: it => it.into(),
     &'static str: it => it.into(),
     Hex: Hex(it) => format!("{it:016x}").into(),
-    crate::kernel::ids::LogIndex: it => number(it.0),
-    crate::kernel::ids::Generation: it => number(it.0),
-    crate::kernel::time::WallTime: it => number(it.as_nanos()),
+    elara_base::primitives::ids::LogIndex: it => number(it.0),
+    elara_base::primitives::ids::Generation: it => number(it.0),
+    elara_base::primitives::time::WallTime: it => number(it.as_nanos()),
     NodeId: it => overview.name(it).into(),
     RequestId: it => it.to_string().into(),
     VersionId: VersionId { actor, counter } => json!({ "actor": actor, "counter": number(counter) }),
@@ -84,7 +84,7 @@ const fn protocol(claim: Claim) -> Option<&'static str> {
 }
 
 /// The topic of a claim: its protocol, or else its name. Claims of one topic are frequent or rare together.
-pub(in crate::report) fn topic(claim: Claim) -> &'static str {
+pub(crate) fn topic(claim: Claim) -> &'static str {
     match claim {
         Claim::Custom { name, .. } | Claim::Gauge { resource: name, .. } => name,
         _ => protocol(claim).unwrap_or_else(|| named(claim, &Overview::default()).0),

@@ -1,16 +1,17 @@
 //! The lines of a trace are those that `docs/trace.md` describes.
 
-use super::*;
-use crate::history::{EndedBy, Operation, Phase};
-use crate::kernel::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::{Instant, WallTime};
-use crate::report::sample;
-use crate::run::report::{
+use elara_base::history::{EndedBy, Operation, Phase};
+use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::{Instant, WallTime};
+use elara_run::report::{
     Agreement, ChannelFrame, Claim, CommitVote, Decision, Delivery, DiskAction, DiskError,
     Endpoint, KeyRange, LossReason, Membership, Note, Opinion, Ownership, Role, RoleEvent, Stamp,
     Traced, VersionId, Versioning,
 };
+
+use super::*;
+use crate::sample;
 
 const DOCUMENT: &str = include_str!("../../../docs/trace.md");
 const REQUEST: RequestId = RequestId { session: 1, sequence: 1 };

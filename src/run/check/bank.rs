@@ -1,12 +1,13 @@
 //! Histories of banks: the forms of their values, and the check of the total alone, which is that of Jepsen's bank workload.
 
-use crate::checkers::Violation;
-use crate::checkers::models::Bank;
-use crate::checkers::recorded::{Counterexample, HistoryVerdict};
-use crate::history::{HistoryEvent, Phase, Value, functions};
-use crate::run::check::shapes::{field, map_key};
-use crate::run::check::{Level, Origin};
-use crate::words::count_of;
+use elara_base::history::{HistoryEvent, Phase, Value, functions};
+use elara_base::words::count_of;
+use elara_checkers::Violation;
+use elara_checkers::models::Bank;
+use elara_checkers::recorded::{Counterexample, HistoryVerdict};
+
+use crate::check::shapes::{field, map_key};
+use crate::check::{Level, Origin};
 
 /// The name of the model.
 pub(super) const NAME: &str = "bank";

@@ -1,10 +1,10 @@
 //! The operations of a history, for reports that draw them.
 
+use elara_base::history::{Phase, Value, functions};
+use elara_base::primitives::sorted::SortedMap;
 use serde::Serialize;
 
-use crate::history::{Phase, Value, functions};
-use crate::kernel::sorted::SortedMap;
-use crate::run::check::{Events, Recording, transactions};
+use crate::check::{Events, Recording, transactions};
 
 /// An operation, for reports that draw it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

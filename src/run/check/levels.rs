@@ -2,20 +2,21 @@
 
 use std::time::Duration;
 
-use crate::checkers::Violation;
-use crate::checkers::histories::causal_consistency::{self, CausalStrength};
-use crate::checkers::histories::session_guarantees::{self, Guarantee};
-use crate::checkers::histories::{bounded_staleness, linearizability, sequential_consistency};
-use crate::checkers::models::SequentialSpecification;
-use crate::checkers::recorded::{Counterexample, HistoryVerdict, SearchOptions};
-use crate::checkers::transactions::{CONSISTENCIES, Consistency};
-use crate::history::{HistoryEvent, Phase, Value, functions};
-use crate::kernel::sorted::SortedMap;
-use crate::run::check::models::ModelKind;
-use crate::run::check::properties::Property;
-use crate::run::check::{Model, bank};
-use crate::scenario::{duration_text, name_hint, parse_duration};
-use crate::words::operations::with_result;
+use elara_base::history::{HistoryEvent, Phase, Value, functions};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::words::operations::with_result;
+use elara_checkers::Violation;
+use elara_checkers::histories::causal_consistency::{self, CausalStrength};
+use elara_checkers::histories::session_guarantees::{self, Guarantee};
+use elara_checkers::histories::{bounded_staleness, linearizability, sequential_consistency};
+use elara_checkers::models::SequentialSpecification;
+use elara_checkers::recorded::{Counterexample, HistoryVerdict, SearchOptions};
+use elara_checkers::transactions::{CONSISTENCIES, Consistency};
+use elara_scenario::{duration_text, name_hint, parse_duration};
+
+use crate::check::models::ModelKind;
+use crate::check::properties::Property;
+use crate::check::{Model, bank};
 
 /// A consistency level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,12 +8,13 @@
 //! Operations on several logs have no key, and the values of [`logs`]. Jepsen does not record from which offsets its consumers
 //! poll; [`with_offsets`] adds them.
 
-use crate::history::recorded::HistoryEntry;
-use crate::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
-use crate::kernel::ids::RequestId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::run::check::Origin;
-use crate::run::check::shapes::map_key;
+use elara_base::history::recorded::HistoryEntry;
+use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+
+use crate::check::Origin;
+use crate::check::shapes::map_key;
 
 pub(super) const ASSIGN: &str = "assign";
 pub(super) const SUBSCRIBE: &str = "subscribe";

@@ -1,14 +1,14 @@
 //! The models for recorded histories: sequential objects, workloads of transactions, and Maelstrom's other workloads.
 
-use crate::kernel::sorted::SortedSet;
+use elara_base::history::recorded::HistoryEntry;
+use elara_base::history::{Value, functions};
+use elara_base::primitives::sorted::SortedSet;
+use elara_checkers::models::{MODELS, ModelEntry};
+use elara_checkers::transactions::Workload;
+use elara_scenario::{name_hint, one_of};
 
-use crate::checkers::models::{MODELS, ModelEntry};
-use crate::checkers::transactions::Workload;
-use crate::history::recorded::HistoryEntry;
-use crate::history::{Value, functions};
-use crate::run::check::properties::{ADD, ADD_ELEMENT, BROADCAST, ECHO, GENERATE, Property};
-use crate::run::check::{bank, logs, transactions};
-use crate::scenario::{name_hint, one_of};
+use crate::check::properties::{ADD, ADD_ELEMENT, BROADCAST, ECHO, GENERATE, Property};
+use crate::check::{bank, logs, transactions};
 
 /// A model, by name.
 #[derive(Clone, Copy, Debug)]

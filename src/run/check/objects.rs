@@ -1,16 +1,16 @@
 //! Converts recorded entries to operations of sequential objects: checks the function, the key and the types of the values.
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::history::recorded::HistoryEntry;
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_scenario::{name_hint, one_of};
 
-use crate::history::recorded::HistoryEntry;
-use crate::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
-use crate::kernel::ids::{ClientId, RequestId};
-use crate::kernel::time::Instant;
-use crate::run::check::models::{ModelKind, models};
-use crate::run::check::properties::{ECHO, Property};
-use crate::run::check::shapes::{Shape, field, shapes};
-use crate::run::check::{Model, Objects, bank, logs};
-use crate::scenario::{name_hint, one_of};
+use crate::check::models::{ModelKind, models};
+use crate::check::properties::{ECHO, Property};
+use crate::check::shapes::{Shape, field, shapes};
+use crate::check::{Model, Objects, bank, logs};
 
 /// Collects the operations of a history.
 pub(super) struct Operations<'a> {

@@ -2,21 +2,22 @@
 
 use std::borrow::Cow;
 
-use crate::checkers::histories::bounded_staleness::is_bounded_answer;
-use crate::checkers::histories::session_guarantees;
-use crate::checkers::models::{KeyValue, SequentialSpecification, WithInitialState};
-use crate::checkers::recorded::{Counterexample, HistoryVerdict, Settling};
-use crate::history::recorded::RecordedError;
-use crate::history::{HistoryEvent, Phase, Value, functions};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::run::check::levels::OperationLevel;
-use crate::run::check::properties::{Property, late_updates};
-use crate::run::check::shapes::tests_the_system;
-use crate::run::check::{
+use elara_base::history::recorded::RecordedError;
+use elara_base::history::{HistoryEvent, Phase, Value, functions};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::words::count_of;
+use elara_base::words::operations::{noun, with_result};
+use elara_checkers::histories::bounded_staleness::is_bounded_answer;
+use elara_checkers::histories::session_guarantees;
+use elara_checkers::models::{KeyValue, SequentialSpecification, WithInitialState};
+use elara_checkers::recorded::{Counterexample, HistoryVerdict, Settling};
+
+use crate::check::levels::OperationLevel;
+use crate::check::properties::{Property, late_updates};
+use crate::check::shapes::tests_the_system;
+use crate::check::{
     AnomalyReport, Assumed, CheckReport, KeyCounts, Level, Origin, Recording, bank, logs,
 };
-use crate::words::count_of;
-use crate::words::operations::{noun, with_result};
 
 /// The verdicts of a level, each with the name of its property.
 type Verdicts = Vec<(&'static str, HistoryVerdict)>;

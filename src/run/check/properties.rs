@@ -1,14 +1,15 @@
 //! The workloads of Maelstrom that are neither sequential objects nor transactions. Each has one property, and the checker that
 //! runs have for it.
 
-use crate::checkers::histories::consistent_offsets;
-use crate::checkers::histories::eventual::{Sum, Union};
-use crate::checkers::histories::workloads::{Echo, Unique};
-use crate::checkers::recorded::{HistoryVerdict, Settling, replay};
-use crate::history::{HistoryEvent, Phase, functions};
-use crate::kernel::sorted::SortedSet;
-use crate::kernel::time::Instant;
-use crate::run::check::{Origin, logs};
+use elara_base::history::{HistoryEvent, Phase, functions};
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::Instant;
+use elara_checkers::histories::consistent_offsets;
+use elara_checkers::histories::eventual::{Sum, Union};
+use elara_checkers::histories::workloads::{Echo, Unique};
+use elara_checkers::recorded::{HistoryVerdict, Settling, replay};
+
+use crate::check::{Origin, logs};
 
 pub(super) const ECHO: &str = "echo";
 pub(super) const GENERATE: &str = "generate";

@@ -3,14 +3,15 @@
 use std::io::Read;
 use std::sync::Arc;
 
-use crate::history::recorded::{HistoryEntry, Reader, RecordedError, Remark};
-use crate::history::{Phase, functions};
-use crate::run::check::remarks::Remarks;
-use crate::run::check::{
+use elara_base::history::recorded::{HistoryEntry, Reader, RecordedError, Remark};
+use elara_base::history::{Phase, functions};
+
+use crate::check::remarks::Remarks;
+use crate::check::{
     AnomalyReport, CheckReport, Events, Level, Model, Objects, Origin, Recording, bank, models,
     objects, transactions,
 };
-use crate::run::report::RunVerdict;
+use crate::report::RunVerdict;
 
 /// A history that was read.
 #[derive(Debug)]

@@ -9,17 +9,18 @@
 
 use std::time::Duration;
 
-use crate::checkers::histories::eventual::CONVERGES_WITHIN;
-use crate::checkers::histories::{bounded_staleness, causal_consistency, sequential_consistency};
-use crate::checkers::recorded::Settling;
-use crate::checkers::transactions::{CONSISTENCIES, Workload, txn};
-use crate::history::recorded::Remark;
-use crate::history::{HistoryEvent, Value, functions};
-use crate::kernel::time::{Instant, nanos};
-use crate::run::check::models::ModelKind;
-use crate::run::check::properties::Property;
-use crate::run::check::{Level, Model, levels, models, transactions};
-use crate::run::report::RunReport;
+use elara_base::history::recorded::Remark;
+use elara_base::history::{HistoryEvent, Value, functions};
+use elara_base::primitives::time::{Instant, nanos};
+use elara_checkers::histories::eventual::CONVERGES_WITHIN;
+use elara_checkers::histories::{bounded_staleness, causal_consistency, sequential_consistency};
+use elara_checkers::recorded::Settling;
+use elara_checkers::transactions::{CONSISTENCIES, Workload, txn};
+
+use crate::check::models::ModelKind;
+use crate::check::properties::Property;
+use crate::check::{Level, Model, levels, models, transactions};
+use crate::report::RunReport;
 
 const MODEL: &str = "model";
 const CONSISTENCY: &str = "consistency";

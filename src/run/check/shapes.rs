@@ -1,7 +1,7 @@
 //! The types of each function's argument and result. A wrong type is a mistake of the recorder, not a violation of the system.
 
-use crate::checkers::models::Bank;
-use crate::history::{Operation, Value, functions};
+use elara_base::history::{Operation, Value, functions};
+use elara_checkers::models::Bank;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {

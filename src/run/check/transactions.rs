@@ -1,12 +1,13 @@
 //! Converts recorded entries to transactions, and their verdict to a report.
 
-use crate::checkers::transactions::{
+use elara_base::history::recorded::HistoryEntry;
+use elara_base::history::{Phase, Value, functions};
+use elara_checkers::transactions::{
     Anomalies, Function, Malformed, MicroOperation, TransactionEvent, TransactionsVerdict,
     Workload, check, txn,
 };
-use crate::history::recorded::HistoryEntry;
-use crate::history::{Phase, Value, functions};
-use crate::run::check::{AnomalyReport, CheckReport, Level};
+
+use crate::check::{AnomalyReport, CheckReport, Level};
 
 pub(super) fn event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
     let HistoryEntry { index, process, phase, ref function, ref value, .. } = *entry;

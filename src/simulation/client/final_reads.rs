@@ -1,7 +1,7 @@
 //! The final reads at the end of a run, so that the history ends with the final state. Each key that clients used is read once:
 //! in a transaction if transactions used it, and with `read` otherwise.
 
-use crate::history::{Operation, Value, functions};
+use elara_base::history::{Operation, Value, functions};
 
 /// The reads of all keys that an operation uses; none for functions that a system defines.
 pub fn final_reads(operation: &Operation) -> Vec<Operation> {

@@ -5,19 +5,20 @@ pub(super) mod keys;
 pub(crate) mod logs;
 mod transactions;
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
 use std::borrow::Cow;
 use std::time::Duration;
+
+use elara_base::history::{Operation, Value, functions};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::ClientId;
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 
 use crate::client::final_reads::{final_reads, read_in_transaction};
 use crate::client::generator::keys::KeyChooser;
 use crate::client::generator::logs::LogPositions;
 use crate::client::generator::transactions::write_in_transaction;
 use crate::client::workload::{TRANSACTION_LENGTH, Workload};
-use crate::history::{Operation, Value, functions};
-use crate::kernel::distribution::Distribution;
-use crate::kernel::ids::ClientId;
-use crate::kernel::random::Stream;
 
 #[derive(Clone, Debug)]
 pub struct OperationGenerator {

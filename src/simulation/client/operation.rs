@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
+use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::ids::{NodeId, RequestId};
+use elara_base::primitives::time::Instant;
+
 use crate::client::script::{ScriptedOperation, as_scripted};
 use crate::client::workload::Routing;
 use crate::client::{
     Action, Client, OperationSource, RequestState, SessionSupport, State, generator, is_read,
 };
-use crate::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
-use crate::kernel::ids::{NodeId, RequestId};
-use crate::kernel::time::Instant;
-use crate::node::{Reply, ReplyToken, Request};
 
 enum Completion {
     Ok {

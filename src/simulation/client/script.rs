@@ -3,12 +3,11 @@
 //! It has absolute times instead of think times, and names the nodes that get the requests. So an operation can be removed, and
 //! all others keep their times and nodes, as far as the system allows it.
 
-use crate::kernel::sorted::SortedMap;
-
-use crate::history::{Operation, Phase, Value, functions, logs};
-use crate::kernel::ids::NodeId;
-use crate::kernel::time::Instant;
-use crate::trace::{Event, Fact};
+use elara_base::history::{Operation, Phase, Value, functions, logs};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact};
 
 /// One operation of a script.
 #[derive(Clone, Debug, PartialEq, Eq)]

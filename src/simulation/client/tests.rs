@@ -1,8 +1,9 @@
 //! The client as a state machine: its requests, its retries, and its records.
 
+use elara_base::history::{EndedBy, Phase};
+
 use super::*;
 use crate::client::workload::ClientGroup;
-use crate::history::{EndedBy, Phase};
 
 fn client() -> Client {
     let group = ClientGroup::of(1);
@@ -281,7 +282,8 @@ fn consumer(script: impl IntoIterator<Item = Operation>) -> Client {
 
 /// The reply of a node whose log 7 has events at the offsets 0 and 2, and that returns one at a time.
 fn one_event(operation: &Operation) -> Reply {
-    let from = crate::history::logs::offsets(operation).find(|(log, _)| **log == Value::Int(7));
+    let from =
+        elara_base::history::logs::offsets(operation).find(|(log, _)| **log == Value::Int(7));
     let offset = from.and_then(|(_, from)| [0, 2].into_iter().find(|offset| *offset >= from));
     let events = |offset: i64| Value::list([Value::list([offset.into(), 50.into()])]);
     Reply::ok(Value::list(offset.map(|offset| Value::list([7.into(), events(offset)]))))
@@ -314,7 +316,7 @@ fn a_consumer_commits_what_it_polled_and_keeps_its_offsets_until_it_crashes() {
     let recorded: Vec<Operation> = invoked.iter().filter_map(script::as_scripted).collect();
     assert_eq!(consume(&mut consumer(recorded.clone()), 20, one_event), invoked);
     let without_events = consume(&mut consumer(recorded), 20, |_| Reply::ok(Value::list([])));
-    let mut offsets = without_events.iter().flat_map(crate::history::logs::offsets);
+    let mut offsets = without_events.iter().flat_map(elara_base::history::logs::offsets);
     assert!(without_events.len() == 8 && offsets.all(|(_, offset)| offset == 0));
 }
 

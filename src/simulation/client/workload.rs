@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::distribution::Distribution;
+
 use crate::client::script::ScriptedOperation;
-use crate::kernel::distribution::Distribution;
 
 /// The default of [`Workload::transaction_length`].
 pub(crate) const TRANSACTION_LENGTH: u64 = 4;
@@ -31,7 +32,7 @@ pub struct Workload {
     /// retried.
     pub timeout: Duration,
     /// The time after which an unanswered request is retried at another node, with the same request id. Some updates are never
-    /// retried: see [`SessionSupport`](crate::system::SessionSupport).
+    /// retried: see [`SessionSupport`](elara_base::system::SessionSupport).
     pub retry: Duration,
     /// The pause of a client between a refusal and its next attempt.
     pub backoff: Duration,

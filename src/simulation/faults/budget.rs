@@ -1,9 +1,10 @@
 //! Holds back random faults that would violate the assumptions of the system.
 
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+
 use crate::Simulation;
 use crate::faults::ScheduleIndex;
-use crate::kernel::ids::NodeId;
-use crate::kernel::time::Instant;
 use crate::outcome::HeldBackFault;
 use crate::world::assumptions::{
     Assumptions, PastFault, damages_or_reconfigures, exclusion_reason,

@@ -1,10 +1,11 @@
 //! Begins and ends the faults of single machines.
 
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::Fact;
+
 use crate::Simulation;
 use crate::faults::FaultId;
-use crate::kernel::ids::NodeId;
-use crate::kernel::time::Instant;
-use crate::trace::Fact;
 use crate::world::clock::Clocks;
 use crate::world::fault::{Fault, MachineFault, ScheduledFault};
 

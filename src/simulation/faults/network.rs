@@ -1,7 +1,8 @@
 //! Applies network faults to links, and undoes them.
 
+use elara_base::primitives::ids::NodeId;
+
 use crate::faults::{FaultId, FaultState};
-use crate::kernel::ids::NodeId;
 use crate::world::fault::Fault;
 use crate::world::network::effect::{Impairment, LinkEffect, PendingDrop};
 use crate::world::network::shape::{drop_links, fault_links, partition_links};

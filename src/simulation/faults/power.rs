@@ -7,15 +7,16 @@
 
 use std::time::Duration;
 
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+use elara_base::system::RECOVERY_INTERRUPTED;
+use elara_base::trace::{Fact, Stop};
+
 use crate::faults::{FaultId, FaultState};
-use crate::kernel::distribution::Distribution;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::{Purpose, Stream};
-use crate::kernel::time::Instant;
 use crate::machine::{Outage, PowerCountdown, SimulatedMachine};
-use crate::node::note::{Note, NoteKind};
-use crate::system::RECOVERY_INTERRUPTED;
-use crate::trace::{Fact, Stop};
 use crate::world::assumptions::SilentLoss;
 use crate::world::disk::PowerLoss;
 use crate::world::fault::{Fault, PowerFailure};

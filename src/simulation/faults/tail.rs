@@ -7,14 +7,15 @@
 //!
 //! If disks were damaged or members changed, all nodes are healed, because the simulator cannot tell which are needed.
 
+use elara_base::node::effects::Effect;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Probability, Purpose, Stream};
+use elara_base::system::Assumption;
+use elara_base::trace::{Fact, Stop};
+
 use crate::Simulation;
 use crate::faults::{FaultState, stops_nodes};
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::{Probability, Purpose, Stream};
-use crate::node::effects::Effect;
 use crate::outcome::FaultSpan;
-use crate::system::Assumption;
-use crate::trace::{Fact, Stop};
 use crate::world::assumptions::{damages_or_reconfigures, has_lying_sync};
 use crate::world::fault::{Fault, MachineFault, Partition, PartitionMode, PartitionShape};
 use crate::world::nemesis::HealScope;

@@ -2,11 +2,12 @@
 
 use std::cmp::Reverse;
 
+use elara_base::claim::Role;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Purpose, Stream};
+
 use crate::Simulation;
-use crate::claim::Role;
 use crate::faults::ScheduleIndex;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::{Purpose, Stream};
 use crate::world::fault::{Fault, Target};
 use crate::world::network::shape::draw_shape;
 

@@ -5,9 +5,10 @@
 //! node, the rest of the node's handler never happens; if it pauses the node, the rest waits. If its target does not exist at
 //! that moment, the fault waits for the next trigger.
 
-use crate::claim::{Claim, Role};
+use elara_base::claim::{Claim, Role};
+use elara_base::primitives::ids::NodeId;
+
 use crate::faults::ScheduleIndex;
-use crate::kernel::ids::NodeId;
 use crate::world::fault::{Target, Trigger};
 use crate::{Simulation, SimulationPhase};
 

@@ -18,12 +18,13 @@
 //! Reported errors break no assumption. The system must cope with a failed sync, a full disk and a read error. A power
 //! failure loses nothing that was synced.
 
-use crate::kernel::sorted::SortedSet;
 use std::time::Duration;
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::time::Instant;
-use crate::system::Assumption;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::Instant;
+use elara_base::system::Assumption;
+
 use crate::world::fault::{Fault, MachineFault};
 
 const CLOCK_BOUND_EXCEEDED: &str = "the error of a clock may exceed its stated bound, but the system relies on the error bounds \
@@ -246,8 +247,9 @@ fn silent_damage(fault: &Fault) -> Vec<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::random::Probability;
+
     use super::*;
-    use crate::kernel::random::Probability;
     use crate::world::fault::{ClockFault, DiskFault, Target};
 
     fn misdirecting() -> Fault {

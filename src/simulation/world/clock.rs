@@ -23,9 +23,10 @@
 //! Draw 0 gives the initial offset (word 0) and the drift (word 1). Draw `k` gives the offset after the node's `k`-th start, if
 //! the options reset the clock at each boot.
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::{Purpose, Stream, scaled};
-use crate::kernel::time::{ClockLine, Instant, LocalTime, RATE_TRUE, WallTime, nanos};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Purpose, Stream, scaled};
+use elara_base::primitives::time::{ClockLine, Instant, LocalTime, RATE_TRUE, WallTime, nanos};
+
 use crate::world::cluster::Cluster;
 use crate::world::fault::ClockFault;
 use crate::world::options::ClockOptions;
@@ -194,8 +195,9 @@ fn wall_at(line: &ClockLine, at: Instant) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::time::Duration;
+
+    use super::*;
 
     const MILLI: i64 = 1_000_000;
     const NODE: NodeId = NodeId(1);

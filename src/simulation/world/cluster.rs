@@ -1,7 +1,7 @@
 //! The declared nodes and regions.
 
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::NodeId;
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::NodeId;
 
 /// A named group of nodes, and of the clients near them.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -54,14 +54,14 @@ mod unsynced;
 #[cfg(test)]
 mod tests;
 
-use crate::kernel::sorted::SortedMap;
 use std::collections::VecDeque;
 
+use elara_base::node::disk::{DiskError, DiskTicket, FileId};
+use elara_base::primitives::random::{Stream, scaled};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
 use serde::Serialize;
 
-use crate::kernel::random::{Stream, scaled};
-use crate::kernel::time::Instant;
-use crate::node::disk::{DiskError, DiskTicket, FileId};
 use crate::world::disk::background::{BackgroundSync, SyncOutcome};
 use crate::world::disk::faults::{DiskFaults, InitialDamage};
 use crate::world::disk::file::{SectorFate, min_some};
@@ -168,8 +168,8 @@ impl SimulatedDisk {
     /// An empty disk. `fault_stream` ([`Purpose::Disk`]) decides latencies and faults; `power_stream` ([`Purpose::Power`])
     /// decides the outcomes of crashes and power failures.
     ///
-    /// [`Purpose::Disk`]: crate::kernel::random::Purpose::Disk
-    /// [`Purpose::Power`]: crate::kernel::random::Purpose::Power
+    /// [`Purpose::Disk`]: elara_base::primitives::random::Purpose::Disk
+    /// [`Purpose::Power`]: elara_base::primitives::random::Purpose::Power
     #[must_use]
     pub fn new(options: DiskOptions, fault_stream: Stream, power_stream: Stream) -> Self {
         Self {
@@ -222,7 +222,7 @@ impl SimulatedDisk {
     /// # Errors
     /// `Sync` if it failed, or if the node crashed meanwhile; `NotFound` if the file was not open.
     ///
-    /// [`start_sync`]: crate::node::disk::DiskDriver::start_sync
+    /// [`start_sync`]: elara_base::node::disk::DiskDriver::start_sync
     pub fn take_sync_result(&mut self, ticket: DiskTicket) -> Result<(), DiskError> {
         if let Some(background) = self.running_sync(ticket) {
             self.complete_syncs_until(background.ended);

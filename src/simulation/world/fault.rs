@@ -7,10 +7,11 @@ mod target;
 
 use std::time::Duration;
 
-use crate::kernel::distribution::Distribution;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::Probability;
-use crate::kernel::time::Instant;
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+
 pub use crate::world::fault::target::Target;
 
 /// One entry of the fault schedule.
@@ -151,7 +152,7 @@ pub enum MachineFault {
     Pause,
     /// Each handler takes this much processor time.
     SlowCpu(Duration),
-    /// The fault point of this name fires: see [`Machine::fault_point`](crate::node::context::Machine::fault_point).
+    /// The fault point of this name fires: see [`Machine::fault_point`](elara_base::node::context::Machine::fault_point).
     Point(&'static str),
     /// The disk misbehaves.
     Disk(DiskFault),

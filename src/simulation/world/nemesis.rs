@@ -14,9 +14,10 @@ pub mod swizzle;
 use std::fmt;
 use std::time::Duration;
 
-use crate::kernel::distribution::Distribution;
-use crate::kernel::random::{Purpose, Stream};
-use crate::kernel::time::Instant;
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+
 use crate::world::fault::{Fault, ScheduledFault, Trigger};
 
 /// The maximum number of faults that a generator may draw for one run.

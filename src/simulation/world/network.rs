@@ -17,15 +17,13 @@ pub(crate) mod shape;
 #[cfg(test)]
 mod tests;
 
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Endpoint, LossReason};
 pub use link::{HELD_MAX, RETRANSMISSION};
 
-use crate::kernel::sorted::SortedMap;
-
-use crate::kernel::random::{Purpose, Stream};
-use crate::kernel::time::Instant;
-use crate::trace::{Endpoint, LossReason};
 use crate::world::cluster::Cluster;
-
 use crate::world::network::effect::{Impairment, InFlight, LinkEffect, PendingDrop};
 use crate::world::network::endpoints::{ClientLocation, Endpoints};
 use crate::world::network::fates::LinkFates;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::kernel::distribution::Distribution;
-use crate::kernel::random::Probability;
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::Probability;
+
 use crate::world::clock::max_magnitude;
 use crate::world::fault::LinkChange;
 use crate::world::network::fates::MessageFate;
@@ -20,7 +21,7 @@ pub struct NetworkOptions {
     /// Whether nodes communicate over connections, as with TCP. Then the messages from one node to another arrive in order and
     /// once. A message that would be lost or damaged is retransmitted, which takes
     /// [`RETRANSMISSION`](crate::world::network::RETRANSMISSION). Only a cut or a restart loses messages, and
-    /// [`Node::on_link`](crate::node::Node::on_link) reports it.
+    /// [`Node::on_link`](elara_base::node::Node::on_link) reports it.
     pub ordered: bool,
     /// Messages with explicit fates, each at most once.
     pub fates: Vec<MessageFate>,

@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use crate::history::Value;
-use crate::kernel::ids::NodeId;
-use crate::patterns::majority_quorum::{JointQuorum, Voters};
+use elara_base::history::Value;
+use elara_base::primitives::ids::NodeId;
+use elara_patterns::majority_quorum::{JointQuorum, Voters};
 
 /// The size of a message without its content, in bytes.
 pub const MESSAGE_HEADER_BYTES: usize = 64;

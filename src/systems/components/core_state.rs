@@ -1,4 +1,4 @@
-//! The state machine of a [consistent core](crate::patterns::consistent_core), replicated by a
+//! The state machine of a [consistent core](elara_patterns::consistent_core), replicated by a
 //! [`Group`](crate::components::group::Group): the live members, and the owner of each partition. Its only command is a member's
 //! report that it is alive.
 //!
@@ -7,20 +7,21 @@
 
 use std::time::Duration;
 
-use crate::claim::delivery::Delivery;
+use elara_base::claim::delivery::Delivery;
+use elara_base::node::context::Machine;
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::consistent_core::{ConsistentCore, OwnerChange};
+use elara_patterns::emergent_leader::Member;
+use elara_patterns::idempotent_receiver::LogTime;
+use elara_patterns::lease::{Grant, Lease};
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::engine::Command;
 use crate::components::group::GroupState;
 use crate::components::replicated::log_clock::LogClock;
-use crate::kernel::ids::RequestId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::LocalTime;
-use crate::node::context::Machine;
-use crate::patterns::consistent_core::{ConsistentCore, OwnerChange};
-use crate::patterns::emergent_leader::Member;
-use crate::patterns::idempotent_receiver::LogTime;
-use crate::patterns::lease::{Grant, Lease};
 
 /// The coverage marks of the state.
 pub const MARKS: &[&str] = &["core.partition-assigned", "core.partition-freed"];
@@ -163,10 +164,11 @@ pub type Owners = SortedMap<u64, Grant<Member>>;
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::NodeId;
+
     use super::*;
     use crate::components::engine_bench::on_machine;
     use crate::components::storage::memory_disk::MemoryDisk;
-    use crate::kernel::ids::NodeId;
 
     fn report(node: u32, at: u64, released: Option<(u64, u64)>) -> StampedReport {
         let (member, requested_at) =

@@ -1,19 +1,20 @@
 //! A hybrid clock that stores an upper bound of its timestamps on disk.
 //!
 //! The clock uses the latest time that the wall clock's error allows, so no timestamp is before true time; see
-//! [`clock_bound_wait`](crate::patterns::clock_bound_wait).
+//! [`clock_bound_wait`](elara_patterns::clock_bound_wait).
 
 use std::time::Duration;
 
-use crate::claim::Claim;
-use crate::claim::versioning::Stamp;
+use elara_base::claim::Claim;
+use elara_base::claim::versioning::Stamp;
+use elara_base::node::context::{Disk, Machine};
+use elara_base::node::disk::{DiskError, OpenMode};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::time::{WallReading, WallTime};
+use elara_patterns::hybrid_clock::{HybridClock, HybridTime};
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::storage::ReadRetries;
-use crate::kernel::digest::Digest;
-use crate::kernel::time::{WallReading, WallTime};
-use crate::node::context::{Disk, Machine};
-use crate::node::disk::{DiskError, OpenMode};
-use crate::patterns::hybrid_clock::{HybridClock, HybridTime};
 
 const FILE: &str = "clock";
 const TEMPORARY_FILE: &str = "clock.new";

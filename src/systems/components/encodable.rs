@@ -1,13 +1,14 @@
 //! Encodes structures with the [`codec`](crate::components::codec), field by field.
 
+use elara_base::history::Value;
+use elara_base::primitives::ids::{Generation, GroupId, LogIndex, NodeId, RequestId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::emergent_leader::Member;
+use elara_patterns::hybrid_clock::HybridTime;
+use elara_patterns::idempotent_receiver::LogTime;
+
 use crate::components::codec::{Reader, Writer};
-use crate::history::Value;
-use crate::kernel::ids::{Generation, GroupId, LogIndex, NodeId, RequestId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::LocalTime;
-use crate::patterns::emergent_leader::Member;
-use crate::patterns::hybrid_clock::HybridTime;
-use crate::patterns::idempotent_receiver::LogTime;
 
 /// A value that can be encoded and decoded.
 pub trait Encodable: Sized {

@@ -18,16 +18,17 @@ use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::node::Message;
+use elara_base::node::context::PartContext;
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::majority_quorum::{JointQuorum, Voters};
+use elara_patterns::replicated_log::Position;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::storage::ReadRetries;
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::kernel::time::LocalTime;
-use crate::node::Message;
-use crate::node::context::PartContext;
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
-use crate::patterns::majority_quorum::{JointQuorum, Voters};
-use crate::patterns::replicated_log::Position;
 
 /// A command of a state machine. The engine only encodes and decodes it.
 pub trait Command: Clone + fmt::Debug + Eq + Hash + 'static {
@@ -238,8 +239,8 @@ pub trait Engine: Sized + 'static {
     /// Options, and the rules that an ablation may replace.
     type Settings: Clone + 'static;
 
-    /// Recovers the state from disk, and reports it to the checkers ([`Claim::Recovered`](crate::claim::Claim::Recovered)). The
-    /// host has claimed `Recovering` before its first attempt.
+    /// Recovers the state from disk, and reports it to the checkers ([`Claim::Recovered`](elara_base::claim::Claim::Recovered)).
+    /// The host has claimed `Recovering` before its first attempt.
     ///
     /// # Errors
     /// Disk errors. After a read error nothing has changed, so the host may retry if `retries` is `Left`.

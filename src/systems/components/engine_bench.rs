@@ -3,16 +3,17 @@
 
 use std::time::Duration;
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::node::context::{Machine, MachineParts, PartContext};
+use elara_base::node::disk::{DiskAction, DiskResult, DiskTicket};
+use elara_base::node::effects::{Effect, Effects, Outbox};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::ClockLine;
+
 use crate::components::engine::{Engine, EngineContext, EngineTimer, Output};
 use crate::components::storage::ReadRetries;
 use crate::components::storage::memory_disk::MemoryDisk;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::{Purpose, Stream};
-use crate::kernel::time::ClockLine;
-use crate::node::context::{Machine, MachineParts, PartContext};
-use crate::node::disk::{DiskAction, DiskResult, DiskTicket};
-use crate::node::effects::{Effect, Effects, Outbox};
 
 /// An effect of a call. Marks, notes and disk writes without a sync are left out; timers and outputs come last.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,5 +1,5 @@
 //! A store that many nodes share, such as a disk array or an object store. It keeps the objects of partitions, and checks the
-//! [fencing token](crate::patterns::fencing_token) of each request: only the newest owner of a partition can change it.
+//! [fencing token](elara_patterns::fencing_token) of each request: only the newest owner of a partition can change it.
 //!
 //! A new owner opens the partition first. From then on, the store refuses the previous owner, whose last write may still be in
 //! flight. So the objects that the new owner has read change only by its own writes. An owner may retry a request with the same
@@ -7,17 +7,18 @@
 
 use std::rc::Rc;
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::history::Value;
+use elara_base::node::context::Machine;
+use elara_base::node::disk::DiskError;
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::emergent_leader::Member;
+use elara_patterns::fencing_token::Fence;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::journal::Journal;
-use crate::history::Value;
-use crate::kernel::sorted::SortedMap;
-use crate::node::context::Machine;
-use crate::node::disk::DiskError;
-use crate::node::note::{Note, NoteKind};
-use crate::patterns::emergent_leader::Member;
-use crate::patterns::fencing_token::Fence;
 
 /// The coverage marks of the store.
 pub const MARKS: &[&str] = &["store.fenced-off", "store.repeat-recognised"];
@@ -189,10 +190,11 @@ impl Encodable for StoreAction {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::NodeId;
+
     use super::*;
     use crate::components::engine_bench::on_machine;
     use crate::components::storage::memory_disk::MemoryDisk;
-    use crate::kernel::ids::NodeId;
 
     fn put(node: u32, (token, number): (u64, u64), value: i64) -> StoreRequest {
         let owner = Member { node: NodeId(node), generation: 9 };

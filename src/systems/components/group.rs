@@ -4,18 +4,19 @@
 //! serves its own node, which submits commands and gets the results. To serve clients from a single log, use
 //! [`Replicated`](crate::components::replicated::Replicated), which is a whole node.
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::node::context::{Machine, PartContext};
+use elara_base::node::disk::{DiskResult, DiskTicket};
+use elara_base::node::effects::Outbox;
+use elara_base::primitives::ids::{Generation, GroupId, LogIndex, NodeId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::engine::{
     Command, Engine, EngineContext, EngineTimer, EntryContent, Output,
 };
 use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts};
-use crate::kernel::ids::{Generation, GroupId, LogIndex, NodeId, RequestId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::LocalTime;
-use crate::node::context::{Machine, PartContext};
-use crate::node::disk::{DiskResult, DiskTicket};
-use crate::node::effects::Outbox;
 
 /// A state machine: only the commands of a log change it. It must be deterministic: it uses no clock and no random numbers.
 pub trait GroupState: Clone + 'static {

@@ -1,15 +1,15 @@
 //! A journal: a simple append-only file that survives a power failure, for your own nodes. The consensus engines need more, so
 //! they use [`Storage`](crate::components::storage::Storage).
 //!
-//! Its records have the format of the [write-ahead log](crate::patterns::write_ahead_log). Each record states how far the file
+//! Its records have the format of the [write-ahead log](elara_patterns::write_ahead_log). Each record states how far the file
 //! was synced. So after a power failure, the journal drops an append that was never synced, and reports durable records that the
 //! disk has lost. It cannot detect damage to the last synced records, nor a missing file. To detect a missing file, check
-//! [`is_first_start`](crate::node::context::Machine::is_first_start).
+//! [`is_first_start`](elara_base::node::context::Machine::is_first_start).
 
-use crate::kernel::ids::{Generation, LogIndex};
-use crate::node::context::Disk;
-use crate::node::disk::{DiskError, FileId, OpenMode};
-use crate::patterns::write_ahead_log::{LAG_UNKNOWN, LogEnd, LogTail, RecordView, Replay, append};
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskError, FileId, OpenMode};
+use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_patterns::write_ahead_log::{LAG_UNKNOWN, LogEnd, LogTail, RecordView, Replay, append};
 
 /// An open journal.
 #[derive(Debug)]
@@ -76,10 +76,11 @@ impl Journal {
 
 #[cfg(test)]
 mod tests {
+    use elara_patterns::write_ahead_log::framed_bytes;
+
     use super::*;
     use crate::components::engine_bench::on_machine;
     use crate::components::storage::memory_disk::MemoryDisk;
-    use crate::patterns::write_ahead_log::framed_bytes;
 
     const NAME: &str = "journal";
 

@@ -2,8 +2,15 @@
 
 pub mod objects;
 
-use crate::kernel::sorted::SortedMap;
 use std::fmt;
+
+use elara_base::history::{Operation, Value, functions};
+use elara_base::node::context::Machine;
+use elara_base::node::disk::DiskError;
+use elara_base::node::{Reply, Request};
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
 
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::Encodable;
@@ -11,12 +18,6 @@ use crate::components::engine::Command;
 use crate::components::key_value::objects::{ObjectTable, ObjectTree};
 use crate::components::lsm::LsmOptions;
 use crate::components::replicated::state_machine::{ApplyResult, StateMachine};
-use crate::history::{Operation, Value, functions};
-use crate::kernel::ids::LogIndex;
-use crate::kernel::time::LocalTime;
-use crate::node::context::Machine;
-use crate::node::disk::DiskError;
-use crate::node::{Reply, Request};
 
 const CAS_MISMATCH: &str = "cas-mismatch";
 const WRONG_TYPE: &str = "wrong-type";

@@ -1,14 +1,14 @@
 //! Proves that a leader still leads: a majority must acknowledge a round of heartbeats.
 //!
-//! A read waits for a round that starts after the read arrived ([`follower_reads`](crate::patterns::follower_reads)). The same
+//! A read waits for a round that starts after the read arrived ([`follower_reads`](elara_patterns::follower_reads)). The same
 //! rounds prove how fresh the state of each follower is, and that the leader still reaches a majority.
 
-use crate::kernel::sorted::SortedMap;
 use std::collections::VecDeque;
 
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::kernel::time::LocalTime;
-use crate::patterns::follower_reads::{ReadIndex, Round};
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::follower_reads::{ReadIndex, Round};
 
 /// A time on the clock of one incarnation of a node. Times of different incarnations are not comparable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

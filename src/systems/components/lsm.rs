@@ -3,11 +3,11 @@
 //! Each change is appended to the log and inserted into the memtable. A full memtable is flushed to a sorted run, and runs are
 //! merged into larger ones. So the disk sees only appends, and files that never change.
 //!
-//! The engine relies on these patterns: [`write_ahead_log`](crate::patterns::write_ahead_log) keeps the changes that are only in
-//! memory, [`manifest`](crate::patterns::manifest) records which runs are live,
-//! [`sequence_numbers`](crate::patterns::sequence_numbers) order the versions of a key,
-//! [`tombstone_retention`](crate::patterns::tombstone_retention) decides which versions a merge drops, and a
-//! [`bloom_filter`](crate::patterns::bloom_filter) makes reads cheap.
+//! The engine relies on these patterns: [`write_ahead_log`](elara_patterns::write_ahead_log) keeps the changes that are only in
+//! memory, [`manifest`](elara_patterns::manifest) records which runs are live,
+//! [`sequence_numbers`](elara_patterns::sequence_numbers) order the versions of a key,
+//! [`tombstone_retention`](elara_patterns::tombstone_retention) decides which versions a merge drops, and a
+//! [`bloom_filter`](elara_patterns::bloom_filter) makes reads cheap.
 //!
 //! ```text
 //! <directory>/000000000042.run    sorted runs
@@ -26,19 +26,20 @@ pub mod tree;
 use std::cmp::Reverse;
 use std::rc::Rc;
 
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskError, DiskTicket};
+use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_patterns::bloom_filter::{BloomFilter, KeyHash};
+use elara_patterns::manifest::{FileNumber, LiveFiles};
+use elara_patterns::sequence_numbers::KeyVersion;
+use elara_patterns::tombstone_retention::MergedVersion;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::lsm::tree::{CompactionStep, LsmTree};
 use crate::components::storage::{
     LogRecord, OpenedStorage, Snapshot, Storage, StorageCondition, StorageOptions, StorageStart,
     WritePolicy,
 };
-use crate::kernel::ids::{Generation, LogIndex};
-use crate::node::context::Disk;
-use crate::node::disk::{DiskError, DiskTicket};
-use crate::patterns::bloom_filter::{BloomFilter, KeyHash};
-use crate::patterns::manifest::{FileNumber, LiveFiles};
-use crate::patterns::sequence_numbers::KeyVersion;
-use crate::patterns::tombstone_retention::MergedVersion;
 
 /// The coverage marks of the engine.
 pub const MARKS: &[&str] = &["lsm.flushed", "lsm.merged"];

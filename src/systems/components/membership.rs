@@ -22,8 +22,18 @@ mod view;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::claim::Claim;
-use crate::claim::membership::{Membership as Claims, Opinion};
+use elara_base::claim::Claim;
+use elara_base::claim::membership::{Membership as Claims, Opinion};
+use elara_base::history::{Value, functions};
+use elara_base::node::context::PartContext;
+use elara_base::node::note::Note;
+use elara_base::node::{Reply, Request};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::NodeId;
+use elara_patterns::emergent_leader::{Member, SplitRule};
+use elara_patterns::gossip_dissemination::Records;
+use elara_patterns::swim::refute;
+
 use crate::components::membership::detector::{Detector, DetectorOptions};
 use crate::components::membership::messages::{
     Announcement, MemberRecord, MembershipMessage, Timer,
@@ -31,15 +41,6 @@ use crate::components::membership::messages::{
 use crate::components::membership::options::{
     OnPingTimeout, Refutation, Settings, Spreading, TimeoutRule,
 };
-use crate::history::{Value, functions};
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::NodeId;
-use crate::node::context::PartContext;
-use crate::node::note::Note;
-use crate::node::{Reply, Request};
-use crate::patterns::emergent_leader::{Member, SplitRule};
-use crate::patterns::gossip_dissemination::Records;
-use crate::patterns::swim::refute;
 
 /// The coverage marks of a member.
 pub const MARKS: &[&str] = &[

@@ -5,16 +5,17 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::claim::{Claim, Role, RoleEvent};
+use elara_base::claim::{Claim, Role, RoleEvent};
+use elara_base::node::context::PartContext;
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::follower_reads::Round;
+use elara_patterns::leader_and_followers::Leadership;
+
 use crate::components::engine::{EngineOptions, EngineTimer, Output};
 use crate::components::leadership_proof::{LeadershipProof, NodeTime, PendingRead};
 use crate::components::storage::{WRITE_BACK_EVERY, WritePolicy};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::kernel::random::Stream;
-use crate::kernel::time::LocalTime;
-use crate::node::context::PartContext;
-use crate::patterns::follower_reads::Round;
-use crate::patterns::leader_and_followers::Leadership;
 
 /// The maximum number of times that the election timeout doubles.
 const DOUBLINGS_MAX: u32 = 2;

@@ -1,4 +1,4 @@
-//! Paxos: an [`Engine`] with one instance of [`paxos`](crate::patterns::paxos) for each slot of a log, and a leader.
+//! Paxos: an [`Engine`] with one instance of [`paxos`](elara_patterns::paxos) for each slot of a log, and a leader.
 //!
 //! Source: Lamport, *Paxos Made Simple*, 2001; section 3 describes the log. Its *proposal number* is a ballot number here, and a
 //! generation in the rest of elara.
@@ -43,10 +43,17 @@ mod recovery;
 #[cfg(test)]
 mod tests;
 
-use crate::kernel::sorted::SortedMap;
 use std::rc::Rc;
 
-use crate::claim::{Role, RoleEvent};
+use elara_base::claim::{Role, RoleEvent};
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::high_water_mark::HighWaterMark;
+use elara_patterns::majority_quorum::Voters;
+use elara_patterns::paxos::BallotNumber;
+use elara_patterns::replicated_log::Position;
+
 use crate::components::engine::{
     Command, Engine, EngineContext, EngineOptions, EngineTimer, Output,
 };
@@ -58,12 +65,6 @@ use crate::components::paxos::leader::LeaderState;
 use crate::components::paxos::messages::{AcceptedProposals, PaxosMessage};
 use crate::components::paxos::options::Rules;
 use crate::components::storage::ReadRetries;
-use crate::kernel::ids::{Generation, NodeId};
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
-use crate::patterns::high_water_mark::HighWaterMark;
-use crate::patterns::majority_quorum::Voters;
-use crate::patterns::paxos::BallotNumber;
-use crate::patterns::replicated_log::Position;
 
 type Ctx<'a, C> = EngineContext<'a, Paxos<C>>;
 

@@ -56,10 +56,18 @@ mod snapshots;
 #[cfg(test)]
 mod tests;
 
-use crate::kernel::sorted::SortedMap;
 use std::borrow::Cow;
 
-use crate::claim::{Role, RoleEvent};
+use elara_base::claim::{Role, RoleEvent};
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::generation_clock::GenerationClock;
+use elara_patterns::heartbeat::HeartbeatMonitor;
+use elara_patterns::high_water_mark::HighWaterMark;
+use elara_patterns::majority_quorum::{JointQuorum, VoteReply, Voters};
+use elara_patterns::replicated_log::Position;
+
 use crate::components::engine::{
     Command, Engine, EngineContext, EngineOptions, EngineTimer, Output,
 };
@@ -72,13 +80,6 @@ use crate::components::raft::messages::{RaftMessage, Voting};
 use crate::components::raft::options::{Reachable, Rules};
 use crate::components::raft::snapshots::ClusterState;
 use crate::components::storage::{HardState, ReadRetries, Snapshot, VotingRights};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
-use crate::patterns::generation_clock::GenerationClock;
-use crate::patterns::heartbeat::HeartbeatMonitor;
-use crate::patterns::high_water_mark::HighWaterMark;
-use crate::patterns::majority_quorum::{JointQuorum, VoteReply, Voters};
-use crate::patterns::replicated_log::Position;
 
 type Ctx<'a, C> = EngineContext<'a, Raft<C>>;
 

@@ -21,7 +21,15 @@ mod updates;
 
 use std::time::Duration;
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::history::Operation;
+use elara_base::node::context::{Context, PartContext};
+use elara_base::node::disk::{DiskResult, DiskTicket};
+use elara_base::node::effects::Outbox;
+use elara_base::node::{Node, Reply, Request};
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_patterns::replicated_log::Position;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::engine::{
     Engine, EngineContext, EngineTimer, EntryContent, Output, Payload,
@@ -30,13 +38,6 @@ use crate::components::replicated::reads::PendingReads;
 use crate::components::replicated::state_machine::StateMachine;
 use crate::components::replicated::updates::PendingUpdates;
 use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
-use crate::history::Operation;
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::node::context::{Context, PartContext};
-use crate::node::disk::{DiskResult, DiskTicket};
-use crate::node::effects::Outbox;
-use crate::node::{Node, Reply, Request};
-use crate::patterns::replicated_log::Position;
 
 /// The coverage marks of a replicated service.
 pub const MARKS: &[&str] = &[

@@ -8,13 +8,13 @@
 //! retry an update that got no response: it could execute twice. The shipped systems serve reads faster, and use
 //! [`Replicated`](crate::components::replicated::Replicated).
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::history::{Operation, Value, functions};
+use elara_base::node::context::Machine;
+use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::SortedMap;
 
 use crate::components::key_value::Update;
-use crate::history::{Operation, Value, functions};
-use crate::kernel::ids::RequestId;
-use crate::node::context::Machine;
-use crate::node::{Reply, ReplyToken, Request};
 
 /// The map, and the clients of this node that wait for a response.
 #[derive(Clone, Debug, Default)]
@@ -33,7 +33,7 @@ impl ReplicatedMap {
     }
 
     /// Executes the next command of the log: `read`, `write`, `cas`, `delete`, `increment` or `append`. Returns the request id
-    /// for [`Claim::Apply`](crate::claim::Claim::Apply); `None` for a read.
+    /// for [`Claim::Apply`](elara_base::claim::Claim::Apply); `None` for a read.
     ///
     /// # Panics
     /// If `command` is not from [`command`](Self::command).

@@ -3,9 +3,9 @@
 //! Why this file is long: half of it documents the data and the guarantees of the public interface, which belong together. The
 //! implementation is in the files below.
 //!
-//! Three patterns are used: [`write_ahead_log`](crate::patterns::write_ahead_log) decides which bytes are valid,
-//! [`segmented_log`](crate::patterns::segmented_log) links the files to one log, and
-//! [`low_water_mark`](crate::patterns::low_water_mark) decides what can be deleted. The patterns do no I/O; only this component
+//! Three patterns are used: [`write_ahead_log`](elara_patterns::write_ahead_log) decides which bytes are valid,
+//! [`segmented_log`](elara_patterns::segmented_log) links the files to one log, and
+//! [`low_water_mark`](elara_patterns::low_water_mark) decides what can be deleted. The patterns do no I/O; only this component
 //! accesses the disk.
 //!
 //! ```text
@@ -44,13 +44,14 @@ mod superblock;
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::node::context::{Disk, Machine};
+use elara_base::node::disk::{DiskError, DiskTicket};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_patterns::low_water_mark::{Boundary, LowWaterMark};
+
 use crate::components::storage::log::SegmentFiles;
 pub use crate::components::storage::retries::{READ_RETRY_INTERVAL, ReadAttempts, ReadRetries};
 use crate::components::storage::superblock::SuperblockFile;
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::node::context::{Disk, Machine};
-use crate::node::disk::{DiskError, DiskTicket};
-use crate::patterns::low_water_mark::{Boundary, LowWaterMark};
 
 /// The interval at which cached data is written to disk under [`WritePolicy::WriteBack`], similar to that of an operating system.
 pub const WRITE_BACK_EVERY: Duration = Duration::from_millis(500);

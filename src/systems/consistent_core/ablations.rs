@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use elara_base::system::{Ablation, Replacement};
+
 use crate::consistent_core::{Assigner, OnTable, Parts, Subscription};
-use crate::system::{Ablation, Replacement};
 
 /// How often a data node without a watch polls the table of owners.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

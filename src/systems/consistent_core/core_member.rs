@@ -6,6 +6,14 @@
 
 use std::time::Duration;
 
+use elara_base::node::disk::DiskResult;
+use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::consistent_core::ConsistentCore;
+use elara_patterns::emergent_leader::Member;
+use elara_patterns::state_watch::ChangesSince;
+
 use crate::components::core_state::{CoreState, MemberReport, StampedReport};
 use crate::components::group::{Group, GroupInput};
 use crate::components::raft::options::Rules;
@@ -13,13 +21,6 @@ use crate::components::raft::{Raft, RaftSettings};
 use crate::consistent_core::{
     CoreUpdate, Ctx, Message, OwnerUpdate, Roles, Settings, Subscription,
 };
-use crate::kernel::ids::{GroupId, NodeId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::LocalTime;
-use crate::node::disk::DiskResult;
-use crate::patterns::consistent_core::ConsistentCore;
-use crate::patterns::emergent_leader::Member;
-use crate::patterns::state_watch::ChangesSince;
 
 /// A data node that reports to this node.
 struct Watcher {

@@ -8,19 +8,20 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::claim::delivery::Delivery;
+use elara_base::claim::delivery::Delivery;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::emergent_leader::Member;
+use elara_patterns::lease::{Grant, HeldLease};
+use elara_patterns::state_watch::WatchPosition;
+
 use crate::components::core_state::{MemberReport, OWNERS, Owners};
 use crate::consistent_core::each_node_decides::LocalView;
 use crate::consistent_core::serving::Partition;
 use crate::consistent_core::{
     Assigner, CoreUpdate, Ctx, Message, OnTable, OwnerUpdate, Roles, Settings, Subscription, Timer,
 };
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::LocalTime;
-use crate::patterns::emergent_leader::Member;
-use crate::patterns::lease::{Grant, HeldLease};
-use crate::patterns::state_watch::WatchPosition;
 
 /// The coverage marks of a data node.
 pub const MARKS: &[&str] =

@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use elara_base::history::functions;
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::{
+    Ablation, Assumption, Description, LatencyBounds, LowerBound, OptionKind, OptionSchema,
+    SystemConfig, TimeBounds,
+};
+
 use crate::components::engine::EngineOptions;
 use crate::components::{core_state, fenced_store, raft, storage};
 use crate::consistent_core::ablations;
 use crate::consistent_core::{ConsistentCoreNode, Settings, data_node};
-use crate::history::functions;
-use crate::kernel::ids::NodeId;
 use crate::options;
-use crate::system::{
-    Ablation, Assumption, Description, LatencyBounds, LowerBound, OptionKind, OptionSchema,
-    SystemConfig, TimeBounds,
-};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {

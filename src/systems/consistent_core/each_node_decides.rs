@@ -5,13 +5,14 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::emergent_leader::Member;
+use elara_patterns::heartbeat::HeartbeatMonitor;
+use elara_patterns::lease::Grant;
+
 use crate::components::core_state::Owners;
 use crate::consistent_core::Roles;
-use crate::kernel::ids::NodeId;
-use crate::kernel::time::LocalTime;
-use crate::patterns::emergent_leader::Member;
-use crate::patterns::heartbeat::HeartbeatMonitor;
-use crate::patterns::lease::Grant;
 
 /// A node's view of the live nodes.
 pub(super) struct LocalView {

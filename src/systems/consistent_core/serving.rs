@@ -1,16 +1,17 @@
 //! A data node serves the partitions that it owns: reads from memory, and updates one after the other through the store.
 
-use crate::claim::Claim;
-use crate::claim::ownership::{KeyRange, Ownership};
+use elara_base::claim::Claim;
+use elara_base::claim::ownership::{KeyRange, Ownership};
+use elara_base::history::{Value, functions};
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_patterns::singular_update_queue::UpdateQueue;
+
 use crate::components::fenced_store::{Objects, StoreAction, StoreOutcome, StoreRequest};
 use crate::components::key_value::Update;
 use crate::consistent_core::data_node::DataNode;
 use crate::consistent_core::{Assigner, Ctx, Message, partition_of};
-use crate::history::{Value, functions};
-use crate::kernel::ids::{Generation, NodeId};
-use crate::node::note::{Note, NoteKind};
-use crate::node::{Reply, ReplyToken, Request};
-use crate::patterns::singular_update_queue::UpdateQueue;
 
 /// The reason why an owner can answer at once, for the trace.
 const FROM_MEMORY: &str = "answers with what it has loaded from the store";

@@ -1,10 +1,11 @@
 //! The ablations of gossip-membership: each replaces a pattern with the design of a reasonable engineer who does not know it.
 
+use elara_base::system::{Ablation, Replacement};
+
 use crate::components::membership::options::{
     LeaderRule, OnPingTimeout, OnSuspicion, Refutation, Spreading, TimeoutRule,
 };
 use crate::gossip_membership::Parts;
-use crate::system::{Ablation, Replacement};
 
 /// Each ablation, and the part that it replaces: the patterns in the order of the book, then the rules of failure detectors.
 pub const TABLE: [Replacement<Parts>; 7] = [

@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
+use elara_base::history::functions;
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::{
+    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig,
+    TimeBounds,
+};
+
 use crate::components::membership;
 use crate::components::membership::detector::DetectorOptions;
 use crate::components::membership::options::{Settings, TimeoutRule};
 use crate::gossip_membership::GossipMembership;
 use crate::gossip_membership::ablations;
-use crate::history::functions;
-use crate::kernel::ids::NodeId;
-use crate::system::{
-    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig,
-    TimeBounds,
-};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {

@@ -2,9 +2,10 @@
 
 use std::cmp::Reverse;
 
+use elara_base::system::{Ablation, Replacement};
+
 use crate::components::storage::WritePolicy;
 use crate::lsm_store::Parts;
-use crate::system::{Ablation, Replacement};
 
 /// Each ablation, and the part that it replaces.
 pub const TABLE: [Replacement<Parts>; 5] = [

@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use crate::components::lsm::{self, LsmOptions};
-use crate::components::storage;
-use crate::history::functions;
-use crate::kernel::ids::NodeId;
-use crate::lsm_store::ablations;
-use crate::lsm_store::{LsmStoreNode, Settings};
-use crate::system::{
+use elara_base::history::functions;
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::{
     Ablation, Assumption, Description, LatencyBounds, OptionKind, OptionSchema, SystemConfig,
     TimeBounds,
 };
+
+use crate::components::lsm::{self, LsmOptions};
+use crate::components::storage;
+use crate::lsm_store::ablations;
+use crate::lsm_store::{LsmStoreNode, Settings};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {

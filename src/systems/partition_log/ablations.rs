@@ -1,8 +1,9 @@
 //! The ablations of partition-log: each replaces a pattern with the design of a reasonable engineer who does not know it.
 
+use elara_base::system::{Ablation, Replacement};
+use elara_patterns::single_socket_channel::ChannelReceiver;
+
 use crate::partition_log::Parts;
-use crate::patterns::single_socket_channel::ChannelReceiver;
-use crate::system::{Ablation, Replacement};
 
 /// Each ablation, and the part that it replaces.
 pub const TABLE: [Replacement<Parts>; 2] = [

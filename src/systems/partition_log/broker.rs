@@ -3,7 +3,18 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::claim::{Claim, Role};
+use elara_base::claim::{Claim, Role};
+use elara_base::history::{Value, functions};
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::high_water_mark::HighWaterMark;
+use elara_patterns::majority_quorum::Voters;
+use elara_patterns::replicated_log::ReplicatedLog;
+use elara_patterns::request_waiting_list::RequestWaitingList;
+use elara_patterns::single_socket_channel::ChannelReceiver;
+
 use crate::components::engine::{EntryContent, Payload};
 use crate::components::group::{Group, GroupInput, GroupTimer};
 use crate::components::raft::log::LogStore;
@@ -11,19 +22,9 @@ use crate::components::raft::{Raft, RaftSettings};
 use crate::components::storage::{
     HardState, ReadRetries, Storage, StorageCondition, StorageOptions, StorageStart,
 };
-use crate::history::{Value, functions};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::kernel::time::LocalTime;
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
-use crate::node::{Reply, ReplyToken, Request};
 use crate::partition_log::leader::Leadership;
 use crate::partition_log::metadata::{self, Assignment, Metadata};
 use crate::partition_log::{Batch, Ctx, PartitionMessage, ProducedEvent, Settings, Timer};
-use crate::patterns::high_water_mark::HighWaterMark;
-use crate::patterns::majority_quorum::Voters;
-use crate::patterns::replicated_log::ReplicatedLog;
-use crate::patterns::request_waiting_list::RequestWaitingList;
-use crate::patterns::single_socket_channel::ChannelReceiver;
 
 /// The maximum number of events in the answer to one poll.
 const POLL_EVENTS_MAX: usize = 100;

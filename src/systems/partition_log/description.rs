@@ -1,13 +1,16 @@
 //! The description of partition-log.
 
+use elara_base::history::functions;
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::{
+    Ablation, Assumption, Description, LatencyBounds, SystemConfig, TimeBounds,
+};
+
 use crate::components::engine::EngineOptions;
 use crate::components::{raft, storage};
-use crate::history::functions;
-use crate::kernel::ids::NodeId;
 use crate::options;
 use crate::partition_log::ablations;
 use crate::partition_log::{MARKS, PartitionLog, Settings};
-use crate::system::{Ablation, Assumption, Description, LatencyBounds, SystemConfig, TimeBounds};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {

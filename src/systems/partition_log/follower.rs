@@ -1,14 +1,15 @@
 //! A follower: it appends the entries that its leader sends.
 
-use crate::claim::delivery::{ChannelFrame, Delivery};
+use elara_base::claim::delivery::{ChannelFrame, Delivery};
+use elara_base::node::disk::DiskResult;
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_patterns::replicated_log::{Position, ReplicatedLog};
+use elara_patterns::single_socket_channel::Frame;
+
 use crate::components::engine::Payload;
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::node::disk::DiskResult;
 use crate::partition_log::broker::Broker;
 use crate::partition_log::{Batch, Ctx, PartitionMessage, ProducedEvent};
-use crate::patterns::replicated_log::{Position, ReplicatedLog};
-use crate::patterns::single_socket_channel::Frame;
 
 /// A frame, as claims report it.
 pub(super) fn channel_frame(from: NodeId, to: NodeId, frame: &Frame<Batch>) -> ChannelFrame {
@@ -97,8 +98,9 @@ impl Broker {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::Generation;
+
     use super::*;
-    use crate::kernel::ids::Generation;
 
     fn log(pairs: &[(u64, u64)]) -> Vec<Position> {
         let position = |&(generation, index)| Position {

@@ -1,18 +1,18 @@
 //! A leader: it appends events, sends them to its followers, and tracks which followers are in sync.
 
-use crate::claim::Role;
-use crate::claim::delivery::Delivery;
+use elara_base::claim::Role;
+use elara_base::claim::delivery::Delivery;
+use elara_base::node::disk::DiskResult;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::majority_quorum::{Voters, majority};
+use elara_patterns::single_socket_channel::ChannelSender;
+
 use crate::components::engine::{EntryContent, Payload};
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::LocalTime;
-use crate::node::disk::DiskResult;
 use crate::partition_log::broker::Broker;
 use crate::partition_log::follower::{channel_frame, generation_ends};
 use crate::partition_log::{Batch, Ctx, PartitionMessage};
-use crate::patterns::majority_quorum::{Voters, majority};
-
-use crate::patterns::single_socket_channel::ChannelSender;
 
 /// The state of a leader.
 pub struct Leadership {

@@ -1,12 +1,13 @@
 //! The metadata of the partition: who leads it, and which replicas are in sync. The nodes agree on it by Raft.
 
+use elara_base::node::context::Machine;
+use elara_base::primitives::ids::{Generation, GroupId, NodeId, RequestId};
+use elara_patterns::majority_quorum::Voters;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::engine::Command;
 use crate::components::group::{Group, GroupState};
 use crate::components::raft::Raft;
-use crate::kernel::ids::{Generation, GroupId, NodeId, RequestId};
-use crate::node::context::Machine;
-use crate::patterns::majority_quorum::Voters;
 
 /// The id of the Raft group for the metadata.
 pub const GROUP: GroupId = GroupId(1);

@@ -1,9 +1,10 @@
 //! The ablations of paxos-kv. See [`raft_kv::ablations`](crate::raft_kv::ablations).
 
+use elara_base::system::{Ablation, Replacement};
+
 use crate::components::paxos::options::{Concurrency, OnAcceptedValue, PhaseOne};
 use crate::components::storage::WritePolicy;
 use crate::paxos_kv::Parts;
-use crate::system::{Ablation, Replacement};
 
 /// Each ablation, and the part that it replaces: the patterns in the order of the book, then the further rules of Paxos.
 pub const TABLE: [Replacement<Parts>; 4] = [

@@ -1,18 +1,19 @@
 //! The description of paxos-kv.
 
+use elara_base::history::functions;
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::{
+    Ablation, Assumption, Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds,
+};
+
 use crate::components::lsm;
 use crate::components::paxos::{self, PaxosSettings};
 use crate::components::replicated::sessions::Sessions;
 use crate::components::replicated::{self, ServiceRules, ServiceSettings};
 use crate::components::storage;
-use crate::history::functions;
-use crate::kernel::ids::NodeId;
 use crate::options;
 use crate::paxos_kv::ablations;
 use crate::paxos_kv::{PaxosKv, Settings};
-use crate::system::{
-    Ablation, Assumption, Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds,
-};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {

@@ -1,11 +1,12 @@
 //! The ablations of quorum-kv: each replaces a pattern with the design of a reasonable engineer who does not know it.
 
-use crate::claim::versioning::Stamp;
-use crate::kernel::time::WallTime;
-use crate::patterns::lamport_clock::Timestamp;
+use elara_base::claim::versioning::Stamp;
+use elara_base::primitives::time::WallTime;
+use elara_base::system::{Ablation, Replacement};
+use elara_patterns::lamport_clock::Timestamp;
+
 use crate::quorum_kv::Parts;
 use crate::quorum_kv::object::Object;
-use crate::system::{Ablation, Replacement};
 
 /// With this bit flipped, negative times keep their order as unsigned numbers.
 const SIGN_BIT: u64 = 1 << 63;

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use crate::claim::Claim;
-use crate::claim::versioning::{Stamp, Versioning};
-use crate::history::{Operation, Value, functions};
-use crate::kernel::ids::{NodeId, RequestId};
-use crate::kernel::sorted::SortedSet;
-use crate::kernel::time::{LocalTime, WallTime};
-use crate::node::disk::DiskResult;
-use crate::node::{Reply, ReplyToken, Request};
-use crate::patterns::majority_quorum::majority;
+use elara_base::claim::Claim;
+use elara_base::claim::versioning::{Stamp, Versioning};
+use elara_base::history::{Operation, Value, functions};
+use elara_base::node::disk::DiskResult;
+use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::ids::{NodeId, RequestId};
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::{LocalTime, WallTime};
+use elara_patterns::majority_quorum::majority;
+
 use crate::quorum_kv::object::{self, Key, Object, merge_replicas};
 use crate::quorum_kv::{Ctx, QuorumKv, QuorumMessage, Timer};
 

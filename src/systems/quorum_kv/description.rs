@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use crate::components::storage::READ_RETRY_INTERVAL;
-use crate::history::functions;
-use crate::kernel::ids::NodeId;
-use crate::options;
-use crate::quorum_kv::ablations;
-use crate::quorum_kv::{QuorumKv, Settings, object};
-use crate::system::{
+use elara_base::history::functions;
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::{
     Ablation, Assumption, Description, LatencyBounds, LowerBound, OptionKind, OptionSchema,
     SystemConfig, TimeBounds,
 };
+
+use crate::components::storage::READ_RETRY_INTERVAL;
+use crate::options;
+use crate::quorum_kv::ablations;
+use crate::quorum_kv::{QuorumKv, Settings, object};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {

@@ -1,14 +1,15 @@
 //! The objects of quorum-kv, and how their replicas are merged.
 
-use crate::claim::versioning::VersionId;
+use elara_base::claim::versioning::VersionId;
+use elara_base::history::Value;
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_patterns::lamport_clock::Timestamp;
+use elara_patterns::version_vector::{Dot, Siblings, VersionVector};
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::Encodable;
-use crate::history::Value;
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::NodeId;
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::patterns::lamport_clock::Timestamp;
-use crate::patterns::version_vector::{Dot, Siblings, VersionVector};
 
 /// Puts an item into a cart.
 pub const ADD: &str = "add";

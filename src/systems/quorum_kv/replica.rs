@@ -1,15 +1,16 @@
 //! The objects that a node has: in memory, and in a journal on its disk.
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::history::Value;
+use elara_base::node::context::Machine;
+use elara_base::node::disk::DiskError;
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::lamport_clock::Timestamp;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::journal::Journal;
-use crate::history::Value;
-use crate::kernel::digest::Digest;
-use crate::kernel::sorted::SortedMap;
-use crate::node::context::Machine;
-use crate::node::disk::DiskError;
-use crate::node::note::{Note, NoteKind};
-use crate::patterns::lamport_clock::Timestamp;
 use crate::quorum_kv::object::{Key, Object, contents, decode, encode, items};
 
 /// An item that is in one of two versions of a cart, but not in the merged one.

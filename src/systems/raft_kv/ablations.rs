@@ -6,18 +6,19 @@
 
 use std::borrow::Cow;
 
+use elara_base::history::{Operation, functions};
+use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_base::system::{Ablation, Replacement};
+use elara_patterns::generation_clock::GenerationCheck;
+use elara_patterns::idempotent_receiver::RequestStatus;
+use elara_patterns::leader_and_followers::Role;
+use elara_patterns::majority_quorum::JointQuorum;
+use elara_patterns::replicated_log::{Mismatch, Position};
+
 use crate::components::raft::options::{ElectionStart, OnElection, OnLeaderTimeout, OnQuorumLoss};
 use crate::components::replicated::{Acknowledge, ReadPath};
 use crate::components::storage::{DiscardRule, WritePolicy};
-use crate::history::{Operation, functions};
-use crate::kernel::ids::{Generation, LogIndex};
-use crate::patterns::generation_clock::GenerationCheck;
-use crate::patterns::idempotent_receiver::RequestStatus;
-use crate::patterns::leader_and_followers::Role;
-use crate::patterns::majority_quorum::JointQuorum;
-use crate::patterns::replicated_log::{Mismatch, Position};
 use crate::raft_kv::Parts;
-use crate::system::{Ablation, Replacement};
 
 /// Each ablation, and the part that it replaces: the patterns in the order of the book, then the further rules of Raft.
 pub const TABLE: [Replacement<Parts>; 23] = [

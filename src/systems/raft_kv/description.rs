@@ -1,5 +1,12 @@
 //! The description of raft-kv.
 
+use elara_base::history::functions;
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::{
+    Ablation, Description, LatencyBounds, OptionKind, OptionSchema, SessionSupport, SystemConfig,
+    TimeBounds,
+};
+
 use crate::components::engine::EngineOptions;
 use crate::components::key_value::{KeyValue, Update};
 use crate::components::lsm;
@@ -7,16 +14,10 @@ use crate::components::raft::{self, RaftSettings};
 use crate::components::replicated::sessions::{SessionCommand, Sessions};
 use crate::components::replicated::{self, Replicated, ServiceOptions, ServiceSettings};
 use crate::components::storage;
-use crate::history::functions;
-use crate::kernel::ids::NodeId;
 use crate::options;
 use crate::raft_kv::ablations;
 use crate::raft_kv::every_node_orders::EveryNodeOrders;
 use crate::raft_kv::{RaftKv, Settings};
-use crate::system::{
-    Ablation, Description, LatencyBounds, OptionKind, OptionSchema, SessionSupport, SystemConfig,
-    TimeBounds,
-};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {

@@ -7,16 +7,17 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::node;
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_patterns::majority_quorum::Voters;
+use elara_patterns::replicated_log::Position;
+
 use crate::components::engine::{
     Command, Engine, EngineContext, EngineTimer, EntryContent, Output, Payload,
 };
 use crate::components::storage::{LogRecord, ReadRetries, Storage, StorageOptions, StorageStart};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::node;
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
-use crate::patterns::majority_quorum::Voters;
-use crate::patterns::replicated_log::Position;
 
 type Ctx<'a, C> = EngineContext<'a, EveryNodeOrders<C>>;
 

@@ -1,11 +1,12 @@
 //! The ablations of txn-kv: each replaces a pattern with the design of a reasonable engineer who does not know it.
 
-use crate::kernel::ids::GroupId;
-use crate::kernel::sorted::SortedSet;
-use crate::kernel::time::WallTime;
-use crate::patterns::fixed_partitions::FixedPartitions;
-use crate::patterns::hybrid_clock::HybridTime;
-use crate::system::{Ablation, Replacement};
+use elara_base::primitives::ids::GroupId;
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::WallTime;
+use elara_base::system::{Ablation, Replacement};
+use elara_patterns::fixed_partitions::FixedPartitions;
+use elara_patterns::hybrid_clock::HybridTime;
+
 use crate::txn_kv::Parts;
 use crate::txn_kv::store::ApplyRule;
 

@@ -1,13 +1,14 @@
 //! The commands in the logs of txn-kv, and the steps of a client's request.
 
+use elara_base::history::{Operation, Value, functions};
+use elara_base::primitives::ids::{Generation, GroupId, RequestId};
+use elara_patterns::hybrid_clock::HybridTime;
+use elara_patterns::key_range_partitions::KeyInterval;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::engine::Command;
 use crate::components::key_value::{Change, Update};
-use crate::history::{Operation, Value, functions};
-use crate::kernel::ids::{Generation, GroupId, RequestId};
-use crate::patterns::hybrid_clock::HybridTime;
-use crate::patterns::key_range_partitions::KeyInterval;
 
 /// The id of a transaction. Ids are ordered by the start of their transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

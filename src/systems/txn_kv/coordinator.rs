@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use crate::kernel::ids::GroupId;
-use crate::node::Reply;
-use crate::node::disk::DiskResult;
-use crate::node::note::Note;
-use crate::patterns::hybrid_clock::HybridTime;
+use elara_base::node::Reply;
+use elara_base::node::disk::DiskResult;
+use elara_base::node::note::Note;
+use elara_base::primitives::ids::GroupId;
+use elara_patterns::hybrid_clock::HybridTime;
+
 use crate::txn_kv::command::{TransactionId, reply_value};
 use crate::txn_kv::store::{ApplyRule, CommandResult};
 use crate::txn_kv::transaction::{Phase, Transaction};

@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use crate::components::raft::{self, RaftSettings};
-use crate::components::storage;
-use crate::history::functions;
-use crate::kernel::ids::NodeId;
-use crate::options;
-use crate::system::{
+use elara_base::history::functions;
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::{
     Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig,
     TimeBounds,
 };
+
+use crate::components::raft::{self, RaftSettings};
+use crate::components::storage;
+use crate::options;
 use crate::txn_kv::ablations;
 use crate::txn_kv::ownership::Partitioning;
 use crate::txn_kv::{self, Settings, TxnKv};

@@ -3,11 +3,12 @@
 //! At each tick, a leader inspects its group and requests the next step. It keeps no plan: every step is an idempotent command,
 //! and the states of the groups show which steps are done. So a new leader continues where the last one stopped.
 
-use crate::claim::ownership::{KeyRange, Ownership};
-use crate::history::Value;
-use crate::kernel::ids::{Generation, GroupId};
-use crate::kernel::sorted::SortedMap;
-use crate::patterns::key_range_partitions::KeyInterval;
+use elara_base::claim::ownership::{KeyRange, Ownership};
+use elara_base::history::Value;
+use elara_base::primitives::ids::{Generation, GroupId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::key_range_partitions::KeyInterval;
+
 use crate::txn_kv::command::{TransactionId, TxnCommand};
 use crate::txn_kv::ownership::{Partitioning, ReleasedRange};
 use crate::txn_kv::store::Store;

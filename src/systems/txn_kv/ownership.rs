@@ -11,12 +11,13 @@
 //!
 //! Between the first two commands, no group serves the keys, so no write can reach the wrong group.
 
+use elara_base::history::Value;
+use elara_base::primitives::ids::{Generation, GroupId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_patterns::fixed_partitions::FixedPartitions;
+use elara_patterns::key_range_partitions::{KeyInterval, KeyRanges};
+
 use crate::components::encodable::impl_encodable;
-use crate::history::Value;
-use crate::kernel::ids::{Generation, GroupId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::patterns::fixed_partitions::FixedPartitions;
-use crate::patterns::key_range_partitions::{KeyInterval, KeyRanges};
 
 impl_encodable!(struct KeyInterval { first, last, epoch });
 impl_encodable!(struct KeyRanges { ranges });

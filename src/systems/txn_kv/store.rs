@@ -6,22 +6,23 @@
 
 use std::time::Duration;
 
-use crate::claim::agreement::{Agreement, CommitVote, Decision};
-use crate::claim::ownership::Ownership;
+use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
+use elara_base::claim::ownership::Ownership;
+use elara_base::history::Value;
+use elara_base::node::Reply;
+use elara_base::node::context::Machine;
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::primitives::ids::{Generation, GroupId, NodeId, RequestId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_patterns::fixed_partitions::FixedPartitions;
+use elara_patterns::hybrid_clock::{HybridClock, HybridTime};
+use elara_patterns::key_range_partitions::KeyInterval;
+use elara_patterns::two_phase_commit::Participant;
+use elara_patterns::versioned_value::VersionedStore;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::group::GroupState;
-use crate::history::Value;
-use crate::kernel::ids::{Generation, GroupId, NodeId, RequestId};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::node::Reply;
-use crate::node::context::Machine;
-use crate::node::note::{Note, NoteKind};
-use crate::patterns::fixed_partitions::FixedPartitions;
-use crate::patterns::hybrid_clock::{HybridClock, HybridTime};
-use crate::patterns::key_range_partitions::KeyInterval;
-use crate::patterns::two_phase_commit::Participant;
-use crate::patterns::versioned_value::VersionedStore;
 use crate::txn_kv::Parts;
 use crate::txn_kv::command::{Results, RoutedKey, TransactionId, TransactionStep, TxnCommand};
 use crate::txn_kv::ownership::{GroupRanges, ReleasedRange};

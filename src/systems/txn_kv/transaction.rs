@@ -12,13 +12,14 @@
 //!
 //! An administrator's request to place partitions has only one phase, `Place`.
 
-use crate::history::Value;
-use crate::kernel::ids::{Generation, GroupId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::LocalTime;
-use crate::node::Request;
-use crate::patterns::hybrid_clock::HybridTime;
-use crate::patterns::two_phase_commit::Coordinator;
+use elara_base::history::Value;
+use elara_base::node::Request;
+use elara_base::primitives::ids::{Generation, GroupId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::hybrid_clock::HybridTime;
+use elara_patterns::two_phase_commit::Coordinator;
+
 use crate::txn_kv::command::{Results, TransactionId, TransactionStep, TxnCommand};
 
 /// The phase of a transaction.

@@ -1,7 +1,7 @@
 //! The emulation of system calls about threads, time, memory and the machine.
 
-use elara::kernel::names::interned;
 use elara::node::context::Machine;
+use elara::primitives::names::interned;
 use elara::process::call_notes::name_of;
 use elara::process::clock::{SPIN_TIME, timespec};
 use elara::process::memory::Memory;

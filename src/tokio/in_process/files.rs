@@ -7,9 +7,9 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 
-use elara::kernel::sorted::SortedMap;
 use elara::node::context::Machine;
 use elara::node::disk::{DiskError, DiskResult, FileId, OpenMode};
+use elara::primitives::sorted::SortedMap;
 
 /// The path of the node's disk, and its first working directory.
 pub const FOLDER: &str = "/elara-node";

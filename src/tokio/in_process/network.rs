@@ -5,10 +5,10 @@
 
 mod segments;
 
-use elara::kernel::ids::NodeId;
-use elara::kernel::random::Stream;
-use elara::kernel::sorted::SortedMap;
-use elara::kernel::time::LocalTime;
+use elara::primitives::ids::NodeId;
+use elara::primitives::random::Stream;
+use elara::primitives::sorted::SortedMap;
+use elara::primitives::time::LocalTime;
 use elara::process::address::{Address, EphemeralPorts};
 use elara::process::connection::{Connection, ConnectionId, Segment};
 use elara::process::datagrams::{DATAGRAM_MAX, DNS_PORT, Datagram, answer_query};

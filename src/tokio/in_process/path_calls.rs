@@ -5,9 +5,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use elara::kernel::digest::Digest;
 use elara::node::context::Machine;
 use elara::node::disk::OpenMode;
+use elara::primitives::digest::Digest;
 use elara::process::memory::Memory;
 use libc::{EACCES, EINVAL, EISDIR, ENOENT, ENOTDIR, O_ACCMODE, O_CREAT, O_RDONLY};
 

@@ -5,10 +5,10 @@
 
 use std::mem;
 
-use elara::kernel::ids::NodeId;
-use elara::kernel::time::LocalTime;
 use elara::node::context::Machine;
 use elara::node::disk::{DiskResult, DiskTicket};
+use elara::primitives::ids::NodeId;
+use elara::primitives::time::LocalTime;
 use elara::process::call_notes;
 use elara::process::clock::Clock;
 use elara::process::program::ProgramMessage;

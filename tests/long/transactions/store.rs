@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use elara::checkers::transactions::{Function, MicroOperation, TransactionEvent, Workload};
 use elara::history::{Phase, Value};
-use elara::kernel::random::{Purpose, Stream};
+use elara::primitives::random::{Purpose, Stream};
 
 /// The bug of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -131,8 +131,9 @@ fn main() -> ExitCode {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use elara::explore::testing::{expect_ok_on, load_for};
+
+    use super::*;
 
     #[test]
     fn it_survives_cuts_and_power_failures() {

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use elara::claim::Role;
 use elara::components::replicated_map::ReplicatedMap;
-use elara::kernel::digest::Digest;
 use elara::prelude::*;
+use elara::primitives::digest::Digest;
 
 fn main() -> ExitCode {
     elara::cli::main(&[&logs()])

@@ -1,7 +1,8 @@
 //! Hand-made histories, and the bad pattern in each of them.
 
+use elara_base::history::Operation;
+
 use super::*;
-use crate::history::Operation;
 use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, assert_violation_at};
 use crate::{CheckerOptions, Verdict};
 

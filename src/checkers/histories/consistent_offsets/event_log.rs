@@ -1,11 +1,12 @@
 //! The knowledge of clients about one log, and the contradictions that a new answer can add.
 
+use elara_base::history::{HistoryEvent, Value};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact};
+
 use crate::Violation;
-use crate::history::{HistoryEvent, Value};
-use crate::kernel::sorted::{SortedMap, SortedSet};
-use crate::kernel::time::Instant;
 use crate::recent::CAPACITY;
-use crate::trace::{Event, Fact};
 
 /// An event at its offset.
 #[derive(Debug)]

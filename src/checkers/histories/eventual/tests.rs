@@ -1,7 +1,8 @@
 //! Tests of the checkers of sets and counters.
 
+use elara_base::history::Operation;
+
 use super::*;
-use crate::history::Operation;
 use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, read};
 
 fn check(mut checker: impl Checker, script: &Script) -> (Verdict, Vec<Figure>) {

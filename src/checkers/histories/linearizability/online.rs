@@ -3,16 +3,17 @@
 
 use std::collections::VecDeque;
 
+use elara_base::history::{HistoryEvent, Phase, Value};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+
 use crate::histories::linearizability::segment::{
     Segment, explain, find_orders, initial_configuration, nothing_completed,
 };
 use crate::histories::ordering::{Call, Configuration, Failures, Recording, Search};
-use crate::history::{HistoryEvent, Phase, Value};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
 use crate::models::{RequiredState, SequentialSpecification};
 use crate::recorded::{HistoryVerdict, SearchOptions};
-use crate::trace::{Event, Fact, Interest};
 use crate::{Checker, Verdict, Violation};
 
 /// The minimum number of new operations in a segment while other operations are pending.

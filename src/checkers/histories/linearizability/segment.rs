@@ -1,11 +1,12 @@
 //! Checks a segment of a history, or a whole history: it searches for a legal order of the operations on each key. If a key has
 //! none, it explains the violation with the shortest prefix that has no legal order.
 
+use elara_base::history::{HistoryEvent, Value};
+use elara_base::primitives::time::Instant;
+
 use crate::histories::ordering::{
     Call, Configuration, Failures, LongestOrder, Recording, Search, describe, prefix,
 };
-use crate::history::{HistoryEvent, Value};
-use crate::kernel::time::Instant;
 use crate::models::SequentialSpecification;
 use crate::recorded::{Counterexample, HistoryVerdict, SearchOptions};
 use crate::{Evidence, Violation};
@@ -249,8 +250,9 @@ fn shortest_prefix<S: SequentialSpecification + ?Sized>(
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::Operation;
+
     use super::*;
-    use crate::history::Operation;
     use crate::models::{Counter, KeyValue};
     use crate::testing::{
         Script, assert_ok, assert_unknown, assert_violation, assert_violation_at, call, read, write,

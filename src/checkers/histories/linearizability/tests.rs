@@ -1,8 +1,9 @@
 //! Small histories with obvious verdicts.
 
+use elara_base::history::functions::{APPEND, CAS, DELETE, INCREMENT, READ, READ_BOUNDED, WRITE};
+use elara_base::history::{Operation, Value};
+
 use super::*;
-use crate::history::functions::{APPEND, CAS, DELETE, INCREMENT, READ, READ_BOUNDED, WRITE};
-use crate::history::{Operation, Value};
 use crate::models::KeyValue;
 use crate::recorded::{HistoryVerdict, SearchOptions};
 use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};

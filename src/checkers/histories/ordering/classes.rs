@@ -1,11 +1,12 @@
 //! Interns operations and states. Operations with the same input and the same answer are one *class*. Each step of the
 //! specification is computed once and cached.
 
+use elara_base::history::{Operation, Value};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::sorted::SortedMap;
+
 use crate::hash_index::HashIndex;
 use crate::histories::ordering::recording::Call;
-use crate::history::{Operation, Value};
-use crate::kernel::digest::Digest;
-use crate::kernel::sorted::SortedMap;
 use crate::models::{Effect, RemainingOperation, RequiredState, SequentialSpecification};
 
 /// States of different objects have different ids.

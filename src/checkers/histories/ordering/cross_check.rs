@@ -1,19 +1,19 @@
 //! Compares the searches with brute force, which tries every order of every choice of operations, on random histories of every
 //! model.
 
-use crate::kernel::sorted::SortedMap;
 use std::cell::Cell;
 use std::time::Duration;
 
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 use crate::histories::bounded_staleness;
 use crate::histories::linearizability::{self, Linearizability};
 use crate::histories::sequential_consistency;
-use crate::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
-use crate::kernel::ids::{ClientId, RequestId};
-use crate::kernel::time::Instant;
 use crate::models::{KeyValue, MODELS, SequentialSpecification};
 use crate::recorded::{HistoryVerdict, SearchOptions};
 

@@ -1,11 +1,12 @@
 //! Explains why no legal order contains all operations: shows the longest one, and the operations that do not fit into it.
 
+use elara_base::history::Value;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::words::operations::result;
+
 use crate::Evidence;
 use crate::histories::ordering::recording::Call;
-use crate::history::Value;
-use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::models::SequentialSpecification;
-use crate::words::operations::result;
 
 /// The maximum number of operations listed per kind.
 const LISTED_MAX: usize = 8;
@@ -125,9 +126,10 @@ pub(in crate::histories) fn describe(call: &Call) -> String {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::Operation;
+
     use super::*;
     use crate::histories::ordering::recording::Recording;
-    use crate::history::Operation;
     use crate::models::KeyValue;
     use crate::testing::Script;
 

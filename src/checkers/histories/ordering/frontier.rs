@@ -3,8 +3,9 @@
 //! Answered operations are *required*; they are indexed in the order of invocation. Operations of unknown outcome are
 //! *optional*: they may take effect at any time from their invocation on, or never.
 
+use elara_base::primitives::sorted::SortedMap;
+
 use crate::histories::ordering::recording::Call;
-use crate::kernel::sorted::SortedMap;
 
 /// The lines of the history on which an operation is invoked and answered.
 type Span = (usize, usize);
@@ -246,10 +247,11 @@ impl Frontier for ProgramOrder {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::{Operation, Value};
+    use elara_base::primitives::sorted::SortedSet;
+
     use super::*;
     use crate::histories::ordering::recording::Recording;
-    use crate::history::{Operation, Value};
-    use crate::kernel::sorted::SortedSet;
     use crate::models::KeyValue;
     use crate::testing::Script;
 

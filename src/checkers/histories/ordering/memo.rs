@@ -1,7 +1,8 @@
 //! The visited configurations. They are stored completely, so that the verdict does not depend on hashes.
 
+use elara_base::primitives::digest::Digest;
+
 use crate::hash_index::HashIndex;
-use crate::kernel::digest::Digest;
 
 /// How many optional operations of each group have taken effect: pairs of group and count, in order, without zeros.
 pub(super) type UseCounts = Vec<(u32, u32)>;

@@ -1,7 +1,8 @@
 //! Operations of unknown outcome: they need not take effect, and those with the same input are interchangeable.
 
+use elara_base::primitives::sorted::SortedMap;
+
 use crate::histories::ordering::classes::{ClassId, Classes, Precondition, StateId};
-use crate::kernel::sorted::SortedMap;
 use crate::models::SequentialSpecification;
 
 /// Optional operations with the same object and input.
@@ -59,9 +60,10 @@ impl Optional {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::Operation;
+
     use super::*;
     use crate::histories::ordering::recording::Recording;
-    use crate::history::Operation;
     use crate::models::KeyValue;
     use crate::testing::Script;
 

@@ -1,8 +1,9 @@
 //! The states that remaining answers need, and whether remaining operations can still produce them (rule 3 of
 //! [`ordering`](super)).
 
+use elara_base::primitives::sorted::SortedSet;
+
 use crate::histories::ordering::classes::{Class, ClassId, Classes, Precondition, StateId};
-use crate::kernel::sorted::SortedSet;
 use crate::models::SequentialSpecification;
 
 /// Counts of the remaining operations.
@@ -139,9 +140,10 @@ fn produced_by(class: &Class) -> Option<StateId> {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::{Operation, Value};
+
     use super::*;
     use crate::histories::ordering::recording::{Call, Recording};
-    use crate::history::{Operation, Value};
     use crate::models::{KeyValue, Kv};
     use crate::testing::Script;
 

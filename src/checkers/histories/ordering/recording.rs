@@ -1,11 +1,12 @@
 //! The operations of a history, with their answers and the lines on which they began and ended.
 
-use crate::history::{HistoryEvent, Operation, Phase, Value};
-use crate::kernel::ids::{ClientId, RequestId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
+use elara_base::history::{HistoryEvent, Operation, Phase, Value};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::words::operations::{noun, with_result};
+
 use crate::models::{Effect, SequentialSpecification};
-use crate::words::operations::{noun, with_result};
 
 /// An operation that took effect, or may have.
 #[derive(Clone, Debug)]

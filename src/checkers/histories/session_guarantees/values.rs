@@ -19,9 +19,10 @@ mod cross_check;
 
 use std::collections::VecDeque;
 
+use elara_base::history::{HistoryEvent, Value};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+
 use crate::histories::ordering::{Call, Recording, describe};
-use crate::history::{HistoryEvent, Value};
-use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::models::{Effect, KeyValue};
 use crate::recorded::{Counterexample, HistoryVerdict};
 use crate::transactions::components::{View, ViewEdge, components};
@@ -258,12 +259,13 @@ fn counterexample(cycle: &[Pair<'_>]) -> Counterexample {
 
 #[cfg(test)]
 mod tests {
+    use Guarantee::{MonotonicReads, MonotonicWrites, ReadYourWrites, WritesFollowReads};
+    use elara_base::history::Operation;
+
     use super::*;
-    use crate::history::Operation;
     use crate::testing::{
         Script, assert_ok, assert_unknown, assert_violation, assert_violation_at,
     };
-    use Guarantee::{MonotonicReads, MonotonicWrites, ReadYourWrites, WritesFollowReads};
 
     /// Sessions that write or read values; 0 stands for nil.
     fn history(operations: &[(u64, &str, i64)]) -> Script {

@@ -1,11 +1,12 @@
 //! The final log, as far as the nodes' claims show it.
 
+use elara_base::claim::Claim;
+use elara_base::primitives::ids::{GroupId, LogIndex, NodeId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::trace::Moment;
+
 use crate::Evidence;
-use crate::claim::Claim;
-use crate::kernel::ids::{GroupId, LogIndex, NodeId, RequestId};
-use crate::kernel::sorted::SortedMap;
 use crate::log::logs::{FirstClaim, ReplicatedLog};
-use crate::trace::Moment;
 
 const CONTESTED_MAX: usize = 4096;
 

@@ -1,9 +1,10 @@
 //! The writes of clients, with their acknowledgements and the entries that applied them.
 
-use crate::history::{HistoryEvent, Operation, functions};
-use crate::kernel::ids::{ClientId, GroupId, RequestId};
-use crate::kernel::sorted::SortedMap;
-use crate::kernel::time::Instant;
+use elara_base::history::{HistoryEvent, Operation, functions};
+use elara_base::primitives::ids::{ClientId, GroupId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+
 use crate::log::durability::final_log::AppliedEntry;
 
 /// The maximum number of acknowledged writes to keep if nodes do not claim the requests that they apply.

@@ -1,7 +1,8 @@
 //! How acknowledged writes are kept or lost.
 
+use elara_base::history::{Operation, functions};
+
 use super::*;
-use crate::history::{Operation, functions};
 use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
 
 const NAME: &str = "durability";

@@ -1,8 +1,9 @@
 //! Cycles of small graphs: hand-made ones, and random ones compared with all their simple cycles.
 
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+
 use super::*;
-use crate::kernel::random::{Purpose, Stream};
-use crate::kernel::sorted::{SortedMap, SortedSet};
 use crate::transactions::consistency::CONSISTENCIES;
 use crate::transactions::graph::GraphBuilder;
 

@@ -1,8 +1,9 @@
 //! The messages for the anomalies of `list-append`.
 
+use elara_base::history::Value;
+use elara_base::primitives::sorted::SortedSet;
+
 use super::{ListAppend, Read, list};
-use crate::history::Value;
-use crate::kernel::sorted::SortedSet;
 use crate::transactions::Function;
 use crate::transactions::findings::{Findings, format_list};
 use crate::transactions::graph::DependencyKind;

@@ -3,8 +3,9 @@
 //! Along an order of transactions, only the newest versions matter, since the versions that they replaced are older anyway. These
 //! are Elle's frontiers; they grow with the concurrency of the key's transactions.
 
+use elara_base::primitives::sorted::SortedMap;
+
 use super::{KeyAccess, reads_are_monotonic, writes_follow_reads};
-use crate::kernel::sorted::SortedMap;
 use crate::transactions::components::{View, ViewEdge, components};
 use crate::transactions::consistency::Order;
 use crate::transactions::findings::Findings;

@@ -10,10 +10,11 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use elara_base::history::Value;
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::sorted::SortedSet;
+
 use crate::client::workload::Workload;
-use crate::history::Value;
-use crate::kernel::random::Stream;
-use crate::kernel::sorted::SortedSet;
 
 /// The maximum number of slots. The chance of each further one would be below 1 in 2^63.
 const SLOTS_MAX: u64 = 63;
@@ -105,8 +106,9 @@ impl ActiveKeys {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::random::Purpose;
+
     use super::*;
-    use crate::kernel::random::Purpose;
 
     fn retiring(keys: u64, writes_per_key: u64) -> KeyChooser {
         let writes_per_key = Some(writes_per_key);

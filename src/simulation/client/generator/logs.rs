@@ -1,7 +1,7 @@
 //! Draws operations on logs, and keeps a client's positions in them.
 //!
 //! In most workloads, each poll names one log. If the workload has `list-committed-offsets`, its clients are
-//! [consumers](crate::history::logs), and behave like those of Maelstrom's Kafka workload:
+//! [consumers](elara_base::history::logs), and behave like those of Maelstrom's Kafka workload:
 //!
 //! - They poll all logs that are assigned to them, at first none, each from the offset after the last event that they got.
 //! - They commit what a poll has returned, at once.
@@ -13,11 +13,12 @@
 
 use std::time::Duration;
 
+use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::sorted::SortedMap;
+
 use crate::client::generator::OperationGenerator;
 use crate::client::workload::Workload;
-use crate::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
-use crate::kernel::random::Stream;
-use crate::kernel::sorted::SortedMap;
 
 /// A consumer crashes before one in this many polls.
 const POLLS_PER_CRASH: u64 = 64;

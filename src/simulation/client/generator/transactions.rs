@@ -1,8 +1,9 @@
 //! Draws transactions: those of Elle on lists and registers, and those of a bank.
 
+use elara_base::history::{Operation, Value, functions};
+use elara_base::primitives::random::Stream;
+
 use crate::client::generator::OperationGenerator;
-use crate::history::{Operation, Value, functions};
-use crate::kernel::random::Stream;
 
 const TRANSFER_AMOUNT_MAX: u64 = 9;
 

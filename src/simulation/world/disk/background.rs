@@ -1,7 +1,8 @@
 //! Syncs that run while the node continues.
 
-use crate::kernel::time::Instant;
-use crate::node::disk::{DiskError, DiskTicket};
+use elara_base::node::disk::{DiskError, DiskTicket};
+use elara_base::primitives::time::Instant;
+
 use crate::world::disk::tree::InodeId;
 use crate::world::disk::unsynced::Capture;
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::kernel::time::Instant;
+use elara_base::primitives::time::Instant;
+
 use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::file::{FileEdit, SectorFate, min_some};
 use crate::world::disk::sectors::Sector;

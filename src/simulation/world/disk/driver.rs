@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::kernel::random::{Draws, scaled};
-use crate::kernel::time::Instant;
-use crate::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
+use elara_base::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
+use elara_base::primitives::random::{Draws, scaled};
+use elara_base::primitives::time::Instant;
+
 use crate::world::disk::SimulatedDisk;
 use crate::world::disk::background::{BackgroundSync, SyncOutcome};
 use crate::world::disk::faults::OperationDraws;

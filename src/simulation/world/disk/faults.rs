@@ -6,8 +6,9 @@
 use std::mem;
 use std::time::Duration;
 
-use crate::kernel::random::Probability;
-use crate::kernel::time::Instant;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+
 use crate::world::disk::background::SyncOutcome;
 use crate::world::fault::DiskFault;
 

@@ -11,10 +11,11 @@ mod replay;
 
 use std::time::Duration;
 
-use crate::kernel::distribution::Distribution;
-use crate::kernel::random::{Probability, Purpose, Stream};
-use crate::kernel::time::Instant;
-use crate::node::disk::{DiskDriver, DiskError, FileId, OpenMode, TimedResult};
+use elara_base::node::disk::{DiskDriver, DiskError, FileId, OpenMode, TimedResult};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::{Probability, Purpose, Stream};
+use elara_base::primitives::time::Instant;
+
 use crate::world::disk::SimulatedDisk;
 use crate::world::options::DiskOptions;
 

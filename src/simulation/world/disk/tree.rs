@@ -14,10 +14,11 @@ mod change;
 #[cfg(test)]
 mod tests;
 
-use crate::kernel::sorted::SortedMap;
 use std::mem;
 
-use crate::node::disk::DiskError;
+use elara_base::node::disk::DiskError;
+use elara_base::primitives::sorted::SortedMap;
+
 use crate::world::disk::file::FileContent;
 use crate::world::disk::tree::change::{DirectoryChange, NameChange, changes_made_durable};
 

@@ -3,7 +3,8 @@
 //! A handler runs in one call, but its operations have times in the future of the event loop. The log keeps them until the
 //! next handler begins: by then all of them have happened.
 
-use crate::kernel::time::Instant;
+use elara_base::primitives::time::Instant;
+
 use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::file::{FileEdit, Overwritten};
 use crate::world::disk::tree::{DirectorySync, InodeId};

@@ -1,6 +1,7 @@
 //! Targets of faults: nodes, regions and roles, resolved to nodes when the fault begins.
 
-use crate::kernel::ids::NodeId;
+use elara_base::primitives::ids::NodeId;
+
 use crate::world::cluster::Cluster;
 use crate::world::fault::{DropMessage, Fault, LinkFault, Partition, PartitionShape, PowerFailure};
 

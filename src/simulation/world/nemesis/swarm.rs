@@ -11,10 +11,11 @@ mod kinds;
 
 use std::time::Duration;
 
-use crate::kernel::distribution::Distribution;
-use crate::kernel::random::{Probability, Purpose, Stream};
-use crate::kernel::time::nanos;
-use crate::system::Description;
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::{Probability, Purpose, Stream};
+use elara_base::primitives::time::nanos;
+use elara_base::system::Description;
+
 use crate::world::assumptions::exclusion_reason;
 use crate::world::cluster::Cluster;
 use crate::world::fault::{Fault, MachineFault, Target};

@@ -6,10 +6,11 @@
 
 use std::time::Duration;
 
-use crate::kernel::distribution::Distribution;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::{Purpose, Stream};
-use crate::kernel::time::Instant;
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+
 use crate::world::cluster::Cluster;
 use crate::world::fault::{
     Fault, MachineFault, Partition, PartitionMode, PartitionShape, ScheduledFault, Swizzle, Target,
@@ -122,7 +123,7 @@ mod tests {
 
     #[test]
     fn half_of_the_nodes_fail_in_turn_and_return_in_another_order() {
-        let mut orders = crate::kernel::sorted::SortedSet::new();
+        let mut orders = elara_base::primitives::sorted::SortedSet::new();
         for seed in 0..100 {
             let node_faults = expanded(vec![swizzle(Swizzle::Pause)], seed);
             // Three of five nodes fail after 0 s, 1 s and 2 s, and return after 4 s, 5 s and 6 s.

@@ -1,6 +1,7 @@
 //! The effects of network faults, after their targets were resolved to links.
 
-use crate::kernel::distribution::Distribution;
+use elara_base::primitives::distribution::Distribution;
+
 use crate::world::fault::{LinkChange, Partition, PartitionMode};
 use crate::world::network::Envelope;
 use crate::world::network::link_set::LinkSet;

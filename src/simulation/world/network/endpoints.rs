@@ -1,6 +1,7 @@
 //! The endpoints of the network: nodes first, then clients, each in a region or in none.
 
-use crate::trace::Endpoint;
+use elara_base::trace::Endpoint;
+
 use crate::world::cluster::Cluster;
 use crate::world::fault::Target;
 

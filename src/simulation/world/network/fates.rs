@@ -5,12 +5,12 @@
 //! get it.
 //! [`fates_from_trace`] reads the random fates from a trace, so that the run can be repeated without randomness.
 
-use crate::kernel::sorted::SortedMap;
 use std::time::Duration;
 
-use crate::kernel::ids::{ClientId, NodeId};
-use crate::kernel::time::Instant;
-use crate::trace::{Endpoint, Event, Fact, LossReason};
+use elara_base::primitives::ids::{ClientId, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Endpoint, Event, Fact, LossReason};
 
 /// One end of a link, independent of the number of nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -22,11 +22,12 @@
 
 use std::time::Duration;
 
-use crate::kernel::digest::Digest;
-use crate::kernel::distribution::Distribution;
-use crate::kernel::random::{Draws, Stream};
-use crate::kernel::time::Instant;
-use crate::trace::LossReason;
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::{Draws, Stream};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::LossReason;
+
 use crate::world::fault::LinkChange;
 use crate::world::network::effect::{Impairment, InFlight};
 use crate::world::network::fates::{DeliveryPlan, ExplicitFate, LinkFates};

@@ -3,7 +3,7 @@
 //! A partition of a large cluster disturbs half of all links, and each link checks every active fault. Bits make both
 //! cheap, and give the set a fixed order: by sender, then by receiver.
 
-use crate::trace::Endpoint;
+use elara_base::trace::Endpoint;
 
 const WORD_BITS: usize = 64;
 

@@ -3,9 +3,10 @@
 //! A partition of named regions also affects the clients near them. Partitions that are drawn node by node (random sides, bridge,
 //! ring) do not affect clients: a client that reaches both sides makes a split brain visible.
 
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::Stream;
-use crate::trace::Endpoint;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Stream;
+use elara_base::trace::Endpoint;
+
 use crate::world::cluster::Cluster;
 use crate::world::fault::{DropMessage, LinkFault, PartitionShape, Target};
 use crate::world::network::endpoints::Endpoints;
@@ -151,9 +152,10 @@ fn ring_majority(ring: &[NodeId]) -> Vec<(NodeId, NodeId)> {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::NodeId;
+    use elara_base::primitives::random::Purpose;
+
     use super::*;
-    use crate::kernel::ids::NodeId;
-    use crate::kernel::random::Purpose;
     use crate::world::cluster::{Cluster, Region};
     use crate::world::fault::{LinkChange, Target};
     use crate::world::network::endpoints::ClientLocation;

@@ -5,13 +5,15 @@ mod explicit;
 mod faults;
 mod recovery;
 
+use std::time::Duration;
+
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+
 use super::*;
-use crate::kernel::distribution::Distribution;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::Probability;
 use crate::world::cluster::Region;
 use crate::world::network::link_set::LinkSet;
-use std::time::Duration;
 
 const A: Endpoint = Endpoint(0);
 const B: Endpoint = Endpoint(1);

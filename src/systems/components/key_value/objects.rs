@@ -3,17 +3,17 @@
 //! The tree saves memory; it is not needed for durability. After a restart, the engine restores the objects from its log and its
 //! snapshots, so each start begins with an empty tree.
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::history::Value;
+use elara_base::node::context::Machine;
+use elara_base::node::disk::DiskError;
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::sequence_numbers::KeyVersion;
 
 use crate::components::encodable::Encodable;
 use crate::components::lsm::tree::LsmTree;
 use crate::components::lsm::{LsmOptions, LsmRules, OpenError};
 use crate::components::storage::{ReadRetries, StorageStart};
-use crate::history::Value;
-use crate::kernel::ids::LogIndex;
-use crate::node::context::Machine;
-use crate::node::disk::DiskError;
-use crate::patterns::sequence_numbers::KeyVersion;
 
 const LATEST: LogIndex = LogIndex(u64::MAX);
 

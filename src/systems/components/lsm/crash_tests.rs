@@ -4,19 +4,20 @@
 //!
 //! The same tests run common bugs, and check which invariant each of them breaks.
 
-use crate::kernel::sorted::SortedMap;
 use std::cmp::Reverse;
+
+use elara_base::node::context::Disk;
+use elara_base::node::disk::DiskError;
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::bloom_filter::{BloomFilter, KeyHash};
+use elara_patterns::tombstone_retention::MergedVersion;
 
 use crate::components::lsm::tree::LEVEL_0_RUNS_MAX;
 use crate::components::lsm::{KeyChange, LsmOptions, LsmRules, LsmStore, OpenError, flush_marker};
 use crate::components::storage::memory_disk::{MemoryDisk, TestMachine, UnsyncedFate};
 use crate::components::storage::{ReadRetries, StorageStart};
-use crate::kernel::ids::LogIndex;
-use crate::kernel::random::{Purpose, Stream};
-use crate::node::context::Disk;
-use crate::node::disk::DiskError;
-use crate::patterns::bloom_filter::{BloomFilter, KeyHash};
-use crate::patterns::tombstone_retention::MergedVersion;
 
 type Map = SortedMap<Vec<u8>, Vec<u8>>;
 

@@ -2,13 +2,14 @@
 
 use std::rc::Rc;
 
+use elara_base::node::context::Disk;
+use elara_base::node::disk::DiskError;
+use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_patterns::manifest::{FileNumber, LiveFiles, VersionEdit};
+
 use crate::components::encodable::{Encodable, impl_encodable};
 use crate::components::lsm::{OpenError, require_sound};
 use crate::components::storage::{LogRecord, Snapshot, Storage, StorageOptions, StorageStart};
-use crate::kernel::ids::{Generation, LogIndex};
-use crate::node::context::Disk;
-use crate::node::disk::DiskError;
-use crate::patterns::manifest::{FileNumber, LiveFiles, VersionEdit};
 
 const EDITS_MAX: u64 = 100;
 

@@ -1,16 +1,17 @@
 //! Notes for the trace about runs and keys. They show from which run a wrong answer came.
 
-use crate::kernel::sorted::SortedSet;
 use std::cmp::Reverse;
 use std::rc::Rc;
 
+use elara_base::history::Value;
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::primitives::sorted::SortedSet;
+use elara_patterns::bloom_filter::KeyHash;
+use elara_patterns::manifest::FileNumber;
+use elara_patterns::sequence_numbers::KeyVersion;
+
 use crate::components::codec::Reader;
 use crate::components::lsm::run::Run;
-use crate::history::Value;
-use crate::node::note::{Note, NoteKind};
-use crate::patterns::bloom_filter::KeyHash;
-use crate::patterns::manifest::FileNumber;
-use crate::patterns::sequence_numbers::KeyVersion;
 
 fn format_runs(file_numbers: &[u64]) -> String {
     match file_numbers {

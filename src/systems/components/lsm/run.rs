@@ -11,14 +11,15 @@
 use std::cmp::Reverse;
 use std::rc::Rc;
 
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskError, FileId, OpenMode};
+use elara_base::primitives::crc32c;
+use elara_base::primitives::ids::LogIndex;
+use elara_patterns::bloom_filter::{BloomFilter, KeyHash};
+use elara_patterns::manifest::FileNumber;
+use elara_patterns::sequence_numbers::KeyVersion;
+
 use crate::components::codec::{Reader, Writer};
-use crate::kernel::crc32c;
-use crate::kernel::ids::LogIndex;
-use crate::node::context::Disk;
-use crate::node::disk::{DiskError, FileId, OpenMode};
-use crate::patterns::bloom_filter::{BloomFilter, KeyHash};
-use crate::patterns::manifest::FileNumber;
-use crate::patterns::sequence_numbers::KeyVersion;
 
 const MAGIC: &[u8; 8] = b"elararun";
 const FOOTER_BYTES: usize = 16;

@@ -10,22 +10,23 @@
 //! Why this file is long: reads, flushes and merges share the list of runs, and each relies on the invariants of the others.
 //!
 //! Each [`step`](LsmTree::step) flushes the memtable or does a part of a merge. The node calls it between requests. Each step
-//! keeps the order of disk operations that [`manifest`](crate::patterns::manifest) requires.
+//! keeps the order of disk operations that [`manifest`](elara_patterns::manifest) requires.
 
 use std::cmp::Reverse;
 use std::rc::Rc;
+
+use elara_base::node::context::Disk;
+use elara_base::node::disk::DiskError;
+use elara_base::primitives::ids::LogIndex;
+use elara_patterns::bloom_filter::KeyHash;
+use elara_patterns::manifest::{FileNumber, VersionEdit};
+use elara_patterns::sequence_numbers::{KeyVersion, Memtable};
+use elara_patterns::tombstone_retention::MergedVersion;
 
 use crate::components::lsm::manifest_log::ManifestLog;
 use crate::components::lsm::run::{Cursor, Merge, Run, RunBuilder, RunLookup};
 use crate::components::lsm::{LsmOptions, LsmRules, OpenError, notes};
 use crate::components::storage::StorageStart;
-use crate::kernel::ids::LogIndex;
-use crate::node::context::Disk;
-use crate::node::disk::DiskError;
-use crate::patterns::bloom_filter::KeyHash;
-use crate::patterns::manifest::{FileNumber, VersionEdit};
-use crate::patterns::sequence_numbers::{KeyVersion, Memtable};
-use crate::patterns::tombstone_retention::MergedVersion;
 
 /// The number of runs in level 0 that starts a merge.
 const LEVEL_0_RUNS: usize = 4;

@@ -5,15 +5,16 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::heartbeat::HeartbeatMonitor;
+use elara_patterns::phi_accrual::PhiAccrual;
+use elara_patterns::swim::Swim;
+
 use crate::components::membership::Ctx;
 use crate::components::membership::options::{OnSuspicion, Settings};
 use crate::components::membership::ping_rate::PingRate;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::Stream;
-use crate::kernel::time::LocalTime;
-use crate::patterns::heartbeat::HeartbeatMonitor;
-use crate::patterns::phi_accrual::PhiAccrual;
-use crate::patterns::swim::Swim;
 
 /// The failure detector, with its parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

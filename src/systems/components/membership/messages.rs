@@ -1,15 +1,15 @@
 //! The records that members publish, and the messages that spread them.
 
-use crate::kernel::sorted::SortedMap;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-use crate::history::Value;
-use crate::kernel::ids::NodeId;
-use crate::node::Message;
-use crate::node::note::{Note, NoteKind};
-use crate::patterns::emergent_leader::View;
-use crate::patterns::gossip_dissemination::{Record, Version};
+use elara_base::history::Value;
+use elara_base::node::Message;
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::emergent_leader::View;
+use elara_patterns::gossip_dissemination::{Record, Version};
 
 /// The state that a node publishes about itself. Other nodes forward it unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

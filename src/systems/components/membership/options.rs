@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use elara_base::node::note::Note;
+use elara_base::primitives::ids::NodeId;
+use elara_patterns::gossip_dissemination::rounds;
+
 use crate::components::membership::detector::DetectorOptions;
-use crate::kernel::ids::NodeId;
-use crate::node::note::Note;
-use crate::patterns::gossip_dissemination::rounds;
 
 /// The options of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -36,11 +36,13 @@ impl PingRate {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::kernel::ids::NodeId;
-    use crate::kernel::random::{Purpose, Stream};
-    use crate::patterns::swim::Swim;
     use std::time::Duration;
+
+    use elara_base::primitives::ids::NodeId;
+    use elara_base::primitives::random::{Purpose, Stream};
+    use elara_patterns::swim::Swim;
+
+    use super::*;
 
     #[test]
     fn an_isolated_node_soon_finds_all_missing_nodes() {

@@ -3,14 +3,15 @@
 
 use std::rc::Rc;
 
-use crate::claim::Claim;
-use crate::claim::membership::Membership as Claims;
-use crate::claim::ownership::{KeyRange, Ownership};
+use elara_base::claim::Claim;
+use elara_base::claim::membership::Membership as Claims;
+use elara_base::claim::ownership::{KeyRange, Ownership};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_patterns::emergent_leader::{Member, SplitDecision, View};
+
 use crate::components::membership::options::LeaderRule;
 use crate::components::membership::{Ctx, Membership, VIEW, new_generation};
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::{Generation, NodeId};
-use crate::patterns::emergent_leader::{Member, SplitDecision, View};
 
 /// The leader claims to own all keys, so the checker `ownership-cover` detects two leaders.
 const ALL_KEYS: KeyRange = KeyRange { first: 0, last: u64::MAX };

@@ -5,19 +5,20 @@
 //! more than once, so the index of a record says nothing about its slot.) A snapshot replaces the records before it. It contains
 //! the host's state after some slot, and the proposals accepted after that slot.
 
-use crate::kernel::sorted::SortedMap;
 use std::rc::Rc;
 
-use crate::claim::agreement::Agreement;
+use elara_base::claim::agreement::Agreement;
+use elara_base::node::context::Machine;
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::paxos::{Acceptor, BallotNumber, Proposal};
+use elara_patterns::replicated_log::Position;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::engine::{Command, Payload};
 use crate::components::paxos::messages::AcceptedProposals;
 use crate::components::storage::{HardState, LogRecord, OpenedStorage, Snapshot, Storage};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::node::context::Machine;
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
-use crate::patterns::paxos::{Acceptor, BallotNumber, Proposal};
-use crate::patterns::replicated_log::Position;
 
 /// The kind of a record with an accepted proposal.
 const ACCEPTED: u8 = 1;

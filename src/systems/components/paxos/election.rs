@@ -12,19 +12,20 @@
 //! has heard from a leader within the minimum election timeout refuses. An isolated node that comes back does not disturb the
 //! leader. (The pre-vote is from Ongaro's dissertation, 2014, §9.6; Paxos does not say how to choose the leader.)
 
-use crate::kernel::sorted::SortedMap;
 use std::rc::Rc;
 
-use crate::claim::{Claim, Role, RoleEvent};
+use elara_base::claim::{Claim, Role, RoleEvent};
+use elara_base::node::disk::{DiskResult, DiskTicket};
+use elara_base::node::note::Note;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::majority_quorum::majority;
+use elara_patterns::paxos::BallotNumber;
+
 use crate::components::engine::Command;
 use crate::components::paxos::messages::{AcceptedProposals, PaxosMessage};
 use crate::components::paxos::options::{Concurrency, PhaseOne};
 use crate::components::paxos::{Ctx, Paxos};
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::node::disk::{DiskResult, DiskTicket};
-use crate::node::note::Note;
-use crate::patterns::majority_quorum::majority;
-use crate::patterns::paxos::BallotNumber;
 
 /// A promise that is being written while the acceptor handles other requests, with [`Concurrency::TaskPerRequest`].
 #[derive(Debug)]

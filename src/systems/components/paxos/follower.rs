@@ -2,8 +2,14 @@
 
 use std::rc::Rc;
 
-use crate::claim::agreement::Agreement;
-use crate::claim::{Claim, RoleEvent};
+use elara_base::claim::agreement::Agreement;
+use elara_base::claim::{Claim, RoleEvent};
+use elara_base::node::disk::{DiskError, DiskResult};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_patterns::paxos::BallotNumber;
+use elara_patterns::replicated_log::Position;
+
 use crate::components::engine::{Command, Output};
 use crate::components::paxos::acceptors::HostSnapshot;
 use crate::components::paxos::messages::{
@@ -11,11 +17,6 @@ use crate::components::paxos::messages::{
 };
 use crate::components::paxos::options::PhaseOne;
 use crate::components::paxos::{Ctx, Paxos};
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::node::disk::{DiskError, DiskResult};
-use crate::patterns::paxos::BallotNumber;
-use crate::patterns::replicated_log::Position;
 
 impl<C: Command> Paxos<C> {
     /// Phase 2b: accepts the values, unless a higher ballot was promised, and syncs them before it responds. Then learns what is

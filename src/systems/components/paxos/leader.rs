@@ -1,10 +1,18 @@
 //! The leader: one proposer for each slot that is not chosen yet, all with the same ballot.
 
-use crate::kernel::sorted::SortedMap;
 use std::rc::Rc;
 
-use crate::claim::RoleEvent;
-use crate::claim::agreement::Agreement;
+use elara_base::claim::RoleEvent;
+use elara_base::claim::agreement::Agreement;
+use elara_base::node::disk::{DiskError, DiskResult};
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::follower_reads::Round;
+use elara_patterns::majority_quorum::Voters;
+use elara_patterns::paxos::Proposer;
+use elara_patterns::replicated_log::Position;
+use elara_patterns::request_pipeline::RequestPipeline;
+
 use crate::components::engine::{Command, EngineTimer, EntryContent, Payload};
 use crate::components::leadership_proof::{LeadershipProof, PendingRead};
 use crate::components::paxos::acceptors::HostSnapshot;
@@ -13,13 +21,6 @@ use crate::components::paxos::messages::{
 };
 use crate::components::paxos::options::OnAcceptedValue;
 use crate::components::paxos::{Ctx, Paxos};
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::node::disk::{DiskError, DiskResult};
-use crate::patterns::follower_reads::Round;
-use crate::patterns::majority_quorum::Voters;
-use crate::patterns::paxos::Proposer;
-use crate::patterns::replicated_log::Position;
-use crate::patterns::request_pipeline::RequestPipeline;
 
 #[derive(Debug)]
 pub(super) struct LeaderState<C> {

@@ -1,15 +1,16 @@
 //! The messages between Paxos engines.
 
-use crate::kernel::sorted::SortedMap;
 use std::rc::Rc;
+
+use elara_base::node;
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::follower_reads::Round;
+use elara_patterns::paxos::{BallotNumber, Proposal};
 
 use crate::components::engine::{Command, Payload};
 use crate::components::leadership_proof::NodeTime;
 use crate::components::participant::ReadIndexMessage;
-use crate::kernel::ids::LogIndex;
-use crate::node;
-use crate::patterns::follower_reads::Round;
-use crate::patterns::paxos::{BallotNumber, Proposal};
 
 /// Accepted proposals, by slot.
 pub type AcceptedProposals<C> = SortedMap<LogIndex, Proposal<Payload<C>>>;

@@ -2,9 +2,13 @@
 //!
 //! It does not know which values were chosen after its last snapshot: it learns that from a leader, or as a candidate.
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::claim::Claim;
+use elara_base::node::disk::DiskError;
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::high_water_mark::HighWaterMark;
 
-use crate::claim::Claim;
 use crate::components::engine::Command;
 use crate::components::participant::{Participant, random_timeout, set_write_back_timer};
 use crate::components::paxos::acceptors::Acceptors;
@@ -12,10 +16,6 @@ use crate::components::paxos::{Ctx, Paxos, PaxosSettings};
 use crate::components::storage::{
     ReadRetries, Storage, StorageCondition, StorageOptions, StorageStart,
 };
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::LogIndex;
-use crate::node::disk::DiskError;
-use crate::patterns::high_water_mark::HighWaterMark;
 
 /// Starts Paxos from its disk.
 ///

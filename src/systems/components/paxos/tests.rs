@@ -4,17 +4,18 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::claim::agreement::Agreement;
-use crate::claim::{Claim, Role, RoleEvent};
+use elara_base::claim::agreement::Agreement;
+use elara_base::claim::{Claim, Role, RoleEvent};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::follower_reads::Round;
+use elara_patterns::paxos::{BallotNumber, Proposal};
+
 use crate::components::engine::{Engine, EngineTimer, EntryContent, Output, Payload};
 use crate::components::engine_bench::{Bench, Observed, ObservedOf, TimerChange};
 use crate::components::leadership_proof::NodeTime;
 use crate::components::paxos::messages::{AcceptRequest, AcceptResponse, PaxosMessage};
 use crate::components::paxos::{Paxos, PaxosSettings};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::kernel::time::LocalTime;
-use crate::patterns::follower_reads::Round;
-use crate::patterns::paxos::{BallotNumber, Proposal};
 
 type Node = Paxos<u64>;
 type Effect = ObservedOf<Node>;

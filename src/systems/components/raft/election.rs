@@ -16,14 +16,15 @@
 //! A node that reaches no majority waits longer each time, up to four times its election timeout, so a minority sends few
 //! messages.
 
-use crate::claim::{Claim, Role, RoleEvent};
+use elara_base::claim::{Claim, Role, RoleEvent};
+use elara_base::node::disk::DiskResult;
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_patterns::majority_quorum::{VoteReply, VoteResult};
+
 use crate::components::engine::Command;
 use crate::components::raft::messages::{RaftMessage, Vote, VoteRequest, VoteResponse};
 use crate::components::raft::options::{ElectionStart, OnLeaderTimeout};
 use crate::components::raft::{Ctx, Raft};
-use crate::kernel::ids::{Generation, NodeId};
-use crate::node::disk::DiskResult;
-use crate::patterns::majority_quorum::{VoteReply, VoteResult};
 
 impl<C: Command> Raft<C> {
     pub(super) fn on_election_timeout(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {

@@ -3,15 +3,16 @@
 //! A follower syncs before it responds. It acknowledges the index that the message *verified*, not its own last index: later
 //! entries may be from an older leader, and conflict.
 
-use crate::claim::{Claim, RoleEvent};
+use elara_base::claim::{Claim, RoleEvent};
+use elara_base::node::disk::DiskResult;
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_patterns::follower_reads::Round;
+use elara_patterns::generation_clock::GenerationCheck;
+use elara_patterns::replicated_log::{LogEntry, Mismatch, Position};
+
 use crate::components::engine::{Command, EntryContent, Output, Payload};
 use crate::components::raft::messages::{AppendRequest, AppendResponse, AppendResult, RaftMessage};
 use crate::components::raft::{Ctx, Raft};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::node::disk::DiskResult;
-use crate::patterns::follower_reads::Round;
-use crate::patterns::generation_clock::GenerationCheck;
-use crate::patterns::replicated_log::{LogEntry, Mismatch, Position};
 
 impl<C: Command> Raft<C> {
     /// `AppendEntries`, receiver: rejects a stale leader (1), and entries after a previous entry that this log does not have (2);

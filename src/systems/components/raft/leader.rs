@@ -1,8 +1,12 @@
 //! The leader: how a leadership begins and ends, and how the leader appends to its log.
 
-use crate::kernel::sorted::SortedMap;
+use elara_base::claim::{Role, RoleEvent};
+use elara_base::node::disk::{DiskError, DiskResult};
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::majority_quorum::{VoteReply, VoteResult};
+use elara_patterns::replicated_log::Position;
 
-use crate::claim::{Role, RoleEvent};
 use crate::components::engine::{Command, EngineTimer, EntryContent, Payload};
 use crate::components::leadership_proof::LeadershipProof;
 use crate::components::raft::members::PendingChange;
@@ -10,10 +14,6 @@ use crate::components::raft::messages::Voting;
 use crate::components::raft::options::{OnElection, OnQuorumLoss};
 use crate::components::raft::progress::Progress;
 use crate::components::raft::{Ctx, Raft};
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::node::disk::{DiskError, DiskResult};
-use crate::patterns::majority_quorum::{VoteReply, VoteResult};
-use crate::patterns::replicated_log::Position;
 
 #[derive(Debug)]
 pub(super) struct LeaderState {

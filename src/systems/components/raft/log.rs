@@ -7,13 +7,14 @@
 use std::ops::Deref;
 use std::rc::Rc;
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::node::context::Machine;
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_patterns::replicated_log::{AcceptedEntries, LogEntry, Position, ReplicatedLog};
+
 use crate::components::engine::{Command, Payload};
 use crate::components::storage::{HardState, LogRecord, Snapshot, Storage};
-use crate::kernel::ids::{Generation, LogIndex};
-use crate::node::context::Machine;
-use crate::node::disk::{DiskError, DiskResult, DiskTicket};
-use crate::patterns::replicated_log::{AcceptedEntries, LogEntry, Position, ReplicatedLog};
 
 const ENTRY: u8 = 1;
 

@@ -11,15 +11,16 @@
 
 use std::rc::Rc;
 
-use crate::claim::RoleEvent;
+use elara_base::claim::RoleEvent;
+use elara_base::node::disk::DiskResult;
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::majority_quorum::{JointQuorum, Voters};
+
 use crate::components::engine::{Command, EntryContent, Output};
 use crate::components::raft::progress::Progress;
 use crate::components::raft::{Ctx, Raft};
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::kernel::time::LocalTime;
-use crate::node::disk::DiskResult;
-use crate::node::note::{Note, NoteKind};
-use crate::patterns::majority_quorum::{JointQuorum, Voters};
 
 /// The time for new members to catch up, in maximum election timeouts.
 const CATCH_UP_TIMEOUTS: u32 = 50;

@@ -2,14 +2,15 @@
 
 use std::rc::Rc;
 
+use elara_base::node;
+use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_patterns::follower_reads::Round;
+use elara_patterns::majority_quorum::VoteReply;
+use elara_patterns::replicated_log::{LogEntry, Position};
+
 use crate::components::engine::{Command, Payload};
 use crate::components::leadership_proof::NodeTime;
 use crate::components::participant::ReadIndexMessage;
-use crate::kernel::ids::{Generation, LogIndex};
-use crate::node;
-use crate::patterns::follower_reads::Round;
-use crate::patterns::majority_quorum::VoteReply;
-use crate::patterns::replicated_log::{LogEntry, Position};
 
 /// A message between two engines.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

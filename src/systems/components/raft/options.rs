@@ -3,15 +3,16 @@
 
 use std::borrow::Cow;
 
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::generation_clock::{self, GenerationCheck};
+use elara_patterns::heartbeat::HeartbeatMonitor;
+use elara_patterns::leader_and_followers::Role;
+use elara_patterns::majority_quorum::{JointQuorum, Voters};
+use elara_patterns::replicated_log::{Mismatch, Position};
+
 use crate::components::participant::{DrawTimeout, random_timeout};
 use crate::components::storage::{DiscardRule, WritePolicy};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::kernel::time::LocalTime;
-use crate::patterns::generation_clock::{self, GenerationCheck};
-use crate::patterns::heartbeat::HeartbeatMonitor;
-use crate::patterns::leader_and_followers::Role;
-use crate::patterns::majority_quorum::{JointQuorum, Voters};
-use crate::patterns::replicated_log::{Mismatch, Position};
 
 /// How an election begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,9 +1,10 @@
 //! The replication progress of one follower, tracked by the leader.
 
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::request_pipeline::RequestPipeline;
+
 use crate::components::raft::messages::{AppendResponse, AppendResult, Voting};
-use crate::kernel::ids::LogIndex;
-use crate::kernel::time::LocalTime;
-use crate::patterns::request_pipeline::RequestPipeline;
 
 /// The replication progress of one follower.
 ///
@@ -85,10 +86,11 @@ impl Progress {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::Generation;
+    use elara_patterns::follower_reads::Round;
+
     use super::*;
     use crate::components::leadership_proof::NodeTime;
-    use crate::kernel::ids::Generation;
-    use crate::patterns::follower_reads::Round;
 
     fn response(result: AppendResult, voting: Voting) -> AppendResponse {
         let sent = NodeTime { incarnation: 1, at: LocalTime::from_nanos(5) };

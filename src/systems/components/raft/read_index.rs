@@ -4,12 +4,13 @@
 //! acknowledged entries that it does not know to be committed. A round of heartbeats that starts now proves that it still leads.
 //! A follower requests this index from the leader. The host serves the read when it has applied the index.
 
+use elara_base::node::disk::DiskResult;
+use elara_patterns::follower_reads::Round;
+
 use crate::components::engine::Command;
 use crate::components::leadership_proof::PendingRead;
 use crate::components::raft::messages::Voting;
 use crate::components::raft::{Ctx, Raft};
-use crate::node::disk::DiskResult;
-use crate::patterns::follower_reads::Round;
 
 impl<C: Command> Raft<C> {
     /// Handles a read. The leader starts a round, unless other reads wait for one already.

@@ -37,10 +37,19 @@
 //!
 //! *Reads.* For the same reason, the response of a learner does not prove leadership.
 
-use crate::kernel::sorted::SortedMap;
 use std::rc::Rc;
 
-use crate::claim::{Claim, Role, RoleEvent};
+use elara_base::claim::{Claim, Role, RoleEvent};
+use elara_base::node::disk::{DiskError, DiskResult};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::generation_clock::{GenerationCheck, GenerationClock};
+use elara_patterns::heartbeat::HeartbeatMonitor;
+use elara_patterns::high_water_mark::HighWaterMark;
+use elara_patterns::majority_quorum::{JointQuorum, Voters};
+use elara_patterns::replicated_log::{Position, ReplicatedLog};
+
 use crate::components::engine::{Command, EntryContent, Payload};
 use crate::components::participant::{Participant, set_write_back_timer};
 use crate::components::raft::log::LogStore;
@@ -52,14 +61,6 @@ use crate::components::storage::{
     OpenedStorage, ReadRetries, Snapshot, Storage, StorageCondition, StorageOptions, StorageStart,
     VotingRights,
 };
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::node::disk::{DiskError, DiskResult};
-use crate::patterns::generation_clock::{GenerationCheck, GenerationClock};
-use crate::patterns::heartbeat::HeartbeatMonitor;
-use crate::patterns::high_water_mark::HighWaterMark;
-use crate::patterns::majority_quorum::{JointQuorum, Voters};
-use crate::patterns::replicated_log::{Position, ReplicatedLog};
 
 struct RecoveredState<C> {
     log: ReplicatedLog<Payload<C>>,

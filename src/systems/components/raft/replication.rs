@@ -7,16 +7,17 @@
 
 use std::rc::Rc;
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::node::disk::DiskResult;
+use elara_base::node::note::{Note, NoteKind};
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_patterns::generation_clock::GenerationCheck;
+use elara_patterns::replicated_log::{LogEntry, Position};
+
 use crate::components::engine::{Command, EntryContent, Output, Payload};
 use crate::components::raft::messages::{AppendRequest, AppendResponse, RaftMessage, Voting};
 use crate::components::raft::progress::Progress;
 use crate::components::raft::{Ctx, Raft};
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::node::disk::DiskResult;
-use crate::node::note::{Note, NoteKind};
-use crate::patterns::generation_clock::GenerationCheck;
-use crate::patterns::replicated_log::{LogEntry, Position};
 
 /// Entries from an index on, shared by all followers that need the same ones.
 type SharedEntries<C> = Option<(LogIndex, Rc<[LogEntry<Payload<C>>]>)>;

@@ -2,21 +2,22 @@
 //!
 //! A snapshot contains the cluster state from the committed entries, and the host's state.
 
-use crate::kernel::sorted::SortedMap;
-use crate::node::disk::DiskResult;
 use std::rc::Rc;
 
-use crate::claim::Claim;
+use elara_base::claim::Claim;
+use elara_base::node::disk::DiskResult;
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::majority_quorum::JointQuorum;
+use elara_patterns::replicated_log::Position;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::Encodable;
 use crate::components::engine::{Command, Output};
 use crate::components::raft::messages::{AppendResult, RaftMessage, SnapshotRequest};
 use crate::components::raft::{Ctx, Raft};
 use crate::components::storage::Snapshot;
-use crate::kernel::digest::Digest;
-use crate::kernel::ids::{LogIndex, NodeId};
-use crate::patterns::majority_quorum::JointQuorum;
-use crate::patterns::replicated_log::Position;
 
 /// The cluster state from the committed entries.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::claim::{Claim, Role, RoleEvent};
+use elara_base::claim::{Claim, Role, RoleEvent};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::follower_reads::Round;
+use elara_patterns::majority_quorum::{JointQuorum, Voters};
+use elara_patterns::replicated_log::{LogEntry, Position};
+
 use crate::components::engine::{Engine, EngineTimer, EntryContent, Output, Payload};
 use crate::components::engine_bench::{Bench, Observed, ObservedOf, TimerChange};
 use crate::components::leadership_proof::NodeTime;
@@ -14,11 +20,6 @@ use crate::components::raft::messages::{
 };
 use crate::components::raft::options::{ElectionStart, Rules};
 use crate::components::raft::{Raft, RaftSettings};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::kernel::time::LocalTime;
-use crate::patterns::follower_reads::Round;
-use crate::patterns::majority_quorum::{JointQuorum, Voters};
-use crate::patterns::replicated_log::{LogEntry, Position};
 
 type Node = Raft<u64>;
 type Effect = ObservedOf<Node>;

@@ -2,8 +2,8 @@
 //!
 //! The clock stops while no node leads. So log time never runs faster than real time, apart from clock drift.
 
-use crate::kernel::time::{LocalTime, nanos};
-use crate::patterns::idempotent_receiver::LogTime;
+use elara_base::primitives::time::{LocalTime, nanos};
+use elara_patterns::idempotent_receiver::LogTime;
 
 /// The log time of one replica.
 #[derive(Clone, Copy, Debug, Default)]

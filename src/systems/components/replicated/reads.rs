@@ -1,20 +1,21 @@
-//! Reads with three guarantees; see [`follower_reads`](crate::patterns::follower_reads).
+//! Reads with three guarantees; see [`follower_reads`](elara_patterns::follower_reads).
 //!
 //! - `read` is linearizable on any node: it is served at an index that the leader has proven to be current after the read
 //!   arrived.
 //! - `read-bounded` is served if the state was up to date at some moment within the staleness bound.
 //! - `read-session` is served if the node has applied everything that the session has seen.
 
+use elara_base::history::Value;
+use elara_base::node::disk::DiskResult;
+use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::ids::LogIndex;
+use elara_base::primitives::time::LocalTime;
+use elara_patterns::follower_reads::{Freshness, WaitForIndex};
+use elara_patterns::request_waiting_list::RequestWaitingList;
+
 use crate::components::engine::Engine;
 use crate::components::replicated::state_machine::StateMachine;
 use crate::components::replicated::{Ctx, ReadPath, Replica};
-use crate::history::Value;
-use crate::kernel::ids::LogIndex;
-use crate::kernel::time::LocalTime;
-use crate::node::disk::DiskResult;
-use crate::node::{Reply, ReplyToken, Request};
-use crate::patterns::follower_reads::{Freshness, WaitForIndex};
-use crate::patterns::request_waiting_list::RequestWaitingList;
 
 /// A session read may wait for the request timeout divided by this number. After that, the client should try another node.
 const SESSION_TIMEOUT_DIVISOR: u32 = 4;

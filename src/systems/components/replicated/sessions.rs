@@ -1,25 +1,26 @@
 //! Sessions: wraps a state machine so that it executes each request only once
-//! ([`idempotent_receiver`](crate::patterns::idempotent_receiver)).
+//! ([`idempotent_receiver`](elara_patterns::idempotent_receiver)).
 //!
 //! Leaders write the time into their commands, so all replicas expire a session at the same index. The saved results are part of
 //! the snapshot; otherwise a retry after a restart would execute twice.
 
-use crate::kernel::sorted::SortedMap;
 use std::fmt;
 use std::time::Duration;
+
+use elara_base::history::{Value, functions};
+use elara_base::node::context::Machine;
+use elara_base::node::disk::DiskError;
+use elara_base::node::{Reply, Request};
+use elara_base::primitives::ids::{LogIndex, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::{LocalTime, nanos};
+use elara_patterns::idempotent_receiver::{LogTime, RequestStatus, Session, SessionTable};
 
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::Encodable;
 use crate::components::engine::Command;
 use crate::components::replicated::log_clock::LogClock;
 use crate::components::replicated::state_machine::{ApplyResult, StateMachine};
-use crate::history::{Value, functions};
-use crate::kernel::ids::{LogIndex, RequestId};
-use crate::kernel::time::{LocalTime, nanos};
-use crate::node::context::Machine;
-use crate::node::disk::DiskError;
-use crate::node::{Reply, Request};
-use crate::patterns::idempotent_receiver::{LogTime, RequestStatus, Session, SessionTable};
 
 /// A command of a session.
 #[derive(Clone, PartialEq, Eq, Hash)]

@@ -1,13 +1,14 @@
 //! A replicated state machine: its state changes only by commands, in log order.
 
+use elara_base::history::Value;
+use elara_base::node::context::Machine;
+use elara_base::node::disk::DiskError;
+use elara_base::node::{Reply, Request};
+use elara_base::primitives::ids::{LogIndex, RequestId};
+use elara_base::primitives::time::LocalTime;
+
 use crate::components::codec::{Reader, Writer};
 use crate::components::engine::Command;
-use crate::history::Value;
-use crate::kernel::ids::{LogIndex, RequestId};
-use crate::kernel::time::LocalTime;
-use crate::node::context::Machine;
-use crate::node::disk::DiskError;
-use crate::node::{Reply, Request};
 
 /// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]

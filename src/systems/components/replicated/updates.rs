@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
+use elara_base::history::{Value, functions};
+use elara_base::node::disk::DiskResult;
+use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_patterns::majority_quorum::Voters;
+use elara_patterns::request_batch::{BatchLimits, Pipe, RequestBatch, SendTime};
+use elara_patterns::request_waiting_list::RequestWaitingList;
+
 use crate::components::engine::Engine;
 use crate::components::replicated::state_machine::StateMachine;
 use crate::components::replicated::{Acknowledge, Ctx, Replica, ServiceTimer, with_engine};
-use crate::history::{Value, functions};
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::node::disk::DiskResult;
-use crate::node::{Reply, ReplyToken, Request};
-use crate::patterns::majority_quorum::Voters;
-use crate::patterns::request_batch::{BatchLimits, Pipe, RequestBatch, SendTime};
-use crate::patterns::request_waiting_list::RequestWaitingList;
 
 pub(super) struct PendingUpdates<S: StateMachine> {
     /// Updates that are not proposed yet.

@@ -2,16 +2,17 @@
 //!
 //! Every replacement of the whole log goes through `begin_log`, with a single write of the superblock.
 
+use elara_base::node::context::Disk;
+use elara_base::node::disk::DiskError;
+use elara_base::node::note::Note;
+use elara_base::primitives::ids::LogIndex;
+use elara_patterns::low_water_mark::{Boundary, LowWaterMark};
+use elara_patterns::segmented_log::LogId;
+
 use crate::components::storage::log::{LogLayout, SegmentFiles};
 use crate::components::storage::{
     DiscardRule, Snapshot, Storage, VotingRights, recovery, snapshots,
 };
-use crate::kernel::ids::LogIndex;
-use crate::node::context::Disk;
-use crate::node::disk::DiskError;
-use crate::node::note::Note;
-use crate::patterns::low_water_mark::{Boundary, LowWaterMark};
-use crate::patterns::segmented_log::LogId;
 
 impl Storage {
     /// Durably saves a snapshot of this node's state machine, and deletes the previous one. The log does not change: see

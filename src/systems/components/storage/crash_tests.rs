@@ -1,18 +1,19 @@
 //! Crash tests: power fails after each disk operation of a script that uses the whole store, and after each operation of the
 //! recovery that follows. The store must then be in the state before or after the interrupted call.
 
-use crate::kernel::sorted::SortedMap;
 use std::rc::Rc;
+
+use elara_base::node::context::Disk;
+use elara_base::node::disk::DiskError;
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::sorted::SortedMap;
 
 use crate::components::storage::memory_disk::{TestMachine, UnsyncedFate};
 use crate::components::storage::{
     HardState, LogRecord, OpenedStorage, ReadRetries, Snapshot, Storage, StorageCondition,
     StorageOptions, StorageStart,
 };
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::kernel::random::{Purpose, Stream};
-use crate::node::context::Disk;
-use crate::node::disk::DiskError;
 
 #[derive(Clone, Copy, Debug)]
 enum StoreCall {
@@ -335,12 +336,13 @@ fn an_interrupted_reset_does_not_make_a_damaged_store_sound() {
 mod simulated {
     use std::time::Duration;
 
-    use super::*;
-    use crate::kernel::distribution::Distribution;
-    use crate::kernel::time::Instant;
-    use crate::node::effects::Effects;
+    use elara_base::node::effects::Effects;
+    use elara_base::primitives::distribution::Distribution;
+    use elara_base::primitives::time::Instant;
     use elara_simulation::world::disk::SimulatedDisk;
     use elara_simulation::world::options::DiskOptions;
+
+    use super::*;
 
     fn disk(seed: u64) -> SimulatedDisk {
         let microseconds = |n| Distribution::Constant(Duration::from_micros(n));

@@ -3,16 +3,17 @@
 //! Every record is written at a known offset, not "at the end of the file": after a failed write, the file may be longer than the
 //! log.
 
-use crate::components::storage::LogRecord;
-use crate::kernel::crc32c;
-use crate::kernel::ids::{Generation, LogIndex};
-use crate::node::context::Disk;
-use crate::node::disk::{DiskError, DiskTicket, FileId, OpenMode};
-use crate::patterns::low_water_mark::Boundary;
-use crate::patterns::segmented_log::{
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskError, DiskTicket, FileId, OpenMode};
+use elara_base::primitives::crc32c;
+use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_patterns::low_water_mark::Boundary;
+use elara_patterns::segmented_log::{
     self, LogId, RecordSlot, Segment, SegmentHeader, SegmentedLog,
 };
-use crate::patterns::write_ahead_log::{self, LogTail, RecordView};
+use elara_patterns::write_ahead_log::{self, LogTail, RecordView};
+
+use crate::components::storage::LogRecord;
 
 const ROTATION_KEPT_SEGMENTS: usize = 4;
 

@@ -3,14 +3,14 @@
 //!
 //! It is simpler than the simulated disk and takes no time, so tests can try every crash point.
 
-use crate::kernel::sorted::{SortedMap, SortedSet};
 use std::time::Duration;
 
-use crate::kernel::random::Stream;
-use crate::kernel::time::Instant;
-use crate::node::context::Disk;
-use crate::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
-use crate::node::effects::{Effect, Effects};
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
+use elara_base::node::effects::{Effect, Effects};
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
 
 const SECTOR: usize = 512;
 

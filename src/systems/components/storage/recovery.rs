@@ -17,6 +17,13 @@
 
 use std::rc::Rc;
 
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskError, OpenMode};
+use elara_base::primitives::ids::LogIndex;
+use elara_patterns::low_water_mark::{Boundary, LowWaterMark};
+use elara_patterns::segmented_log::{self, RecordSlot, Segment, SegmentHeader};
+use elara_patterns::write_ahead_log::{self, LogEnd, LogTail, Replay};
+
 use crate::components::storage::log::{LogLayout, SegmentFiles};
 use crate::components::storage::superblock::{
     LogStage, StoredSuperblock, Superblock, SuperblockFile,
@@ -25,12 +32,6 @@ use crate::components::storage::{
     HardState, LogRecord, OpenedStorage, ReadRetries, Snapshot, Storage, StorageCondition,
     StorageOptions, StorageStart, VotingRights, snapshots,
 };
-use crate::kernel::ids::LogIndex;
-use crate::node::context::Disk;
-use crate::node::disk::{DiskError, OpenMode};
-use crate::patterns::low_water_mark::{Boundary, LowWaterMark};
-use crate::patterns::segmented_log::{self, RecordSlot, Segment, SegmentHeader};
-use crate::patterns::write_ahead_log::{self, LogEnd, LogTail, Replay};
 
 pub(super) fn open(
     disk: &mut Disk<'_>,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::node::disk::DiskError;
+use elara_base::node::disk::DiskError;
 
 /// The interval between attempts to read the disk at the start.
 pub const READ_RETRY_INTERVAL: Duration = Duration::from_millis(200);

@@ -6,11 +6,12 @@
 
 use std::rc::Rc;
 
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskError, OpenMode};
+use elara_base::primitives::crc32c;
+use elara_base::primitives::ids::{Generation, LogIndex};
+
 use crate::components::storage::{ReadRetries, Snapshot};
-use crate::kernel::crc32c;
-use crate::kernel::ids::{Generation, LogIndex};
-use crate::node::context::Disk;
-use crate::node::disk::{DiskError, OpenMode};
 
 const MAGIC: [u8; 8] = *b"elarasnp";
 const FORMAT: u32 = 1;

@@ -7,13 +7,14 @@
 //! The superblock also holds a lower bound of the log's last durable index, updated at each write. A log that ends earlier is
 //! damaged, even if its end looks like a torn append.
 
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskError, FileId, OpenMode};
+use elara_base::primitives::crc32c;
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_patterns::low_water_mark::Boundary;
+use elara_patterns::segmented_log::LogId;
+
 use crate::components::storage::{HardState, ReadRetries, VotingRights};
-use crate::kernel::crc32c;
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::node::context::Disk;
-use crate::node::disk::{DiskError, FileId, OpenMode};
-use crate::patterns::low_water_mark::Boundary;
-use crate::patterns::segmented_log::LogId;
 
 const MAGIC: [u8; 8] = *b"elarasup";
 const FORMAT: u32 = 1;

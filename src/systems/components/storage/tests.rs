@@ -4,13 +4,14 @@ mod damage;
 
 use std::rc::Rc;
 
+use elara_base::node::disk::DiskError;
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+
 use crate::components::storage::memory_disk::{TestMachine, UnsyncedFate};
 use crate::components::storage::{
     DiscardRule, HardState, LogRecord, OpenedStorage, ReadRetries, Snapshot, Storage,
     StorageCondition, StorageOptions, StorageStart, VotingRights, WritePolicy,
 };
-use crate::kernel::ids::{Generation, LogIndex, NodeId};
-use crate::node::disk::DiskError;
 
 /// The offset of the first record in a segment. Each record has 48 bytes, and 10 fit into a segment.
 const FIRST_RECORD: usize = 512;

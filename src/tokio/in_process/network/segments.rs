@@ -1,7 +1,7 @@
 //! The segments and datagrams that a node receives from other nodes, and sends to them.
 
-use elara::kernel::ids::NodeId;
-use elara::kernel::time::LocalTime;
+use elara::primitives::ids::NodeId;
+use elara::primitives::time::LocalTime;
 use elara::process::address::Address;
 use elara::process::connection::{Connection, Segment, SegmentContent};
 use elara::process::datagrams::Datagram;

@@ -1,5 +1,7 @@
 //! The start of a search, in one or many configurations, and the configurations in which a segment of a history can end.
 
+use elara_base::primitives::sorted::SortedSet;
+
 use crate::histories::ordering::classes::{ClassId, Classes, Precondition, StateId};
 use crate::histories::ordering::frontier::{Frontier, RealTime};
 use crate::histories::ordering::memo::{Memo, UseCounts};
@@ -7,7 +9,6 @@ use crate::histories::ordering::optional::{Group, Optional};
 use crate::histories::ordering::reachability::Reachability;
 use crate::histories::ordering::recording::Call;
 use crate::histories::ordering::search::{Choice, ObjectState, Search};
-use crate::kernel::sorted::SortedSet;
 use crate::models::SequentialSpecification;
 
 /// A configuration of an object between two segments of its history.

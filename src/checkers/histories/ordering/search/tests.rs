@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
+use elara_base::history::{Operation, Value};
+
 use super::*;
 use crate::histories::ordering::{ProgramOrder, RealTime, Recording};
-use crate::history::{Operation, Value};
 use crate::models::{Counter, KeyValue, Kv, Set};
 use crate::testing::{Script, call, read, write};
 

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use elara_base::node::disk::{DiskDriver, DiskError, DiskTicket, FileId};
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+
 use super::{DiskBench, lossless, lossy, millis};
-use crate::kernel::random::Probability;
-use crate::kernel::time::Instant;
-use crate::node::disk::{DiskDriver, DiskError, DiskTicket, FileId};
 use crate::world::fault::DiskFault;
 
 impl DiskBench {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use elara_base::node::disk::{DiskDriver, DiskError, OpenMode};
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+
 use super::{DiskBench, lossy, millis, options};
-use crate::kernel::random::Probability;
-use crate::kernel::time::Instant;
-use crate::node::disk::{DiskDriver, DiskError, OpenMode};
 use crate::world::fault::DiskFault;
 use crate::world::options::DiskOptions;
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use elara_base::node::disk::{DiskDriver, DiskError};
+
 use super::{DiskBench, lossless, lossy, millis};
-use crate::node::disk::{DiskDriver, DiskError};
 use crate::world::disk::Interruption;
 use crate::world::options::DiskOptions;
 

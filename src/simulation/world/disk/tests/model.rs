@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
+use elara_base::node::disk::{DiskDriver, FileId};
+use elara_base::primitives::time::Instant;
 use proptest::prelude::*;
 
 use super::{DiskBench, lossless, lossy};
-use crate::kernel::time::Instant;
-use crate::node::disk::{DiskDriver, FileId};
 
 #[derive(Clone, Debug)]
 enum Step {

@@ -1,8 +1,9 @@
 //! The state of a disk after a power failure.
 
+use elara_base::node::disk::DiskDriver;
+use elara_base::primitives::random::Probability;
+
 use super::{DiskBench, lossless, lossy, millis, options};
-use crate::kernel::random::Probability;
-use crate::node::disk::DiskDriver;
 use crate::world::disk::PowerLoss;
 use crate::world::options::DiskOptions;
 

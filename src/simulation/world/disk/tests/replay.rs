@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use elara_base::node::disk::{DiskDriver, FileId, OpenMode};
 use proptest::prelude::*;
 
 use super::{DiskBench, lossy, options};
-use crate::node::disk::{DiskDriver, FileId, OpenMode};
 use crate::world::disk::SimulatedDisk;
 
 #[derive(Clone, Debug)]

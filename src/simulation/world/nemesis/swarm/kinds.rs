@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::kernel::distribution::Distribution;
-use crate::kernel::ids::NodeId;
-use crate::kernel::random::{Probability, Stream};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Probability, Stream};
+
 use crate::world::cluster::Cluster;
 use crate::world::fault::{
     ClockFault, DiskFault, DropMessage, Fault, LinkChange, LinkFault, MachineFault, Partition,

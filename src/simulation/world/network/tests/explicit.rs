@@ -1,7 +1,8 @@
 //! Explicit fates of single messages.
 
+use elara_base::primitives::ids::ClientId;
+
 use super::*;
-use crate::kernel::ids::ClientId;
 use crate::world::network::endpoints::ClientLocation;
 use crate::world::network::fates::{DeliveryPlan, ExplicitFate, LinkEnd, MessageFate};
 

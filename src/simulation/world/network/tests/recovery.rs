@@ -1,8 +1,9 @@
 //! When all faults have ended, the network is as before, whatever the faults were.
 
+use proptest::prelude::*;
+
 use super::*;
 use crate::world::fault::LinkChange;
-use proptest::prelude::*;
 
 const NODES: u32 = 4;
 

@@ -1,0 +1,320 @@
+//! The operations of clients and their results, in Jepsen's terms.
+//!
+//! A client *invokes* an operation; it ends `ok` (it took effect), `fail` (it did not and never will) or `info` (unknown: it may
+//! take effect at any later time, or never). Operations are uniform data (a function name, a key and a value), so checkers and
+//! files need no knowledge of the system.
+
+pub mod logs;
+pub mod recorded;
+
+use std::borrow::Cow;
+use std::fmt;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::primitives::ids::{ClientId, RequestId};
+use crate::primitives::time::Instant;
+
+/// A value in an operation: uniform, ordered, hashable and cheap to clone. `serde` writes it as plain JSON: null, a number, a
+/// string, a list.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Value {
+    /// Nothing: the value of a key that was never written.
+    #[default]
+    Nil,
+    /// A whole number.
+    Int(i64),
+    /// A string.
+    Text(Arc<str>),
+    /// A list: the two values of a compare-and-set, an appended-to list.
+    List(Arc<[Value]>),
+}
+
+impl Value {
+    /// The list of these values.
+    #[must_use]
+    pub fn list(values: impl IntoIterator<Item = Self>) -> Self {
+        Self::List(values.into_iter().collect())
+    }
+
+    /// The elements of a list; any other value has none.
+    #[must_use]
+    pub fn elements(&self) -> &[Self] {
+        match self {
+            Self::List(values) => values,
+            _ => &[],
+        }
+    }
+
+    /// The number, if it is one.
+    #[must_use]
+    pub const fn as_int(&self) -> Option<i64> {
+        match self {
+            Self::Int(number) => Some(*number),
+            _ => None,
+        }
+    }
+}
+
+impl From<Vec<Self>> for Value {
+    fn from(values: Vec<Self>) -> Self {
+        Self::List(values.into())
+    }
+}
+
+impl From<i64> for Value {
+    fn from(number: i64) -> Self {
+        Self::Int(number)
+    }
+}
+
+impl From<&str> for Value {
+    fn from(text: &str) -> Self {
+        Self::Text(text.into())
+    }
+}
+
+/// Longer lists are abbreviated.
+const LIST_SHOWN: usize = 12;
+
+/// The number of values shown at each end of an abbreviated list.
+const ENDS_SHOWN: usize = 4;
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Nil => write!(f, "nil"),
+            Self::Int(number) => write!(f, "{number}"),
+            Self::Text(text) => write!(f, "{text:?}"),
+            Self::List(values) => {
+                let (first, last) = if values.len() > LIST_SHOWN {
+                    (&values[..ENDS_SHOWN], &values[values.len() - ENDS_SHOWN..])
+                } else {
+                    (&values[..], &[][..])
+                };
+                write!(f, "[")?;
+                for (index, value) in first.iter().enumerate() {
+                    let comma = if index == 0 { "" } else { ", " };
+                    write!(f, "{comma}{value}")?;
+                }
+                if !last.is_empty() {
+                    write!(f, ", ... {} more ...", values.len() - 2 * ENDS_SHOWN)?;
+                }
+                last.iter().try_for_each(|value| write!(f, ", {value}"))?;
+                write!(f, "]")
+            }
+        }
+    }
+}
+
+/// One operation: a function of one object, with its argument or its result. Nodes can write it to their logs with `serde`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Operation {
+    /// The function: one of [`functions`], or one that the system defines.
+    pub function: Cow<'static, str>,
+    /// The object: operations on different keys are independent. `Nil` if there is only one object.
+    pub key: Value,
+    /// The argument. In an `ok` event it is the result, except for `write`, `cas`, `delete` and `commit-offsets`, which keep
+    /// their argument.
+    pub value: Value,
+}
+
+/// The functions that the key-value systems and their workloads share.
+pub mod functions {
+    /// Returns the value of the key; a linearizable read.
+    pub const READ: &str = "read";
+    /// Returns a value of the key that is not older than the system's staleness bound, or refuses.
+    pub const READ_BOUNDED: &str = "read-bounded";
+    /// Returns a value of the key that is at least as new as the version in the argument, the last one that the session saw; or
+    /// refuses.
+    pub const READ_SESSION: &str = "read-session";
+    /// Sets the key to the value.
+    pub const WRITE: &str = "write";
+    /// Sets the key to the second of two values if it is the first; fails otherwise.
+    pub const CAS: &str = "cas";
+    /// Removes the key.
+    pub const DELETE: &str = "delete";
+    /// Adds to the number at the key and returns the sum.
+    pub const INCREMENT: &str = "increment";
+    /// Appends to the list at the key.
+    pub const APPEND: &str = "append";
+    /// Appends an event to a log, and returns its offset.
+    pub const SEND: &str = "send";
+    /// Returns events of one log or of several, from an offset on: see [`logs`](super::logs).
+    pub const POLL: &str = "poll";
+    /// Reports the last offset that the client has polled, for several logs.
+    pub const COMMIT_OFFSETS: &str = "commit-offsets";
+    /// Spreads a message to all nodes. A `read` returns the list of all messages.
+    pub const BROADCAST: &str = "broadcast";
+    /// Adds an element to a set. A `read` returns the list of all elements.
+    pub const ADD_ELEMENT: &str = "add-element";
+    /// Returns the committed offsets of several logs. The client polls these logs from then on.
+    pub const LIST_COMMITTED_OFFSETS: &str = "list-committed-offsets";
+    /// Executes a transaction: a list of `[function, key, value]` with the functions `r`, `w` and `append`. The value of a read
+    /// is `Nil` in the request.
+    pub const TRANSACTION: &str = "txn";
+    /// In a workload: a transaction that writes registers instead of appending to lists.
+    pub const REGISTER_TRANSACTION: &str = "txn-rw";
+    /// Moves an amount from one account to another: the value is `[from, to, amount]`. Each account starts with 0 and
+    /// may be overdrawn, so the balances always add up to 0.
+    pub const TRANSFER: &str = "transfer";
+    /// Returns the balances of these accounts at one moment, as `[[account, balance], ...]`.
+    pub const BALANCES: &str = "balances";
+    /// Opens a session. Clients send it first if the system requires sessions; it is not part of the history.
+    pub const OPEN_SESSION: &str = "open-session";
+    /// Changes the membership to the nodes whose ids are in the value. Only the administrator sends it.
+    pub const RECONFIGURE: &str = "reconfigure";
+
+    /// The functions that read or change the value of one key.
+    pub const OF_KEYS: [&str; 8] =
+        [READ, READ_BOUNDED, READ_SESSION, WRITE, CAS, DELETE, INCREMENT, APPEND];
+    /// These, and the transactions.
+    pub const STANDARD: [&str; 10] = [
+        READ,
+        READ_BOUNDED,
+        READ_SESSION,
+        WRITE,
+        CAS,
+        DELETE,
+        INCREMENT,
+        APPEND,
+        TRANSACTION,
+        REGISTER_TRANSACTION,
+    ];
+
+    /// Whether the function only returns the value of a key.
+    #[must_use]
+    pub fn is_read(function: &str) -> bool {
+        [READ, READ_BOUNDED, READ_SESSION].contains(&function)
+    }
+
+    /// Whether the result of the function is a value of the object, even if it is nil. Recorded histories also have `get` and
+    /// `dequeue`.
+    #[must_use]
+    pub fn is_query(function: &str) -> bool {
+        is_read(function) || ["get", "dequeue"].contains(&function)
+    }
+
+    /// Whether the function reads or changes the value of one key. False for functions that a system defines.
+    #[must_use]
+    pub fn is_about_a_key(function: &str) -> bool {
+        is_read(function) || [WRITE, CAS, DELETE, INCREMENT, APPEND].contains(&function)
+    }
+}
+
+impl Operation {
+    /// An operation.
+    #[must_use]
+    pub fn new(function: &'static str, key: impl Into<Value>, value: impl Into<Value>) -> Self {
+        Self { function: Cow::Borrowed(function), key: key.into(), value: value.into() }
+    }
+}
+
+impl fmt::Display for Operation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.key, &self.value) {
+            (Value::Nil, Value::Nil) => write!(f, "{}", self.function),
+            (Value::Nil, value) => write!(f, "{} {value}", self.function),
+            (key, Value::Nil) => write!(f, "{} k{key}", self.function),
+            (key, value) => write!(f, "{} k{key} {value}", self.function),
+        }
+    }
+}
+
+/// The phase of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    /// The client invokes it.
+    Invoke,
+    /// It took effect; the value is the result.
+    Ok,
+    /// It did not take effect and never will.
+    Fail,
+    /// It may take effect at any later time, or never.
+    Info,
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Invoke => "invoke",
+            Self::Ok => "ok",
+            Self::Fail => "fail",
+            Self::Info => "info",
+        })
+    }
+}
+
+/// The event that ended an operation for its client. The phase does not show this: an `info` may be an answer or a timeout.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum EndedBy {
+    /// The operation has not ended.
+    #[default]
+    Nothing,
+    /// A node's answer, with any outcome: ok, failed or unknown.
+    Answer,
+    /// The client gave up, because nodes refused the request, or its connection broke.
+    Refusal,
+    /// The client's timeout.
+    Timeout,
+}
+
+/// One line of a history.
+///
+/// Invariant: a process has one operation at a time. After an `info` it never appears again: the client continues as a new
+/// process.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct HistoryEvent {
+    /// The true time of the event.
+    pub at: Instant,
+    /// The process in Jepsen's sense: a sequential thread of operations.
+    pub process: u64,
+    /// The client behind the process.
+    pub client: ClientId,
+    /// The request that the client sent, the same in all its retries.
+    pub request: RequestId,
+    /// The phase.
+    pub phase: Phase,
+    /// The operation, with its argument or its result: see [`Operation::value`].
+    pub operation: Operation,
+    /// The version of the state that an `Ok` result shows: a log index, or a transaction's timestamp. 0 if the system gives none.
+    pub version: u64,
+    /// Why the operation failed or is unknown; empty otherwise.
+    pub reason: &'static str,
+    /// The event that ended the operation; `Nothing` only in `Invoke`.
+    pub ended_by: EndedBy,
+}
+
+impl HistoryEvent {
+    /// The name of the client, such as `c1`; or of the process, such as `p6`, if the client is not known.
+    #[must_use]
+    pub fn actor(&self) -> String {
+        if self.client == ClientId::UNKNOWN {
+            format!("p{}", self.process)
+        } else {
+            self.client.to_string()
+        }
+    }
+}
+
+impl fmt::Display for HistoryEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {}", self.client, self.phase, self.operation)?;
+        if self.reason.is_empty() { Ok(()) } else { write!(f, " ({})", self.reason) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_lists_are_abbreviated() {
+        let list = |length: i64| Value::list((1..=length).map(Value::Int)).to_string();
+        assert_eq!(list(12), "[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]");
+        assert_eq!(list(13), "[1, 2, 3, 4, ... 5 more ..., 10, 11, 12, 13]");
+    }
+}

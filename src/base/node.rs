@@ -1,0 +1,181 @@
+//! The interface for simulated code: a [`Node`], and its view of the world, the [`Context`].
+//!
+//! A node is a state machine that runs on its own computer. Its inputs are its start, messages, timers, client requests and
+//! completed disk operations. Its outputs are effects: messages, timers, replies, disk operations and claims. It cannot see true
+//! time, or the memory and random streams of other nodes.
+//!
+//! A crash or a power failure drops the `Node` value, and a restart builds a new one. Only the disk's contents survive.
+
+pub mod context;
+pub mod disk;
+pub mod effects;
+pub mod host;
+pub mod hosted;
+pub mod note;
+pub mod timers;
+mod variant;
+
+use std::fmt;
+use std::hash::Hash;
+
+use crate::history::{Operation, Value};
+use crate::node::context::Context;
+use crate::node::disk::{DiskError, DiskTicket};
+use crate::node::variant::variant_of;
+use crate::primitives::ids::{NodeId, RequestId};
+
+/// A message between nodes, of a type that the system defines. It moves from the sender to the receiver without encoding.
+///
+/// A panic in any of its methods (including `Hash`, `Clone` and `Drop`) ends the run with the verdict *violation* (`panic`),
+/// which names the sender.
+pub trait Message: Clone + fmt::Debug + Hash + 'static {
+    /// The name of the message's type, for reports and for faults aimed at one type. The default is the name of the variant in
+    /// its `Debug` text: `append-entries` for `RaftMessage::AppendEntries(..)`.
+    fn kind(&self) -> &'static str {
+        variant_of(self).unwrap_or("message")
+    }
+
+    /// The message's size on the wire in bytes, for bandwidth.
+    fn size(&self) -> usize {
+        64
+    }
+
+    /// Encodes the message. The network calls it only to damage the message and to test the damaged frame against its checksum.
+    /// The default, the `Debug` text, suffices for that.
+    fn encode(&self, frame: &mut Vec<u8>) {
+        frame.extend_from_slice(format!("{self:?}").as_bytes());
+    }
+}
+
+/// For nodes that send no messages.
+impl Message for () {}
+
+/// A process on a simulated machine.
+///
+/// A handler is ordinary sequential code. Its disk operations take virtual time, and its later effects happen after that time. If
+/// the node crashes or loses power before, these effects never happen. So a node can fail between any two disk operations.
+///
+/// A panic, in a handler or in any other code of a node, ends the run with the verdict *violation* (`panic`).
+pub trait Node: Sized + 'static {
+    /// The messages between nodes.
+    type Message: Message;
+    /// The identity of a timer: setting an equal value again reschedules the timer.
+    type Timer: Copy + Ord + fmt::Debug + Hash + 'static;
+
+    /// The node starts, for the first time or after a crash. Only the disk's contents survive a crash.
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>);
+
+    /// A message arrived.
+    fn on_message(&mut self, from: NodeId, message: Self::Message, ctx: &mut Context<'_, Self>) {
+        let _ = (from, message, ctx);
+    }
+
+    /// A timer fired.
+    fn on_timer(&mut self, timer: Self::Timer, ctx: &mut Context<'_, Self>) {
+        let _ = (timer, ctx);
+    }
+
+    /// The connection to a peer has changed. Called only if the network is ordered (`NetworkOptions::ordered`).
+    fn on_link(&mut self, peer: NodeId, state: LinkState, ctx: &mut Context<'_, Self>) {
+        let _ = (peer, state, ctx);
+    }
+
+    /// A client sent a request. Answer with [`Context::reply`], now or later, or never.
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        ctx.reply(request.token, Reply::Refused("this node serves no clients"));
+    }
+
+    /// A background disk operation completed.
+    fn on_disk(
+        &mut self,
+        ticket: DiskTicket,
+        result: Result<(), DiskError>,
+        ctx: &mut Context<'_, Self>,
+    ) {
+        let _ = (ticket, result, ctx);
+    }
+
+    /// Describes the event that the node waits for. Reports show it if a run makes no progress.
+    fn waits_for(&self) -> String {
+        String::new()
+    }
+
+    /// Describes the node if it has stopped itself, or no longer answers. Reports show this, whatever the verdict is.
+    fn symptoms(&self) -> Option<Symptoms> {
+        None
+    }
+}
+
+/// The signs that a node is broken.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Symptoms {
+    /// A clause that follows the name of the node, such as ``has not answered `init` ``.
+    pub state: String,
+    /// The last lines of its standard error.
+    pub standard_error: Vec<String>,
+    /// A sentence with a likely cause and its remedy; empty if none is known.
+    pub hint: String,
+}
+
+/// The state of the connection to a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum LinkState {
+    /// There is a new connection. Messages that were sent without a connection, or were in flight when the old one broke, are
+    /// lost. The node must retransmit what it needs, so the peer may receive duplicates.
+    Up,
+    /// The peer has been silent for a while: it is down or unreachable. Messages to it are lost until the link is up again. After
+    /// a short interruption, `Up` comes without `Down`.
+    Down,
+}
+
+/// The address of a reply: one attempt of one client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ReplyToken {
+    /// The client's endpoint, as a number.
+    pub client: u32,
+    /// The number of the attempt.
+    pub attempt: u64,
+}
+
+/// A client's request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Request {
+    /// The request's identity, the same in every retry.
+    pub id: RequestId,
+    /// The requested operation.
+    pub operation: Operation,
+    /// The address for the reply.
+    pub token: ReplyToken,
+}
+
+/// A node's reply to a client.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Reply {
+    /// The operation succeeded.
+    Ok {
+        /// The result.
+        value: Value,
+        /// The version of the state in the result (a log index), or 0 if the system has no versions. The client sends it back in
+        /// `read-session`.
+        version: u64,
+    },
+    /// The operation failed, and no node will ever execute this request: a failed compare-and-set, a malformed operation.
+    Fail(&'static str),
+    /// This attempt has no effect, because this node refuses it. Another node might accept it.
+    Refused(&'static str),
+    /// This attempt has no effect: ask the leader, if one is known.
+    NotLeader(Option<NodeId>),
+    /// The session is unknown or has expired: open a new one.
+    SessionExpired,
+    /// It is unknown whether the operation will take effect.
+    Unknown(&'static str),
+}
+
+impl Reply {
+    /// A success with this result.
+    #[must_use]
+    pub fn ok(value: impl Into<Value>) -> Self {
+        Self::Ok { value: value.into(), version: 0 }
+    }
+}

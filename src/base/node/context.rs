@@ -1,0 +1,510 @@
+//! The interface of a node during a handler.
+//!
+//! Why this file is long: most of it is the documentation for authors of nodes.
+
+use std::time::Duration;
+
+use crate::claim::{Claim, Role};
+use crate::node::disk::{
+    DiskAction, DiskDriver, DiskError, DiskFile, DiskTicket, FileId, OpenMode, TimedResult,
+};
+use crate::node::effects::{Effect, Effects, Outbox};
+use crate::node::note::Note;
+use crate::node::{Node, Reply, ReplyToken};
+use crate::primitives::ids::{Generation, GroupId, NodeId};
+use crate::primitives::random::Stream;
+use crate::primitives::time::{ClockLine, LocalTime, WallReading};
+use crate::primitives::traced::Traced;
+
+/// The common methods of [`Context`] and [`Machine`]. They are methods of both (without `Deref`), so that `ctx.reply(token,
+/// answer(ctx.now()))` compiles.
+macro_rules! machine_methods {
+    ($($captured:tt)*) => {
+        /// This node.
+        #[must_use]
+        pub fn id(&self) -> NodeId {
+            self.machine_ref().node
+        }
+
+        /// The group of the running part of the node; group 0 if the node has no parts.
+        #[must_use]
+        pub fn group(&self) -> GroupId {
+            self.machine_ref().group
+        }
+
+        /// The number of declared nodes, including this one.
+        #[must_use]
+        pub fn cluster_size(&self) -> usize {
+            self.machine_ref().nodes as usize
+        }
+
+        /// All declared nodes in order, including this one.
+        pub fn nodes(&self) -> impl Iterator<Item = NodeId> + $($captured)* {
+            (0..self.machine_ref().nodes).map(NodeId)
+        }
+
+        /// All declared nodes in order, except this one.
+        pub fn peers(&self) -> impl Iterator<Item = NodeId> + $($captured)* {
+            let me = self.id();
+            self.nodes().filter(move |&node| node != me)
+        }
+
+        /// Whether this is the node's first start, or all earlier starts were interrupted. In both cases an empty disk does not
+        /// mean data loss. A start is complete when `on_start` has ended and each [`Recovering`](Claim::Recovering) claim was
+        /// followed by [`Recovered`](Claim::Recovered). The value stays the same until the next start.
+        #[must_use]
+        pub fn is_first_start(&self) -> bool {
+            self.machine_ref().first_start
+        }
+
+        /// The reading of this node's monotonic clock. It drifts, but never goes back. It starts at 0 with each process.
+        #[must_use]
+        pub fn now(&self) -> LocalTime {
+            self.machine_ref().clock.local(self.machine_ref().effects.now)
+        }
+
+        /// The reading of this node's wall clock, with its error bound. It may be wrong, and may go back.
+        #[must_use]
+        pub fn wall_clock(&self) -> WallReading {
+            self.machine_ref().clock.wall(self.machine_ref().effects.now)
+        }
+
+        /// This node's random stream.
+        pub fn random(&mut self) -> &mut Stream {
+            self.machine().random
+        }
+
+        /// Answers a client. The client ignores replies to an operation that has ended.
+        pub fn reply(&mut self, token: ReplyToken, reply: Reply) {
+            self.machine().effects.push(Effect::Reply(token, reply));
+        }
+
+        /// This node's disk.
+        pub fn disk(&mut self) -> Disk<'_> {
+            let machine = self.machine();
+            Disk { driver: machine.disk, effects: machine.effects, group: machine.group }
+        }
+
+        /// Makes a claim, for the checkers.
+        pub fn claim(&mut self, claim: impl Into<Claim>) {
+            let machine = self.machine();
+            machine.effects.push(Effect::Claim(machine.group, claim.into()));
+        }
+
+        /// Claims a role in a generation, for the checker `election-safety` and for faults aimed at `leader`.
+        pub fn claim_role(&mut self, generation: Generation, role: Role) {
+            self.claim(Claim::Role { generation, role, reason: None });
+        }
+
+        /// Records that a coverage mark was reached, for example `wal.torn-tail-cut`. A scenario can list marks that a run must
+        /// reach.
+        pub fn mark(&mut self, name: &'static str) {
+            self.machine().effects.push(Effect::Mark(name));
+        }
+
+        /// Whether a fault of the scenario makes this point in the code fail now: an early timeout, a full buffer, a rare path.
+        /// List the name in the system's [`fault_points`](crate::system::Description::fault_points). It becomes a coverage mark
+        /// when it fires.
+        #[must_use]
+        pub fn fault_point(&mut self, name: &'static str) -> bool {
+            let fires = self.machine_ref().fault_points.iter().any(|(_, point)| *point == name);
+            if fires {
+                self.mark(name);
+            }
+            fires
+        }
+
+        /// Adds a note to the trace. `note` is only called if a trace is kept.
+        pub fn note<N: Into<Note>>(&mut self, note: impl FnOnce() -> N) {
+            let machine = self.machine();
+            machine.effects.note(machine.group, note);
+        }
+
+        /// Like [`note`](Self::note), but `note` may return `None`. Use it if the condition for the note is expensive to compute.
+        pub fn note_if(&mut self, note: impl FnOnce() -> Option<Note>) {
+            let machine = self.machine();
+            machine.effects.note_if(machine.group, note);
+        }
+
+        /// Stops this node now, like a process that exits (because its disk is damaged, say). The handler still returns normally,
+        /// but its later effects are dropped.
+        pub fn stop(&mut self, reason: &'static str) {
+            self.machine().effects.push(Effect::Stop(reason));
+        }
+    };
+}
+
+/// A node's interface during one handler: its [`Machine`], with messages and timers of the node's types.
+///
+/// A handler starts after its processor time (none, by default). During the handler, only disk operations take time: after a
+/// `ctx.disk().sync(file)?` of 3 ms, [`now`](Machine::now) is 3 ms later, and so are all further effects.
+pub type Context<'a, N> = PartContext<'a, <N as Node>::Message, <N as Node>::Timer>;
+
+/// The interface of a part of a node: a [`Context`] with the part's own message type `M` and timer type `T`.
+///
+/// A node may consist of parts (several replicated logs, a failure detector ...). Each is a plain value with its own
+/// handlers, which the node calls through [`part`](Self::part).
+pub struct PartContext<'a, M, T> {
+    machine: Machine<'a>,
+    outbox: &'a mut Outbox<M, T>,
+}
+
+impl<'a, M, T> PartContext<'a, M, T> {
+    /// The interface for one handler.
+    pub const fn new(machine: Machine<'a>, outbox: &'a mut Outbox<M, T>) -> Self {
+        Self { machine, outbox }
+    }
+
+    /// The machine without messages and timers, for code that is independent of the node's types: state machines, stores.
+    pub const fn machine(&mut self) -> &mut Machine<'a> {
+        &mut self.machine
+    }
+
+    const fn machine_ref(&self) -> &Machine<'a> {
+        &self.machine
+    }
+
+    machine_methods!(use<M, T>);
+
+    /// Sends a message. The network may lose, delay, duplicate or damage it. A message to the node itself arrives immediately
+    /// after this handler. A message to an unknown node is lost.
+    pub fn send(&mut self, to: NodeId, message: M) {
+        self.machine.effects.push(Effect::Send(to));
+        self.outbox.messages.push(message);
+    }
+
+    /// Sends a message to all peers.
+    pub fn broadcast(&mut self, message: &M)
+    where
+        M: Clone,
+    {
+        for peer in self.peers() {
+            self.send(peer, message.clone());
+        }
+    }
+
+    /// Calls `on_timer(timer)` after `delay` on this node's monotonic clock. If the timer is already set, it is rescheduled, even
+    /// if it fired while the node was busy.
+    ///
+    /// The clock continues during a pause. So a pause in the middle of a handler delays the handler's later effects, but not its
+    /// timers.
+    pub fn set_timer(&mut self, timer: T, delay: Duration) {
+        let at = self.machine.effects.now + self.machine.clock.true_span(delay);
+        self.outbox.timers.push((timer, Some(at)));
+    }
+
+    /// Cancels a timer. `on_timer` is not called, even if the timer fired while the node was busy.
+    pub fn cancel_timer(&mut self, timer: T) {
+        self.outbox.timers.push((timer, None));
+    }
+
+    /// Runs a handler of a part of this node. Its messages and timers are wrapped into the node's types; its claims and
+    /// background syncs carry its `group`.
+    ///
+    /// `outbox` must be empty before, and is empty after. Keep it beside the part to reuse its memory.
+    pub fn part<M2, T2, R>(
+        &mut self,
+        group: GroupId,
+        outbox: &mut Outbox<M2, T2>,
+        (wrap_message, wrap_timer): (impl Fn(M2) -> M, impl Fn(T2) -> T),
+        handle: impl FnOnce(&mut PartContext<'_, M2, T2>) -> R,
+    ) -> R {
+        assert!(outbox.messages.is_empty(), "the last call emptied the outbox");
+        let machine = self.machine.for_group(group);
+        let result = handle(&mut PartContext { machine, outbox });
+        self.outbox.messages.extend(outbox.messages.drain(..).map(wrap_message));
+        self.outbox
+            .timers
+            .extend(outbox.timers.drain(..).map(|(timer, at)| (wrap_timer(timer), at)));
+        result
+    }
+}
+
+/// A node's machine, independent of the node's types: disk, clocks, random stream, replies and claims.
+pub struct Machine<'a> {
+    pub(super) node: NodeId,
+    pub(super) nodes: u32,
+    pub(super) group: GroupId,
+    pub(super) clock: &'a ClockLine,
+    pub(super) random: &'a mut Stream,
+    pub(super) disk: &'a mut dyn DiskDriver,
+    pub(super) effects: &'a mut Effects,
+    pub(super) first_start: bool,
+    /// The fault points that fire now: the id of the active fault, and the name of the point.
+    pub(super) fault_points: &'a [(u32, &'static str)],
+}
+
+/// The parts of a simulated machine that one handler sees.
+pub struct MachineParts<'a> {
+    /// The node.
+    pub node: NodeId,
+    /// The number of declared nodes.
+    pub nodes: u32,
+    /// Its clocks.
+    pub clock: &'a ClockLine,
+    /// Its random stream.
+    pub random: &'a mut Stream,
+    /// Its disk.
+    pub disk: &'a mut dyn DiskDriver,
+    /// The destination of its effects.
+    pub effects: &'a mut Effects,
+    /// See [`Machine::is_first_start`].
+    pub first_start: bool,
+    /// The fault points that fire now: the id of the active fault, and the name of the point.
+    pub fault_points: &'a [(u32, &'static str)],
+}
+
+impl<'a> Machine<'a> {
+    /// The machine of a node for one handler.
+    #[must_use]
+    pub fn new(parts: MachineParts<'a>) -> Self {
+        let MachineParts { node, nodes, clock, random, disk, effects, first_start, fault_points } =
+            parts;
+        let group = GroupId(0);
+        Self { node, nodes, group, clock, random, disk, effects, first_start, fault_points }
+    }
+
+    /// The same machine, for one part of the node.
+    pub(super) fn for_group(&mut self, group: GroupId) -> Machine<'_> {
+        Machine {
+            node: self.node,
+            nodes: self.nodes,
+            group,
+            clock: self.clock,
+            random: self.random,
+            disk: self.disk,
+            effects: self.effects,
+            first_start: self.first_start,
+            fault_points: self.fault_points,
+        }
+    }
+
+    const fn machine_ref(&self) -> &Self {
+        self
+    }
+
+    const fn machine(&mut self) -> &mut Self {
+        self
+    }
+
+    machine_methods!(use<>);
+}
+
+/// The disk. Each operation returns its result at once, and takes virtual time.
+pub struct Disk<'a> {
+    driver: &'a mut dyn DiskDriver,
+    effects: &'a mut Effects,
+    group: GroupId,
+}
+
+/// The subject of a disk operation, for the trace.
+#[derive(Clone, Copy)]
+enum Subject<'a> {
+    Path(&'a str),
+    Open(FileId),
+    /// The old and the new path.
+    Renamed(&'a str, &'a str),
+}
+
+impl<'a> Disk<'a> {
+    /// A disk outside a simulation, for tests of code that stores something.
+    pub fn new(driver: &'a mut dyn DiskDriver, effects: &'a mut Effects) -> Self {
+        Self { driver, effects, group: GroupId(0) }
+    }
+
+    /// Opens or creates a file. The name of a new file is durable after [`sync_directory`](Self::sync_directory).
+    ///
+    /// # Errors
+    /// `NotFound` or `Exists`, depending on `mode`; `WrongKind` for a directory; `Full`, `Write`.
+    pub fn open(&mut self, path: &str, mode: OpenMode) -> Result<FileId, DiskError> {
+        let timed = self.driver.open(self.effects.now, path, mode);
+        self.complete(DiskAction::Open, 0, timed, Subject::Path(path))
+    }
+
+    /// Closes a file, without syncing it.
+    pub fn close(&mut self, file: FileId) {
+        self.driver.close(file);
+    }
+
+    /// The length of a file, in bytes.
+    ///
+    /// # Errors
+    /// `Read`.
+    pub fn len(&mut self, file: FileId) -> Result<u64, DiskError> {
+        let timed = self.driver.len(self.effects.now, file);
+        self.complete(DiskAction::Read, 0, timed, Subject::Open(file))
+    }
+
+    /// Reads from `offset` until the buffer is full or the file ends; returns the number of bytes.
+    ///
+    /// # Errors
+    /// `Read`.
+    pub fn read(
+        &mut self,
+        file: FileId,
+        offset: u64,
+        buffer: &mut [u8],
+    ) -> Result<usize, DiskError> {
+        let timed = self.driver.read(self.effects.now, file, offset, buffer);
+        let bytes = timed.result.unwrap_or(0) as u64;
+        self.complete(DiskAction::Read, bytes, timed, Subject::Open(file))
+    }
+
+    /// Reads a whole file by name.
+    ///
+    /// # Errors
+    /// `NotFound`, `WrongKind`, `Read`.
+    pub fn read_all(&mut self, path: &str) -> Result<Vec<u8>, DiskError> {
+        let file = self.open(path, OpenMode::Existing)?;
+        let result = self.len(file).and_then(|len| {
+            let mut bytes = vec![0; len as usize];
+            let read = self.read(file, 0, &mut bytes)?;
+            bytes.truncate(read);
+            Ok(bytes)
+        });
+        self.close(file);
+        result
+    }
+
+    /// Writes all bytes at `offset`, into the cache.
+    ///
+    /// # Errors
+    /// `Full`, `Write`; a prefix of the bytes may have been written.
+    pub fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        let timed = self.driver.write(self.effects.now, file, offset, bytes);
+        self.complete(DiskAction::Write, bytes.len() as u64, timed, Subject::Open(file))
+    }
+
+    /// Writes all bytes at the end of the file, into the cache; returns their offset.
+    ///
+    /// # Errors
+    /// `Full`, `Write`; a prefix of the bytes may have been written.
+    pub fn append(&mut self, file: FileId, bytes: &[u8]) -> Result<u64, DiskError> {
+        let timed = self.driver.append(self.effects.now, file, bytes);
+        self.complete(DiskAction::Write, bytes.len() as u64, timed, Subject::Open(file))
+    }
+
+    /// Truncates the file, or extends it with zeros.
+    ///
+    /// # Errors
+    /// `Full`, `Write`.
+    pub fn set_len(&mut self, file: FileId, len: u64) -> Result<(), DiskError> {
+        let timed = self.driver.set_len(self.effects.now, file, len);
+        self.complete(DiskAction::SetLength, 0, timed, Subject::Open(file))
+    }
+
+    /// Makes the file's content and length durable.
+    ///
+    /// # Errors
+    /// `Sync`: the unsynced writes are lost, and no later sync brings them back.
+    pub fn sync(&mut self, file: FileId) -> Result<(), DiskError> {
+        let timed = self.driver.sync(self.effects.now, file);
+        self.complete(DiskAction::Sync, 0, timed, Subject::Open(file))
+    }
+
+    /// Starts a background sync of all earlier writes to the file. `on_disk` reports the completion.
+    pub fn start_sync(&mut self, file: FileId) -> DiskTicket {
+        let (ticket, end) = self.driver.start_sync(self.effects.now, file);
+        let ticket = DiskTicket { group: self.group, ..ticket };
+        let file = self.describe(Subject::Open(file));
+        self.effects.push(Effect::Background(ticket, end, file));
+        ticket
+    }
+
+    /// Waits for a pending background sync. `on_disk` is still called for it.
+    ///
+    /// Call it before you rely on a [`sync`](Self::sync) of the same file: if the background sync fails, it drops the dirty
+    /// pages, and the next sync succeeds without them.
+    ///
+    /// # Errors
+    /// `Sync`, as for [`sync`](Self::sync).
+    pub fn finish_sync(&mut self, ticket: DiskTicket) -> Result<(), DiskError> {
+        let TimedResult { result, took } = self.driver.finish_sync(self.effects.now, ticket);
+        self.effects.now = self.effects.now + took;
+        result
+    }
+
+    /// Creates a directory; its parent must exist.
+    ///
+    /// # Errors
+    /// `Exists`, `NotFound`, `WrongKind`, `Full`, `Write`.
+    pub fn create_directory(&mut self, path: &str) -> Result<(), DiskError> {
+        let timed = self.driver.create_directory(self.effects.now, path);
+        self.complete(DiskAction::Directory, 0, timed, Subject::Path(path))
+    }
+
+    /// The names in a directory, sorted.
+    ///
+    /// # Errors
+    /// `NotFound`, `WrongKind`, `Read`.
+    pub fn list(&mut self, path: &str) -> Result<Vec<String>, DiskError> {
+        let timed = self.driver.list(self.effects.now, path);
+        self.complete(DiskAction::Directory, 0, timed, Subject::Path(path))
+    }
+
+    /// Makes the names in a directory durable: creations, renames and removals. The root is `""`.
+    ///
+    /// # Errors
+    /// `NotFound`, `WrongKind`, `Sync`.
+    pub fn sync_directory(&mut self, path: &str) -> Result<(), DiskError> {
+        let timed = self.driver.sync_directory(self.effects.now, path);
+        self.complete(DiskAction::SyncDirectory, 0, timed, Subject::Path(path))
+    }
+
+    /// Renames a file or a directory, as POSIX does. It is atomic, but only durable after a sync of the parent directories.
+    ///
+    /// # Errors
+    /// `NotFound`, `WrongKind`, `Write`.
+    pub fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
+        let timed = self.driver.rename(self.effects.now, from, to);
+        self.complete(DiskAction::Rename, 0, timed, Subject::Renamed(from, to))
+    }
+
+    /// Removes a file or an empty directory.
+    ///
+    /// # Errors
+    /// `NotFound`, `WrongKind`, `Write`.
+    pub fn remove(&mut self, path: &str) -> Result<(), DiskError> {
+        let timed = self.driver.remove(self.effects.now, path);
+        self.complete(DiskAction::Remove, 0, timed, Subject::Path(path))
+    }
+
+    /// Records that a coverage mark was reached, as [`Machine::mark`] does.
+    pub fn mark(&mut self, name: &'static str) {
+        self.effects.push(Effect::Mark(name));
+    }
+
+    /// Adds a note to the trace, as [`Machine::note`] does.
+    pub fn note<N: Into<Note>>(&mut self, note: impl FnOnce() -> N) {
+        self.effects.note(self.group, note);
+    }
+
+    fn complete<T>(
+        &mut self,
+        action: DiskAction,
+        bytes: u64,
+        timed: TimedResult<T>,
+        file: Subject<'_>,
+    ) -> Result<T, DiskError> {
+        self.effects.now = self.effects.now + timed.took;
+        let error = timed.result.as_ref().err().copied();
+        let file = self.describe(file);
+        self.effects.push(Effect::Disk { action, bytes, error, file });
+        timed.result
+    }
+
+    /// Describes a file for the trace, if one is kept.
+    fn describe(&self, file: Subject<'_>) -> Traced<DiskFile> {
+        Traced::when(self.effects.tracing, || {
+            let (path, length, new_path) = match file {
+                Subject::Path(path) => (path.into(), None, None),
+                Subject::Open(file) => {
+                    let (path, length) = self.driver.describe(file);
+                    (path, Some(length), None)
+                }
+                Subject::Renamed(from, to) => (from.into(), None, Some(to.into())),
+            };
+            DiskFile { path, length, new_path }
+        })
+    }
+}

@@ -1,0 +1,102 @@
+//! The effects of a handler, as values with times.
+//!
+//! A handler runs in one call, but its effects have later times. A crash or a power failure drops the effects that are still
+//! pending.
+//!
+//! Effects that do not depend on the node's types are in one ordered list, [`Effects`]. Messages and timers have the node's types
+//! and are in an [`Outbox`]: the n-th `Send` in the list sends the n-th message. After the handler, the host stores the messages,
+//! and adds a [`MessageHandle`] for each.
+
+use std::fmt;
+
+use crate::claim::Claim;
+use crate::node::disk::{DiskAction, DiskError, DiskFile, DiskTicket};
+use crate::node::host::MessageHandle;
+use crate::node::note::Note;
+use crate::node::{Reply, ReplyToken};
+use crate::primitives::ids::{GroupId, NodeId};
+use crate::primitives::time::Instant;
+use crate::primitives::traced::Traced;
+
+/// One effect of a handler. Timers are not effects: they are set at once, because they end with the process anyway.
+#[derive(Debug)]
+pub enum Effect {
+    /// Sends the next message to this node.
+    Send(NodeId),
+    /// Sends a reply to a client.
+    Reply(ReplyToken, Reply),
+    /// A claim of a part of the node.
+    Claim(GroupId, Claim),
+    /// The node reached a coverage mark.
+    Mark(&'static str),
+    /// A note of a part of the node, for the trace.
+    Note(GroupId, Box<Note>),
+    /// A disk operation ended.
+    Disk {
+        /// The operation.
+        action: DiskAction,
+        /// The number of bytes transferred.
+        bytes: u64,
+        /// The error, if it failed.
+        error: Option<DiskError>,
+        /// The file.
+        file: Traced<DiskFile>,
+    },
+    /// A background sync was started; it completes at this time. The file is described as for other operations.
+    Background(DiskTicket, Instant, Traced<DiskFile>),
+    /// The node stops itself, like a process that exits. It restarts only if the scenario says so.
+    Stop(&'static str),
+}
+
+/// The effects of one handler, in order.
+#[derive(Debug, Default)]
+pub struct Effects {
+    /// The handler's current time, in true time. Disk operations advance it.
+    pub now: Instant,
+    /// The effects, with non-decreasing times.
+    pub list: Vec<(Instant, Effect)>,
+    /// The messages for the `Send` effects, in order; empty until the handler has returned.
+    pub messages: Vec<MessageHandle>,
+    /// Whether a trace is kept. Notes are only built for a trace.
+    pub tracing: bool,
+}
+
+impl Effects {
+    /// Adds an effect at the current time.
+    pub(super) fn push(&mut self, effect: Effect) {
+        assert!(self.list.last().is_none_or(|last| last.0 <= self.now), "effects are in order");
+        self.list.push((self.now, effect));
+    }
+
+    /// Adds a note to the trace. `note` is only called if a trace is kept.
+    pub(super) fn note<N: Into<Note>>(&mut self, group: GroupId, note: impl FnOnce() -> N) {
+        self.note_if(group, || Some(note().into()));
+    }
+
+    /// Adds the note that `note` returns, if any. `note` is only called if a trace is kept.
+    pub(super) fn note_if(&mut self, group: GroupId, note: impl FnOnce() -> Option<Note>) {
+        if let Some(note) = self.tracing.then(note).flatten() {
+            self.push(Effect::Note(group, Box::new(note)));
+        }
+    }
+}
+
+/// The messages and timers of one handler of a node or of a part.
+pub struct Outbox<M, T> {
+    /// The messages for the `Send` effects, in order.
+    pub messages: Vec<M>,
+    /// The timers that were set (with their deadline) or cancelled (`None`), in order.
+    pub timers: Vec<(T, Option<Instant>)>,
+}
+
+impl<M, T> Default for Outbox<M, T> {
+    fn default() -> Self {
+        Self { messages: Vec::new(), timers: Vec::new() }
+    }
+}
+
+impl<M, T> fmt::Debug for Outbox<M, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Outbox({} messages, {} timers)", self.messages.len(), self.timers.len())
+    }
+}

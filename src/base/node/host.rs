@@ -1,0 +1,277 @@
+//! The boundary between the event loop and the code under test.
+//!
+//! The event loop does not depend on the type of the nodes. It calls a [`Host`], which stores the processes of the cluster and
+//! their messages, and refers to messages and timers by small keys. So the loop is compiled once for all systems. [`Nodes`] is
+//! the host for any type of [`Node`].
+
+use std::fmt;
+
+use crate::node::context::{Context, Machine};
+use crate::node::disk::{DiskError, DiskTicket};
+use crate::node::effects::Outbox;
+use crate::node::timers::{TimerKey, Timers};
+use crate::node::{LinkState, Message, Node, Request, Symptoms};
+use crate::primitives::digest::Digest;
+use crate::primitives::ids::NodeId;
+use crate::primitives::slab::Slab;
+
+/// The key of a message that a host stores.
+pub type MessageKey = u32;
+
+/// A message as the event loop sees it.
+#[derive(Clone, Copy, Debug)]
+pub struct MessageHandle {
+    /// The key of the content.
+    pub message: MessageKey,
+    /// The size on the wire in bytes, at least 1.
+    pub size: u32,
+    /// The digest of the content.
+    pub digest: u64,
+}
+
+/// The input of a handler.
+#[derive(Debug)]
+pub enum Input {
+    /// The process has started.
+    Start,
+    /// A message arrived. Its key becomes invalid.
+    Message(NodeId, MessageKey),
+    /// A timer fired.
+    Timer(TimerKey),
+    /// A client sent a request. It is boxed so that the much more frequent messages move fewer bytes.
+    Request(Box<Request>),
+    /// The connection to a peer has changed.
+    Link(NodeId, LinkState),
+    /// A background disk operation completed.
+    Disk(DiskTicket, Result<(), DiskError>),
+}
+
+/// The processes of a cluster, and the messages between them.
+///
+/// A panic in any method ends the run with the verdict *violation* (`panic`). After that, only [`stop`](Self::stop),
+/// [`discard`](Self::discard) and [`clear`](Self::clear) are called.
+pub trait Host {
+    /// Builds the process of this node. Its `Start` input follows.
+    fn start(&mut self, node: NodeId);
+
+    /// Drops the process of this node, with everything that was only in its memory.
+    fn stop(&mut self, node: NodeId);
+
+    /// Runs one handler of a running process. Its messages go to [`Effects::messages`](crate::node::effects::Effects), one for
+    /// each `Send`; its timers go to `timers`.
+    fn handle(&mut self, input: Input, machine: Machine<'_>, timers: &mut Timers);
+
+    /// Describes the event that a running process waits for; empty if the node does not implement it.
+    fn waits_for(&self, node: NodeId) -> String;
+
+    /// Describes a running process that has stopped itself, or no longer answers.
+    fn symptoms(&self, node: NodeId) -> Option<Symptoms>;
+
+    /// The name of a message's type. Call it only if the name is needed: it may have to format the message.
+    fn kind(&self, message: MessageKey) -> &'static str;
+
+    /// Copies a message that the network duplicates.
+    fn duplicate(&mut self, message: MessageKey) -> MessageKey;
+
+    /// Drops a message that will not be delivered.
+    fn discard(&mut self, message: MessageKey);
+
+    /// Encodes a message that the network damaged.
+    fn encode(&self, message: MessageKey, frame: &mut Vec<u8>);
+
+    /// Writes a message for the trace.
+    ///
+    /// # Errors
+    /// If `text` is full.
+    fn describe_message(&self, message: MessageKey, text: &mut dyn fmt::Write) -> fmt::Result;
+
+    /// Writes the name of a timer for the trace.
+    ///
+    /// # Errors
+    /// If `text` is full.
+    fn describe_timer(
+        &self,
+        node: NodeId,
+        timer: TimerKey,
+        text: &mut dyn fmt::Write,
+    ) -> fmt::Result;
+
+    /// Drops the messages that remain after a panic.
+    fn clear(&mut self);
+}
+
+/// A cluster of nodes of one type.
+pub struct Nodes<N: Node> {
+    factory: Box<dyn Fn(NodeId) -> N>,
+    processes: Vec<Process<N>>,
+    messages: Slab<N::Message>,
+    /// The messages and timers of the running handler.
+    outbox: Outbox<N::Message, N::Timer>,
+}
+
+struct Process<N: Node> {
+    node: Option<N>,
+    timers: TimerKeys<N::Timer>,
+}
+
+impl<N: Node> Nodes<N> {
+    /// A cluster that is down. `factory` builds a node at each of its starts.
+    #[must_use]
+    pub fn new(factory: impl Fn(NodeId) -> N + 'static) -> Self {
+        Self {
+            factory: Box::new(factory),
+            processes: Vec::new(),
+            messages: Slab::default(),
+            outbox: Outbox::default(),
+        }
+    }
+}
+
+impl<N: Node> Host for Nodes<N> {
+    fn start(&mut self, node: NodeId) {
+        while self.processes.len() <= node.index() {
+            self.processes.push(Process { node: None, timers: TimerKeys::default() });
+        }
+        self.processes[node.index()].node = Some((self.factory)(node));
+    }
+
+    fn stop(&mut self, node: NodeId) {
+        let process = &mut self.processes[node.index()];
+        process.timers = TimerKeys::default();
+        process.node = None;
+    }
+
+    fn handle(&mut self, input: Input, mut machine: Machine<'_>, timers: &mut Timers) {
+        let Self { processes, messages, outbox, .. } = self;
+        let process = &mut processes[machine.node.index()];
+        let node = process.node.as_mut().expect("the event loop calls only running processes");
+        let mut context = Context::<N>::new(machine.for_group(machine.group), outbox);
+        match input {
+            Input::Start => node.on_start(&mut context),
+            Input::Message(from, key) => node.on_message(from, messages.remove(key), &mut context),
+            Input::Timer(key) => node.on_timer(process.timers.timer(key), &mut context),
+            Input::Request(request) => node.on_request(*request, &mut context),
+            Input::Link(peer, state) => node.on_link(peer, state, &mut context),
+            Input::Disk(ticket, result) => node.on_disk(ticket, result, &mut context),
+        }
+        drain_each(&mut outbox.messages, |message| {
+            machine.effects.messages.push(MessageHandle {
+                digest: Digest::of(&message),
+                size: message.size().clamp(1, u32::MAX as usize) as u32,
+                message: messages.insert(message),
+            });
+        });
+        drain_each(&mut outbox.timers, |(timer, deadline)| match deadline {
+            Some(deadline) => {
+                let key = process.timers.key(timer, timers);
+                timers.set(key, deadline);
+            }
+            None => {
+                if let Some(key) = process.timers.find(timer) {
+                    timers.cancel(key);
+                }
+            }
+        });
+    }
+
+    fn waits_for(&self, node: NodeId) -> String {
+        self.processes[node.index()].node.as_ref().map(Node::waits_for).unwrap_or_default()
+    }
+
+    fn symptoms(&self, node: NodeId) -> Option<Symptoms> {
+        self.processes[node.index()].node.as_ref()?.symptoms()
+    }
+
+    fn kind(&self, message: MessageKey) -> &'static str {
+        self.messages.get(message).kind()
+    }
+
+    fn duplicate(&mut self, message: MessageKey) -> MessageKey {
+        let copy = self.messages.get(message).clone();
+        self.messages.insert(copy)
+    }
+
+    fn discard(&mut self, message: MessageKey) {
+        self.messages.remove(message);
+    }
+
+    fn encode(&self, message: MessageKey, frame: &mut Vec<u8>) {
+        self.messages.get(message).encode(frame);
+    }
+
+    fn describe_message(&self, message: MessageKey, text: &mut dyn fmt::Write) -> fmt::Result {
+        write!(text, "{:?}", self.messages.get(message))
+    }
+
+    fn describe_timer(
+        &self,
+        node: NodeId,
+        timer: TimerKey,
+        text: &mut dyn fmt::Write,
+    ) -> fmt::Result {
+        write!(text, "{:?}", self.processes[node.index()].timers.timer(timer))
+    }
+
+    fn clear(&mut self) {
+        let messages = std::mem::take(&mut self.messages).into_values();
+        self.outbox.messages.extend(messages);
+        // One at a time: if dropping one panics, the others remain for the next call.
+        while self.outbox.messages.pop().is_some() {}
+    }
+}
+
+/// Drains `values` into `consume`, in order. Most handlers leave at most one value. That case has a fast path, because `drain`
+/// would be half of the cost of such a handler.
+#[inline]
+fn drain_each<T>(values: &mut Vec<T>, mut consume: impl FnMut(T)) {
+    if values.len() > 1 {
+        values.drain(..).for_each(consume);
+    } else if let Some(value) = values.pop() {
+        consume(value);
+    }
+}
+
+/// The keys of one process's timers.
+struct TimerKeys<T> {
+    /// Sorted by timer.
+    keys: Vec<(T, TimerKey)>,
+    /// The timer of each key.
+    timers: Vec<T>,
+}
+
+impl<T> Default for TimerKeys<T> {
+    fn default() -> Self {
+        Self { keys: Vec::new(), timers: Vec::new() }
+    }
+}
+
+impl<T: Copy + Ord + std::hash::Hash> TimerKeys<T> {
+    fn timer(&self, key: TimerKey) -> T {
+        self.timers[key as usize]
+    }
+
+    fn find(&self, timer: T) -> Option<TimerKey> {
+        let found = self.keys.binary_search_by(|(other, _)| other.cmp(&timer));
+        found.ok().map(|index| self.keys[index].1)
+    }
+
+    /// The key of this timer. A timer without a key gets a new one.
+    fn key(&mut self, timer: T, timers: &mut Timers) -> TimerKey {
+        if let Some(key) = self.find(timer) {
+            return key;
+        }
+        // One-off timers (named after a request, say) must not accumulate.
+        if timers.begin_sweep() {
+            self.keys.retain(|&(_, key)| !timers.free_if_idle(key));
+        }
+        let key = timers.add(Digest::of(&timer));
+        let index = self.keys.partition_point(|(other, _)| *other < timer);
+        self.keys.insert(index, (timer, key));
+        if self.timers.len() == key as usize {
+            self.timers.push(timer);
+        } else {
+            self.timers[key as usize] = timer;
+        }
+        key
+    }
+}

@@ -1,0 +1,102 @@
+//! Runs an existing crate, which has its own interfaces for storage, clock and randomness, inside a node.
+//!
+//! Such a crate calls *our* implementation of its storage trait, but does not pass a [`Context`](crate::node::context::Context)
+//! along. So the handler calls the crate inside [`enter`](Machine::enter), and the storage finds the machine with
+//! [`current`](Machine::current):
+//!
+//! ```text
+//!     handler: ctx.machine().enter(|| engine.step(message))
+//!                  engine -> Storage::append -> Machine::current(|machine| machine.disk().append(..))
+//! ```
+//!
+//! Each disk operation still takes virtual time, and the node can still fail between any two of them.
+
+use std::any::Any;
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use scoped_tls_hkt::{ReborrowMut, scoped_thread_local};
+
+use crate::node::Message;
+use crate::node::context::Machine;
+use crate::primitives::digest::Digest;
+
+scoped_thread_local!(static mut ENTERED: for<'a> Machine<'a>);
+
+impl<'a> ReborrowMut<'a> for Machine<'_> {
+    type Result = Machine<'a>;
+
+    fn reborrow_mut(&'a mut self) -> Machine<'a> {
+        self.for_group(self.group)
+    }
+}
+
+impl Machine<'_> {
+    /// Runs code that finds this machine with [`Machine::current`].
+    pub fn enter<R>(&mut self, run: impl FnOnce() -> R) -> R {
+        ENTERED.set(self.for_group(self.group), run)
+    }
+
+    /// Like [`enter`](Self::enter), for code that panics where a process would exit, for example when its disk fails. A panic
+    /// then stops the node and is not a violation; the result is `None`.
+    pub fn enter_or_exit<R>(&mut self, run: impl FnOnce() -> R) -> Option<R> {
+        let result = self.enter(|| catch_unwind(AssertUnwindSafe(run)));
+        if let Err(panic) = &result {
+            self.note(|| format!("it panicked: {}", panic_text(&**panic)));
+            self.stop("it panicked");
+        }
+        result.ok()
+    }
+
+    /// The machine of the running handler.
+    ///
+    /// # Panics
+    /// If no handler has [entered](Self::enter) the code, or if `run` itself calls this.
+    pub fn current<R>(run: impl FnOnce(&mut Machine<'_>) -> R) -> R {
+        assert!(
+            ENTERED.is_set(),
+            "no machine here: enter the crate with `ctx.machine().enter(..)`, and do not nest `Machine::current`"
+        );
+        ENTERED.with(|mut machine| run(&mut machine))
+    }
+}
+
+/// The message of a panic.
+#[must_use]
+pub fn panic_text(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
+}
+
+/// Makes a [`Message`] of a value without `Hash`, such as a message of another crate. Its digest is that of its `Debug` text,
+/// which must depend only on the value.
+///
+/// ```
+/// # use elara_base as elara;
+/// use elara::node::Message;
+/// use elara::node::hosted::Unhashed;
+///
+/// #[derive(Clone, Debug)]
+/// enum ForeignMessage {
+///     Load(f64),
+/// }
+///
+/// assert_eq!(Unhashed(ForeignMessage::Load(0.5)).kind(), "load");
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Unhashed<T>(pub T);
+
+impl<T: fmt::Debug> fmt::Debug for Unhashed<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl<T: Clone + fmt::Debug + 'static> Message for Unhashed<T> {}
+
+impl<T: fmt::Debug> Hash for Unhashed<T> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u64(Digest::of_debug(&self.0));
+    }
+}

@@ -1,0 +1,80 @@
+//! Notes of nodes about their decisions, for readers of a trace or of a story (the explanation of a violation).
+
+use crate::history::Value;
+use crate::primitives::ids::NodeId;
+
+/// A note. A string converts into a note: `ctx.note(|| format!("follows {leader}"))`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Note {
+    /// The node's action, as a clause without the subject: `follows n1`.
+    pub text: String,
+    /// A fact that contradicts the decision, as a clause: `n2 is up and leads`. Empty if there is none. Stories use it to find
+    /// the mistake. Give it only for facts that no claim shows: stories derive the others themselves.
+    pub contradicted_by: String,
+    /// The kind of note.
+    pub kind: NoteKind,
+    /// The key that the note is about, if any.
+    pub key: Option<Value>,
+    /// The partition that the node believes it owns, if the note is about one. A story adds the other node that owned it then.
+    pub partition: Option<u64>,
+    /// The numbers of files: those created or removed, or those that contradict the decision.
+    pub files: Vec<u64>,
+}
+
+/// The kind of a note.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum NoteKind {
+    /// The node decided something.
+    #[default]
+    Decision,
+    /// A frequent action, shown only on request.
+    Routine,
+    /// The note says in the node's own terms what its last claim says. A story shows it instead of that claim.
+    Restates,
+    /// The decision follows from a command in a replicated log, so every replica makes it. Stories show only the first.
+    Replicated,
+    /// The node creates or removes files.
+    Files,
+    /// The node learned something about another node.
+    Knows(NodeId),
+    /// A new leader lists the voters.
+    Members,
+}
+
+impl Note {
+    /// Adds a fact that contradicts the decision.
+    #[must_use]
+    pub fn contradicted_by(self, text: impl Into<String>) -> Self {
+        Self { contradicted_by: text.into(), ..self }
+    }
+
+    /// Sets the kind.
+    #[must_use]
+    pub fn kind(self, kind: NoteKind) -> Self {
+        Self { kind, ..self }
+    }
+
+    /// Sets the key.
+    #[must_use]
+    pub fn about(self, key: Value) -> Self {
+        Self { key: Some(key), ..self }
+    }
+
+    /// Sets the files.
+    #[must_use]
+    pub fn files(self, files: impl IntoIterator<Item = u64>) -> Self {
+        Self { files: files.into_iter().collect(), ..self }
+    }
+}
+
+impl From<String> for Note {
+    fn from(text: String) -> Self {
+        Self { text, ..Self::default() }
+    }
+}
+
+impl From<&str> for Note {
+    fn from(text: &str) -> Self {
+        text.to_owned().into()
+    }
+}

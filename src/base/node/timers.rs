@@ -1,0 +1,244 @@
+//! The timers of one process.
+//!
+//! When a timer is postponed (an election timeout, at each heartbeat), its queued event stays in the queue. An event that comes
+//! too early is queued again for the right time. So postponing a timer a thousand times costs two events, not a thousand.
+//!
+//! A timer that fires while its node is busy waits for the node. It is recorded here as well as in the mailbox, because an
+//! earlier handler may still cancel or reschedule it.
+
+use crate::primitives::time::Instant;
+
+/// The key of a timer: an index into [`Timers`]. Only the host knows the timer's value.
+pub type TimerKey = u32;
+
+#[derive(Clone, Copy, Debug)]
+struct TimerEntry {
+    /// When it fires; `Instant::MAX` if it is not set.
+    deadline: Instant,
+    /// The time of its queued event; `Instant::MAX` if there is none.
+    queued: Instant,
+    /// The digest of the timer.
+    digest: u64,
+    /// The event whose handler last set or cancelled the timer.
+    cause: u64,
+    /// The number of inputs in the node's mailbox with this key.
+    inputs: u32,
+    /// Whether it fired and waits for the busy node.
+    is_waiting: bool,
+}
+
+impl TimerEntry {
+    const fn new(digest: u64) -> Self {
+        let (deadline, queued) = (Instant::MAX, Instant::MAX);
+        Self { deadline, queued, digest, cause: 0, inputs: 0, is_waiting: false }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.deadline == Instant::MAX && self.queued == Instant::MAX && self.inputs == 0
+    }
+}
+
+/// The timers of one process, under small keys.
+#[derive(Clone, Debug, Default)]
+pub struct Timers {
+    entries: Vec<TimerEntry>,
+    /// Freed keys, for reuse.
+    free: Vec<TimerKey>,
+    /// The number of keys that were still in use after the last sweep for idle timers.
+    used_after_sweep: usize,
+    /// Events to queue when the handler has returned.
+    pending: Vec<(Instant, TimerKey)>,
+    /// The event whose handler is running.
+    pub cause: u64,
+}
+
+impl Timers {
+    /// A key for a timer with this digest.
+    pub(super) fn add(&mut self, digest: u64) -> TimerKey {
+        let entry = TimerEntry::new(digest);
+        if let Some(key) = self.free.pop() {
+            self.entries[key as usize] = entry;
+            return key;
+        }
+        self.entries.push(entry);
+        self.entries.len() as TimerKey - 1
+    }
+
+    /// Whether to [free](Self::free_if_idle) idle timers now: the number of used keys has doubled since the last sweep. If so,
+    /// the caller must sweep.
+    pub(super) fn begin_sweep(&mut self) -> bool {
+        let used = self.entries.len() - self.free.len();
+        let is_due = used > 16 + 2 * self.used_after_sweep;
+        if is_due {
+            self.used_after_sweep = used;
+        }
+        is_due
+    }
+
+    /// Frees the key of a timer that is not set and has no queued event or input. Returns whether it did.
+    pub(super) fn free_if_idle(&mut self, key: TimerKey) -> bool {
+        let is_idle = self.entries[key as usize].is_idle();
+        if is_idle {
+            self.free.push(key);
+            self.used_after_sweep -= 1;
+        }
+        is_idle
+    }
+
+    /// Sets or reschedules a timer.
+    pub(super) fn set(&mut self, key: TimerKey, deadline: Instant) {
+        let entry = &mut self.entries[key as usize];
+        entry.cause = self.cause;
+        entry.deadline = deadline;
+        entry.is_waiting = false;
+        if entry.queued > deadline {
+            entry.queued = deadline;
+            self.pending.push((deadline, key));
+        }
+    }
+
+    /// Reschedules all timers that are set.
+    pub fn reschedule_all(&mut self, to: impl Fn(Instant) -> Instant) {
+        for key in 0..self.entries.len() {
+            let TimerEntry { deadline, cause, .. } = self.entries[key];
+            if deadline != Instant::MAX {
+                self.cause = cause;
+                self.set(key as TimerKey, to(deadline));
+            }
+        }
+    }
+
+    /// Cancels a timer.
+    pub(super) fn cancel(&mut self, key: TimerKey) {
+        let entry = &mut self.entries[key as usize];
+        entry.cause = self.cause;
+        entry.deadline = Instant::MAX;
+        entry.is_waiting = false;
+    }
+
+    /// Handles the queued event of a timer. Returns whether the timer fires. If it was postponed, its next event is pending.
+    pub fn fires(&mut self, key: TimerKey, now: Instant) -> bool {
+        let entry = &mut self.entries[key as usize];
+        if entry.queued != now {
+            return false; // stale event: the timer was moved to an earlier time, or its key was reused
+        }
+        entry.queued = Instant::MAX;
+        if entry.deadline == Instant::MAX {
+            return false;
+        }
+        if entry.deadline > now {
+            entry.queued = entry.deadline;
+            self.pending.push((entry.deadline, key));
+            return false;
+        }
+        entry.deadline = Instant::MAX;
+        true
+    }
+
+    /// The digest of a timer, and the event whose handler set it.
+    #[must_use]
+    pub fn digest_and_cause(&self, key: TimerKey) -> (u64, u64) {
+        let entry = &self.entries[key as usize];
+        (entry.digest, entry.cause)
+    }
+
+    /// Records that the timer fired while the node was busy.
+    pub fn wait(&mut self, key: TimerKey) {
+        let entry = &mut self.entries[key as usize];
+        entry.is_waiting = true;
+        entry.inputs += 1;
+    }
+
+    /// Takes a waiting timer when the node is ready. Returns `false` if it was cancelled or rescheduled meanwhile.
+    pub fn take_waiting(&mut self, key: TimerKey) -> bool {
+        let entry = &mut self.entries[key as usize];
+        entry.inputs -= 1;
+        std::mem::take(&mut entry.is_waiting)
+    }
+
+    /// The next event to put into the queue.
+    pub fn take_pending(&mut self) -> Option<(Instant, TimerKey)> {
+        self.pending.pop()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(nanos: u64) -> Instant {
+        Instant::from_nanos(nanos)
+    }
+
+    #[test]
+    fn postponing_a_timer_queues_no_event() {
+        let mut timers = Timers::default();
+        let timer = timers.add(1);
+        timers.set(timer, at(10));
+        assert_eq!(timers.take_pending(), Some((at(10), timer)));
+        timers.set(timer, at(20));
+        timers.set(timer, at(30));
+        assert_eq!(timers.take_pending(), None);
+        assert!(!timers.fires(timer, at(10)));
+        assert_eq!(timers.take_pending(), Some((at(30), timer)));
+        assert!(timers.fires(timer, at(30)));
+    }
+
+    #[test]
+    fn a_timer_moved_to_an_earlier_time_fires_once() {
+        let mut timers = Timers::default();
+        let timer = timers.add(1);
+        timers.set(timer, at(30));
+        timers.set(timer, at(10));
+        assert_eq!(timers.take_pending(), Some((at(10), timer)));
+        assert_eq!(timers.take_pending(), Some((at(30), timer)));
+        assert!(timers.fires(timer, at(10)));
+        assert!(!timers.fires(timer, at(30)));
+    }
+
+    #[test]
+    fn a_cancelled_timer_can_be_set_again() {
+        let mut timers = Timers::default();
+        let timer = timers.add(1);
+        timers.set(timer, at(10));
+        timers.cancel(timer);
+        assert!(!timers.fires(timer, at(10)));
+        timers.take_pending();
+        timers.set(timer, at(20));
+        assert_eq!(timers.take_pending(), Some((at(20), timer)));
+        assert!(timers.fires(timer, at(20)));
+    }
+
+    #[test]
+    fn a_waiting_timer_can_be_cancelled_or_rescheduled() {
+        let mut timers = Timers::default();
+        let [cancelled, moved, kept] = [1, 2, 3].map(|digest| timers.add(digest));
+        for timer in [cancelled, moved, kept] {
+            timers.set(timer, at(10));
+            assert!(timers.fires(timer, at(10)));
+            timers.wait(timer);
+        }
+        timers.cancel(cancelled);
+        timers.set(moved, at(20));
+        assert!(!timers.take_waiting(cancelled));
+        assert!(!timers.take_waiting(moved));
+        assert!(timers.take_waiting(kept));
+        assert!(timers.fires(moved, at(20)));
+    }
+
+    #[test]
+    fn only_keys_of_idle_timers_are_freed() {
+        let mut timers = Timers::default();
+        let timer = timers.add(1);
+        timers.set(timer, at(10));
+        assert!(!timers.free_if_idle(timer), "it is set");
+        timers.used_after_sweep = 1;
+        assert!(timers.fires(timer, at(10)));
+        timers.wait(timer);
+        timers.cancel(timer);
+        assert!(!timers.free_if_idle(timer), "an input in the mailbox has its key");
+        assert!(!timers.take_waiting(timer));
+        assert!(timers.free_if_idle(timer));
+        assert_eq!(timers.add(2), timer);
+    }
+}

@@ -1,0 +1,16 @@
+//! Time, order and randomness: the basis of a deterministic run.
+//!
+//! This module imports nothing from the rest of the crate.
+
+pub mod crc32c;
+pub mod digest;
+pub mod distribution;
+pub mod ids;
+pub mod names;
+pub mod queue;
+pub mod random;
+pub mod role;
+pub mod slab;
+pub mod sorted;
+pub mod time;
+pub mod traced;

@@ -1,0 +1,312 @@
+//! The description of a system: all that the rest of elara knows about it.
+//!
+//! Checkers, nemesis, sweeps, the schema of scenario files and `elara explain` read only a [`Description`], so your own system is
+//! treated like the shipped ones. Omitted fields have conservative defaults:
+//!
+//! ```
+//! # use elara_base as elara;
+//! use std::time::Duration;
+//!
+//! use elara::system::{Description, OptionKind, OptionSchema};
+//!
+//! static COUNTERS: Description = Description {
+//!     about: "Counts requests, each node for itself.",
+//!     options: &[OptionSchema {
+//!         name: "write-back",
+//!         kind: OptionKind::Duration(Duration::from_millis(50)),
+//!         about: "how long a count stays in memory",
+//!         exceeds: &[],
+//!     }],
+//!     promises: Some(&["progress"]),
+//!     ..Description::new("counters")
+//! };
+//! assert_eq!(COUNTERS.options.len(), 1);
+//! ```
+//!
+//! The node factory gets a [`SystemConfig`]: the options from the scenario, and the patterns that are off.
+
+mod config;
+mod lower_bound;
+mod times;
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::history::functions;
+use crate::primitives::ids::NodeId;
+pub use crate::system::config::SystemConfig;
+pub use crate::system::lower_bound::{LowerBound, TooLow};
+pub use crate::system::times::{LatencyBounds, TimeBounds};
+
+/// The coverage mark of a run in which a node stopped during its recovery. The simulation sets it, for all systems.
+pub const RECOVERY_INTERRUPTED: &str = "recovery.interrupted";
+
+/// The coverage mark with which a node reports that the cluster is set up: see [`Description::has_setup`].
+pub const SETUP_DONE: &str = "setup.done";
+
+/// The description of a system.
+#[derive(Clone, Copy)]
+pub struct Description {
+    /// Its name, in kebab-case: the `kind` of the system in a scenario.
+    pub name: &'static str,
+    /// Other search terms for it, in kebab-case, such as similar products.
+    pub synonyms: &'static [&'static str],
+    /// The system, in a sentence.
+    pub about: &'static str,
+    /// Its patterns and its source, in a paragraph.
+    pub text: &'static str,
+    /// The patterns that it is built from. Its code uses their modules.
+    pub patterns: &'static [&'static str],
+    /// The options that a scenario can set.
+    pub options: &'static [OptionSchema],
+    /// Client functions that the system defines, besides `read`, `write` and so on. If empty, a scenario may use any name.
+    pub functions: &'static [&'static str],
+    /// The minimum and the maximum argument of its own functions, unless the scenario states others. The argument of `cas` is
+    /// the value that a client expects if it has seen none; without one, it expects nil.
+    pub arguments: &'static [(&'static str, (i64, i64))],
+    /// The functions that it serves of those that elara defines, such as `read`, `write` and `txn`; by default all. A scenario
+    /// that calls another one is rejected.
+    pub standard_functions: &'static [&'static str],
+    /// Whether clients and random faults wait until a node has reached the mark [`SETUP_DONE`].
+    pub has_setup: bool,
+    /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of each operation is nil.
+    pub keys_max: u64,
+    /// Whether its nodes converge to one state, which `read` returns as a whole. Then a run ends with a read on every node.
+    pub converges: bool,
+    /// For nodes that know their names and may compute with them: the number in the name of the first one, such as 0 for `n0`.
+    /// Shrinking then leaves no gaps in the names. With `None`, the first node is `n1`, unless the scenario names it.
+    pub first_node_number: Option<usize>,
+    /// Whether clients open sessions.
+    pub sessions: SessionSupport,
+    /// The checkers of the guarantees for clients. They check each run; if one of them has nothing to check, the run is
+    /// *unknown*. With `None`, the usual guarantees are checked as far as the run allows.
+    pub promises: Option<&'static [&'static str]>,
+    /// The checkers of invariants that are specific to this design. They check a run if it has claims of their kind. (Checkers of
+    /// invariants that every design must keep always run; do not list them.)
+    pub invariants: &'static [&'static str],
+    /// Its assumptions, besides intact disks on a majority of the voters. The nemesis respects them.
+    pub relies_on: &'static [Assumption],
+    /// The kinds of faults that the system must survive, as named in a swarm (`Nemesis::Swarm`); empty: all. A swarm draws only
+    /// these, unless the scenario names other kinds.
+    pub survives: &'static [&'static str],
+    /// The fault points in the code of its nodes: see [`Machine::fault_point`](crate::node::context::Machine::fault_point).
+    pub fault_points: &'static [&'static str],
+    /// Computes upper bounds of its recovery time and its staleness.
+    pub times: fn(&SystemConfig, LatencyBounds) -> TimeBounds,
+    /// Computes the least time from the invocation of an update to its answer. elara warns if clients give up earlier.
+    pub update_time: fn(LatencyBounds) -> Duration,
+    /// The length of the quiet phase if a scenario states none: long enough for its checkers, with the default options.
+    pub quiet: Duration,
+    /// The coverage marks that its nodes can reach, by component. If empty, a scenario may require any mark.
+    pub marks: &'static [&'static [&'static str]],
+    /// The patterns that can be switched off.
+    pub ablations: &'static [Ablation],
+}
+
+/// The default description, for a custom system that has none.
+pub static DEFAULT_DESCRIPTION: Description = Description::new("own");
+
+impl Description {
+    /// A description with defaults for everything but the name. The system is expected to be linearizable and durable, to have
+    /// fixed members, and to recover from faults within five seconds and eight exchanges.
+    #[must_use]
+    pub const fn new(name: &'static str) -> Self {
+        Self {
+            name,
+            synonyms: &[],
+            about: "A system that is built in code, by a user of the library.",
+            text: "",
+            patterns: &[],
+            options: &[],
+            functions: &[],
+            arguments: &[],
+            standard_functions: &functions::STANDARD,
+            has_setup: false,
+            keys_max: u64::MAX,
+            converges: false,
+            first_node_number: None,
+            sessions: SessionSupport::None,
+            promises: None,
+            invariants: &[],
+            relies_on: &[Assumption::FixedMembers],
+            survives: &[],
+            fault_points: &[],
+            times: |_, latencies| TimeBounds {
+                recovery: Duration::from_secs(5) + 8 * latencies.exchange(),
+                staleness: Duration::from_millis(500),
+            },
+            update_time: |latencies| latencies.round_trip,
+            quiet: Duration::from_secs(10),
+            marks: &[],
+            ablations: &[],
+        }
+    }
+
+    /// The coverage marks that a run can reach; none if the description lists none.
+    pub fn reachable_marks(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let always = if self.marks.is_empty() { None } else { Some(RECOVERY_INTERRUPTED) };
+        self.marks.iter().copied().flatten().copied().chain(always)
+    }
+}
+
+impl fmt::Debug for Description {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+/// Systems are compared by name.
+impl PartialEq for Description {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name
+    }
+}
+
+impl Eq for Description {}
+
+/// Whether the system has sessions, in which it executes each request at most once. This decides whether clients retry unanswered
+/// updates. Reads are always retried, because they change nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum SessionSupport {
+    /// No sessions: the system may execute a request each time it arrives.
+    ///
+    /// So clients never retry an unanswered update: its operation ends `info` at the client's timeout. In the quiet phase the
+    /// client then invokes the same update again, as a *new* operation with a new request id, until one is answered.
+    #[default]
+    None,
+    /// A client opens a session before its first update, and retries an unanswered update with the same request id.
+    Opened,
+}
+
+/// An assumption of a system. Random faults respect it. A scheduled fault that violates it makes the run *unknown*, because the
+/// run proves nothing about the system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Assumption {
+    /// Its members never change.
+    FixedMembers,
+    /// No disk is replaced by an empty one.
+    NoWipedDisks,
+    /// No disk loses or changes synced data.
+    DurableDisks,
+    /// Every node is up again in the end, because some nodes have tasks that no other node can take over.
+    AllNodesReturn,
+    /// The error of a wall clock never exceeds its stated bound.
+    BoundedClockError,
+}
+
+/// A pattern that can be switched off. A naive design replaces it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ablation {
+    /// The pattern's name.
+    pub name: &'static str,
+    /// The naive design, and when it fails.
+    pub about: &'static str,
+    /// Without the pattern, at least one of these checkers finds a violation.
+    pub violates: &'static [&'static str],
+}
+
+/// An ablation, with its change to the parts that a node is built from.
+pub type Replacement<Parts> = (Ablation, fn(&mut Parts));
+
+impl Ablation {
+    /// The ablations of a table, for a [`Description`].
+    #[must_use]
+    pub const fn list<Parts, const N: usize>(table: &[Replacement<Parts>; N]) -> [Self; N] {
+        let mut all = [Self { name: "", about: "", violates: &[] }; N];
+        let mut index = 0;
+        while index < N {
+            all[index] = table[index].0;
+            index += 1;
+        }
+        all
+    }
+}
+
+/// One option of a system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OptionSchema {
+    /// Its name, in kebab-case.
+    pub name: &'static str,
+    /// The kind of its value, with the default.
+    pub kind: OptionKind,
+    /// The meaning of the value.
+    pub about: &'static str,
+    /// The times that the value must exceed, or else the system cannot do its work. elara warns about a scenario that sets less.
+    pub exceeds: &'static [LowerBound],
+}
+
+/// The kind of an option's value, with its default.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OptionKind {
+    /// A duration above zero.
+    Duration(Duration),
+    /// A range of durations: its minimum and its maximum, both above zero.
+    DurationRange(Duration, Duration),
+    /// A whole number of at least 1.
+    Count(u64),
+    /// A whole number of at least 1 that limits something that grows. Shrinking lowers such limits, so that a failure needs fewer
+    /// operations.
+    Limit(u64),
+    /// A size in bytes that limits something that grows. Shrinking lowers it too.
+    Size(u64),
+    /// One of these words; the first is the default.
+    OneOf(&'static [&'static str]),
+    /// Any text that is not executed.
+    Text(&'static str),
+    /// A text that the system executes, such as a command line; empty by default. The command line of elara shows it, and asks
+    /// the user before it runs one from somebody else's file.
+    Command,
+    /// The initial voters; all nodes by default.
+    Voters,
+    /// One of the nodes; none by default.
+    Node,
+}
+
+/// The value of an option.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OptionValue {
+    /// A duration above zero.
+    Duration(Duration),
+    /// The minimum and the maximum of a duration.
+    DurationRange(Duration, Duration),
+    /// A whole number of at least 1.
+    Count(u64),
+    /// A size in bytes.
+    Size(u64),
+    /// A word.
+    Word(&'static str),
+    /// Any text.
+    Text(String),
+    /// Some of the nodes, each once.
+    Nodes(Vec<NodeId>),
+    /// One of the nodes.
+    Node(NodeId),
+}
+
+impl OptionKind {
+    /// The default value; `None` for voters and nodes.
+    #[must_use]
+    pub fn default_value(self) -> Option<OptionValue> {
+        Some(match self {
+            Self::Duration(duration) => OptionValue::Duration(duration),
+            Self::DurationRange(low, high) => OptionValue::DurationRange(low, high),
+            Self::Count(count) | Self::Limit(count) => OptionValue::Count(count),
+            Self::Size(size) => OptionValue::Size(size),
+            Self::OneOf(words) => OptionValue::Word(words[0]),
+            Self::Text(text) => OptionValue::Text(text.to_owned()),
+            Self::Command => OptionValue::Text(String::new()),
+            Self::Voters | Self::Node => return None,
+        })
+    }
+
+    /// Whether a value is of this kind.
+    fn accepts(self, value: &OptionValue) -> bool {
+        match (self, value) {
+            (Self::OneOf(words), OptionValue::Word(word)) => words.contains(word),
+            (Self::Voters, OptionValue::Nodes(_)) | (Self::Node, OptionValue::Node(_)) => true,
+            (kind, value) => kind.default_value().is_some_and(|default| {
+                std::mem::discriminant(&default) == std::mem::discriminant(value)
+            }),
+        }
+    }
+}

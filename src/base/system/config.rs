@@ -1,0 +1,154 @@
+//! The configuration of a system in one run.
+
+use std::time::Duration;
+
+use crate::primitives::ids::NodeId;
+use crate::system::{Description, OptionKind, OptionValue, Replacement};
+
+/// The options of a system and the patterns that are off: the input of the node factory.
+///
+/// The methods that read an option panic if the description has no option of this name and kind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SystemConfig {
+    pub(super) system: &'static Description,
+    options: Vec<(String, OptionValue)>,
+    off: Vec<String>,
+    node_names: Vec<String>,
+}
+
+impl SystemConfig {
+    /// Sets these options, and switches these patterns off. Other options have their defaults.
+    ///
+    /// # Panics
+    /// If the system has no such option or pattern. Scenarios are validated before.
+    #[must_use]
+    pub fn new(
+        system: &'static Description,
+        options: Vec<(String, OptionValue)>,
+        off: Vec<String>,
+    ) -> Self {
+        for (name, value) in &options {
+            let option = system.options.iter().find(|option| option.name == name);
+            assert!(
+                option.is_some_and(|option| option.kind.accepts(value)),
+                "{system:?} has no {name}: {value:?}"
+            );
+        }
+        for name in &off {
+            let exists = system.ablations.iter().any(|ablation| ablation.name == name);
+            assert!(exists, "{system:?} has no pattern {name} to switch off");
+        }
+        Self { system, options, off, node_names: Vec::new() }
+    }
+
+    /// The default options, with all patterns on.
+    #[must_use]
+    pub const fn default_of(system: &'static Description) -> Self {
+        Self { system, options: Vec::new(), off: Vec::new(), node_names: Vec::new() }
+    }
+
+    /// The same, for a cluster whose nodes have these names.
+    #[must_use]
+    pub fn with_node_names(self, node_names: Vec<String>) -> Self {
+        Self { node_names, ..self }
+    }
+
+    /// The names of the nodes in the scenario, by node id; empty without a scenario.
+    #[must_use]
+    pub fn node_names(&self) -> &[String] {
+        &self.node_names
+    }
+
+    /// The parts that a node is built from: the default ones, changed by the ablations that apply.
+    #[must_use]
+    pub fn parts<Parts: Default>(&self, table: &[Replacement<Parts>]) -> Parts {
+        let mut parts = Parts::default();
+        for (_, apply) in table.iter().filter(|(ablation, _)| self.is_off(ablation.name)) {
+            apply(&mut parts);
+        }
+        parts
+    }
+
+    /// Whether a pattern is off.
+    #[must_use]
+    pub fn is_off(&self, pattern: &str) -> bool {
+        self.off.iter().any(|name| name == pattern)
+    }
+
+    /// The value of a duration option.
+    #[must_use]
+    pub fn duration(&self, name: &str) -> Duration {
+        match self.value(name) {
+            Some(OptionValue::Duration(duration)) => duration,
+            _ => self.no_option(name, "time span"),
+        }
+    }
+
+    /// The minimum and the maximum of a duration.
+    #[must_use]
+    pub fn duration_range(&self, name: &str) -> (Duration, Duration) {
+        match self.value(name) {
+            Some(OptionValue::DurationRange(low, high)) => (low, high),
+            _ => self.no_option(name, "range of time spans"),
+        }
+    }
+
+    /// The value of a count or a size.
+    #[must_use]
+    pub fn number(&self, name: &str) -> u64 {
+        match self.value(name) {
+            Some(OptionValue::Count(number) | OptionValue::Size(number)) => number,
+            _ => self.no_option(name, "number"),
+        }
+    }
+
+    /// The value of a [`OneOf`](OptionKind::OneOf) option.
+    #[must_use]
+    pub fn word(&self, name: &str) -> &'static str {
+        match self.value(name) {
+            Some(OptionValue::Word(word)) => word,
+            _ => self.no_option(name, "word"),
+        }
+    }
+
+    /// The value of a text or command option.
+    #[must_use]
+    pub fn text(&self, name: &str) -> String {
+        match self.value(name) {
+            Some(OptionValue::Text(text)) => text,
+            _ => self.no_option(name, "text"),
+        }
+    }
+
+    /// A node, if the scenario names one.
+    #[must_use]
+    pub fn node(&self, name: &str) -> Option<NodeId> {
+        match self.value(name) {
+            Some(OptionValue::Node(node)) => Some(node),
+            None if self.kind(name) == Some(OptionKind::Node) => None,
+            _ => self.no_option(name, "node"),
+        }
+    }
+
+    /// The initial voters; `None`: all nodes.
+    #[must_use]
+    pub fn voters(&self) -> Option<&[NodeId]> {
+        self.options.iter().find_map(|(_, value)| match value {
+            OptionValue::Nodes(nodes) => Some(&nodes[..]),
+            _ => None,
+        })
+    }
+
+    fn kind(&self, name: &str) -> Option<OptionKind> {
+        self.system.options.iter().find(|option| option.name == name).map(|option| option.kind)
+    }
+
+    pub(super) fn value(&self, name: &str) -> Option<OptionValue> {
+        let option = self.options.iter().find(|(option, _)| option == name);
+        option.map(|(_, value)| value.clone()).or_else(|| self.kind(name)?.default_value())
+    }
+
+    fn no_option(&self, name: &str, kind: &str) -> ! {
+        panic!("the description of {:?} has no option `{name}` that is a {kind}", self.system)
+    }
+}

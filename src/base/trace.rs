@@ -1,0 +1,439 @@
+//! The trace of a run: all facts in order, with their causes, and their digest.
+//!
+//! Each fact is added to the digest, kept if a trace was requested, and passed to the checkers that subscribe to its class. Facts
+//! are plain data; they are only formatted if a trace is kept.
+
+pub mod excerpt;
+pub mod index;
+mod interest;
+pub mod latest;
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+
+use serde::Serialize;
+
+use crate::claim::Claim;
+use crate::history::HistoryEvent;
+use crate::node::Reply;
+use crate::node::disk::{DiskAction, DiskError, DiskFile};
+use crate::node::note::Note;
+use crate::primitives::digest::Digest;
+use crate::primitives::ids::{GroupId, NodeId, RequestId};
+use crate::primitives::sorted::SortedMap;
+use crate::primitives::time::Instant;
+use crate::primitives::traced::Traced;
+pub use crate::trace::interest::Interest;
+
+/// One end of a link. Nodes come first, then clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Endpoint(pub u32);
+
+impl From<NodeId> for Endpoint {
+    fn from(node: NodeId) -> Self {
+        Self(node.0)
+    }
+}
+
+/// The reason why a message was lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LossReason {
+    /// Random loss, or an explicit fate that replaces the random one (`elara::world::network::fates`).
+    Loss,
+    /// The link was cut when the message was sent.
+    Cut,
+    /// The link was cut while the message was in flight.
+    CutInFlight,
+    /// The link's queue was full.
+    QueueFull,
+    /// The frame was damaged and its checksum did not match.
+    Damaged,
+    /// The receiver was down.
+    ReceiverDown,
+    /// The receiver's inbound buffer was full.
+    MailboxFull,
+    /// The fault `drop-message` was aimed at this message.
+    Aimed,
+}
+
+/// How a process ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Stop {
+    /// The process crashed; the operating system and its page cache survive.
+    Crash,
+    /// The machine lost power: unsynced data may be lost.
+    PowerFailure,
+    /// The node stopped itself.
+    Exit(&'static str),
+}
+
+/// A fact of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Fact {
+    /// A node started, for the `incarnation`-th time (from 1).
+    Started {
+        /// The number of starts so far.
+        incarnation: u32,
+    },
+    /// A node stopped.
+    Stopped(Stop),
+    /// A node was paused.
+    Paused,
+    /// A paused node continued.
+    Resumed,
+    /// A node's disk was replaced by an empty one.
+    Wiped,
+    /// A node's disk may silently lose or change durable data from now on.
+    DiskSuspect,
+    /// A message was sent.
+    Sent {
+        /// The sender.
+        from: Endpoint,
+        /// The receiver.
+        to: Endpoint,
+        /// Its number on this link, from 0.
+        number: u64,
+        /// Its type.
+        kind: &'static str,
+        /// The digest of its content.
+        digest: u64,
+    },
+    /// A message arrived.
+    Delivered {
+        /// The sender.
+        from: Endpoint,
+        /// Its number on this link.
+        number: u64,
+        /// Its type.
+        kind: &'static str,
+    },
+    /// A message was lost.
+    Lost {
+        /// The receiver.
+        to: Endpoint,
+        /// Its number on this link.
+        number: u64,
+        /// Its type.
+        kind: &'static str,
+        /// The reason.
+        reason: LossReason,
+    },
+    /// A stalled link holds a message.
+    Held {
+        /// The receiver.
+        to: Endpoint,
+        /// Its number on this link.
+        number: u64,
+    },
+    /// A timer fired.
+    TimerFired {
+        /// The digest of the timer's value.
+        timer: u64,
+    },
+    /// A client's request reached a node.
+    Requested(RequestId),
+    /// A node answered a client.
+    Replied {
+        /// The client.
+        to: Endpoint,
+        /// The digest of the reply.
+        digest: u64,
+        /// The reply.
+        reply: Traced<Reply>,
+    },
+    /// A disk operation completed.
+    Disk {
+        /// The operation.
+        action: DiskAction,
+        /// The number of bytes transferred.
+        bytes: u64,
+        /// The error, if it failed.
+        error: Option<DiskError>,
+        /// The file.
+        file: Traced<DiskFile>,
+    },
+    /// A power failure decided which unsynced sectors of a disk survived.
+    DiskLost {
+        /// The number of unsynced sectors lost.
+        lost: u64,
+        /// The number that survived.
+        survived: u64,
+        /// The number that were torn.
+        torn: u64,
+        /// Whether a sync had reported some of the lost data as durable.
+        was_reported_durable: bool,
+    },
+    /// A node made a claim.
+    Claimed(Claim),
+    /// A node reached a coverage mark.
+    Marked(&'static str),
+    /// A fault began.
+    FaultBegan {
+        /// Its index in the schedule.
+        index: u32,
+        /// Its kind, for example `partition`.
+        kind: &'static str,
+    },
+    /// A fault ended.
+    FaultEnded {
+        /// Its index in the schedule.
+        index: u32,
+        /// Its kind.
+        kind: &'static str,
+    },
+    /// A phase of the run began: `calm`, `chaos`, `quiet`, `audit`.
+    PhaseBegan(&'static str),
+    /// A client invoked or completed an operation. It is boxed because facts are moved, and most are much smaller.
+    History(Box<HistoryEvent>),
+    /// A note. It is not part of the digest, because it exists only when a trace is kept.
+    Note(Box<Note>),
+    /// A node sent a message to an unknown node. The message is lost.
+    Misaddressed {
+        /// The unknown node.
+        to: NodeId,
+        /// The type of the message.
+        kind: &'static str,
+        /// The digest of its content.
+        digest: u64,
+    },
+    /// A node noticed that its connection to a peer is broken.
+    LinkDown {
+        /// The peer.
+        peer: NodeId,
+    },
+    /// The quiet phase leaves this node partitioned: the others must work without it. See `HealScope::Core` in
+    /// `elara::world::nemesis`.
+    LeftCutOff {
+        /// The index of the partition in the schedule. The node is back when this fault ends.
+        index: u32,
+    },
+}
+
+impl Fact {
+    /// The class of this fact.
+    #[must_use]
+    pub const fn class(&self) -> Interest {
+        match self {
+            Self::Claimed(claim) => match claim {
+                Claim::Role { .. } | Claim::Vote { .. } => Interest::ELECTIONS,
+                Claim::Append { .. }
+                | Claim::Truncate { .. }
+                | Claim::Snapshot { .. }
+                | Claim::Recovering
+                | Claim::Recovered { .. } => Interest::ENTRIES,
+                Claim::Durable { .. } | Claim::Commit { .. } => Interest::COMMITS,
+                Claim::Apply { .. } => Interest::APPLIED,
+                Claim::Custom { .. } => Interest::CUSTOM_CLAIMS,
+                _ => Interest::PROTOCOL_CLAIMS,
+            },
+            Self::History(_) => Interest::HISTORY,
+            Self::Started { .. }
+            | Self::Stopped(_)
+            | Self::Paused
+            | Self::Resumed
+            | Self::Wiped
+            | Self::DiskSuspect
+            | Self::FaultBegan { .. }
+            | Self::FaultEnded { .. }
+            | Self::LeftCutOff { .. }
+            | Self::PhaseBegan(_) => Interest::FAULTS,
+            Self::Sent { .. } => Interest::SENT,
+            Self::Delivered { .. }
+            | Self::Lost { .. }
+            | Self::Held { .. }
+            | Self::Misaddressed { .. } => Interest::ARRIVALS,
+            Self::Disk { .. } | Self::DiskLost { .. } => Interest::DISK,
+            Self::TimerFired { .. }
+            | Self::Requested(_)
+            | Self::Replied { .. }
+            | Self::LinkDown { .. }
+            | Self::Marked(_)
+            | Self::Note(_) => Interest::OTHER,
+        }
+    }
+}
+
+/// The node that a fact is about, if any, and the part of the node that made the claim or the note.
+pub type FactOrigin = (Option<NodeId>, GroupId);
+
+/// A fact, with its time and cause.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// The true time of the event.
+    pub at: Instant,
+    /// Its number in the run, from 1.
+    pub number: u64,
+    /// The number of the event that caused it; 0 if none did.
+    pub cause: u64,
+    /// The node; `None` for facts about clients and the world.
+    pub node: Option<NodeId>,
+    /// The part of the node that made the claim or the note; group 0 for all other facts.
+    pub group: GroupId,
+    /// The fact.
+    pub fact: Fact,
+}
+
+/// The time and the number of an event. It is displayed as the time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Moment {
+    /// The time.
+    pub at: Instant,
+    /// The number of the event.
+    pub event: u64,
+}
+
+impl fmt::Display for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.at.fmt(f)
+    }
+}
+
+impl From<Moment> for Instant {
+    fn from(moment: Moment) -> Self {
+        moment.at
+    }
+}
+
+impl Event {
+    /// Identifies the event, for later reference.
+    #[must_use]
+    pub const fn moment(&self) -> Moment {
+        Moment { at: self.at, event: self.number }
+    }
+
+    /// The node or client at which the event happened, if any, in a cluster of `nodes` nodes. The loss of a message happens at
+    /// its sender. `find` looks up an earlier event by its number.
+    pub fn endpoint<'a>(
+        &self,
+        nodes: usize,
+        find: impl FnOnce(u64) -> Option<&'a Self>,
+    ) -> Option<Endpoint> {
+        if let Some(node) = self.node {
+            return Some(node.into());
+        }
+        match &self.fact {
+            Fact::Sent { from, .. } => Some(*from),
+            Fact::History(history) => Some(Endpoint(nodes as u32 + history.client.0)),
+            Fact::Delivered { .. } | Fact::Lost { .. } | Fact::Held { .. } => {
+                let Fact::Sent { from, to, .. } = find(self.cause)?.fact else { return None };
+                Some(if matches!(self.fact, Fact::Delivered { .. }) { to } else { from })
+            }
+            _ => None,
+        }
+    }
+
+    /// The claim, and the node that made it, if the fact is a claim.
+    #[must_use]
+    pub const fn claim(&self) -> Option<(NodeId, &Claim)> {
+        match (&self.fact, self.node) {
+            (Fact::Claimed(claim), Some(node)) => Some((node, claim)),
+            _ => None,
+        }
+    }
+}
+
+/// The first pair of events at which two runs differ, or `None` if the runs are equal. Within the pair, `None` stands for the end
+/// of a run.
+#[must_use]
+pub fn first_difference<'a>(
+    one: &'a [Event],
+    other: &'a [Event],
+) -> Option<(Option<&'a Event>, Option<&'a Event>)> {
+    let differs = one.iter().zip(other).position(|(left, right)| left != right);
+    let index = differs.unwrap_or(one.len().min(other.len()));
+    match (one.get(index), other.get(index)) {
+        (None, None) => None,
+        events => Some(events),
+    }
+}
+
+/// Flags in the message numbers of the digest, which distinguish sent messages from delivered ones.
+const SENT: u64 = 1 << 62;
+const DELIVERED: u64 = 1 << 63;
+
+/// The digest of a run's facts, and optionally the facts themselves.
+#[derive(Debug, Default)]
+pub struct Trace {
+    digest: Digest,
+    last_number: u64,
+    events: Option<Vec<Event>>,
+    descriptions: SortedMap<u64, String>,
+}
+
+impl Trace {
+    /// A trace that keeps every event, in memory proportional to the run.
+    #[must_use]
+    pub fn kept() -> Self {
+        Self { events: Some(Vec::new()), ..Self::default() }
+    }
+
+    /// Whether events are kept.
+    #[must_use]
+    pub const fn is_kept(&self) -> bool {
+        self.events.is_some()
+    }
+
+    /// The number of kept events.
+    #[must_use]
+    pub fn kept_count(&self) -> usize {
+        self.events.as_ref().map_or(0, Vec::len)
+    }
+
+    /// Adds a fact to the digest, and gives it a number.
+    #[inline]
+    pub fn fold(&mut self, at: Instant, (node, group): FactOrigin, fact: &Fact) -> u64 {
+        self.last_number += 1;
+        let part = u64::from(group.0) << 32;
+        let origin = node.map_or(u64::MAX, |node| part | u64::from(node.0));
+        match *fact {
+            Fact::Note(_) => {}
+            // Half of all facts are sent or delivered messages, so these are packed into four words. The type of a message is
+            // left out, because its digest covers it.
+            Fact::Sent { from, to, number, digest, .. } => {
+                let ends = u64::from(from.0) << 32 | u64::from(to.0);
+                self.fold_words([at.as_nanos(), number | SENT, ends, digest]);
+            }
+            Fact::Delivered { from, number, .. } => {
+                self.fold_words([at.as_nanos(), number | DELIVERED, origin, u64::from(from.0)]);
+            }
+            _ => {
+                self.fold_words([at.as_nanos(), origin]);
+                fact.hash(&mut self.digest);
+            }
+        }
+        self.last_number
+    }
+
+    #[inline]
+    fn fold_words<const COUNT: usize>(&mut self, words: [u64; COUNT]) {
+        for word in words {
+            self.digest.word(word);
+        }
+    }
+
+    /// Keeps an event, if events are kept.
+    #[inline]
+    pub fn keep(&mut self, event: &Event) {
+        if let Some(events) = &mut self.events {
+            events.push(event.clone());
+        }
+    }
+
+    /// Adds a description of the last fact: the content of a message, or the name of a timer.
+    pub fn describe(&mut self, text: impl Into<String>) {
+        self.descriptions.insert(self.last_number, text.into());
+    }
+
+    /// The digest of all facts so far.
+    #[must_use]
+    pub fn digest(&self) -> u64 {
+        self.digest.finish()
+    }
+
+    /// The kept events, and the nodes' descriptions of some of them, by event number.
+    #[must_use]
+    pub fn into_events(self) -> (Vec<Event>, SortedMap<u64, String>) {
+        (self.events.unwrap_or_default(), self.descriptions)
+    }
+}

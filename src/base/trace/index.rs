@@ -1,0 +1,338 @@
+//! An index of a kept trace. Explanations ask it many questions, and none of them may cost a pass over a million events.
+
+use crate::claim::agreement::Agreement;
+use crate::claim::{Claim, Role};
+use crate::history::{HistoryEvent, Phase, Value};
+use crate::primitives::ids::{GroupId, NodeId, RequestId};
+use crate::primitives::sorted::SortedMap;
+use crate::trace::{Event, Fact, Interest, LossReason};
+
+/// An operation of a client, with its events.
+#[derive(Clone, Copy, Debug)]
+pub struct TracedOperation<'a> {
+    /// The event of its invocation.
+    pub begin: &'a Event,
+    /// The invocation.
+    pub invoked: &'a HistoryEvent,
+    /// The event of its completion, and the completion; `None` if the run ended before.
+    pub end: Option<(&'a Event, &'a HistoryEvent)>,
+}
+
+impl<'a> TracedOperation<'a> {
+    /// The completion, if the operation has ended.
+    #[must_use]
+    pub fn ended(&self) -> Option<&'a HistoryEvent> {
+        self.end.map(|(_, ended)| ended)
+    }
+
+    /// The completion, if the operation has succeeded.
+    #[must_use]
+    pub fn succeeded(&self) -> Option<&'a HistoryEvent> {
+        self.ended().filter(|ended| ended.phase == Phase::Ok)
+    }
+}
+
+/// The content of a log entry, as far as the trace shows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EntryOrigin {
+    /// The request of a client.
+    Request(RequestId),
+    /// The entry with which a leader begins its generation.
+    NoOp,
+}
+
+/// A trace, and the tables that find its events. Building it takes one pass, and a sort of the requests and the log entries.
+#[derive(Debug, Default)]
+pub struct TraceIndex<'a> {
+    events: &'a [Event],
+    /// The class of each event.
+    classes: Vec<Interest>,
+    notes: Vec<&'a Event>,
+    /// The first restart of each node that has one.
+    restarts: Vec<&'a Event>,
+    operations: Vec<TracedOperation<'a>>,
+    /// The following tables are sorted by their keys. Equal keys are in the order of the trace.
+    operation_of: Vec<(RequestId, usize)>,
+    arrivals: Vec<(RequestId, &'a Event)>,
+    applications: Vec<(RequestId, &'a Event)>,
+    /// For each digest, the claims that put it into a log or apply it.
+    entries: Vec<(u64, &'a Event)>,
+    has_promises: bool,
+    has_groups: bool,
+}
+
+impl<'a> TraceIndex<'a> {
+    /// Indexes a trace whose events are in the order of their numbers.
+    #[must_use]
+    pub fn new(events: &'a [Event]) -> Self {
+        let classes = events.iter().map(|event| event.fact.class()).collect();
+        let mut index = Self { events, classes, ..Self::default() };
+        let mut in_flight: SortedMap<u64, usize> = SortedMap::new();
+        for event in events {
+            match &event.fact {
+                Fact::Claimed(claim) => index.add_claim(event, claim),
+                Fact::Requested(request) => index.arrivals.push((*request, event)),
+                Fact::Note(_) => index.notes.push(event),
+                Fact::Started { incarnation: 2 } => index.restarts.push(event),
+                Fact::History(invoked) if invoked.phase == Phase::Invoke => {
+                    in_flight.insert(invoked.process, index.operations.len());
+                    index.operation_of.push((invoked.request, index.operations.len()));
+                    index.operations.push(TracedOperation { begin: event, invoked, end: None });
+                }
+                Fact::History(ended) => {
+                    if let Some(position) = in_flight.remove(&ended.process) {
+                        index.operations[position].end = Some((event, ended));
+                    }
+                }
+                _ => {}
+            }
+        }
+        index.operation_of.sort_by_key(|(request, _)| *request);
+        index.arrivals.sort_by_key(|(request, _)| *request);
+        index.applications.sort_by_key(|(request, _)| *request);
+        index.entries.sort_by_key(|(digest, _)| *digest);
+        index
+    }
+
+    fn add_claim(&mut self, event: &'a Event, claim: &Claim) {
+        self.has_groups |= event.group.0 != 0;
+        self.has_promises |= matches!(claim, Claim::Agreement(Agreement::Accepted { .. }));
+        if let Claim::Apply { request: Some(request), .. } = claim {
+            self.applications.push((*request, event));
+        }
+        if let Some(digest) = claim.entry() {
+            self.entries.push((digest, event));
+        }
+    }
+
+    /// All events.
+    #[must_use]
+    pub const fn events(&self) -> &'a [Event] {
+        self.events
+    }
+
+    /// The events before the one with this number.
+    #[must_use]
+    pub fn before(&self, number: u64) -> &'a [Event] {
+        &self.events[..self.events.partition_point(|event| event.number < number)]
+    }
+
+    /// The events after the one with this number.
+    #[must_use]
+    pub fn after(&self, number: u64) -> &'a [Event] {
+        &self.events[self.before(number + 1).len()..]
+    }
+
+    /// The event with this number.
+    #[must_use]
+    pub fn event(&self, number: u64) -> Option<&'a Event> {
+        // A whole trace has no gaps.
+        let is_it = |event: &&Event| event.number == number;
+        let in_place = self.events.get((number as usize).wrapping_sub(1)).filter(is_it);
+        in_place.or_else(|| self.events.get(self.before(number).len()).filter(is_it))
+    }
+
+    /// The events of these classes, in order, up to and including the one with the number `last`.
+    #[must_use]
+    pub fn select(&self, classes: Interest, last: u64) -> Vec<&'a Event> {
+        let events = self.before(last.saturating_add(1)).iter().zip(&self.classes);
+        events.filter(|(_, class)| class.intersects(classes)).map(|(event, _)| event).collect()
+    }
+
+    /// Whether the node of an event has restarted before it.
+    #[must_use]
+    pub fn follows_restart(&self, event: &Event) -> bool {
+        self.restarts.iter().any(|it| it.node == event.node && it.number < event.number)
+    }
+
+    /// The notes of all nodes, in order.
+    #[must_use]
+    pub fn notes(&self) -> &[&'a Event] {
+        &self.notes
+    }
+
+    /// The operations, in the order of their invocations.
+    #[must_use]
+    pub fn operations(&self) -> &[TracedOperation<'a>] {
+        &self.operations
+    }
+
+    /// The operation that sent this request. The request that opens a session has none.
+    #[must_use]
+    pub fn operation(&self, request: RequestId) -> Option<&TracedOperation<'a>> {
+        rows(&self.operation_of, &request).next().map(|position| &self.operations[position])
+    }
+
+    /// The operations on this key that were invoked before the event with the number `last`, in order.
+    #[must_use]
+    pub fn operations_on(&self, key: &Value, last: u64) -> Vec<&TracedOperation<'a>> {
+        let earlier = self.operations.iter().take_while(|it| it.begin.number < last);
+        earlier.filter(|it| it.invoked.operation.key == *key).collect()
+    }
+
+    /// The losses of messages for one of these reasons, up to and including the event with the number `last`.
+    #[must_use]
+    pub fn losses(&self, reasons: &[LossReason], last: u64) -> Vec<&'a Event> {
+        let mut losses = self.select(Interest::ARRIVALS, last);
+        losses
+            .retain(|it| matches!(&it.fact, Fact::Lost { reason, .. } if reasons.contains(reason)));
+        losses
+    }
+
+    /// The nodes that claim entries of a log in this group.
+    #[must_use]
+    pub fn replicas(&self, group: GroupId) -> Vec<NodeId> {
+        let mut nodes = Vec::new();
+        for (_, event) in self.entries.iter().filter(|(_, event)| event.group == group) {
+            if let Some((node, Claim::Append { .. } | Claim::Agreement(Agreement::Accepted { .. }))) =
+                event.claim()
+                && !nodes.contains(&node)
+            {
+                nodes.push(node);
+            }
+        }
+        nodes
+    }
+
+    /// The requests that one replica executed in two entries of its log, each with the first two such claims.
+    #[must_use]
+    pub fn repeated_executions(&self) -> Vec<(RequestId, &'a Event, &'a Event)> {
+        let position = |event: &Event| match event.fact {
+            Fact::Claimed(Claim::Apply { index, .. }) => index.0,
+            _ => 0,
+        };
+        let requests = self.applications.chunk_by(|one, other| one.0 == other.0);
+        let repeated = requests.filter_map(|claims| {
+            let (request, first) = claims[0];
+            let is_second = |it: &&Event| {
+                (it.node, it.group) == (first.node, first.group) && position(it) > position(first)
+            };
+            Some((request, first, claims.iter().map(|(_, event)| *event).find(is_second)?))
+        });
+        repeated.collect()
+    }
+
+    /// The events at which a request reached a node, in order.
+    #[must_use]
+    pub fn arrivals(&self, request: RequestId) -> Vec<&'a Event> {
+        rows(&self.arrivals, &request).collect()
+    }
+
+    /// The claims that a request was executed, in order.
+    #[must_use]
+    pub fn applications(&self, request: RequestId) -> Vec<&'a Event> {
+        rows(&self.applications, &request).collect()
+    }
+
+    /// The claims about the log entry with this digest ([`Claim::entry`]), in order.
+    #[must_use]
+    pub fn claims_about(&self, digest: u64) -> Vec<&'a Event> {
+        rows(&self.entries, &digest).collect()
+    }
+
+    /// Whether any node has accepted a Paxos proposal. Votes are then promises.
+    #[must_use]
+    pub const fn has_promises(&self) -> bool {
+        self.has_promises
+    }
+
+    /// Whether nodes make claims in several groups, each with a log and a leader of its own.
+    #[must_use]
+    pub const fn has_groups(&self) -> bool {
+        self.has_groups
+    }
+
+    /// The request, the claims and the notes of the handler that `event` belongs to, in order.
+    #[must_use]
+    pub fn handler_of(&self, event: &Event) -> Vec<&'a Event> {
+        let mut handler: Vec<&Event> = Vec::new();
+        let mut has_begun = false;
+        // The input may wait for earlier handlers, and other requests arrive while this one waits for the disk.
+        let from = if event.cause == 0 { event.number - 1 } else { event.cause };
+        for other in self.after(from).iter().take(HANDLER_EVENTS_MAX) {
+            let is_effect = matches!(other.fact, Fact::Claimed(_) | Fact::Note(_));
+            if other.node != event.node || !is_effect && !matches!(other.fact, Fact::Requested(_)) {
+                continue;
+            }
+            if other.cause == event.cause {
+                has_begun |= is_effect;
+                handler.push(other);
+            } else if is_effect && has_begun {
+                break;
+            }
+        }
+        handler
+    }
+
+    /// The content of the log entry with this digest; `None` if the trace leaves any doubt about it.
+    #[must_use]
+    pub fn origin_of(&self, digest: u64) -> Option<EntryOrigin> {
+        let executed = rows(&self.entries, &digest).find_map(|event| match event.fact {
+            Fact::Claimed(Claim::Apply { request, .. }) => request,
+            _ => None,
+        });
+        if let Some(request) = executed {
+            return Some(EntryOrigin::Request(request));
+        }
+        // No node has executed it. But a handler that creates only this entry creates it for its input.
+        let created = rows(&self.entries, &digest).next()?;
+        let handler = self.handler_of(created);
+        let creates_another = |event: &&Event| {
+            let other = event.claim().and_then(|(_, claim)| claim.entry());
+            other.is_some_and(|other| {
+                let first = rows(&self.entries, &other).next();
+                other != digest && first.is_some_and(|first| first.number == event.number)
+            })
+        };
+        if handler.iter().any(creates_another) {
+            return None;
+        }
+        handler.iter().find_map(|event| match event.fact {
+            Fact::Requested(request) => Some(EntryOrigin::Request(request)),
+            Fact::Claimed(Claim::Role { role: Role::Leader, .. }) => Some(EntryOrigin::NoOp),
+            _ => None,
+        })
+    }
+
+    /// The last event before `now` that brought `node` a message from `sender`, and the last message since that was lost
+    /// or is still in flight: the event of its loss, or of its sending.
+    #[must_use]
+    pub fn last_heard(
+        &self,
+        now: &Event,
+        node: NodeId,
+        sender: NodeId,
+    ) -> (Option<&'a Event>, Option<&'a Event>) {
+        let (mut lost, mut sent) = (None, None);
+        for event in self.before(now.number).iter().rev() {
+            match event.fact {
+                Fact::Delivered { from, .. }
+                    if (event.node, from) == (Some(node), sender.into()) =>
+                {
+                    return (Some(event), lost.or(sent));
+                }
+                Fact::Lost { to, .. } if (event.node, to) == (Some(sender), node.into()) => {
+                    lost.get_or_insert(event);
+                }
+                Fact::Sent { from, to, .. } if (from, to) == (sender.into(), node.into()) => {
+                    sent.get_or_insert(event);
+                }
+                _ => {}
+            }
+        }
+        (None, lost.or(sent))
+    }
+}
+
+/// How many events after an input are searched for its handler.
+const HANDLER_EVENTS_MAX: usize = 10_000;
+
+/// The values of a sorted table that have this key.
+fn rows<'t, K: Ord, V: Copy>(
+    table: &'t [(K, V)],
+    key: &K,
+) -> impl Iterator<Item = V> + use<'t, K, V> {
+    let from = table.partition_point(|(other, _)| other < key);
+    let to = table.partition_point(|(other, _)| other <= key);
+    table[from..to].iter().map(|(_, value)| *value)
+}

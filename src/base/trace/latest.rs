@@ -1,0 +1,50 @@
+//! The latest claims of nodes. A reader who skips a part of a run needs these claims to know the state of the nodes after it.
+
+use std::mem::discriminant;
+
+use crate::claim::Claim;
+use crate::node::note::NoteKind;
+use crate::primitives::ids::{GroupId, NodeId};
+use crate::primitives::sorted::SortedMap;
+use crate::trace::{Event, Fact};
+
+/// The last claim of each kind that each part of each node makes in these events, and a node's last note about each other node,
+/// in the order of the trace. What a node said before it stopped is left out.
+#[must_use]
+pub fn latest_claims(events: &[Event]) -> Vec<&Event> {
+    let mut claims: SortedMap<(NodeId, GroupId), Vec<&Event>> = SortedMap::new();
+    let mut notes: SortedMap<(NodeId, NodeId), &Event> = SortedMap::new();
+    for event in events {
+        let Some(node) = event.node else { continue };
+        match &event.fact {
+            Fact::Claimed(claim) => {
+                let latest = claims.entry((node, event.group)).or_default();
+                latest.retain(|it| !it.claim().is_some_and(|(_, it)| are_of_one_kind(it, claim)));
+                latest.push(event);
+            }
+            Fact::Note(note) => {
+                if let NoteKind::Knows(other) = note.kind {
+                    notes.insert((node, other), event);
+                }
+            }
+            Fact::Stopped(_) => {
+                claims.retain(|(of, _), _| *of != node);
+                notes.retain(|(of, _), _| *of != node);
+            }
+            _ => {}
+        }
+    }
+    let mut all: Vec<&Event> = claims.into_values().flatten().chain(notes.into_values()).collect();
+    all.sort_by_key(|event| event.number);
+    all
+}
+
+fn are_of_one_kind(one: &Claim, other: &Claim) -> bool {
+    match (one, other) {
+        (Claim::Custom { name: one, .. }, Claim::Custom { name: other, .. })
+        | (Claim::Gauge { resource: one, .. }, Claim::Gauge { resource: other, .. }) => {
+            one == other
+        }
+        _ => discriminant(one) == discriminant(other),
+    }
+}

@@ -1,0 +1,353 @@
+//! The words for events. Terminals, pictures, pages, sweeps and test reports all get an event's sentence and label here.
+//!
+//! Code decides by the types of events, never by their words. So nothing reads these sentences, and they may change freely.
+//!
+//! Checkers and nodes also write free text: messages of violations, and notes. They do not know the names of nodes, or the
+//! operation behind a request. So they write *references*, which [`Words::resolve`] replaces:
+//!
+//! | reference | written with | becomes |
+//! |---|---|---|
+//! | `node#0` | `{node}` | `n1` |
+//! | `request s1.2` | `request {request}` | `c0's write of 5 to key 0` |
+//! | `0x00c0ffee00c0ffee` | `{digest:#018x}` | the content of that log entry, or else four digits |
+
+mod claims;
+mod facts;
+mod logs;
+pub mod operations;
+pub mod pictures;
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::claim::Claim;
+use crate::history::Value;
+use crate::primitives::ids::{ClientId, GroupId, NodeId, RequestId};
+use crate::primitives::sorted::SortedMap;
+use crate::trace::index::{EntryOrigin, TraceIndex};
+use crate::trace::{Endpoint, Event, Fact};
+pub use crate::words::facts::{loss_reason, rust_name};
+
+/// An event in words.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sentence {
+    /// The node, the client or the thing that it is about: `n1`, `n1's election timer`.
+    pub subject: String,
+    /// The rest: `votes for n2 in generation 3`.
+    pub clause: String,
+    /// The reason, or another detail that may be left out; empty if there is none.
+    pub detail: String,
+}
+
+impl fmt::Display for Sentence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let space = if self.subject.is_empty() { "" } else { " " };
+        let colon = if self.detail.is_empty() { "" } else { ": " };
+        write!(f, "{}{space}{}{colon}{}", self.subject, self.clause, self.detail)
+    }
+}
+
+/// The words for the events of one run. The default knows no run, and writes references instead of names.
+#[derive(Debug, Default)]
+pub struct Words<'a> {
+    nodes: &'a [String],
+    clients: usize,
+    index: TraceIndex<'a>,
+    descriptions: Option<&'a SortedMap<u64, String>>,
+}
+
+impl<'a> Words<'a> {
+    /// The words for a cluster with these nodes and this many clients. Requests and digests stay references.
+    #[must_use]
+    pub fn of_cluster(nodes: &'a [String], clients: usize) -> Self {
+        Self { nodes, clients, ..Self::default() }
+    }
+
+    /// Adds the trace of the run, and the nodes' descriptions of its timers and messages. This indexes the trace, so do it once.
+    #[must_use]
+    pub fn with_trace(self, trace: &'a [Event], descriptions: &'a SortedMap<u64, String>) -> Self {
+        Self { index: TraceIndex::new(trace), descriptions: Some(descriptions), ..self }
+    }
+
+    /// The index of the trace.
+    #[must_use]
+    pub const fn index(&self) -> &TraceIndex<'a> {
+        &self.index
+    }
+
+    /// The name of a node.
+    #[must_use]
+    pub fn node(&self, node: NodeId) -> String {
+        self.nodes.get(node.index()).cloned().unwrap_or_else(|| node.to_string())
+    }
+
+    /// The name of a node, with the group if nodes have several: `n1 (group 2)`.
+    #[must_use]
+    pub fn replica(&self, node: NodeId, group: GroupId) -> String {
+        let name = self.node(node);
+        if self.index.has_groups() || group.0 != 0 { format!("{name} ({group})") } else { name }
+    }
+
+    /// The name of a client: `c0`, `c1` ..., or `administrator`, `administrator-2` ...
+    #[must_use]
+    pub fn client(&self, client: ClientId) -> String {
+        match client.index().checked_sub(self.clients).filter(|_| !self.nodes.is_empty()) {
+            None => client.to_string(),
+            Some(0) => "administrator".into(),
+            Some(earlier) => format!("administrator-{}", earlier + 1),
+        }
+    }
+
+    /// The name of a node or a client.
+    #[must_use]
+    pub fn endpoint(&self, Endpoint(number): Endpoint) -> String {
+        match number.checked_sub(self.nodes.len() as u32) {
+            Some(client) if !self.nodes.is_empty() => self.client(ClientId(client)),
+            _ => self.node(NodeId(number)),
+        }
+    }
+
+    /// The node or client at which an event happened, if any. The loss of a message happens at its sender.
+    #[must_use]
+    pub fn endpoint_of(&self, event: &Event) -> Option<Endpoint> {
+        event.endpoint(self.nodes.len(), |number| self.index.event(number))
+    }
+
+    /// A request as a noun: `c0's write of 5 to key 0`.
+    #[must_use]
+    pub fn request(&self, request: RequestId) -> String {
+        if let Some(operation) = self.index.operation(request) {
+            let client = self.client(operation.invoked.client);
+            return format!("{client}'s {}", operations::noun(&operation.invoked.operation));
+        }
+        // A client opens a session with request 0, which is not in its history.
+        let arrival = self.index.arrivals(request).first().copied();
+        match arrival.and_then(|arrival| self.index.event(arrival.cause)).map(|it| &it.fact) {
+            Some(Fact::Delivered { from, .. }) if request.sequence == 0 => {
+                format!("{}'s new session", self.endpoint(*from))
+            }
+            _ => format!("{REQUEST}{request}"),
+        }
+    }
+
+    /// The content of a log entry as a noun. Any other digest, and an entry of unknown content, is shown by four digits.
+    #[must_use]
+    pub fn content(&self, digest: u64) -> String {
+        match self.index.origin_of(digest) {
+            Some(EntryOrigin::Request(request)) => self.request(request),
+            Some(EntryOrigin::NoOp) => "the no-op of a new leader".into(),
+            None => self.digits(digest),
+        }
+    }
+
+    /// The content of a log entry in one or two words, for pictures: `write 5`.
+    #[must_use]
+    pub fn short_content(&self, digest: u64) -> String {
+        match self.index.origin_of(digest) {
+            Some(EntryOrigin::Request(request)) => match self.index.operation(request) {
+                Some(operation) => match &operation.invoked.operation {
+                    it if matches!(it.value, Value::Int(_)) => {
+                        format!("{} {}", it.function, it.value)
+                    }
+                    it => it.function.to_string(),
+                },
+                None => "session".into(),
+            },
+            Some(EntryOrigin::NoOp) => "no-op".into(),
+            None => self.digits(digest),
+        }
+    }
+
+    /// Enough digits of a digest or a random id to tell it from the others in one explanation.
+    fn digits(&self, digest: u64) -> String {
+        if self.descriptions.is_some() {
+            format!("#{:04x}", digest & 0xffff)
+        } else {
+            format!("{digest:#018x}")
+        }
+    }
+
+    /// Replaces the references in a free text by names. A reference to something unknown stays.
+    #[must_use]
+    pub fn resolve(&self, text: &str) -> String {
+        let (mut resolved, mut rest) = (String::with_capacity(text.len()), text);
+        while let Some(first) = rest.chars().next() {
+            // Text in quotation marks is the value of a client.
+            let begins_word =
+                !resolved.ends_with(|last: char| last.is_alphanumeric() || last == '"');
+            let reference = if begins_word { Reference::parse(rest) } else { None };
+            let Some((reference, after)) = reference else {
+                resolved.push(first);
+                rest = &rest[first.len_utf8()..];
+                continue;
+            };
+            resolved += &match reference {
+                Reference::Node(node) => self.node(node),
+                Reference::Request(request) => self.request(request),
+                Reference::Digest(digest) => self.content(digest),
+            };
+            rest = after;
+        }
+        resolved
+    }
+}
+
+const REQUEST: &str = "request ";
+
+/// A reference in a free text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reference {
+    /// To a node.
+    Node(NodeId),
+    /// To the request of a client.
+    Request(RequestId),
+    /// To a log entry, a state or a transaction.
+    Digest(u64),
+}
+
+impl Reference {
+    /// The reference with which a text begins, and the rest of the text.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<(Self, &str)> {
+        fn number(text: &str, radix: u32) -> Option<(u64, &str)> {
+            let (digits, rest) =
+                text.split_at(text.chars().take_while(|it| it.is_digit(radix)).count());
+            Some((u64::from_str_radix(digits, radix).ok()?, rest))
+        }
+        if let Some(rest) = text.strip_prefix("node#") {
+            let (node, rest) = number(rest, 10)?;
+            return Some((Self::Node(NodeId(node.try_into().ok()?)), rest));
+        }
+        if let Some(digits) = text.strip_prefix("0x") {
+            let (digest, rest) = number(digits, 16)?;
+            return (digits.len() - rest.len() == 16).then_some((Self::Digest(digest), rest));
+        }
+        let (session, rest) = number(text.strip_prefix(REQUEST)?.strip_prefix('s')?, 10)?;
+        let (read, rest) = match rest.strip_prefix(".r") {
+            Some(rest) => (RequestId::READ, rest),
+            None => (0, rest.strip_prefix('.')?),
+        };
+        let (sequence, rest) = number(rest, 10)?;
+        Some((Self::Request(RequestId { session: session | read, sequence }), rest))
+    }
+}
+
+impl fmt::Display for Claim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Fact::Claimed(*self).fmt(f)
+    }
+}
+
+impl fmt::Display for Fact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Words::default().predicate(self).fmt(f)
+    }
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "#{} {} {}", self.number, self.at, Words::default().sentence(self))
+    }
+}
+
+/// Joins items as in a sentence: `n1, n2 and n3`.
+#[must_use]
+pub fn join_list(mut items: Vec<String>) -> String {
+    let Some(last) = items.pop() else { return "nobody".to_owned() };
+    if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
+}
+
+/// A number with thousands separators.
+#[must_use]
+pub fn with_thousands_separators(number: u64) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// A number with its noun: `1 read`, `2,000 reads`.
+#[must_use]
+pub fn count_of(count: u64, noun: &str) -> String {
+    format!("{} {noun}{}", with_thousands_separators(count), if count == 1 { "" } else { "s" })
+}
+
+/// A span of time, rounded down to the millisecond, or to the microsecond if it is shorter than a millisecond.
+#[must_use]
+pub fn format_duration(span: Duration) -> String {
+    let (seconds, millis) = (span.as_secs(), span.subsec_millis());
+    match (seconds, millis) {
+        (0, 0) if span.is_zero() => "0 s".into(),
+        (0, 0) => format!("{} us", span.subsec_micros()),
+        (0, _) => format!("{millis} ms"),
+        (_, 0) => format!("{seconds} s"),
+        _ => format!("{seconds}.{} s", format!("{millis:03}").trim_end_matches('0')),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{EndedBy, HistoryEvent, Operation, Phase};
+    use crate::primitives::ids::{Generation, LogIndex};
+    use crate::primitives::time::Instant;
+
+    const WRITE: RequestId = RequestId { session: 8_589_934_594, sequence: 33 };
+
+    fn trace(facts: Vec<(u64, Fact)>) -> Vec<Event> {
+        let event = |(number, (cause, fact)): (u64, (u64, Fact))| {
+            let node = (!matches!(fact, Fact::History(_))).then_some(NodeId(0));
+            Event { at: Instant::ZERO, number, cause, node, group: GroupId(0), fact }
+        };
+        (1..).zip(facts).map(event).collect()
+    }
+
+    fn invocation() -> Fact {
+        Fact::History(Box::new(HistoryEvent {
+            at: Instant::ZERO,
+            process: 0,
+            client: ClientId(0),
+            request: WRITE,
+            phase: Phase::Invoke,
+            operation: Operation::new("write", 0, 5),
+            version: 0,
+            reason: "",
+            ended_by: EndedBy::Nothing,
+        }))
+    }
+
+    fn append(digest: u64) -> Fact {
+        Fact::Claimed(Claim::Append { index: LogIndex(digest), generation: Generation(1), digest })
+    }
+
+    fn resolved(trace: &[Event], text: &str) -> String {
+        let (nodes, descriptions) = (["e1".to_owned(), "w1".to_owned()], SortedMap::new());
+        Words::of_cluster(&nodes, 1).with_trace(trace, &descriptions).resolve(text)
+    }
+
+    #[test]
+    fn references_become_names() {
+        let trace = trace(vec![(0, invocation()), (1, Fact::Requested(WRITE)), (1, append(7))]);
+        let text = format!("{} has {:#018x} for request {WRITE}", NodeId(1), 7);
+        let write = "c0's write of 5 to key 0";
+        assert_eq!(resolved(&trace, &text), format!("w1 has {write} for {write}"));
+    }
+
+    #[test]
+    fn the_values_of_clients_and_unknown_references_stay() {
+        let text = r#"node#10, node#, enode#0, request s1.r2, 1234567890123456, 0x12, "node#0", "0x0000000000000007""#;
+        assert_eq!(resolved(&[], text), text);
+    }
+
+    #[test]
+    fn the_entries_of_a_batch_are_not_named_after_the_last_request() {
+        let facts =
+            vec![(0, invocation()), (1, Fact::Requested(WRITE)), (1, append(7)), (1, append(8))];
+        assert_eq!(resolved(&trace(facts), &format!("{:#018x}", 7)), "#0007");
+    }
+}

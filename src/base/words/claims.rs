@@ -1,0 +1,308 @@
+//! The claims of nodes in words.
+
+use crate::claim::agreement::{Agreement, CommitVote, Decision};
+use crate::claim::delivery::{ChannelFrame, Delivery};
+use crate::claim::membership::{Membership, Opinion};
+use crate::claim::ownership::{KeyRange, Ownership};
+use crate::claim::versioning::Versioning;
+use crate::claim::{Claim, Role, RoleEvent};
+use crate::primitives::ids::{LogIndex, NodeId};
+use crate::words::Words;
+
+impl Words<'_> {
+    /// A claim as a clause about its node: `votes for n2 in generation 3`.
+    #[must_use]
+    pub fn claim(&self, claim: &Claim) -> String {
+        match *claim {
+            Claim::Role { generation, role, .. } => match role {
+                Role::Leader => format!("becomes leader of {generation}"),
+                Role::Candidate => format!("asks for {}s in {generation}", self.vote()),
+                Role::Follower => format!("is a follower in {generation}"),
+                Role::Learner => format!("is a learner in {generation}"),
+            },
+            Claim::Vote { generation, candidate } if self.index.has_promises() => {
+                format!(
+                    "promises {} to accept nothing older than {generation}",
+                    self.node(candidate)
+                )
+            }
+            Claim::Vote { generation, candidate } => {
+                format!("votes for {} in {generation}", self.node(candidate))
+            }
+            Claim::Append { index, generation, digest } => {
+                format!("appends {index} of {generation} ({})", self.content(digest))
+            }
+            Claim::Truncate { from } => format!("truncates its log from {from} on"),
+            Claim::Durable { index } => format!("has its log durable through {index}"),
+            Claim::Snapshot { index, generation, .. } => {
+                format!("has a snapshot through {index} of {generation}")
+            }
+            Claim::Commit { index } => format!("counts {index} as committed"),
+            Claim::Apply { index, digest, request } => {
+                let content = request.map_or_else(|| self.content(digest), |it| self.request(it));
+                format!("applies {index} ({content})")
+            }
+            Claim::Recovering => "starts to read its disk".into(),
+            Claim::Recovered { last: LogIndex(0), .. } => "is back".into(),
+            Claim::Recovered { last, .. } => format!("is back, and its log ends at {last}"),
+            Claim::LeaseHeld { resource, token } => {
+                format!("holds the lease on {resource} with token {token}")
+            }
+            Claim::LeaseEnded { resource, token } => {
+                format!("gives up the lease on {resource} with token {token}")
+            }
+            Claim::Custom { name, a, b: None } => format!("claims {name} {a}"),
+            Claim::Custom { name, a, b: Some(b) } => format!("claims {name} {a}, {b}"),
+            Claim::Shown { index, digest, .. } => {
+                format!("shows a reader {index} ({})", self.content(digest))
+            }
+            Claim::TokenAccepted { resource, token, holder } => {
+                format!(
+                    "accepts a write of holder {holder} to resource {resource} under token {token}"
+                )
+            }
+            Claim::Holds { object, digest } => {
+                format!("holds version {} of object {object}", self.digits(digest))
+            }
+            Claim::Stamped { stamp, .. } => format!("issues timestamp {stamp}"),
+            Claim::Gauge { resource, value, cap } => {
+                format!("uses {value} of {resource}; the limit is {cap}")
+            }
+            Claim::Agreement(claim) => self.agreement(claim),
+            Claim::Versioning(claim) => self.versioning(claim),
+            Claim::Membership(claim) => self.membership(claim),
+            Claim::Ownership(claim) => self.ownership(claim),
+            Claim::Delivery(claim) => self.delivery(claim),
+        }
+    }
+
+    /// `vote`, or `promise` in a run of Paxos.
+    #[must_use]
+    pub const fn vote(&self) -> &'static str {
+        if self.index.has_promises() { "promise" } else { "vote" }
+    }
+
+    /// The part of a claim that may be left out.
+    pub(super) fn claim_detail(&self, claim: &Claim) -> String {
+        match *claim {
+            Claim::Role { reason: Some(reason), .. } => self.role_reason(reason),
+            Claim::Recovered { last, applied, .. } if applied != last => {
+                format!("it has applied it through {applied}")
+            }
+            Claim::Shown { mark, .. } => format!("its high-water mark is {mark}"),
+            _ => String::new(),
+        }
+    }
+
+    /// Why a role changes, as a sentence about the node: `it saw a newer generation`.
+    #[must_use]
+    pub fn role_reason(&self, reason: RoleEvent) -> String {
+        match reason {
+            RoleEvent::HeardLeader(leader) => {
+                return format!("it heard from the leader {}", self.node(leader));
+            }
+            RoleEvent::TimedOut => "it heard from no leader for an election timeout",
+            RoleEvent::ElectionStarted => "it started an election",
+            RoleEvent::ElectionWon => "it won the election",
+            RoleEvent::NewerGeneration => "it saw a newer generation",
+            RoleEvent::QuorumLost => "it heard from no majority for an election timeout",
+            RoleEvent::Removed => "the new configuration leaves it out",
+            RoleEvent::PromisesLost => "its disk may have lost a vote or acknowledged entries",
+            RoleEvent::Readmitted => "the others readmitted it",
+        }
+        .into()
+    }
+
+    fn agreement(&self, claim: Agreement) -> String {
+        match claim {
+            Agreement::Began { transaction, participants } => {
+                let ending = if participants == 1 { "" } else { "s" };
+                let transaction = self.digits(transaction);
+                format!(
+                    "asks {participants} participant{ending} to vote on transaction {transaction}"
+                )
+            }
+            Agreement::Voted { transaction, participant, vote } => {
+                let (vote, transaction) = (commit_vote(vote), self.digits(transaction));
+                format!("{vote} on transaction {transaction} for participant {participant}")
+            }
+            Agreement::Decided { transaction, participant, decision } => {
+                let (decides, transaction) = (decides(decision), self.digits(transaction));
+                format!("{decides} transaction {transaction} for participant {participant}")
+            }
+            Agreement::Proposed { instance, value } => {
+                format!("proposes {} for instance {instance}", self.content(value))
+            }
+            Agreement::Accepted { instance, generation, value } => {
+                format!("accepts {} of {generation} for instance {instance}", self.content(value))
+            }
+            Agreement::Chosen { instance, value } => {
+                format!("learns that {} is chosen for instance {instance}", self.content(value))
+            }
+            Agreement::CaughtUp { through } => {
+                format!("installs a snapshot of the state after instance {through}")
+            }
+        }
+    }
+
+    fn versioning(&self, claim: Versioning) -> String {
+        match claim {
+            Versioning::Wrote { object, dot, request } => {
+                format!("writes version {dot} of object {object} for {}", self.request(request))
+            }
+            Versioning::Supersedes { object, newer, older } => {
+                format!("supersedes version {older} of object {object} with {newer}")
+            }
+            Versioning::Discarded { object, dot, by } => {
+                format!("drops version {dot} of object {object} in favour of {by}")
+            }
+            Versioning::Answered { object, request, siblings } => {
+                let (request, ending) =
+                    (self.request(request), if siblings == 1 { "" } else { "s" });
+                format!("answers {request} with {siblings} version{ending} of object {object}")
+            }
+            Versioning::Returned { request, dot } => {
+                format!("returns version {dot} to {}", self.request(request))
+            }
+        }
+    }
+
+    fn membership(&self, claim: Membership) -> String {
+        match claim {
+            Membership::Thinks { of, opinion } => {
+                let verb = match opinion {
+                    Opinion::Trusts => "trusts",
+                    Opinion::Suspects => "suspects",
+                    Opinion::Ignores => "no longer watches",
+                };
+                format!("{verb} {}", self.node(of))
+            }
+            Membership::Viewed { view, leader } => {
+                format!("names {} leader of view {}", self.node(leader), self.digits(view))
+            }
+            Membership::Left { member } => format!("removes {} from its view", self.node(member)),
+            Membership::WatchesAll => "watches all others, and trusts them".into(),
+        }
+    }
+
+    fn ownership(&self, claim: Ownership) -> String {
+        let keys = |KeyRange { first, last }| {
+            if first == last { format!("key {first}") } else { format!("keys {first} to {last}") }
+        };
+        match claim {
+            Ownership::Owns { range, epoch } => format!("owns {} in {epoch}", keys(range)),
+            Ownership::Disowns { range } => format!("gives up {}", keys(range)),
+            Ownership::WriteAccepted { key, epoch } => {
+                format!("accepts a write to key {key} in {epoch}")
+            }
+            Ownership::Mapped { key, partition } => {
+                format!("maps the key with hash {} to partition {partition}", self.digits(key))
+            }
+            Ownership::Placed { partition, on, epoch } => {
+                format!("places partition {partition} on {} in {epoch}", self.node(on))
+            }
+        }
+    }
+
+    fn delivery(&self, claim: Delivery) -> String {
+        let frame = |ChannelFrame { channel, epoch, sequence, digest }| {
+            format!(
+                "frame {sequence} ({}) of epoch {epoch} on channel {channel}",
+                self.digits(digest)
+            )
+        };
+        match claim {
+            Delivery::FrameSent(sent) => format!("sends {}", frame(sent)),
+            Delivery::FrameDelivered(taken) => format!("takes {}", frame(taken)),
+            Delivery::Changed { object, revision } => {
+                format!("changes object {object} at revision {revision}")
+            }
+            Delivery::Watches { watcher, object, from } => {
+                format!(
+                    "watches object {object} from revision {from} on, as watcher {}",
+                    self.digits(watcher)
+                )
+            }
+            Delivery::Notified { watcher, object, revision } => {
+                format!(
+                    "acts on revision {revision} of object {object}, as watcher {}",
+                    self.digits(watcher)
+                )
+            }
+            Delivery::WatchEnded { watcher } => format!("ends watch {}", self.digits(watcher)),
+        }
+    }
+
+    /// A claim of `node` in two or three words; `None` if a picture does not need it.
+    pub(super) fn claim_label(&self, node: Option<NodeId>, claim: &Claim) -> Option<String> {
+        Some(match *claim {
+            Claim::Role { generation, role: Role::Leader, .. } => format!("leads {}", generation.0),
+            Claim::Role { generation, role: Role::Candidate, .. } => {
+                format!("candidate for {}", generation.0)
+            }
+            Claim::Vote { candidate, .. } if Some(candidate) != node => {
+                let verb = if self.index.has_promises() { "promises" } else { "votes for" };
+                format!("{verb} {}", self.node(candidate))
+            }
+            Claim::Append { index, .. } => format!("appends #{}", index.0),
+            Claim::Apply { index, .. } => format!("applies #{}", index.0),
+            Claim::Commit { index } => format!("commits #{}", index.0),
+            Claim::Shown { index, .. } => format!("shows #{}", index.0),
+            Claim::Truncate { from } => format!("truncates from #{}", from.0),
+            Claim::Recovered { last, .. } if last.0 > 0 => format!("log ends at #{}", last.0),
+            Claim::LeaseHeld { resource, .. } => format!("holds lease\u{a0}{resource}"),
+            Claim::LeaseEnded { resource, .. } => format!("gives up lease\u{a0}{resource}"),
+            Claim::TokenAccepted { token, .. } => format!("accepts token {token}"),
+            Claim::Agreement(claim) => match claim {
+                Agreement::Began { .. } => "asks for votes".into(),
+                Agreement::Voted { vote, .. } => commit_vote(vote).into(),
+                Agreement::Decided { decision, .. } => decides(decision).into(),
+                Agreement::Proposed { instance, .. } => format!("proposes #{instance}"),
+                Agreement::Accepted { instance, .. } => format!("accepts #{instance}"),
+                Agreement::Chosen { instance, .. } => format!("learns #{instance}"),
+                Agreement::CaughtUp { through } => format!("installs #{through}"),
+            },
+            Claim::Delivery(claim) => match claim {
+                Delivery::FrameSent(frame) => format!("sends frame {}", frame.sequence),
+                Delivery::FrameDelivered(frame) => format!("takes frame {}", frame.sequence),
+                Delivery::Changed { revision, .. } => format!("revision {revision}"),
+                Delivery::Watches { from, .. } => format!("watches from {from}"),
+                Delivery::Notified { revision, .. } => format!("acts on {revision}"),
+                Delivery::WatchEnded { .. } => self.delivery(claim),
+            },
+            Claim::Membership(Membership::Viewed { leader, .. }) => {
+                format!("names {} leader", self.node(leader))
+            }
+            Claim::Versioning(Versioning::Wrote { dot, .. }) => format!("writes {dot}"),
+            Claim::Versioning(Versioning::Discarded { dot, .. }) => format!("drops {dot}"),
+            Claim::Versioning(Versioning::Returned { dot, .. }) => format!("returns {dot}"),
+            Claim::Membership(_)
+            | Claim::Custom { .. }
+            | Claim::Stamped { .. }
+            | Claim::Gauge { .. } => self.claim(claim),
+            Claim::Role { .. }
+            | Claim::Vote { .. }
+            | Claim::Durable { .. }
+            | Claim::Snapshot { .. }
+            | Claim::Recovering
+            | Claim::Recovered { .. }
+            | Claim::Holds { .. }
+            | Claim::Versioning(_)
+            | Claim::Ownership(_) => return None,
+        })
+    }
+}
+
+const fn commit_vote(vote: CommitVote) -> &'static str {
+    match vote {
+        CommitVote::Yes => "votes yes",
+        CommitVote::No => "votes no",
+    }
+}
+
+const fn decides(decision: Decision) -> &'static str {
+    match decision {
+        Decision::Commit => "commits",
+        Decision::Abort => "aborts",
+    }
+}

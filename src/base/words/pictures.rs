@@ -1,0 +1,101 @@
+//! The further words of pictures and pages for an event: its content, its file, and a message's fate.
+
+use std::time::Duration;
+
+use crate::claim::Role;
+use crate::history::{HistoryEvent, Operation, Phase};
+use crate::node::disk::DiskFile;
+use crate::primitives::ids::{Generation, GroupId};
+use crate::trace::{Endpoint, Event, Fact, Interest, LossReason};
+use crate::words::{Words, format_duration, join_list, loss_reason, operations};
+
+/// The length up to which the content of a log entry stays on one line.
+const UNBROKEN_MAX: usize = 8;
+
+impl Words<'_> {
+    /// The [label](Self::label) of an event, with the content of its log entry, and with its group if there are several logs.
+    /// `is_unsynced` says that the node did not sync what it claims.
+    #[must_use]
+    pub fn full_label(&self, event: &Event, is_unsynced: bool) -> Option<String> {
+        let mut parts = vec![self.label(event)?];
+        if let Some(digest) = event.claim().and_then(|(_, claim)| claim.entry()) {
+            let content = self.short_content(digest);
+            let space = if content.len() <= UNBROKEN_MAX { "\u{a0}" } else { " " };
+            parts.push(format!("({})", content.replace(' ', space)));
+        }
+        let of_logs =
+            [Interest::ELECTIONS, Interest::ENTRIES, Interest::COMMITS, Interest::APPLIED];
+        if self.index.has_groups() && of_logs.contains(&event.fact.class()) {
+            parts.push(format!("in\u{a0}group\u{a0}{}", event.group.0));
+        }
+        Some(parts.join(" ") + if is_unsynced { ", no\u{a0}sync" } else { "" })
+    }
+
+    /// The clause for one type of message that is sent to several receivers.
+    #[must_use]
+    pub fn sends(&self, kind: &str, receivers: &[Endpoint]) -> String {
+        let receivers = receivers.iter().map(|to| self.endpoint(*to)).collect();
+        format!("sends message {kind} to {}", join_list(receivers))
+    }
+}
+
+/// The fate of a message, to follow the clause of its sending: ` (the link is cut)`. Empty if it arrived once and in time.
+#[must_use]
+pub fn fate(loss: Option<LossReason>, late_by: Option<Duration>, arrives_twice: bool) -> String {
+    let remarks = [
+        loss.map(|reason| loss_reason(reason).unwrap_or("lost").to_owned()),
+        late_by.map(|delay| format!("arrives {} later", format_duration(delay))),
+        arrives_twice.then(|| "arrives twice".to_owned()),
+    ];
+    let remarks: Vec<String> = remarks.into_iter().flatten().collect();
+    if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join(", ")) }
+}
+
+/// How long a late message took, to follow the clause of its arrival.
+#[must_use]
+pub fn lateness(delay: Duration) -> String {
+    format!(", {} later", format_duration(delay))
+}
+
+/// The file of a disk operation: `log/1 (50 bytes)`, `new to manifest`. `None` for any other fact.
+#[must_use]
+pub fn file(fact: &Fact) -> Option<String> {
+    let Fact::Disk { file, .. } = fact else { return None };
+    Some(match file.get()? {
+        DiskFile { path, new_path: Some(new), .. } => format!("{path} to {new}"),
+        DiskFile { path, length: Some(length), .. } => format!("{path} ({length} bytes)"),
+        DiskFile { path, .. } => path.clone(),
+    })
+}
+
+/// A role that lasts, as a noun: `leader of group 2 in generation 1`. Pass the group if there are several.
+#[must_use]
+pub fn role(role: Role, generation: Generation, group: Option<GroupId>) -> String {
+    let of = group.map(|group| format!(" of {group}")).unwrap_or_default();
+    format!("{}{of} in {generation}", role.name())
+}
+
+/// The labels for the band of a leader, from the longest to the shortest. Pass the group if there are several.
+#[must_use]
+pub fn leader_labels(generation: Generation, group: Option<GroupId>) -> [String; 3] {
+    let number = generation.0;
+    match group {
+        Some(group) => [
+            format!("leads {group}, {generation}"),
+            format!("leads {group}"),
+            format!("g{}", group.0),
+        ],
+        None => [format!("leads {generation}"), format!("leads {number}"), number.to_string()],
+    }
+}
+
+/// The end of an operation in few words: `ok`, `ok: 5`, `failed: no-leader`.
+#[must_use]
+pub fn outcome(invoked: &Operation, ended: &HistoryEvent) -> String {
+    match ended.phase {
+        Phase::Ok if operations::answer(invoked, &ended.operation).is_none() => "ok".into(),
+        Phase::Ok => format!("ok: {}", operations::short_answer(&ended.operation)),
+        Phase::Fail => format!("failed: {}", ended.reason),
+        Phase::Invoke | Phase::Info => format!("unknown: {}", ended.reason),
+    }
+}

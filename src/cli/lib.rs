@@ -1,0 +1,216 @@
+//! The command line. Only this crate uses the terminal, the environment and the wall clock.
+//!
+//! Results go to standard output, everything else to standard error. Scripts can rely on the exit code: 0 as expected, 1 an
+//! unexpected violation, 2 bad usage or input, 3 unknown, 4 not deterministic.
+
+#![allow(
+    clippy::format_push_string,
+    reason = "the output is small, and `write!` to a `String` cannot fail"
+)]
+
+mod ablate;
+mod arguments;
+mod browser;
+mod check;
+mod compare;
+mod completions;
+mod explain;
+mod files;
+mod interrupt;
+pub mod maelstrom;
+mod merge;
+mod new;
+mod next;
+mod node;
+mod other_program;
+mod program;
+pub mod patterns;
+mod progress;
+mod registry;
+mod run;
+mod seed_file;
+mod shard;
+mod shipped;
+mod shrink;
+mod sweep;
+mod terminal;
+mod trust;
+mod watch;
+
+use std::ffi::OsString;
+use std::fmt;
+use std::process::ExitCode;
+
+use clap::FromArgMatches;
+use elara_report::Exit;
+use elara_run::RunError;
+use elara_run::systems::System;
+use elara_scenario::ScenarioError;
+
+use crate::arguments::{Arguments, Command};
+use crate::program::Program;
+use crate::shipped::Shipped;
+use crate::terminal::Terminal;
+use crate::trust::Trust;
+
+/// Runs the whole command line for these systems: `run`, `sweep`, `shrink`, `replay`, and everything else that `elara --help`
+/// shows.
+///
+/// Your own program calls it with your own systems:
+///
+/// ```no_run
+/// # mod elara {
+/// #     pub use elara_cli as cli;
+/// #     pub mod prelude {
+/// #         pub use std::process::ExitCode;
+/// #
+/// #         pub use elara_base::node::{Message, Node, context::Context};
+/// #         pub use elara_base::primitives::ids::NodeId;
+/// #         pub use elara_run::systems::OwnSystem;
+/// #     }
+/// # }
+/// use elara::prelude::*;
+///
+/// # struct Silent;
+/// # #[derive(Clone, Debug, Hash)]
+/// # struct Nothing;
+/// # impl Message for Nothing {}
+/// # impl Node for Silent {
+/// #     type Message = Nothing;
+/// #     type Timer = ();
+/// #     fn on_start(&mut self, _: &mut Context<'_, Self>) {}
+/// #     fn on_message(&mut self, _: NodeId, _: Nothing, _: &mut Context<'_, Self>) {}
+/// # }
+/// fn main() -> ExitCode {
+///     elara::cli::main(&[&OwnSystem::new(|_| Silent)])
+/// }
+/// ```
+///
+/// # Panics
+/// If two systems have the same name, because scenarios refer to systems by name.
+#[must_use]
+pub fn main(systems: &[&dyn System]) -> ExitCode {
+    main_with_scenarios(systems, &[])
+}
+
+/// Like [`main`], for a program that contains scenarios: `scenarios` has the name and the text of each. Commands accept such a
+/// name in the place of a file. The program `elara` calls it with the systems and the scenarios of the book.
+///
+/// # Panics
+/// As [`main`].
+#[must_use]
+pub fn main_with_scenarios(systems: &[&dyn System], scenarios: &[(&str, &str)]) -> ExitCode {
+    let (name, descriptions) = (program::program_name(), program::descriptions(systems));
+    for (index, system) in descriptions.iter().enumerate() {
+        assert!(!descriptions[..index].contains(system), "two systems are called {system:?}");
+    }
+    let shipped = Shipped { texts: scenarios, systems: descriptions };
+    let exit = match parse(program::command(name, &shipped), std::env::args_os()) {
+        Ok(Arguments { command: None, .. }) => print_help(program::command(name, &shipped)),
+        Ok(Arguments { command: Some(mut command), color, trust }) => {
+            let (terminal, trust) = (Terminal::new(color), Trust::new(trust));
+            let program = Program { name, systems, shipped, terminal, trust };
+            for pattern in command.pattern_names().into_iter().flatten() {
+                *pattern = program.resolve_pattern(pattern);
+            }
+            let page = command.page_to_open();
+            match execute(command, &program) {
+                Ok(exit) => {
+                    if let Some((page, when)) = page {
+                        browser::open(&page, when, &program.terminal);
+                    }
+                    exit
+                }
+                Err(failure) => {
+                    program.terminal.print_failure(&failure, name);
+                    Exit::BadInput
+                }
+            }
+        }
+        Err(exit) => exit,
+    };
+    ExitCode::from(exit as u8)
+}
+
+/// The error of a command.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// A scenario is invalid.
+    Scenario(Box<ScenarioError>),
+    /// Anything else, with a message that says what to do.
+    Other(String),
+}
+
+impl Failure {
+    fn cannot_run(name: &str, error: &RunError) -> Self {
+        Self::Other(format!("cannot run {name}: {error}"))
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Scenario(error) => error.fmt(f),
+            Self::Other(message) => f.write_str(message),
+        }
+    }
+}
+
+impl From<ScenarioError> for Failure {
+    fn from(error: ScenarioError) -> Self {
+        Self::Scenario(Box::new(error))
+    }
+}
+
+/// Parses the arguments. clap itself prints help, version and errors.
+fn parse(
+    command: clap::Command,
+    arguments: impl Iterator<Item = OsString>,
+) -> Result<Arguments, Exit> {
+    let matches = command.try_get_matches_from(arguments);
+    matches.and_then(|matches| Arguments::from_arg_matches(&matches)).map_err(|error| {
+        // The terminal may be gone.
+        let _ = error.print();
+        if error.use_stderr() { Exit::BadInput } else { Exit::AsExpected }
+    })
+}
+
+fn print_help(mut command: clap::Command) -> Exit {
+    let _ = command.print_help();
+    Exit::AsExpected
+}
+
+fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
+    trust::check_options_are_typed()?;
+    match command {
+        Command::Run(arguments) => run::run(&arguments, program),
+        Command::Watch(arguments) => watch::watch(&arguments.run, program),
+        Command::Replay(arguments) => run::replay(&arguments, program),
+        Command::Sweep(arguments) => sweep::sweep(&arguments, program),
+        Command::Merge(arguments) => merge::merge(&arguments, program),
+        Command::Shrink(arguments) => shrink::shrink(&arguments, program),
+        Command::Compare(arguments) => compare::compare(&arguments, program),
+        Command::Ablate(arguments) => ablate::ablate(&arguments, program),
+        Command::Check(arguments) => check::check(&arguments, program),
+        Command::List(arguments) => explain::list(&arguments, program),
+        Command::Explain(arguments) => explain::explain(&arguments.names, program),
+        Command::New(arguments) => new::new(&arguments, program),
+        Command::Completions(arguments) => completions::completions(&arguments, program),
+        Command::Schema => {
+            Terminal::print(&program.schema())?;
+            Ok(Exit::AsExpected)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn the_arguments_are_well_formed() {
+        Arguments::command().debug_assert();
+    }
+}

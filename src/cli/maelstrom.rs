@@ -1,0 +1,262 @@
+//! A test as the options of `maelstrom test` describe it, and the scenario that does the same.
+//!
+//! Source: Maelstrom 0.2.4 (`core.clj`, `net.clj`, `client.clj`), and the generators of Jepsen 0.3.7 that it uses.
+
+use std::time::Duration;
+
+use elara_checkers::transactions::{CONSISTENCIES, Consistency};
+use elara_run::programs::{operations_of, programs};
+use elara_scenario::{duration_text, name_hint};
+use serde_json::{Value, json};
+
+/// The shortest delay between nodes, a guess at that of Maelstrom's pipes. Without any delay no two requests would overlap, and
+/// nodes that retry at once would stop the virtual time.
+const DELAY_MIN: Duration = Duration::from_micros(250);
+
+/// The time after which a client gives up an operation.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time between the last operation and the final reads.
+const RECOVERY: Duration = Duration::from_secs(10);
+
+/// The distribution of the delay between nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum LatencyDistribution {
+    /// Always the mean, so messages stay in order.
+    #[default]
+    Constant,
+    /// From nothing to twice the mean.
+    Uniform,
+    /// Mostly short, and sometimes long.
+    Exponential,
+}
+
+/// A kind of random faults. Maelstrom has only partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+pub enum FaultKind {
+    /// Nodes cannot reach each other; clients still reach their nodes.
+    Partition,
+    /// A program is killed and started again; its files stay.
+    Crash,
+    /// One machine or all lose power, and with it data that was not synced.
+    PowerFailure,
+    /// A program stands still for a while.
+    Pause,
+    /// The wall clock of a node jumps forward or back.
+    Clock,
+}
+
+/// A test of a program. [`Test::new`] has Maelstrom's defaults.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Test {
+    /// The command that starts a node.
+    pub command: String,
+    /// The name of the workload.
+    pub workload: String,
+    /// The number of nodes.
+    pub nodes: u32,
+    /// The number of clients; `None`: one for each node, for `lin-kv` two.
+    pub clients: Option<u32>,
+    /// How long clients invoke operations, and faults happen.
+    pub time_limit: Duration,
+    /// The number of operations per second of all clients together, if they are answered at once.
+    pub rate: f64,
+    /// The mean delay between nodes, and between nodes and services.
+    pub latency: Duration,
+    /// The distribution of this delay.
+    pub latency_distribution: LatencyDistribution,
+    /// The neighbours that `broadcast` suggests; `None`: a grid.
+    pub topology: Option<String>,
+    /// The kinds of faults.
+    pub faults: Vec<FaultKind>,
+    /// The mean duration of a partition, and of the time until the next one.
+    pub fault_interval: Duration,
+    /// The share of the operations that must succeed.
+    pub availability: Option<f64>,
+    /// The consistency models of transactions, by their names in Elle; none: `strict-serializable`.
+    pub consistency_models: Vec<String>,
+    /// The number of active keys of transactions and logs; `None`: the workload's default.
+    pub keys: Option<u32>,
+    /// The number of writes after which such a key retires; `None`: the workload's default.
+    pub writes_per_key: Option<u32>,
+    /// The maximum number of reads and writes in a transaction; `None`: 4.
+    pub transaction_length: Option<u32>,
+}
+
+impl Test {
+    /// A test of five nodes for a minute, with five operations per second, without faults.
+    #[must_use]
+    pub fn new(command: &str, workload: &str) -> Self {
+        Self {
+            command: command.to_owned(),
+            workload: workload.to_owned(),
+            nodes: 5,
+            clients: None,
+            time_limit: Duration::from_secs(60),
+            rate: 5.0,
+            latency: Duration::ZERO,
+            latency_distribution: LatencyDistribution::default(),
+            topology: None,
+            faults: Vec::new(),
+            fault_interval: Duration::from_secs(10),
+            availability: None,
+            consistency_models: Vec::new(),
+            keys: None,
+            writes_per_key: None,
+            transaction_length: None,
+        }
+    }
+
+    /// The scenario, as JSON.
+    ///
+    /// # Errors
+    /// There is no such workload, a model cannot be checked, the rate is not above 0, or programs cannot run on this machine.
+    pub fn scenario(&self) -> Result<Value, String> {
+        let (delay, service_delay) = self.delays();
+        let mut faults = self.faults.clone();
+        faults.sort_unstable();
+        faults.dedup();
+        let generators = faults.iter().flat_map(|&kind| self.generators(kind));
+        let mut scenario = json!({
+            "elara": 1,
+            "name": self.workload,
+            "system": { "kind": self.workload, "options": { "program": self.command, "service-delay": service_delay } },
+            "cluster": { "nodes": self.nodes },
+            "network": { "delay": delay, "client-delay": "0s" },
+            "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },
+            "workload": self.workload_section()?,
+            "nemesis": generators.collect::<Value>(),
+            // As in Maelstrom, all nodes recover in the end. A swarm would leave some of them down.
+            "tail": "all",
+            "limits": { "pace": self.pace() },
+            "duration": duration_text(self.time_limit),
+            "quiet": duration_text(RECOVERY),
+        });
+        if let Some(topology) = self.topology.as_ref().filter(|_| self.workload == "broadcast") {
+            scenario["system"]["options"]["topology"] = json!(topology);
+        }
+        if let Some(share) = self.availability {
+            scenario["availability"] = json!(share);
+        }
+        if self.has_transactions() && !self.consistency_models.is_empty() {
+            scenario["checks"] = json!(self.checks()?);
+        }
+        Ok(scenario)
+    }
+
+    fn has_transactions(&self) -> bool {
+        self.workload.starts_with("txn-")
+    }
+
+    /// The checkers for the consistency models, and for availability. They replace those that the workload promises.
+    fn checks(&self) -> Result<Vec<&'static str>, String> {
+        let mut checks = Vec::from_iter(self.availability.map(|_| "availability"));
+        for model in &self.consistency_models {
+            let level = Consistency::of_model(model)?.ok_or_else(|| {
+                let hint = name_hint(model, CONSISTENCIES.iter().map(|level| level.name));
+                format!("there is no consistency model `{model}`; {hint}")
+            })?;
+            if !checks.contains(&level.name) {
+                checks.push(level.name);
+            }
+        }
+        Ok(checks)
+    }
+
+    fn workload_section(&self) -> Result<Value, String> {
+        let names: Vec<&str> = programs().iter().map(|system| system.description().name).collect();
+        if names.is_empty() {
+            return Err("programs can only run on Linux on x86-64 or arm64".into());
+        }
+        let name = &self.workload;
+        let mut section = operations_of(name)
+            .ok_or_else(|| format!("there is no workload `{name}`; {}", name_hint(name, names)))?;
+        let is_key_value = name == "lin-kv";
+        let clients =
+            self.clients.unwrap_or(self.nodes.saturating_mul(1 + u32::from(is_key_value)));
+        let longest_pause = Duration::try_from_secs_f64(2.0 * f64::from(clients) / self.rate);
+        let longest_pause = longest_pause.map_err(|_| "the rate must be above 0")?;
+        let timeout =
+            if is_key_value { (10 * self.latency).max(Duration::from_secs(1)) } else { TIMEOUT };
+        for (key, value) in [
+            ("clients", json!([{ "count": clients }])),
+            ("routing", json!("fixed")),
+            ("think", uniform(Duration::ZERO, longest_pause)),
+            ("timeout", json!(duration_text(timeout))),
+            ("retry", json!(duration_text(timeout))),
+            ("once", json!(true)),
+            ("until", json!("quiet")),
+        ] {
+            section[key] = value;
+        }
+        let has_retiring_keys = self.has_transactions() || name == "kafka";
+        for (key, value) in [
+            ("keys", self.keys.filter(|_| has_retiring_keys)),
+            ("writes-per-key", self.writes_per_key.filter(|_| has_retiring_keys)),
+            ("transaction-length", self.transaction_length.filter(|_| self.has_transactions())),
+        ] {
+            if let Some(value) = value {
+                section[key] = json!(value);
+            }
+        }
+        Ok(section)
+    }
+
+    /// The events per second above which the nodes flood each other. An event of a program takes far longer than one
+    /// of a node in Rust, so the usual limit would be reached only after many minutes. This one allows that each node wakes five
+    /// times in a millisecond, and that for each operation each node exchanges two messages with each other one.
+    fn pace(&self) -> u64 {
+        let nodes = u64::from(self.nodes);
+        5_000 * nodes + (self.rate.ceil() as u64).max(10) * (100 + 4 * nodes * nodes)
+    }
+
+    /// The distribution of the delay between nodes, and the range of the delay of services.
+    fn delays(&self) -> (Value, Value) {
+        let mean = self.latency.max(DELAY_MIN);
+        let (low, high) = match self.latency_distribution {
+            LatencyDistribution::Constant => (mean, mean),
+            _ => (DELAY_MIN, (2 * self.latency).max(DELAY_MIN)),
+        };
+        let delay = match self.latency_distribution {
+            _ if low == high => json!(duration_text(mean)),
+            LatencyDistribution::Exponential => json!({ "exponential": duration_text(mean) }),
+            _ => uniform(low, high),
+        };
+        (delay, json!([duration_text(low), duration_text(high)]))
+    }
+
+    /// The generators of a kind of faults. The first fault of each comes at once, so that every run tests it.
+    fn generators(&self, kind: FaultKind) -> Vec<Value> {
+        let interval = self.fault_interval;
+        let up_to = |longest| uniform(Duration::ZERO, longest);
+        let down = uniform(interval / 100, interval / 10);
+        let in_turn = |every: Duration, mut fault: Value| {
+            (fault["every"], fault["in-turn"]) = (up_to(every), json!(true));
+            fault
+        };
+        let step = |step: &str| json!({ "clock": { "nodes": "any", "step": step } });
+        match kind {
+            FaultKind::Partition => {
+                vec![in_turn(
+                    2 * interval,
+                    json!({ "partition": "random-shape", "for": up_to(2 * interval) }),
+                )]
+            }
+            FaultKind::Crash => vec![in_turn(interval, json!({ "crash": "any", "restart": down }))],
+            FaultKind::PowerFailure => vec![
+                in_turn(interval, json!({ "power-failure": "any", "restart": down })),
+                json!({ "power-failure": "all", "restart": down, "every": up_to(2 * interval) }),
+            ],
+            FaultKind::Pause => {
+                vec![in_turn(interval, json!({ "pause": "any", "for": up_to(interval / 2) }))]
+            }
+            FaultKind::Clock => {
+                ["-2s", "-10ms", "3s"].map(|size| in_turn(2 * interval, step(size))).into()
+            }
+        }
+    }
+}
+
+fn uniform(low: Duration, high: Duration) -> Value {
+    json!({ "uniform": [duration_text(low), duration_text(high)] })
+}

@@ -1,0 +1,223 @@
+//! Runs a scenario. [`run`] is the one function behind the command line, the tests and every search over seeds: it looks up the
+//! system, switches patterns off, selects the checkers, simulates and returns a report.
+
+mod assumptions;
+pub mod check;
+mod display;
+mod checker_selection;
+mod nemesis;
+pub mod options;
+#[cfg_attr(
+    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
+    path = "no_programs.rs"
+)]
+pub mod programs;
+pub mod repeat;
+pub mod report;
+mod overview;
+mod stop;
+pub mod systems;
+pub mod warnings;
+
+use std::fmt;
+use std::ops::ControlFlow;
+
+use elara_checkers::registry;
+use elara_scenario::expectations::Expectation;
+use elara_scenario::{Scenario, ScenarioError, name_hint};
+use elara_simulation::Simulation;
+use elara_simulation::options::{RecordingLevel, SimulationOptions};
+use elara_simulation::world::assumptions::{Assumptions, Budget};
+
+use crate::checker_selection::RunCheckers;
+pub use crate::nemesis::{expand, resolve_swarm};
+use crate::options::RunOptions;
+use crate::overview::RunContext;
+use crate::report::RunReport;
+use crate::systems::System;
+
+/// Why a scenario cannot be run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunError {
+    /// The problem, and the fix.
+    pub message: String,
+}
+
+impl fmt::Display for RunError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for RunError {}
+
+impl From<ScenarioError> for RunError {
+    fn from(error: ScenarioError) -> Self {
+        Self::new(error.to_string())
+    }
+}
+
+impl RunError {
+    fn new(message: impl Into<String>) -> Self {
+        Self { message: message.into() }
+    }
+
+    fn unknown_checker<'a>(name: &str, checkers: impl IntoIterator<Item = &'a str>) -> Self {
+        Self::new(format!("there is no checker `{name}`; {}", name_hint(name, checkers)))
+    }
+}
+
+/// Runs a scenario once.
+///
+/// # Errors
+/// If the scenario is not valid ([`Scenario::validate`]); if its system does not have a pattern that should be off; if its
+/// nemesis draws too many faults; or if the run should stop at a checker that does not run.
+pub fn run(scenario: &Scenario, options: &RunOptions) -> Result<RunReport, RunError> {
+    run_on(systems::shipped(&scenario.system)?, scenario, options)
+}
+
+/// Runs a scenario once, on the given system, such as one of your own nodes.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_on(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+) -> Result<RunReport, RunError> {
+    run_until(system, scenario, options, &|| false)
+}
+
+/// Like [`run_on`], but stops the run when `stop` returns true. It is called about once in a thousand events.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_until(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+    stop: &dyn Fn() -> bool,
+) -> Result<RunReport, RunError> {
+    let (expected, given) = (scenario.system.name(), system.description().name);
+    if expected != given {
+        let message = format!("the scenario is for the system {expected}, not for {given}");
+        return Err(RunError::new(message));
+    }
+    scenario.validate()?;
+    validate_expected_checkers(system, scenario)?;
+    nemesis::validate_swarm(scenario)?;
+    run_valid(system, scenario, options, stop)
+}
+
+/// Rejects an expected violation of an unknown checker: it could never occur.
+fn validate_expected_checkers(system: &dyn System, scenario: &Scenario) -> Result<(), RunError> {
+    let custom = system.checkers();
+    let known: Vec<&str> =
+        registry::names().into_iter().chain(custom.iter().map(|checker| checker.name())).collect();
+    let expected = match &scenario.expect {
+        Expectation::Violation(name) => Some(name),
+        Expectation::Ok => None,
+    };
+    let mut checkers = scenario.ablations.iter().flat_map(|pair| &pair.violates).chain(expected);
+    match checkers.find(|name| !known.contains(&name.as_str())) {
+        Some(name) => Err(RunError::unknown_checker(name, known)),
+        None => Ok(()),
+    }
+}
+
+/// Runs a scenario without validating it. The shrinker makes thousands of short runs, and validating a long script takes as
+/// long as a run.
+///
+/// # Errors
+/// As [`run`], except for those of [`Scenario::validate`].
+///
+/// # Panics
+/// It may, if the scenario is not valid.
+pub fn run_valid(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+    stop: &dyn Fn() -> bool,
+) -> Result<RunReport, RunError> {
+    let seed = options.seed.unwrap_or(scenario.seed);
+    let swarm = nemesis::swarm_lines(scenario, seed);
+    let scenario = &expand(scenario, seed)?;
+    let without = scenario.without_also(&options.without);
+    let config = scenario.system.config(&without).map_err(RunError::new)?;
+    let checkers = RunCheckers::select(scenario, &config, system.checkers())?;
+    if let Some(name) = options.stop_at.as_ref().filter(|name| !checkers.has(name)) {
+        let message =
+            format!("the run cannot stop at a violation of {name}: this checker does not run");
+        return Err(RunError::new(message));
+    }
+    let assumptions = Assumptions {
+        voters: checker_selection::voters(scenario, &config),
+        repair: checker_selection::progress_within(scenario, &config),
+        relies_on: scenario.system.description.relies_on,
+        clocks_understate: scenario.clock.may_exceed_bound(scenario.length()),
+    };
+    let mut simulation = simulation_options(scenario, options);
+    // Three recovery times: to recover if there was no quiet phase, for the last operations, and for the audit's reads.
+    simulation.audit_max = 3 * assumptions.repair;
+    if scenario.budget == Budget::Assumptions {
+        simulation.budget = Some(assumptions.clone());
+    }
+    let RunCheckers { checkers, required, staleness, settle } = checkers;
+    let cannot_work = warnings::why_times_cannot_work(scenario, &config);
+    let context = RunContext {
+        scenario,
+        seed,
+        without,
+        required,
+        staleness,
+        settle,
+        swarm,
+        assumptions,
+        cannot_work,
+    };
+    let simulation = Simulation::with_host(
+        simulation,
+        system.host(config.with_node_names(scenario.cluster.names.clone())),
+        checkers,
+    );
+    let outcome = simulation.run_with_progress(&mut |now| {
+        options.progress.reached(now);
+        if stop() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    Ok(overview::report(context, outcome))
+}
+
+fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOptions {
+    let recording = match options {
+        RunOptions { keep_trace: true, .. } => RecordingLevel::Trace,
+        RunOptions { keep_events: true, .. } => RecordingLevel::Events,
+        RunOptions { keep_history: true, .. } => RecordingLevel::History,
+        _ => RecordingLevel::Digest,
+    };
+    let mut workload = scenario.workload.clone();
+    // Clients take the first range of a function.
+    let defaults = scenario.system.description.arguments.iter();
+    workload.arguments.extend(defaults.map(|&(function, range)| (function.to_owned(), range)));
+    workload.keys = workload.keys.min(scenario.system.description.keys_max);
+    SimulationOptions {
+        seed: options.seed.unwrap_or(scenario.seed),
+        cluster: scenario.cluster.clone(),
+        network: scenario.network.clone(),
+        disk: scenario.disk,
+        clock: scenario.clock,
+        cpu: scenario.cpu,
+        workload,
+        faults: scenario.faults.clone(),
+        duration: scenario.duration,
+        quiet: scenario.quiet,
+        sessions: scenario.system.description.sessions,
+        has_setup: scenario.system.description.has_setup,
+        reads_every_node: scenario.system.description.converges,
+        tail: scenario.tail.unwrap_or_default(),
+        recording,
+        limits: scenario.limits,
+        events_max: options.events_max,
+        stop_at: options.stop_at.clone(),
+        ..SimulationOptions::default()
+    }
+}

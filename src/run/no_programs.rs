@@ -1,0 +1,26 @@
+//! The module `programs` where elara cannot trace a program: there is no system that runs one.
+
+use elara_base::trace::Event;
+use serde_json::Value;
+
+use crate::systems::System;
+
+/// One system per Maelstrom workload: none on this platform.
+#[must_use]
+pub fn programs() -> Vec<&'static dyn System> {
+    Vec::new()
+}
+
+/// The operations of a Maelstrom workload: none on this platform.
+#[must_use]
+pub fn operations_of(_: &str) -> Option<Value> {
+    None
+}
+
+pub(crate) fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
+    run()
+}
+
+pub(crate) fn explain_divergence(_: [(&[Event], &Event); 2]) -> Option<String> {
+    None
+}

@@ -1,0 +1,26 @@
+//! The patterns and systems that a scenario can name without your own code.
+//!
+//! Only this module depends on the feature `book`. Without it, both tables are empty.
+
+use elara_base::system::{DEFAULT_DESCRIPTION, Description};
+#[cfg(feature = "book")]
+pub use {elara_patterns::PATTERNS, elara_systems::SYSTEMS};
+
+/// No patterns, because the feature `book` is off.
+#[cfg(not(feature = "book"))]
+pub const PATTERNS: &[elara_base::book::Pattern] = &[];
+
+/// No systems, because the feature `book` is off.
+#[cfg(not(feature = "book"))]
+pub static SYSTEMS: &[elara_base::book::ShippedSystem] = &[];
+
+/// The descriptions of all shipped systems, and the default one for custom systems.
+#[must_use]
+pub fn descriptions() -> Vec<&'static Description> {
+    SYSTEMS.iter().map(|system| system.description).chain([&DEFAULT_DESCRIPTION]).collect()
+}
+
+/// The synonyms of a pattern; none if there is no such pattern.
+pub(crate) fn synonyms(name: &str) -> &'static [&'static str] {
+    PATTERNS.iter().find(|pattern| pattern.name == name).map_or(&[], |pattern| pattern.synonyms)
+}

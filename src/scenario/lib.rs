@@ -1,0 +1,441 @@
+//! The data of a scenario file, and errors that name the location and the fix.
+//!
+//! ```text
+//! bytes --> JSON tree --> (--set) --> keys, one function per object --> Scenario
+//!            json.rs    overrides.rs   cluster.rs, network.rs, fault.rs ...
+//! ```
+//!
+//! Reading is strict: anything unknown is an error, because a run would look clean if a fault were silently ignored. Each key is
+//! defined once, for reading, for writing and for the JSON Schema (see `keys.rs`). To add a key, add a line to the function that
+//! lists the keys of its object.
+
+pub mod book;
+mod cluster;
+mod codec;
+mod comment;
+mod distribution;
+mod entries;
+mod error;
+pub mod fault;
+mod fault_kind;
+mod fault_objects;
+mod json;
+pub mod expectations;
+mod keys;
+mod machine;
+mod messages;
+mod named;
+pub mod nemesis;
+mod network;
+mod overrides;
+mod partition;
+pub mod schema;
+mod script;
+pub mod seed;
+mod suggest;
+mod syntax;
+pub mod systems;
+mod target;
+mod trigger;
+mod units;
+mod unknown_key;
+mod validate;
+mod values;
+pub mod workload;
+mod write;
+
+use std::time::Duration;
+
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::system::Description;
+use elara_checkers::ServiceLevel;
+use elara_simulation::client::workload::Workload;
+use elara_simulation::world::assumptions::Budget;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::ScheduledFault;
+use elara_simulation::world::nemesis::{FaultWindow, HealScope, Nemesis};
+use elara_simulation::world::options::{
+    ClockOptions, CpuOptions, DiskOptions, Limits, NetworkOptions,
+};
+use serde_json::Value;
+
+use crate::book::descriptions;
+use crate::codec::{
+    Codec, DURATION, POSITIVE_DURATION, PROBABILITY, TEXT, number, object, objects, word,
+};
+use crate::error::{Decoded, Document, Problem, decode_text};
+pub use crate::error::{ErrorLocation, ScenarioError, SourceExcerpt, too_large};
+use crate::expectations::{
+    CHECKS, Checks, EXPECTATION, Expectation, PairedRun, RecordedFailure, WatchedMinority,
+};
+use crate::fault::TIMELINE;
+use crate::json::{IdAllocator, Json};
+pub use crate::keys::KeySchema;
+use crate::keys::{Context, Keys};
+use crate::nemesis::NEMESIS;
+use crate::seed::SEED;
+pub use crate::suggest::{KnownName, did_you_mean, name_hint, one_of};
+use crate::systems::{MARKS, PATTERNS, SYSTEM, SystemChoice};
+pub use crate::values::{duration_text, parse_duration};
+use crate::values::{duration_within, text};
+
+/// The version of the format, the value of the key `elara`.
+const FORMAT_VERSION: u64 = 1;
+
+/// The maximal size of a scenario file, in bytes: enough for a recorded failure with a hundred thousand faults.
+pub const SIZE_MAX: u64 = 16 << 20;
+
+/// The seed if neither the scenario nor the command line has one.
+const SEED_DEFAULT: u64 = 1;
+
+/// The duration that [`Scenario::new`] sets. A file must state its own.
+const DURATION_DEFAULT: Duration = Duration::from_secs(10);
+
+/// A test as plain data: the system, the cluster, the workload, the faults and the checks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Scenario {
+    /// The name in reports.
+    pub name: String,
+    /// A description for readers.
+    pub about: String,
+    /// The seed, unless the command line gives another.
+    pub seed: u64,
+    /// The system under test.
+    pub system: SystemChoice,
+    /// The nodes and their regions.
+    pub cluster: Cluster,
+    /// The network.
+    pub network: NetworkOptions,
+    /// Each node's disk.
+    pub disk: DiskOptions,
+    /// Each node's clock.
+    pub clock: ClockOptions,
+    /// Each node's processor.
+    pub cpu: CpuOptions,
+    /// The operations of the clients.
+    pub workload: Workload,
+    /// The faults at stated times, in the file's order.
+    pub faults: Vec<ScheduledFault>,
+    /// The random faults.
+    pub nemesis: Nemesis,
+    /// The time without random faults at the beginning.
+    pub calm: Duration,
+    /// The limits on random faults.
+    pub budget: Budget,
+    /// The time in which faults happen. Then all faults are healed, and the quiet phase begins.
+    pub duration: Duration,
+    /// The length of the quiet phase, without faults. Clients continue, which shows whether the system makes progress again.
+    pub quiet: Duration,
+    /// The nodes that the quiet phase heals; `None` means all, unless a swarm chooses.
+    pub tail: Option<HealScope>,
+    /// The budget of a run.
+    pub limits: Limits,
+    /// The patterns that are off.
+    pub without: Vec<String>,
+    /// The checkers.
+    pub checks: Checks,
+    /// The nodes and the time window for `quiet-minority` and `stability`.
+    pub watch: Option<WatchedMinority>,
+    /// The required latency and throughput.
+    pub service_level: Option<ServiceLevel>,
+    /// The share of the operations that must succeed.
+    pub availability: Option<Probability>,
+    /// The coverage marks that a run must reach, or its verdict is *unknown*.
+    pub coverage: Vec<String>,
+    /// The expected verdict.
+    pub expect: Expectation,
+    /// Patterns that this scenario needs, and the violations without them, for `elara ablate`.
+    pub ablations: Vec<PairedRun>,
+    /// The violation, if this is a recorded failure.
+    pub failure: Option<RecordedFailure>,
+}
+
+impl Scenario {
+    /// A scenario without faults and clients, like a file with the required keys only: seed 1, ten seconds, the quiet phase
+    /// that the system needs, and the default checkers of the system. Set the rest by struct update:
+    ///
+    /// ```
+    /// # mod elara {
+    /// #     pub use elara_base::primitives;
+    /// #     pub use elara_scenario as scenario;
+    /// #     pub use elara_simulation::{client, world};
+    /// # }
+    /// use std::time::Duration;
+    ///
+    /// use elara::client::workload::Workload;
+    /// use elara::primitives::time::Instant;
+    /// use elara::scenario::Scenario;
+    /// use elara::scenario::systems::SystemChoice;
+    /// use elara::world::cluster::Cluster;
+    /// use elara::world::fault::{Fault, ScheduledFault, Target};
+    ///
+    /// let crash = Fault::Crash { target: Target::Leader, restart: None };
+    /// let scenario = Scenario {
+    ///     workload: Workload::of(2, &[("write", 1), ("read", 1)]),
+    ///     faults: vec![ScheduledFault::new(Instant::ZERO + Duration::from_secs(2), crash)],
+    ///     ..Scenario::new("leader-crash", SystemChoice::named("raft-kv"), Cluster::of_size(3))
+    /// };
+    /// let again = Scenario::parse("leader-crash.json", scenario.to_json().as_bytes(), &[]);
+    /// assert_eq!(again, Ok(scenario));
+    /// ```
+    #[must_use]
+    pub fn new(name: &str, system: SystemChoice, cluster: Cluster) -> Self {
+        Self {
+            name: name.to_owned(),
+            about: String::new(),
+            seed: SEED_DEFAULT,
+            quiet: system.description.quiet,
+            system,
+            cluster,
+            network: NetworkOptions::default(),
+            disk: DiskOptions::default(),
+            clock: ClockOptions::default(),
+            cpu: CpuOptions::default(),
+            workload: Workload::default(),
+            faults: Vec::new(),
+            nemesis: Nemesis::default(),
+            budget: Budget::default(),
+            tail: None,
+            limits: Limits::default(),
+            calm: calm_default(DURATION_DEFAULT),
+            duration: DURATION_DEFAULT,
+            without: Vec::new(),
+            checks: Checks::Default,
+            watch: None,
+            service_level: None,
+            availability: None,
+            coverage: Vec::new(),
+            expect: Expectation::Ok,
+            ablations: Vec::new(),
+            failure: None,
+        }
+    }
+
+    /// Reads a scenario of one of elara's systems from the bytes of a file, and applies the overrides (`PATH=VALUE`). `file` is
+    /// the name in error messages.
+    ///
+    /// # Errors
+    /// The first problem, with its location and the fix.
+    pub fn parse(file: &str, bytes: &[u8], overrides: &[String]) -> Result<Self, ScenarioError> {
+        Self::parse_with(&descriptions(), file, bytes, overrides)
+    }
+
+    /// Reads a scenario of one of these systems, such as your own.
+    ///
+    /// # Errors
+    /// As [`parse`](Self::parse).
+    pub fn parse_with(
+        systems: &[&'static Description],
+        file: &str,
+        bytes: &[u8],
+        overrides: &[String],
+    ) -> Result<Self, ScenarioError> {
+        let text = decode_text(file, bytes)?;
+        let document = Document { file, text, overrides };
+        let mut tree = parse_tree(&document)?;
+        let mut scenario = comment::remove(&mut tree)
+            .and_then(|()| read(&tree, systems))
+            .map_err(|problem| document.error(&tree, problem))?;
+        if !overrides.is_empty() {
+            // With overrides, the run is no longer the recorded one.
+            scenario.failure = None;
+        }
+        Ok(scenario)
+    }
+
+    /// Finds the location for the warning `problem`: the first of `paths` that the file sets, or else the whole scenario.
+    ///
+    /// # Errors
+    /// If the bytes are not a scenario.
+    pub fn locate(
+        file: &str,
+        bytes: &[u8],
+        overrides: &[String],
+        (paths, problem): (&[String], &str),
+    ) -> Result<ScenarioError, ScenarioError> {
+        let text = decode_text(file, bytes)?;
+        let document = Document { file, text, overrides };
+        let tree = parse_tree(&document)?;
+        let value = paths.iter().find_map(|path| overrides::value_at(&tree, path));
+        Ok(document.error(&tree, Problem::at(value.unwrap_or(&tree), problem)))
+    }
+
+    /// Writes the scenario, with all defaults spelled out. Reading it gives the same scenario.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        write::pretty(&to_value(self))
+    }
+
+    /// The patterns that the scenario switches off, followed by those in `extra`.
+    #[must_use]
+    pub fn without_also(&self, extra: &[String]) -> Vec<String> {
+        let mut without = self.without.clone();
+        without.extend(extra.iter().filter(|name| !self.without.contains(name)).cloned());
+        without
+    }
+
+    /// The length of the whole run.
+    #[must_use]
+    pub fn length(&self) -> Duration {
+        self.duration + self.quiet
+    }
+
+    /// The time window in which random faults begin.
+    #[must_use]
+    pub fn chaos(&self) -> FaultWindow {
+        FaultWindow { from: Instant::ZERO + self.calm, to: Instant::ZERO + self.duration }
+    }
+}
+
+/// The default time without random faults at the beginning: long enough to elect a leader.
+fn calm_default(duration: Duration) -> Duration {
+    (duration / 10).min(Duration::from_secs(1))
+}
+
+/// Parses the file and applies the overrides.
+fn parse_tree(document: &Document<'_>) -> Result<Json, ScenarioError> {
+    let mut ids = IdAllocator::default();
+    let mut tree =
+        Json::parse(document.text, &mut ids).map_err(|error| document.syntax_error(&error))?;
+    for (index, option) in document.overrides.iter().enumerate() {
+        overrides::apply(&mut tree, index, option, &mut ids)?;
+    }
+    Ok(tree)
+}
+
+fn read(json: &Json, systems: &[&'static Description]) -> Decoded<Scenario> {
+    // A file of another version may be invalid in this one, so the version is checked first.
+    if let Some(version) = json.get("elara") {
+        read_version(version)?;
+    }
+    let mut scenario = blank();
+    // The system is read after the cluster, because its options may name nodes.
+    let kind = json.get("system").and_then(|system| system.get("kind").unwrap_or(system).as_str());
+    let system = systems.iter().find(|system| Some(system.name) == kind);
+    let first_node_number = system.and_then(|system| system.first_node_number).unwrap_or(1);
+    Keys::read(json, &Context { first_node_number, ..Context::new(systems) }, |keys| {
+        scenario.keys(keys);
+    })?;
+    Ok(scenario)
+}
+
+fn to_value(scenario: &Scenario) -> Value {
+    Keys::write(&scenario.cluster, |keys| scenario.clone().keys(keys))
+}
+
+fn root_schema() -> Value {
+    schema::of_keys(|keys| blank().keys(keys))
+}
+
+fn blank() -> Scenario {
+    Scenario::new("", SystemChoice::own(), Cluster::default())
+}
+
+impl Scenario {
+    /// Lists the keys. Order matters: a key can only be validated against earlier ones.
+    fn keys(&mut self, keys: &mut Keys<'_>) {
+        keys.object("the scenario", "A scenario of elara.");
+        keys.key("$schema", "the schema, for editors; it has no effect").optional(&mut None, TEXT);
+        keys.key("elara", "the version of the format: 1")
+            .required(&mut { FORMAT_VERSION }, VERSION);
+        keys.key("name", "the scenario's name").required(&mut self.name, NAME);
+        keys.key("about", "its description")
+            .synonyms(&["description"])
+            .defaulted(&mut self.about, TEXT);
+        keys.key("seed", "a number or a git commit hash; default 1")
+            .defaulted(&mut self.seed, SEED);
+        keys.key("cluster", "the nodes and their regions").required(&mut self.cluster, object());
+        keys.key("duration", "how long faults happen, until the quiet phase")
+            .synonyms(&["time", "time-limit", "length"])
+            .required(&mut self.duration, POSITIVE_DURATION);
+        keys.key("quiet", "the time without faults at the end; default 10s for most systems")
+            .defaulted(&mut self.quiet, DURATION);
+        keys.publish(|context| {
+            context.whole_cluster.set(self.cluster.clone()).expect("a scenario has one cluster");
+            context.duration.set(self.duration);
+            self.calm = calm_default(self.duration);
+        });
+        keys.key("system", "the system under test").required(&mut self.system, SYSTEM);
+        keys.check(|json, context| {
+            if json.get("quiet").is_none() {
+                self.quiet = self.system.description.quiet;
+            }
+            context.end.set(Instant::ZERO + self.length());
+            Ok(())
+        });
+        keys.key("workload", "what the clients do").defaulted(&mut self.workload, object());
+        keys.key("network", "the network").defaulted(&mut self.network, object());
+        keys.key("disk", "each node's disk").defaulted(&mut self.disk, object());
+        keys.key("clock", "each node's clock").defaulted(&mut self.clock, object());
+        keys.key("cpu", "each node's processor").defaulted(&mut self.cpu, object());
+        self.fault_keys(keys);
+        keys.key("limits", "when a run that does not end is stopped")
+            .omit_default(&mut self.limits, object());
+        self.expectation_keys(keys);
+    }
+
+    fn fault_keys(&mut self, keys: &mut Keys<'_>) {
+        keys.key("faults", "the faults at stated times").defaulted(&mut self.faults, TIMELINE);
+        keys.key("nemesis", "the faults that the seed draws").defaulted(&mut self.nemesis, NEMESIS);
+        keys.key(
+            "calm",
+            "no random faults before this; default a tenth of the duration, 1s at most",
+        )
+        .defaulted(&mut self.calm, CALM);
+        keys.key(
+            "budget",
+            "whether random faults respect the system's `assumptions` (default) or are `unlimited`",
+        )
+        .defaulted(&mut self.budget, word());
+        keys.key("tail", "the nodes that the quiet phase heals: `all`, or a majority (`core`); default: all, or drawn by a swarm")
+            .optional(&mut self.tail, word());
+    }
+
+    fn expectation_keys(&mut self, keys: &mut Keys<'_>) {
+        keys.key("without", "the patterns that are off").defaulted(&mut self.without, PATTERNS);
+        keys.key("checks", "the checkers; default: those that fit the system")
+            .defaulted(&mut self.checks, CHECKS);
+        keys.key(
+            "watch",
+            "the partitioned nodes and the period for `quiet-minority` and `stability`",
+        )
+        .optional(&mut self.watch, object());
+        keys.key("service-level", "how fast clients must be answered")
+            .optional(&mut self.service_level, object());
+        keys.key("availability", "the share of operations that must succeed, also during faults")
+            .optional(&mut self.availability, PROBABILITY);
+        keys.key("coverage", "the marks that must be reached").defaulted(&mut self.coverage, MARKS);
+        keys.key("expect", "the expected verdict; default \"ok\"")
+            .defaulted(&mut self.expect, EXPECTATION);
+        keys.key("ablations", "what breaks without a pattern, for `elara ablate`")
+            .defaulted(&mut self.ablations, objects());
+        keys.key("failure", "in a recorded failure: what was found")
+            .optional(&mut self.failure, object());
+    }
+}
+
+const VERSION: Codec<u64> =
+    Codec { read: |json, _| read_version(json), ..number::<FORMAT_VERSION, FORMAT_VERSION>() };
+const NAME: Codec<String> = Codec { read: |json, _| read_name(json), ..TEXT };
+const CALM: Codec<Duration> = Codec {
+    read: |json, context| duration_within(Duration::ZERO, context.duration.get())(json),
+    ..DURATION
+};
+
+fn read_version(json: &Json) -> Decoded<u64> {
+    if json.as_number() == Some(&FORMAT_VERSION.to_string()) {
+        return Ok(FORMAT_VERSION);
+    }
+    let problem = format!("unknown version of the format: {}", json.describe());
+    Err(Problem::at(json, problem).hint(format!("this elara reads version {FORMAT_VERSION}")))
+}
+
+fn read_name(json: &Json) -> Decoded<String> {
+    let name = text(json)?;
+    if name.trim().is_empty() || name.chars().any(char::is_control) || name.chars().count() > 200 {
+        let problem = format!("expected a name of 1 to 200 characters, found {}", json.describe());
+        return Err(Problem::at(json, problem));
+    }
+    Ok(name.to_owned())
+}
