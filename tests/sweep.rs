@@ -169,7 +169,15 @@ fn a_sweep_that_is_stopped_has_run_the_first_seeds() {
     let mut prefix = swept(&over(&runs.to_string()));
     prefix.seeds = stopped.seeds;
     prefix.stopped = stopped.stopped;
-    assert_eq!(prefix, stopped);
+    let outcome = |report: &SweepReport| {
+        let failing: Vec<u64> = report.failures.iter().map(|failure| failure.seed).collect();
+        (report.runs, report.ok, report.unknown, failing)
+    };
+    assert_eq!(outcome(&prefix), outcome(&stopped));
+    // A run that had found its violation when it was interrupted is kept, and is shorter than the whole run.
+    if stopped.failures.iter().all(|failure| failure.stopped.is_none()) {
+        assert_eq!(prefix, stopped);
+    }
 }
 
 #[test]
