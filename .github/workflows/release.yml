@@ -1,0 +1,150 @@
+# Publishes the version that a tag names. docs/releasing.md has the steps before it.
+name: release
+
+on:
+  push:
+    tags: ["v[0-9]*"]
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    # With this, a command that fails in a pipe fails its step.
+    shell: bash
+
+jobs:
+  version:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - name: Compare the tag with the version of each published crate
+        run: |
+          versions=$(cargo metadata --no-deps --locked --format-version 1 |
+            jq --raw-output '[.packages[] | select(.publish != []) | "v" + .version] | unique | join(" ")')
+          [ "$versions" = "$GITHUB_REF_NAME" ] || { echo "the tag is $GITHUB_REF_NAME, but the crates have $versions"; exit 1; }
+      - name: Take the text of the release from the changelog
+        run: |
+          awk -v version="${GITHUB_REF_NAME#v}" '/^## / { inside = ($2 == version); next } inside' docs/changelog.md > notes.md
+          [ -s notes.md ] || { echo "docs/changelog.md has no section ${GITHUB_REF_NAME#v}"; exit 1; }
+      - uses: actions/upload-artifact@v7
+        with:
+          name: release-notes
+          path: notes.md
+
+  gate:
+    needs: version
+    uses: ./.github/workflows/ci.yml
+
+  binaries:
+    needs: version
+    strategy:
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, target: x86_64-unknown-linux-gnu }
+          - { runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-gnu }
+          - { runner: macos-15-intel, target: x86_64-apple-darwin }
+          - { runner: macos-15, target: aarch64-apple-darwin }
+    runs-on: ${{ matrix.runner }}
+    env:
+      TARGET: ${{ matrix.target }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: cargo build --release --locked --bin elara --target "$TARGET"
+      - name: Check that this machine makes the same runs as all others
+        run: |
+          for file in scenarios/west-coast-partition.json scenarios/total-power-failure.json; do
+            digest=$("target/$TARGET/release/elara" run "$file" --format json | jq --raw-output .digest)
+            grep "^$digest .* $file$" tests/digests.txt || { echo "$file has the digest $digest here"; exit 1; }
+          done
+      - name: Pack the program with its licences and those of the crates in it
+        run: |
+          name=elara-$GITHUB_REF_NAME-$TARGET
+          mkdir "$name"
+          cp "target/$TARGET/release/elara" README.md LICENSE-APACHE LICENSE-MIT "$name"
+          # Our own crates have a path as their third word.
+          cargo tree --locked --package elara --target "$TARGET" --edges normal,no-proc-macro --prefix none |
+            awk 'NF == 2 { print $1 "-" substr($2, 2) }' | sort -u | while read -r crate; do
+              mkdir -p "$name/licenses/$crate"
+              find "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate" -maxdepth 1 -type f \
+                \( -iname 'licen[cs]e*' -o -iname 'copy*' -o -iname 'notice*' \) -exec cp {} "$name/licenses/$crate" ';'
+            done
+          tar -czf "$name.tar.gz" "$name"
+      - uses: actions/upload-artifact@v7
+        with:
+          name: release-${{ matrix.target }}
+          path: elara-*.tar.gz
+          if-no-files-found: error
+
+  site:
+    needs: version
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: cargo install mdbook --version 0.5.2 --locked
+      - run: docs/site/build
+      - uses: actions/upload-pages-artifact@v5
+        with:
+          path: target/site
+          # The first publication of the crates may take longer than the default, which is a day.
+          retention-days: 7
+
+  # A published crate cannot be taken back, so everything else is built first.
+  crates:
+    needs: [gate, binaries, site]
+    runs-on: ubuntu-24.04
+    environment: crates-io
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - name: Publish the crates that an earlier attempt has not published
+        env:
+          CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
+        run: |
+          crates=$(cargo metadata --no-deps --locked --format-version 1 | jq --raw-output '.packages[] | select(.publish != []) | .name')
+          published=()
+          is_complete=true
+          for crate in $crates; do
+            if cargo info --registry crates-io "$crate@${GITHUB_REF_NAME#v}" > /dev/null 2>&1; then
+              published+=("--exclude=$crate")
+            else
+              is_complete=false
+            fi
+          done
+          "$is_complete" || cargo publish --workspace --locked "${published[@]}"
+
+  release:
+    needs: crates
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: release-*
+          merge-multiple: true
+      - run: sha256sum elara-*.tar.gz > SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "elara ${GITHUB_REF_NAME#v}" --notes-file notes.md elara-*.tar.gz SHA256SUMS
+        env:
+          GH_REPO: ${{ github.repository }}
+          GH_TOKEN: ${{ github.token }}
+
+  pages:
+    needs: crates
+    runs-on: ubuntu-24.04
+    permissions:
+      id-token: write
+      pages: write
+    environment:
+      name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
+    steps:
+      - id: deploy
+        uses: actions/deploy-pages@v5
