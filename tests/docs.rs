@@ -61,6 +61,17 @@ fn every_link_leads_somewhere() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// The site has only the pages that the index names.
+#[test]
+fn the_index_names_every_page() {
+    let index = fs::read_to_string("docs/README.md").expect("there is an index");
+    for (path, _) in pages() {
+        let Ok(page) = path.strip_prefix("docs") else { continue };
+        let is_named = index.contains(&format!("]({})", page.display()));
+        assert!(is_named || page == Path::new("README.md"), "add {} to the index", path.display());
+    }
+}
+
 /// The help of a command of the program.
 fn help(command: &str) -> Option<String> {
     let output = Command::new(env!("CARGO_BIN_EXE_elara")).args([command, "--help"]).output();

@@ -105,8 +105,8 @@ fn texts<'a>(picture: &'a str, class: &str) -> Vec<&'a str> {
     lines.filter_map(|line| Some(line.strip_suffix("</text>")?.split_once('>')?.1)).collect()
 }
 
-/// The runs that the README shows: the cut between the coasts with and without the pattern that it needs, and the loss of all
-/// power.
+/// The runs that the README and the first guide show: the cut between the coasts with and without the pattern that it needs, and
+/// the loss of all power.
 const SHOWN: &[(&str, &[&str])] = &[
     ("west-coast-partition", &[]),
     ("west-coast-partition", &["majority-quorum"]),
@@ -130,7 +130,8 @@ fn the_readme_shows_runs_as_they_are() {
 }
 
 #[test]
-fn the_readme_has_the_timeline_of_the_first_run() {
+fn the_first_guide_has_the_timeline_of_the_first_run() {
+    const GUIDE: &str = "docs/getting-started.md";
     let run = Command::new(env!("CARGO_BIN_EXE_elara")).args(["run", SHOWN[0].0]).output();
     let explanation =
         String::from_utf8(run.expect("the program starts").stdout).expect("it is text");
@@ -139,8 +140,20 @@ fn the_readme_has_the_timeline_of_the_first_run() {
         let lines = from.lines().take_while(|line| !line.is_empty() && *line != "```");
         lines.flat_map(|line| [line, "\n"]).collect::<String>()
     };
+    let guide = fs::read_to_string(path(GUIDE)).expect("it is there");
+    keep_fresh(GUIDE, &guide.replace(&timeline(&guide), &timeline(&explanation)));
+}
+
+#[test]
+fn the_readme_quotes_the_output_of_its_first_command() {
+    let arguments = ["run", "west-coast-partition", "--without", "majority-quorum"];
+    let run = Command::new(env!("CARGO_BIN_EXE_elara")).args(arguments).output();
+    let output = String::from_utf8(run.expect("the program starts").stdout).expect("it is text");
     let readme = fs::read_to_string(path("README.md")).expect("it is there");
-    keep_fresh("README.md", &readme.replace(&timeline(&readme), &timeline(&explanation)));
+    let block = readme.split_once("```text\n").and_then(|(_, rest)| rest.split_once("```"));
+    for quote in block.expect("it has a block of output").0.split("...\n") {
+        assert!(output.contains(quote), "README.md quotes\n{quote}\nbut elara prints\n{output}");
+    }
 }
 
 /// Sees that a generated file is as it would be written now, or writes it.
