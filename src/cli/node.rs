@@ -75,24 +75,28 @@ fn is_valid_name(name: &str) -> bool {
         && !RESERVED_NAMES.contains(&name)
 }
 
-/// Whether a folder is inside the sources of elara.
-fn is_in_workspace(folder: &Path) -> bool {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).canonicalize();
-    sources
-        .is_ok_and(|sources| folder.canonicalize().is_ok_and(|folder| folder.starts_with(sources)))
+/// The clone of elara from which this program was built, if it is still there. Sources from a registry are no clone.
+fn clone() -> Option<&'static Path> {
+    let this_crate = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let has_file = |file| this_crate.join(file).is_file();
+    // Cargo keeps the manifest of a packaged crate under this second name.
+    let is_in_clone = has_file("Cargo.toml") && !has_file("Cargo.toml.orig");
+    this_crate.ancestors().nth(2).filter(|_| is_in_clone)
 }
 
-/// The dependency on the elara that built this program: the path of its sources if they are still there, or its version if cargo
-/// unpacked them from a registry.
+/// Whether a folder is inside the sources of elara.
+fn is_in_workspace(folder: &Path) -> bool {
+    let sources = clone().and_then(|clone| clone.canonicalize().ok());
+    sources.is_some_and(|sources| folder.canonicalize().is_ok_and(|folder| folder.starts_with(sources)))
+}
+
+/// The dependency on the elara that built this program: the path of its clone, or else its version.
 fn dependency() -> String {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let has_file = |file| sources.join(file).is_file();
-    if has_file("Cargo.toml") && !has_file("Cargo.toml.orig") {
+    match clone().and_then(Path::to_str) {
         // JSON strings are valid in TOML.
-        let path = serde_json::Value::from(env!("CARGO_MANIFEST_DIR"));
-        return format!("elara = {{ path = {path} }}");
+        Some(path) => format!("elara = {{ path = {} }}", serde_json::Value::from(path)),
+        None => format!("elara = \"{}\"", env!("CARGO_PKG_VERSION")),
     }
-    format!("elara = \"{}\"", env!("CARGO_PKG_VERSION"))
 }
 
 #[cfg(test)]
