@@ -30,12 +30,12 @@
 //! survives but the disk.
 //!
 //! [`Cluster::in_process`] runs the nodes inside the test's process instead, which is many times faster.
+//!
+//! # Platforms
+//!
+//! This needs Linux on x86-64 or arm64. Elsewhere the crate is empty, so mark your tests with `#[cfg(target_os = "linux")]`.
 
-#[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
-compile_error!(
-    "elara-tokio needs Linux on x86-64 or arm64. Run these tests in a Linux container. To build your crate here too, put \
-     elara-tokio under `[target.'cfg(target_os = \"linux\")'.dev-dependencies]`"
-);
+#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 
 // A static program cannot replace functions of its C library.
 #[cfg(target_env = "gnu")]

@@ -213,13 +213,13 @@ fn name_of(value: &impl ValueEnum) -> String {
 /// The command that runs a file. As in Maelstrom, the file is not looked for in `PATH`.
 fn executable(file: PathBuf, arguments: &[String]) -> Result<String, String> {
     let name = file.display().to_string();
-    let Some(metadata) = file.metadata().ok().filter(std::fs::Metadata::is_file) else {
+    if !file.is_file() {
         return Err(format!(
             "--bin: there is no file {name}; build it, or give a command with --node"
         ));
-    };
+    }
     #[cfg(unix)]
-    if std::os::unix::fs::MetadataExt::mode(&metadata) & 0o111 == 0 {
+    if file.metadata().is_ok_and(|it| std::os::unix::fs::MetadataExt::mode(&it) & 0o111 == 0) {
         return Err(format!(
             "--bin: {name} is not executable; `chmod +x {}` changes that",
             quoted(&name)
