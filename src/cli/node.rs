@@ -87,7 +87,9 @@ fn clone() -> Option<&'static Path> {
 /// Whether a folder is inside the sources of elara.
 fn is_in_workspace(folder: &Path) -> bool {
     let sources = clone().and_then(|clone| clone.canonicalize().ok());
-    sources.is_some_and(|sources| folder.canonicalize().is_ok_and(|folder| folder.starts_with(sources)))
+    sources.is_some_and(|sources| {
+        folder.canonicalize().is_ok_and(|folder| folder.starts_with(sources))
+    })
 }
 
 /// The dependency on the elara that built this program: the path of its clone, or else its version.

@@ -53,4 +53,4 @@ pub mod topology;
 mod watchdog;
 pub mod workloads;
 
-pub use crate::start::UNTRACED;
+pub use crate::start::{UNTRACED, check_permissions};

@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -81,11 +81,34 @@ pub(crate) fn start(command: &str, shell: &mut Command) -> io::Result<Pid> {
         .process_group(0)
         .spawn()?;
     let id = Pid::from_raw(child.id() as i32);
-    prepare(id).inspect_err(|_| {
-        let _ = kill(id, Signal::SIGKILL);
-        while waitpid(id, Some(WaitPidFlag::__WALL)).is_ok() {}
-    })?;
+    prepare(id).inspect_err(|_| end(id))?;
     Ok(id)
+}
+
+fn end(id: Pid) {
+    let _ = kill(id, Signal::SIGKILL);
+    while waitpid(id, Some(WaitPidFlag::__WALL)).is_ok() {}
+}
+
+/// Checks that this machine lets elara trace a program. If it does not, every program would fail, and none is to blame.
+///
+/// # Errors
+/// The system call that is forbidden, and how to allow it.
+pub fn check_permissions() -> Result<(), String> {
+    static RESULT: OnceLock<Result<(), String>> = OnceLock::new();
+    let try_once = || {
+        let mut shell = Command::new("/bin/sh");
+        shell.stdin(Stdio::null());
+        let id = start("true", &mut shell).map_err(|error| {
+            format!("a shell did not start under `ptrace` and `seccomp`: {error}")
+        })?;
+        let input = Process::of(id, id, 0).and_then(|process| process.descriptor(0));
+        end(id);
+        input.map(drop).ok_or_else(|| "`pidfd_getfd` failed, which needs Linux 5.6".to_owned())
+    };
+    RESULT.get_or_init(try_once).clone().map_err(|problem| {
+        format!("elara cannot trace programs here, because {problem}; in a container, add `--cap-add SYS_PTRACE`")
+    })
 }
 
 /// Pins this thread, and the programs that it starts, to one processor. They run one at a time, and context switches are faster

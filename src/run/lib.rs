@@ -71,7 +71,7 @@ impl RunError {
 ///
 /// # Errors
 /// If the scenario is not valid ([`Scenario::validate`]); if its system does not have a pattern that should be off; if its
-/// nemesis draws too many faults; or if the run should stop at a checker that does not run.
+/// nemesis draws too many faults; if the run should stop at a checker that does not run; or if this machine cannot run its nodes.
 pub fn run(scenario: &Scenario, options: &RunOptions) -> Result<RunReport, RunError> {
     run_on(systems::shipped(&scenario.system)?, scenario, options)
 }
@@ -139,6 +139,7 @@ pub fn run_valid(
     options: &RunOptions,
     stop: &dyn Fn() -> bool,
 ) -> Result<RunReport, RunError> {
+    system.check_machine().map_err(RunError::new)?;
     let seed = options.seed.unwrap_or(scenario.seed);
     let swarm = nemesis::swarm_lines(scenario, seed);
     let scenario = &expand(scenario, seed)?;

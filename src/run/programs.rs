@@ -23,6 +23,10 @@ impl System for Workload {
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         Self::checkers(self)
     }
+
+    fn check_machine(&self) -> Result<(), String> {
+        elara_process::check_permissions()
+    }
 }
 
 /// One system per Maelstrom workload. The command of the program is an option of that system.

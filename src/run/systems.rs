@@ -27,6 +27,14 @@ pub trait System: Sync {
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         Vec::new()
     }
+
+    /// Checks before a run that this machine can run the nodes.
+    ///
+    /// # Errors
+    /// The reason why it cannot, and the fix.
+    fn check_machine(&self) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 impl System for ShippedSystem {

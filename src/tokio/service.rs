@@ -217,4 +217,8 @@ impl System for Cluster {
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Exit::default())]
     }
+
+    fn check_machine(&self) -> Result<(), String> {
+        if self.is_in_process { Ok(()) } else { elara::process::check_permissions() }
+    }
 }
