@@ -12,6 +12,7 @@ pub const EXPECTED: &str = "a seed: a whole number below 2^64, or a git commit h
 
 /// Reads a seed: a decimal number, or a git commit hash (7 to 64 hexadecimal digits), whose first 16 digits count. Up to 20
 /// decimal digits are always a number.
+#[must_use]
 pub fn parse(text: &str) -> Option<u64> {
     let is_decimal = text.bytes().all(|byte| byte.is_ascii_digit());
     if is_decimal && text.len() <= 20 {
