@@ -41,7 +41,6 @@ enum Code {
     Kind,
     Size,
     Clone,
-    Encode,
     Debug,
     Drop,
 }
@@ -93,11 +92,6 @@ impl Message for Bomb {
         self.runs(Code::Size);
         1
     }
-
-    fn encode(&self, frame: &mut Vec<u8>) {
-        self.runs(Code::Encode);
-        frame.push(1);
-    }
 }
 
 /// Node 1 sends node 0 three bombs.
@@ -147,7 +141,6 @@ fn a_panic_in_any_code_of_a_message_is_a_verdict_about_its_sender() {
         (Code::Size, link),
         (Code::Debug, link),
         (Code::Clone, twice),
-        (Code::Encode, damaged),
         (Code::Drop, damaged),
         (Code::Drop, lost),
         (Code::Drop, slow),

@@ -39,12 +39,6 @@ pub trait Message: Clone + fmt::Debug + Hash + 'static {
     fn size(&self) -> usize {
         64
     }
-
-    /// Encodes the message. The network calls it only to damage the message and to test the damaged frame against its checksum.
-    /// The default, the `Debug` text, suffices for that.
-    fn encode(&self, frame: &mut Vec<u8>) {
-        frame.extend_from_slice(format!("{self:?}").as_bytes());
-    }
 }
 
 /// For nodes that send no messages.

@@ -121,10 +121,6 @@ impl node::Message for Message {
     fn size(&self) -> usize {
         self.source.len() + self.destination.len() + self.body.len()
     }
-
-    fn encode(&self, frame: &mut Vec<u8>) {
-        frame.extend_from_slice(self.line(0).as_bytes());
-    }
 }
 
 /// The start of a text from a program, short enough for a report, and without characters that would control a terminal.

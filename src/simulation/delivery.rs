@@ -172,9 +172,7 @@ impl Simulation {
                 ArrivalFate::Lost(reason) => return self.drop_packet(key, reason),
             }
         }
-        if let Frame::Damaged(bits) = self.packets.get(key).frame
-            && self.checksum_detects_damage(key, bits)
-        {
+        if self.packets.get(key).frame == Frame::Damaged {
             return self.drop_at_receiver(key, LossReason::Damaged);
         }
         let receiver = self.node_of(to);
@@ -236,26 +234,6 @@ impl Simulation {
         if let (Some(token), LossReason::ReceiverDown) = (token, reason) {
             self.refuse_connection(NodeId(to.0), token, lost);
         }
-    }
-
-    /// Whether the checksum detects the damage: encodes the message, flips a bit, and compares.
-    fn checksum_detects_damage(&mut self, key: u32, bits: u32) -> bool {
-        let mut frame = Vec::new();
-        let Packet { from, content, .. } = self.packets.get(key);
-        match content {
-            &PacketContent::Message(message) => {
-                run_node_code(NodeId(from.0), || self.host.encode(message, &mut frame));
-            }
-            PacketContent::Request(request) => frame.extend(format!("{request:?}").bytes()),
-            PacketContent::Reply(_, reply) => frame.extend(format!("{reply:?}").bytes()),
-            PacketContent::Hello => frame.extend(b"hello"),
-        }
-        let checksum = Digest::of(frame.as_slice());
-        let bit = bits as usize % (8 * frame.len().max(1));
-        if let Some(byte) = frame.get_mut(bit / 8) {
-            *byte ^= 1 << (bit % 8);
-        }
-        Digest::of(frame.as_slice()) != checksum
     }
 
     /// The node at an endpoint; `None` for a client.

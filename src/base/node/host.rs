@@ -76,9 +76,6 @@ pub trait Host {
     /// Drops a message that will not be delivered.
     fn discard(&mut self, message: MessageKey);
 
-    /// Encodes a message that the network damaged.
-    fn encode(&self, message: MessageKey, frame: &mut Vec<u8>);
-
     /// Writes a message for the trace.
     ///
     /// # Errors
@@ -193,10 +190,6 @@ impl<N: Node> Host for Nodes<N> {
 
     fn discard(&mut self, message: MessageKey) {
         self.messages.remove(message);
-    }
-
-    fn encode(&self, message: MessageKey, frame: &mut Vec<u8>) {
-        self.messages.get(message).encode(frame);
     }
 
     fn describe_message(&self, message: MessageKey, text: &mut dyn fmt::Write) -> fmt::Result {

@@ -72,8 +72,8 @@ pub(crate) enum Fate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
     Intact,
-    /// The random number selects the flipped bit.
-    Damaged(u32),
+    /// The receiver drops the message, as it would after a checksum did not match.
+    Damaged,
 }
 
 /// The fate of a message when it is due.

@@ -5,11 +5,11 @@
 //!
 //! ```text
 //!     word 0, low half    loss                 word 1, low half    corruption
-//!     word 0, high half   duplication          word 1, high half   damaged position
+//!     word 0, high half   duplication          word 1, high half   unused
 //!     word 2              delay                word 3              the duplicate's delay
 //! ```
 //!
-//! For a message with an explicit fate, the stream only decides the damaged position, and an unspecified delay.
+//! For a message with an explicit fate, the stream only decides an unspecified delay.
 //!
 //! A slowdown draws from the delay's word, mixed with the slowdown's index on the link. The steps of a message:
 //!
@@ -83,13 +83,13 @@ impl PlannedFate {
         Self {
             lost: options.loss.happens(chances as u32),
             retransmitted: false,
-            frame: if damaged { Frame::Damaged((damage >> 32) as u32) } else { Frame::Intact },
+            frame: if damaged { Frame::Damaged } else { Frame::Intact },
             delay: Delay::Random(delay),
             duplicate: duplicate.then_some(Delay::Random(duplicate_delay)),
         }
     }
 
-    fn explicit(fate: ExplicitFate, [_, damage, word, _]: Draws) -> Self {
+    fn explicit(fate: ExplicitFate, [_, _, word, _]: Draws) -> Self {
         let (lost, plan) = match fate {
             ExplicitFate::Lost => (true, DeliveryPlan::default()),
             ExplicitFate::Delivered(plan) => (false, plan),
@@ -98,7 +98,7 @@ impl PlannedFate {
         Self {
             lost,
             retransmitted: false,
-            frame: if damaged { Frame::Damaged((damage >> 32) as u32) } else { Frame::Intact },
+            frame: if damaged { Frame::Damaged } else { Frame::Intact },
             delay: delay.map_or(Delay::Random(word), Delay::Explicit),
             duplicate: duplicate.map(Delay::Explicit),
         }

@@ -54,7 +54,7 @@ fn explicit_fates_can_duplicate_and_damage_messages() {
     let first = send(&mut network, at(1), A, B);
     assert_eq!((arrival(first), first.duplicate), (at(5), Some(at(10))));
     let second = send(&mut network, at(1), A, B);
-    let is_damaged = |fate| matches!(fate, Fate::Deliver { frame: Frame::Damaged(_), .. });
+    let is_damaged = |fate| matches!(fate, Fate::Deliver { frame: Frame::Damaged, .. });
     assert!(is_damaged(second.fate) && arrival(second) == at(5) && second.duplicate.is_none());
     let third = send(&mut network, at(1), A, B);
     assert_eq!(
