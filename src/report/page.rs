@@ -3,6 +3,7 @@
 //! The script and the style are the files in `page/` (`page/main.js` says how to call them). The data is compressed JSON:
 //! events repeat the same fields and texts, so compression makes it about ten times smaller.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::Sentence;
 use elara_explore::summary::SweepReport;
@@ -48,7 +49,6 @@ const OPERATIONS_MAX: usize = 20_000;
 
 /// Higher levels take longer, and save little.
 const COMPRESSION_LEVEL: u8 = 6;
-const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 /// The data of the page of a run.
 pub struct RunPage<'a> {
@@ -193,23 +193,9 @@ pub fn data(page: &impl Serialize) -> String {
 pub fn render(page: &impl Serialize) -> String {
     let lines = MODULES.iter().flat_map(|module| module.lines());
     let script: String = lines.filter_map(strip_module_syntax).collect();
-    let data = base64(&compress_to_vec_zlib(data(page).as_bytes(), COMPRESSION_LEVEL));
+    let data =
+        BASE64_STANDARD.encode(compress_to_vec_zlib(data(page).as_bytes(), COMPRESSION_LEVEL));
     TEMPLATE.replace("{{style}}", STYLE).replace("{{script}}", &script).replace("{{data}}", &data)
-}
-
-fn base64(bytes: &[u8]) -> String {
-    let digits = bytes.chunks(3).flat_map(|chunk| {
-        let [one, two, three] = [0, 1, 2].map(|index| chunk.get(index).copied().unwrap_or(0));
-        let bits = u32::from_be_bytes([0, one, two, three]);
-        (0..4).map(move |digit| {
-            if digit <= chunk.len() {
-                BASE64[(bits >> (18 - 6 * digit)) as usize & 63]
-            } else {
-                b'='
-            }
-        })
-    });
-    digits.map(char::from).collect()
 }
 
 /// Removes imports and exports, because all modules become one script.
@@ -235,14 +221,6 @@ mod tests {
     fn check_with_violation(history: &str, operations: Vec<u64>) -> CheckReport {
         let anomaly = AnomalyReport { operations, ..AnomalyReport::default() };
         CheckReport { history: history.into(), anomalies: vec![anomaly], ..CheckReport::default() }
-    }
-
-    #[test]
-    fn binary_data_becomes_text() {
-        assert_eq!(
-            ["", "f", "fo", "foo", "foob"].map(|it| base64(it.as_bytes())),
-            ["", "Zg==", "Zm8=", "Zm9v", "Zm9vYg=="]
-        );
     }
 
     #[test]
