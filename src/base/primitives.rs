@@ -2,7 +2,6 @@
 //!
 //! This module imports nothing from the rest of the crate.
 
-pub mod crc32c;
 pub mod digest;
 pub mod distribution;
 pub mod ids;

@@ -1,6 +1,5 @@
 //! The names of a segmented log's files, and the headers that link them.
 
-use elara_base::primitives::crc32c;
 use elara_base::primitives::ids::{Generation, LogIndex};
 
 use crate::write_ahead_log::LogTail;

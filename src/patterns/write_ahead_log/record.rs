@@ -8,7 +8,6 @@
 //! All numbers are little-endian. The checksum covers the length and everything after the checksum. `prev_crc` is the checksum of
 //! the previous record. It links the records, so an old record in reused space is not mistaken for the next one.
 
-use elara_base::primitives::crc32c;
 use elara_base::primitives::ids::{Generation, LogIndex};
 
 /// The size of a record's header, in bytes.
@@ -106,7 +105,7 @@ impl<'a> IntactRecord<'a> {
 
 /// The checksum of a record without its padding.
 fn checksum_of(record: &[u8]) -> u32 {
-    crc32c::extend(crc32c::crc32c(&record[..4]), &record[8..])
+    crc32c::crc32c_append(crc32c::crc32c(&record[..4]), &record[8..])
 }
 
 fn u32_at(bytes: &[u8], offset: usize) -> u32 {

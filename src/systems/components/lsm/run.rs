@@ -13,7 +13,6 @@ use std::rc::Rc;
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, FileId, OpenMode};
-use elara_base::primitives::crc32c;
 use elara_base::primitives::ids::LogIndex;
 use elara_patterns::bloom_filter::{BloomFilter, KeyHash};
 use elara_patterns::manifest::FileNumber;

@@ -5,7 +5,6 @@
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, DiskTicket, FileId, OpenMode};
-use elara_base::primitives::crc32c;
 use elara_base::primitives::ids::{Generation, LogIndex};
 use elara_patterns::low_water_mark::Boundary;
 use elara_patterns::segmented_log::{

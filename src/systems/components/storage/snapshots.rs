@@ -8,7 +8,6 @@ use std::rc::Rc;
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, OpenMode};
-use elara_base::primitives::crc32c;
 use elara_base::primitives::ids::{Generation, LogIndex};
 
 use crate::components::storage::{ReadRetries, Snapshot};
