@@ -9,7 +9,6 @@ pub mod names;
 pub mod queue;
 pub mod random;
 pub mod role;
-pub mod slab;
 pub mod sorted;
 pub mod time;
 pub mod traced;

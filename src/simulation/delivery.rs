@@ -142,8 +142,8 @@ impl Simulation {
         }
     }
 
-    fn hold_packet(&mut self, key: u32) {
-        let packet = self.packets.get(key);
+    fn hold_packet(&mut self, key: usize) {
+        let packet = &self.packets[key];
         let (from, to, number, cause) = (packet.from, packet.to, packet.number, packet.cause);
         self.record(cause, self.node_of(from), Fact::Held { to, number });
         self.held_packets.entry((from, to)).or_default().push(key);
@@ -152,15 +152,15 @@ impl Simulation {
     /// Releases a stalled link: its held messages arrive now, in the order in which they were sent.
     pub(super) fn release(&mut self, from: Endpoint, to: Endpoint) {
         let mut held = self.held_packets.remove(&(from, to)).unwrap_or_default();
-        held.sort_by_key(|&key| self.packets.get(key).number);
+        held.sort_by_key(|&key| self.packets[key].number);
         for key in held {
             self.queue.push(self.now, QueuedEvent::Arrive(key));
         }
     }
 
     /// Handles a message that reaches the end of its link.
-    pub(super) fn on_arrival(&mut self, key: u32) {
-        let packet = self.packets.get(key);
+    pub(super) fn on_arrival(&mut self, key: usize) {
+        let packet = &self.packets[key];
         let (from, to, epoch) = (packet.from, packet.to, packet.epoch);
         if from != to {
             if self.buffer_if_out_of_order(key) {
@@ -172,7 +172,7 @@ impl Simulation {
                 ArrivalFate::Lost(reason) => return self.drop_packet(key, reason),
             }
         }
-        if self.packets.get(key).frame == Frame::Damaged {
+        if self.packets[key].frame == Frame::Damaged {
             return self.drop_at_receiver(key, LossReason::Damaged);
         }
         let receiver = self.node_of(to);
@@ -218,12 +218,12 @@ impl Simulation {
     }
 
     /// Drops a message that the network delivered, but that its receiver cannot take.
-    fn drop_at_receiver(&mut self, key: u32, reason: LossReason) {
+    fn drop_at_receiver(&mut self, key: usize, reason: LossReason) {
         self.observer.dropped_at_receiver += 1;
         self.drop_packet(key, reason);
     }
 
-    fn drop_packet(&mut self, key: u32, reason: LossReason) {
+    fn drop_packet(&mut self, key: usize, reason: LossReason) {
         let Packet { from, to, number, kind, cause, content, .. } = self.packets.remove(key);
         let kind = content.kind(kind, from, &*self.host);
         let token =

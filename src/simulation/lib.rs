@@ -52,12 +52,12 @@ use elara_base::node::host::{Host, Nodes};
 use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::queue::EventQueue;
-use elara_base::primitives::slab::Slab;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Fact};
 use elara_checkers::Checkers;
 pub use elara_checkers::PANIC;
+use slab::Slab;
 
 use crate::client::Action;
 use crate::clients::ClientSlot;
@@ -78,7 +78,7 @@ use crate::world::network::Network;
 #[derive(Clone, Copy, Debug)]
 enum QueuedEvent {
     /// A message reaches the end of its link.
-    Arrive(u32),
+    Arrive(usize),
     /// A timer of a node may fire.
     Timer { node: NodeId, incarnation: u32, timer: TimerKey },
     /// The next pending effect of a node is due, or its handler ends.
@@ -129,7 +129,7 @@ pub struct Simulation {
     queue: EventQueue<QueuedEvent>,
     packets: Slab<Packet>,
     /// The packets that each stalled link holds.
-    held_packets: SortedMap<(Endpoint, Endpoint), Vec<u32>>,
+    held_packets: SortedMap<(Endpoint, Endpoint), Vec<usize>>,
     machines: Vec<SimulatedMachine>,
     clients: Vec<ClientSlot>,
     network: Network,
@@ -372,7 +372,7 @@ impl Simulation {
 
     /// Drops everything that contains node code. The loop ends because a `drop` that panics still consumes its value.
     fn drop_nodes(&mut self) {
-        let mut packets = std::mem::take(&mut self.packets).into_values();
+        let mut packets: Vec<_> = self.packets.drain().collect();
         while let Err(panic) = catch_node_panic(|| {
             self.machines.iter_mut().for_each(|machine| machine.drop_process(&mut *self.host));
             while let Some(Packet { from, content, .. }) = packets.pop() {

@@ -39,7 +39,7 @@ pub(super) struct OrderedStream {
     /// The numbers of the messages in flight, in the order in which they were sent.
     in_flight: VecDeque<u64>,
     /// The packets that arrived out of order, by number.
-    out_of_order: SortedMap<u64, u32>,
+    out_of_order: SortedMap<u64, usize>,
 }
 
 impl Simulation {
@@ -54,11 +54,11 @@ impl Simulation {
     }
 
     /// Buffers a message that has overtaken an earlier one. Returns whether it did.
-    pub(super) fn buffer_if_out_of_order(&mut self, key: u32) -> bool {
+    pub(super) fn buffer_if_out_of_order(&mut self, key: usize) -> bool {
         if self.streams.is_empty() {
             return false;
         }
-        let packet = self.packets.get(key);
+        let packet = &self.packets[key];
         let Some(stream) = self.streams.get_mut(&(packet.from, packet.to)) else { return false };
         let is_early = stream.in_flight.front().is_some_and(|&first| first < packet.number);
         if is_early {

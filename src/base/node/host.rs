@@ -6,6 +6,8 @@
 
 use std::fmt;
 
+use slab::Slab;
+
 use crate::node::context::{Context, Machine};
 use crate::node::disk::{DiskError, DiskTicket};
 use crate::node::effects::Outbox;
@@ -13,7 +15,6 @@ use crate::node::timers::{TimerKey, Timers};
 use crate::node::{LinkState, Message, Node, Request, Symptoms};
 use crate::primitives::digest::Digest;
 use crate::primitives::ids::NodeId;
-use crate::primitives::slab::Slab;
 
 /// The key of a message that a host stores.
 pub type MessageKey = u32;
@@ -145,7 +146,9 @@ impl<N: Node> Host for Nodes<N> {
         let mut context = Context::<N>::new(machine.for_group(machine.group), outbox);
         match input {
             Input::Start => node.on_start(&mut context),
-            Input::Message(from, key) => node.on_message(from, messages.remove(key), &mut context),
+            Input::Message(from, key) => {
+                node.on_message(from, messages.remove(key as usize), &mut context);
+            }
             Input::Timer(key) => node.on_timer(process.timers.timer(key), &mut context),
             Input::Request(request) => node.on_request(*request, &mut context),
             Input::Link(peer, state) => node.on_link(peer, state, &mut context),
@@ -155,7 +158,7 @@ impl<N: Node> Host for Nodes<N> {
             machine.effects.messages.push(MessageHandle {
                 digest: Digest::of(&message),
                 size: message.size().clamp(1, u32::MAX as usize) as u32,
-                message: messages.insert(message),
+                message: store(messages, message),
             });
         });
         drain_each(&mut outbox.timers, |(timer, deadline)| match deadline {
@@ -180,20 +183,20 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn kind(&self, message: MessageKey) -> &'static str {
-        self.messages.get(message).kind()
+        self.messages[message as usize].kind()
     }
 
     fn duplicate(&mut self, message: MessageKey) -> MessageKey {
-        let copy = self.messages.get(message).clone();
-        self.messages.insert(copy)
+        let copy = self.messages[message as usize].clone();
+        store(&mut self.messages, copy)
     }
 
     fn discard(&mut self, message: MessageKey) {
-        self.messages.remove(message);
+        self.messages.remove(message as usize);
     }
 
     fn describe_message(&self, message: MessageKey, text: &mut dyn fmt::Write) -> fmt::Result {
-        write!(text, "{:?}", self.messages.get(message))
+        write!(text, "{:?}", self.messages[message as usize])
     }
 
     fn describe_timer(
@@ -206,11 +209,15 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn clear(&mut self) {
-        let messages = std::mem::take(&mut self.messages).into_values();
-        self.outbox.messages.extend(messages);
+        self.outbox.messages.extend(self.messages.drain());
         // One at a time: if dropping one panics, the others remain for the next call.
         while self.outbox.messages.pop().is_some() {}
     }
+}
+
+#[inline]
+fn store<M>(messages: &mut Slab<M>, message: M) -> MessageKey {
+    MessageKey::try_from(messages.insert(message)).expect("fewer than 2^32 messages at a time")
 }
 
 /// Drains `values` into `consume`, in order. Most handlers leave at most one value. That case has a fast path, because `drain`
