@@ -132,6 +132,9 @@ impl Document<'_> {
             Origin::Override(index) => {
                 (ErrorLocation::Override(self.overrides[index].clone()), None)
             }
+            Origin::Code => {
+                unreachable!("the tree of a document comes from its text and its overrides")
+            }
         };
         ScenarioError { location, path, problem: problem.message, hint: problem.hint, excerpt }
     }

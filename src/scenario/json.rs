@@ -6,12 +6,16 @@
 
 use std::fmt::Write;
 
+use serde_json::Value;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// The byte offset in the scenario's text.
     Text(usize),
     /// The index of the `--set` option.
     Override(usize),
+    /// A scenario that was made in code, and has no text.
+    Code,
 }
 
 #[derive(Clone, Debug)]
@@ -57,18 +61,42 @@ impl IdAllocator {
 impl Json {
     /// Fails if the text is not JSON, or nested too deeply.
     pub fn parse(text: &str, ids: &mut IdAllocator) -> Result<Self, serde_json::Error> {
-        serde_json::from_str::<serde_json::Value>(text)?;
+        serde_json::from_str::<Value>(text)?;
         Ok(Parser { text, offset: 0, ids, override_origin: None }.value())
     }
 
     /// Reads the value of a `--set` option: JSON, or else a bare text.
     pub fn parse_override(text: &str, index: usize, ids: &mut IdAllocator) -> Self {
         let override_origin = Some(Origin::Override(index));
-        if serde_json::from_str::<serde_json::Value>(text).is_ok() {
+        if serde_json::from_str::<Value>(text).is_ok() {
             return Parser { text, offset: 0, ids, override_origin }.value();
         }
         let content = JsonContent::Text(text.to_owned());
         Self { id: ids.next(), origin: Origin::Override(index), content }
+    }
+
+    /// The tree of a scenario that was made in code.
+    pub fn from_value(value: Value, ids: &mut IdAllocator) -> Self {
+        let (id, origin) = (ids.next(), Origin::Code);
+        let content = match value {
+            Value::Null => JsonContent::Null,
+            Value::Bool(value) => JsonContent::Bool(value),
+            Value::Number(number) => JsonContent::Number(number.to_string()),
+            Value::String(text) => JsonContent::Text(text),
+            Value::Array(items) => JsonContent::List(
+                items.into_iter().map(|item| Self::from_value(item, ids)).collect(),
+            ),
+            Value::Object(entries) => {
+                let entry = |(key, value)| JsonEntry {
+                    id: ids.next(),
+                    origin,
+                    key,
+                    value: Self::from_value(value, ids),
+                };
+                JsonContent::Object(entries.into_iter().map(entry).collect())
+            }
+        };
+        Self { id, origin, content }
     }
 
     pub fn as_str(&self) -> Option<&str> {
