@@ -5,7 +5,6 @@
 //! files need no knowledge of the system.
 
 pub mod logs;
-pub mod recorded;
 
 use std::borrow::Cow;
 use std::fmt;

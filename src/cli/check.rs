@@ -4,12 +4,12 @@
 
 use std::time::{Duration, Instant as WallClock};
 
-use elara_base::history::recorded::RecordedError;
 use elara_base::primitives::time::nanos;
 use elara_report::Exit;
 use elara_report::page::CheckPage;
 use elara_report::text::Detail;
 use elara_run::check::{self, Assumed, CheckReport, History, Level, Model, Recording};
+use elara_run::recorded::RecordedError;
 
 use crate::arguments::TextOrJson;
 use crate::arguments::check::CheckArguments;

@@ -1,7 +1,7 @@
 //! Checks a recorded history: the library behind `elara check`.
 //!
 //! ```text
-//! file -> history::recorded -> objects | transactions -> checkers -> CheckReport
+//! file -> recorded -> objects | transactions -> checkers -> CheckReport
 //!         entries              events for the model      verdict      plain data
 //! ```
 //!
@@ -25,8 +25,6 @@ use std::fmt;
 use std::sync::Arc;
 
 pub use elara_base::history::Phase;
-pub use elara_base::history::recorded::Remark;
-use elara_base::history::recorded::{Marks, RecordedError};
 use elara_base::history::{HistoryEvent, Value};
 use elara_base::words::{count_of, with_thousands_separators};
 use elara_checkers::transactions::{Malformed, TransactionEvent, Workload};
@@ -39,6 +37,8 @@ pub use crate::check::properties::Property;
 pub use crate::check::reading::{History, read};
 use crate::check::remarks::Remarks;
 pub use crate::check::remarks::remarks_of;
+pub use crate::recorded::Remark;
+use crate::recorded::{Marks, RecordedError};
 use crate::report::RunVerdict;
 
 /// The result of a check, and the JSON document of `elara check --format json`: same fields, names and order.

@@ -12,6 +12,7 @@ pub mod options;
     path = "no_programs.rs"
 )]
 pub mod programs;
+pub mod recorded;
 pub mod repeat;
 pub mod report;
 mod overview;

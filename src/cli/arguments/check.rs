@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use elara_base::history::Value;
-use elara_base::history::recorded::Reader;
 use elara_run::check::Objects;
+use elara_run::recorded::Reader;
 use elara_scenario::parse_duration;
 
 use crate::arguments::TextOrJson;

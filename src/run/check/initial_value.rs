@@ -5,12 +5,12 @@
 
 use std::borrow::Cow;
 
-use elara_base::history::recorded::RecordedError;
 use elara_base::history::{HistoryEvent, Phase, Value, functions};
 use elara_checkers::models::Effect;
 use elara_checkers::transactions::{Function, TransactionEvent, Workload};
 
 use crate::check::{Events, Level, Recording};
+use crate::recorded::RecordedError;
 
 impl Recording {
     /// For levels that look up the writer of each value: replaces the initial value by nil in all reads.

@@ -8,13 +8,13 @@
 //! Operations on several logs have no key, and the values of [`logs`]. Jepsen does not record from which offsets its consumers
 //! poll; [`with_offsets`] adds them.
 
-use elara_base::history::recorded::HistoryEntry;
 use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 
 use crate::check::Origin;
 use crate::check::shapes::map_key;
+use crate::recorded::HistoryEntry;
 
 pub(super) const ASSIGN: &str = "assign";
 pub(super) const SUBSCRIBE: &str = "subscribe";

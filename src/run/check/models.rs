@@ -1,6 +1,5 @@
 //! The models for recorded histories: sequential objects, workloads of transactions, and Maelstrom's other workloads.
 
-use elara_base::history::recorded::HistoryEntry;
 use elara_base::history::{Value, functions};
 use elara_base::primitives::sorted::SortedSet;
 use elara_checkers::models::{MODELS, ModelEntry};
@@ -9,6 +8,7 @@ use elara_scenario::{name_hint, one_of};
 
 use crate::check::properties::{ADD, ADD_ELEMENT, BROADCAST, ECHO, GENERATE, Property};
 use crate::check::{bank, logs, transactions};
+use crate::recorded::HistoryEntry;
 
 /// A model, by name.
 #[derive(Clone, Copy, Debug)]

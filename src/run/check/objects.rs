@@ -1,6 +1,5 @@
 //! Converts recorded entries to operations of sequential objects: checks the function, the key and the types of the values.
 
-use elara_base::history::recorded::HistoryEntry;
 use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
 use elara_base::primitives::ids::{ClientId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
@@ -11,6 +10,7 @@ use crate::check::models::{ModelKind, models};
 use crate::check::properties::{ECHO, Property};
 use crate::check::shapes::{Shape, field, shapes};
 use crate::check::{Model, Objects, bank, logs};
+use crate::recorded::HistoryEntry;
 
 /// Collects the operations of a history.
 pub(super) struct Operations<'a> {

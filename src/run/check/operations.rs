@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use elara_base::history::recorded::RecordedError;
 use elara_base::history::{HistoryEvent, Phase, Value, functions};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::words::count_of;
@@ -18,6 +17,7 @@ use crate::check::shapes::tests_the_system;
 use crate::check::{
     AnomalyReport, Assumed, CheckReport, KeyCounts, Level, Origin, Recording, bank, logs,
 };
+use crate::recorded::RecordedError;
 
 /// The verdicts of a level, each with the name of its property.
 type Verdicts = Vec<(&'static str, HistoryVerdict)>;

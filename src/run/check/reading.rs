@@ -3,7 +3,6 @@
 use std::io::Read;
 use std::sync::Arc;
 
-use elara_base::history::recorded::{HistoryEntry, Reader, RecordedError, Remark};
 use elara_base::history::{Phase, functions};
 
 use crate::check::remarks::Remarks;
@@ -11,6 +10,7 @@ use crate::check::{
     AnomalyReport, CheckReport, Events, Level, Model, Objects, Origin, Recording, bank, models,
     objects, transactions,
 };
+use crate::recorded::{HistoryEntry, Reader, RecordedError, Remark};
 use crate::report::RunVerdict;
 
 /// A history that was read.

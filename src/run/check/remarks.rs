@@ -9,7 +9,6 @@
 
 use std::time::Duration;
 
-use elara_base::history::recorded::Remark;
 use elara_base::history::{HistoryEvent, Value, functions};
 use elara_base::primitives::time::{Instant, nanos};
 use elara_checkers::histories::eventual::CONVERGES_WITHIN;
@@ -20,6 +19,7 @@ use elara_checkers::transactions::{CONSISTENCIES, Workload, txn};
 use crate::check::models::ModelKind;
 use crate::check::properties::Property;
 use crate::check::{Level, Model, levels, models, transactions};
+use crate::recorded::Remark;
 use crate::report::RunReport;
 
 const MODEL: &str = "model";

@@ -1,6 +1,5 @@
 //! Converts recorded entries to transactions, and their verdict to a report.
 
-use elara_base::history::recorded::HistoryEntry;
 use elara_base::history::{Phase, Value, functions};
 use elara_checkers::transactions::{
     Anomalies, Function, Malformed, MicroOperation, TransactionEvent, TransactionsVerdict,
@@ -8,6 +7,7 @@ use elara_checkers::transactions::{
 };
 
 use crate::check::{AnomalyReport, CheckReport, Level};
+use crate::recorded::HistoryEntry;
 
 pub(super) fn event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
     let HistoryEntry { index, process, phase, ref function, ref value, .. } = *entry;

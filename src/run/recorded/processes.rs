@@ -3,10 +3,11 @@
 
 use std::sync::Arc;
 
-use crate::history::recorded::fields::{Fields, ParsedEntry};
-use crate::history::recorded::{HistoryEntry, Invocation, LineError};
-use crate::history::{Phase, Value};
-use crate::primitives::sorted::SortedMap;
+use elara_base::history::{Phase, Value};
+use elara_base::primitives::sorted::SortedMap;
+
+use crate::recorded::fields::{Fields, ParsedEntry};
+use crate::recorded::{HistoryEntry, Invocation, LineError};
 
 /// The number of nanoseconds by which time may go back between entries without an index: a process reads the clock before it
 /// writes the entry. Only the order of the entries matters.

@@ -27,12 +27,13 @@ use std::fmt;
 use std::io::Read;
 use std::sync::Arc;
 
-use crate::history::recorded::bytes::Bytes;
-use crate::history::recorded::edn::EdnParser;
-use crate::history::recorded::fields::Fields;
-use crate::history::recorded::json::JsonParser;
-use crate::history::recorded::processes::Processes;
-use crate::history::{Phase, Value};
+use elara_base::history::{Phase, Value};
+
+use crate::recorded::bytes::Bytes;
+use crate::recorded::edn::EdnParser;
+use crate::recorded::fields::Fields;
+use crate::recorded::json::JsonParser;
+use crate::recorded::processes::Processes;
 
 /// The maximum nesting of lists.
 const DEPTH_MAX: usize = 64;
@@ -141,11 +142,11 @@ enum Syntax {
 /// Reads a history, entry by entry. The first error ends the iteration.
 ///
 /// ```
-/// # use elara_base::history::recorded::Reader;
+/// # use elara_run::recorded::Reader;
 /// let text = "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value 3}";
 /// let entries: Vec<_> = Reader::new("my.edn", text.as_bytes()).collect::<Result<_, _>>()?;
 /// assert_eq!(entries[1].value, 3.into());
-/// # Ok::<(), elara_base::history::recorded::RecordedError>(())
+/// # Ok::<(), elara_run::recorded::RecordedError>(())
 /// ```
 #[derive(Debug)]
 pub struct Reader<R> {

@@ -3,9 +3,10 @@
 use std::io::Read;
 use std::sync::Arc;
 
-use crate::history::recorded::bytes::Bytes;
-use crate::history::recorded::{LineError, Marks, Remark};
-use crate::history::{Phase, Value};
+use elara_base::history::{Phase, Value};
+
+use crate::recorded::bytes::Bytes;
+use crate::recorded::{LineError, Marks, Remark};
 
 /// An entry that is not yet matched with its invocation.
 #[derive(Debug)]

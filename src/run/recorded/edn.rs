@@ -6,12 +6,11 @@
 
 use std::io::Read;
 
-use crate::history::Value;
-use crate::history::recorded::bytes::Bytes;
-use crate::history::recorded::fields::Fields;
-use crate::history::recorded::{
-    DEPTH_MAX, LineError, describe_byte, json, number_value, sorted_list,
-};
+use elara_base::history::Value;
+
+use crate::recorded::bytes::Bytes;
+use crate::recorded::fields::Fields;
+use crate::recorded::{DEPTH_MAX, LineError, describe_byte, json, number_value, sorted_list};
 
 /// The position of the parser in the file.
 #[derive(Debug, Default)]

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io::{ErrorKind, Read};
 
-use crate::history::recorded::{LineError, describe_byte};
+use crate::recorded::{LineError, describe_byte};
 
 const BUFFER_BYTES: usize = 1 << 16;
 /// The number of bytes that are read to detect the syntax.
