@@ -5,9 +5,9 @@
 //!          syntax                  meaning  order and concurrency
 //! ```
 //!
-//! The input is JSON (an object in each line, or one array) or EDN as Jepsen writes it; the first bytes show which. The parsers
-//! are our own, because the reader must stream entries out of an array of any length, and each error must name its line. Only the
-//! last event of each process stays in memory.
+//! The input is JSON (an object in each line, or one array) or EDN as Jepsen writes it; the first bytes show which. Entries
+//! are read one by one, also out of an array of any length, and each error names its line. Only the last event of each process
+//! stays in memory.
 //!
 //! The fields that affect the verdict are checked strictly: process, type, function, value and order. Other keys are ignored, and
 //! so are entries whose process is not a number, such as `:nemesis`. Those of the process `elara` are [remarks](Remark).

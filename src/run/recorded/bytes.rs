@@ -1,4 +1,4 @@
-//! A buffered reader that counts lines, for both parsers.
+//! A buffered reader that counts lines and columns, for both parsers.
 
 use std::fmt;
 use std::io::{ErrorKind, Read};
@@ -18,6 +18,7 @@ pub(super) struct Bytes<R> {
     position: usize,
     end: usize,
     line: u64,
+    column: u64,
 }
 
 impl<R> fmt::Debug for Bytes<R> {
@@ -28,12 +29,24 @@ impl<R> fmt::Debug for Bytes<R> {
 
 impl<R: Read> Bytes<R> {
     pub fn new(input: R) -> Self {
-        Self { input, buffer: vec![0; BUFFER_BYTES].into(), position: 0, end: 0, line: 1 }
+        Self {
+            input,
+            buffer: vec![0; BUFFER_BYTES].into(),
+            position: 0,
+            end: 0,
+            line: 1,
+            column: 1,
+        }
     }
 
     /// The line of the next byte, counted from 1.
     pub const fn line(&self) -> u64 {
         self.line
+    }
+
+    /// The column of the next byte, counted in bytes from 1.
+    pub const fn column(&self) -> u64 {
+        self.column
     }
 
     /// The first bytes of the file. Call it before any other method.
@@ -73,6 +86,7 @@ impl<R: Read> Bytes<R> {
         let byte = self.peek()?;
         self.position += usize::from(byte.is_some());
         self.line += u64::from(byte == Some(b'\n'));
+        self.column = if byte == Some(b'\n') { 1 } else { self.column + 1 };
         Ok(byte)
     }
 
@@ -105,20 +119,6 @@ impl<R: Read> Bytes<R> {
         }
         token.push(byte);
         Ok(())
-    }
-
-    /// Consumes the four hexadecimal digits after `\u`.
-    pub fn hex_code_unit(&mut self) -> Result<u16, LineError> {
-        let mut code = 0;
-        for _ in 0..4 {
-            let digit = self.peek()?.and_then(|byte| (byte as char).to_digit(16));
-            let digit = digit.ok_or_else(|| {
-                self.error("expected four hexadecimal digits after `\\u`".to_owned())
-            })?;
-            code = code * 16 + digit as u16;
-            self.next()?;
-        }
-        Ok(code)
     }
 
     pub fn decode_utf8(&self, bytes: Vec<u8>) -> Result<String, LineError> {

@@ -119,7 +119,7 @@ fn form(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Form, LineError> {
             break atom(bytes)?;
         }
         if byte == b'"' {
-            break Value::Text(json::string(bytes, |_| true)?.into());
+            break string(bytes)?;
         }
         bytes.next()?;
         match byte {
@@ -227,6 +227,27 @@ fn atom(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
         return Ok(number_value(whole));
     }
     Ok(Value::Text(token.into()))
+}
+
+/// Reads a string; the next byte is its opening quote. It is like a string in JSON, but may contain control characters.
+fn string(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
+    let line = bytes.line();
+    bytes.next()?;
+    let (mut quoted, mut is_escaped) = (vec![b'"'], false);
+    loop {
+        let Some(byte) = bytes.next()? else {
+            return Err(bytes.expected("the quote that ends the text"));
+        };
+        if byte < b' ' && !is_escaped {
+            format!("\\u{byte:04x}").bytes().try_for_each(|byte| bytes.push(&mut quoted, byte))?;
+        } else {
+            bytes.push(&mut quoted, byte)?;
+        }
+        if byte == b'"' && !is_escaped {
+            return json::string(&bytes.decode_utf8(quoted)?, line);
+        }
+        is_escaped = byte == b'\\' && !is_escaped;
+    }
 }
 
 /// Reads a character after its backslash, such as `\a`, `\newline` and `\u0041`.

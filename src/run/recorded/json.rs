@@ -1,10 +1,15 @@
 //! JSON: a sequence of objects, usually one per line, or one array of objects.
 //!
-//! Numbers are never converted to floating point: 2^53 + 1 stays exact.
+//! This module finds the objects, and `serde_json` parses each. Values stay raw text until their kind is known, so numbers are
+//! never converted to floating point: 2^64 + 1 and 1.50 keep their digits.
 
-use std::io::Read;
+use std::fmt;
+use std::io::{self, Read};
 
 use elara_base::history::Value;
+use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
+use serde_json::error::Category;
+use serde_json::value::RawValue;
 
 use crate::recorded::bytes::Bytes;
 use crate::recorded::fields::Fields;
@@ -36,7 +41,10 @@ impl JsonParser {
                 return self.close(bytes);
             }
             if *count > 0 && byte.is_some() {
-                expect(bytes, b',', "`,` or `]`")?;
+                if byte != Some(b',') {
+                    return Err(bytes.expected("`,` or `]`"));
+                }
+                bytes.next()?;
                 byte = skip_whitespace(bytes)?;
             }
             if byte.is_none() {
@@ -48,12 +56,7 @@ impl JsonParser {
         }
         match byte {
             None => Ok(None),
-            Some(b'{') => {
-                let read = |bytes: &mut Bytes<_>, fields: &mut Fields| {
-                    object(bytes, 1, |key, value| fields.insert(&key, value))
-                };
-                Fields::read(bytes, read).map(Some)
-            }
+            Some(b'{') => Fields::read(bytes, entry).map(Some),
             Some(_) => Err(bytes.expected("an object: `{`")),
         }
     }
@@ -79,185 +82,129 @@ fn skip_whitespace(bytes: &mut Bytes<impl Read>) -> Result<Option<u8>, LineError
     }
 }
 
-/// Skips whitespace and consumes this byte; `expected` is for the error.
-fn expect(bytes: &mut Bytes<impl Read>, byte: u8, expected: &str) -> Result<(), LineError> {
-    if skip_whitespace(bytes)? == Some(byte) {
-        bytes.next().map(|_| ())
-    } else {
-        Err(bytes.expected(expected))
+/// Reads an entry; the next byte is its `{`.
+fn entry(bytes: &mut Bytes<impl Read>, fields: &mut Fields) -> Result<(), LineError> {
+    let mut input = EntryInput { last: (bytes.line(), bytes.column()), bytes };
+    let raw = Box::<RawValue>::deserialize(&mut serde_json::Deserializer::from_reader(&mut input));
+    let raw = raw.map_err(|error| input.error(&error))?;
+    let line = fields.line;
+    let Pairs(pairs) = decode(raw.get(), line)?;
+    pairs.into_iter().try_for_each(|(key, raw)| fields.insert(&key, value(raw, 1, line)?))
+}
+
+/// Gives `serde_json` one byte at a time, so that it consumes nothing after the entry.
+struct EntryInput<'a, R> {
+    bytes: &'a mut Bytes<R>,
+    /// The line and the column of the last byte that it asked for. If it fails, it fails there.
+    last: (u64, u64),
+}
+
+impl<R: Read> Read for EntryInput<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let [first, ..] = buffer else { return Ok(0) };
+        self.last = (self.bytes.line(), self.bytes.column());
+        let byte = self.bytes.next().map_err(|error| io::Error::other(error.message))?;
+        let Some(byte) = byte else { return Ok(0) };
+        *first = byte;
+        Ok(1)
     }
 }
 
-/// Reads an object; the next byte is its `{`.
-fn object(
-    bytes: &mut Bytes<impl Read>,
-    depth: usize,
-    mut on_pair: impl FnMut(String, Value) -> Result<(), LineError>,
-) -> Result<(), LineError> {
-    bytes.next()?;
-    if skip_whitespace(bytes)? == Some(b'}') {
-        return bytes.next().map(|_| ());
-    }
-    loop {
-        if skip_whitespace(bytes)? != Some(b'"') {
-            return Err(bytes.expected("a key in quotes"));
-        }
-        let key = string(bytes, is_printable)?;
-        expect(bytes, b':', "`:` after the key")?;
-        on_pair(key, value(bytes, depth)?)?;
-        match skip_whitespace(bytes)? {
-            Some(b',') => bytes.next()?,
-            Some(b'}') => return bytes.next().map(|_| ()),
-            _ => return Err(bytes.expected("`,` or `}`")),
+impl<R> EntryInput<'_, R> {
+    fn error(&self, error: &serde_json::Error) -> LineError {
+        let ((line, column), problem) = (self.last, problem(error));
+        let fix = match problem.as_str() {
+            "expected value" | "expected ident" | "key must be a string" => {
+                "put texts and keys in double quotes, and no comma after the last element"
+            }
+            "invalid number" => "write it as 10 or 0.5",
+            "invalid escape" => "write a backslash as `\\\\`",
+            "invalid unicode code point" => "convert the file to UTF-8",
+            _ if problem.starts_with("control character") => {
+                "end the text with a quote on its line"
+            }
+            _ => "complete or delete the entry",
         };
-    }
-}
-
-fn value(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Value, LineError> {
-    match skip_whitespace(bytes)? {
-        Some(b'[' | b'{') if depth == DEPTH_MAX => {
-            Err(bytes.error(format!("lists are nested more than {DEPTH_MAX} deep; flatten them")))
-        }
-        Some(b'[') => array(bytes, depth + 1),
-        Some(b'{') => {
-            let mut pairs = Vec::new();
-            object(bytes, depth + 1, |key, value| {
-                pairs.push(Value::list([Value::Text(key.into()), value]));
-                Ok(())
-            })?;
-            Ok(sorted_list(pairs))
-        }
-        Some(b'"') => string(bytes, is_printable).map(|text| Value::Text(text.into())),
-        Some(b'-' | b'0'..=b'9') => {
-            let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte);
-            let token = bytes.take_while(is_part)?;
-            let token = bytes.decode_utf8(token)?;
-            if is_number(&token) {
-                Ok(number_value(&token))
-            } else {
-                Err(bytes.error(format!("`{token}` is not a number")))
+        let message = match error.classify() {
+            Category::Io => problem,
+            Category::Eof => {
+                "the file ends here: it is cut off; complete or delete the last entry".to_owned()
             }
-        }
-        Some(b'a'..=b'z') => {
-            let token = bytes.take_while(|byte| byte.is_ascii_alphanumeric())?;
-            match token.as_slice() {
-                b"null" => Ok(Value::Nil),
-                b"true" => Ok(Value::from("true")),
-                b"false" => Ok(Value::from("false")),
-                _ => {
-                    let token = bytes.decode_utf8(token)?;
-                    Err(bytes
-                        .error(format!("expected a value, found `{token}`; texts need quotes")))
-                }
+            Category::Syntax | Category::Data => {
+                format!("not JSON at column {column}: {problem}; {fix}")
             }
-        }
-        _ => Err(bytes.expected("a value")),
-    }
-}
-
-fn array(bytes: &mut Bytes<impl Read>, depth: usize) -> Result<Value, LineError> {
-    bytes.next()?;
-    let mut values = Vec::new();
-    if skip_whitespace(bytes)? == Some(b']') {
-        bytes.next()?;
-        return Ok(Value::list(values));
-    }
-    loop {
-        values.push(value(bytes, depth)?);
-        match skip_whitespace(bytes)? {
-            Some(b',') => bytes.next()?,
-            Some(b']') => {
-                bytes.next()?;
-                return Ok(Value::List(values.into()));
-            }
-            _ => return Err(bytes.expected("`,` or `]`")),
         };
+        LineError::new(line, message)
     }
 }
 
-/// Whether this is a number by JSON's grammar.
-fn is_number(token: &str) -> bool {
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let token = token.strip_prefix('-').unwrap_or(token);
-    let (number, exponent) = match token.split_once(['e', 'E']) {
-        Some((number, exponent)) => (number, Some(exponent)),
-        None => (token, None),
-    };
-    let (whole, fraction) = match number.split_once('.') {
-        Some((whole, fraction)) => (whole, Some(fraction)),
-        None => (number, None),
-    };
-    digits(whole)
-        && (whole == "0" || !whole.starts_with('0'))
-        && fraction.is_none_or(digits)
-        && exponent.is_none_or(|text| digits(text.strip_prefix(['+', '-']).unwrap_or(text)))
+/// The message without its position, which counts from the start of the entry and not of the file.
+fn problem(error: &serde_json::Error) -> String {
+    let message = error.to_string();
+    message.split(" at line ").next().unwrap_or(&message).to_owned()
 }
 
-const fn is_printable(byte: u8) -> bool {
-    byte >= b' '
-}
-
-/// Reads a string; the next byte is its opening quote.
-pub(super) fn string(
-    bytes: &mut Bytes<impl Read>,
-    is_allowed: fn(u8) -> bool,
-) -> Result<String, LineError> {
-    bytes.next()?;
-    let mut text = Vec::new();
-    loop {
-        let byte = match bytes.peek()? {
-            Some(b'"') => {
-                bytes.next()?;
-                return bytes.decode_utf8(text);
-            }
-            Some(b'\\') => {
-                bytes.next()?;
-                escape(bytes, &mut text)?;
-                continue;
-            }
-            Some(byte) if is_allowed(byte) => byte,
-            _ => return Err(bytes.expected("the quote that ends the text")),
-        };
-        bytes.push(&mut text, byte)?;
-        bytes.next()?;
-    }
-}
-
-fn escape(bytes: &mut Bytes<impl Read>, text: &mut Vec<u8>) -> Result<(), LineError> {
-    let byte = match bytes.peek()? {
-        Some(byte @ (b'"' | b'\\' | b'/')) => byte,
-        Some(b'b') => 8,
-        Some(b'f') => 12,
-        Some(b'n') => b'\n',
-        Some(b'r') => b'\r',
-        Some(b't') => b'\t',
-        Some(b'u') => {
-            bytes.next()?;
-            let character = character(bytes)?;
-            text.extend(character.encode_utf8(&mut [0; 4]).bytes());
-            return Ok(());
+/// The value of a text that is known to be JSON, in the entry on this line.
+fn value(raw: &RawValue, depth: usize, line: u64) -> Result<Value, LineError> {
+    let text = raw.get();
+    match text.as_bytes()[0] {
+        b'[' | b'{' if depth == DEPTH_MAX => Err(LineError::new(
+            line,
+            format!("lists are nested more than {DEPTH_MAX} deep; flatten them"),
+        )),
+        b'[' => {
+            let items: Vec<&RawValue> = decode(text, line)?;
+            let items = items.into_iter().map(|item| value(item, depth + 1, line));
+            items.collect::<Result<_, _>>().map(Value::List)
         }
-        _ => return Err(bytes.expected("one of `\"\\/bfnrtu` after `\\`")),
-    };
-    bytes.next()?;
-    bytes.push(text, byte)
+        b'{' => {
+            let Pairs(pairs) = decode(text, line)?;
+            let pairs = pairs.into_iter().map(|(key, raw)| {
+                Ok(Value::list([Value::Text(key.into()), value(raw, depth + 1, line)?]))
+            });
+            pairs.collect::<Result<_, _>>().map(sorted_list)
+        }
+        b'"' => string(text, line),
+        b'n' => Ok(Value::Nil),
+        b't' | b'f' => Ok(Value::from(text)),
+        _ => Ok(number_value(text)),
+    }
 }
 
-/// Reads the character of a `\u` escape. Characters beyond the first 65,536 need two escapes (a surrogate pair).
-fn character(bytes: &mut Bytes<impl Read>) -> Result<char, LineError> {
-    let first = bytes.hex_code_unit()?;
-    let mut code_units = vec![first];
-    if (0xd800..0xdc00).contains(&first) {
-        for expected in [b'\\', b'u'] {
-            if bytes.peek()? != Some(expected) {
-                return Err(bytes.expected("the second half of a surrogate pair: `\\u`"));
-            }
-            bytes.next()?;
-        }
-        code_units.push(bytes.hex_code_unit()?);
+/// The value of a text in quotes, with JSON's escapes.
+pub(super) fn string(quoted: &str, line: u64) -> Result<Value, LineError> {
+    decode::<String>(quoted, line).map(|text| Value::Text(text.into()))
+}
+
+/// Decodes one level of a value, in which only the escapes can still be invalid.
+fn decode<'a, T: Deserialize<'a>>(text: &'a str, line: u64) -> Result<T, LineError> {
+    serde_json::from_str(text).map_err(|error| {
+        let fix = "after `\\`, write one of `\"\\/bfnrt`, or `u` and four hexadecimal digits; a surrogate needs its second half";
+        LineError::new(line, format!("{} in a text; {fix}", problem(&error)))
+    })
+}
+
+/// The pairs of an object. Unlike a map, it keeps duplicate keys.
+#[derive(Default)]
+struct Pairs<'a>(Vec<(String, &'a RawValue)>);
+
+impl<'a> Deserialize<'a> for Pairs<'a> {
+    fn deserialize<D: Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self::default())
     }
-    match char::decode_utf16(code_units).next() {
-        Some(Ok(character)) => Ok(character),
-        _ => Err(bytes.error("this `\\u` is half of a surrogate pair".to_owned())),
+}
+
+impl<'a> Visitor<'a> for Pairs<'a> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some(pair) = map.next_entry()? {
+            self.0.push(pair);
+        }
+        Ok(self)
     }
 }

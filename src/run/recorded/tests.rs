@@ -63,6 +63,7 @@ fn all_edn_forms_are_values() {
         (":a/b", "\"a/b\""),
         ("sym$1", "\"sym$1\""),
         (r#""a\"\\\n\u00e9""#, "\"a\\\"\\\\\\né\""),
+        ("\"two\nlines\\\\\"", r#""two\nlines\\""#),
         (r"[\a \newline \u0041 \( \space]", r#"["a", "\n", "A", "(", " "]"#),
         ("#{3 1 2}", "[1, 2, 3]"),
         ("{:b 1, :a [2]}", "[[\"a\", [2]], [\"b\", 1]]"),
@@ -84,6 +85,8 @@ fn json_values_keep_their_precision() {
         ("9007199254740993", "9007199254740993"),
         ("-9223372036854775808", "-9223372036854775808"),
         ("9223372036854775808", "\"9223372036854775808\""),
+        ("[18446744073709551617]", "[\"18446744073709551617\"]"),
+        ("{\"a\":2,\"a\":1}", "[[\"a\", 1], [\"a\", 2]]"),
         ("1.25e+3", "\"1.25e+3\""),
         ("false", "\"false\""),
         (r#""\ud83d\ude00\t\/""#, "\"😀\\t/\""),
@@ -96,6 +99,23 @@ fn json_values_keep_their_precision() {
     {
         assert!(read(&text(wrong)).is_err(), "{wrong}");
     }
+}
+
+#[test]
+fn an_error_in_json_names_its_position_in_the_file_and_a_fix() {
+    let after_an_entry = |text: &str| format!("{{\"process\":\"nemesis\"}}\n  {text}");
+    for (text, expected) in [
+        ("{\"f\":read}", "h:2: not JSON at column 8: expected value; put texts and keys in double"),
+        ("{\"f\":1,\n\"value\":01}", "h:3: not JSON at column 10: invalid number; write it as"),
+        ("{\"f\":\"\\x\"}", "h:2: not JSON at column 10: invalid escape; write a backslash as"),
+        ("{\"f\":\"a\n", "found while parsing a string; end the text with a quote on its line"),
+        ("{\"f\":\"\\ud800\"}", "a surrogate needs its second half"),
+        ("{\"f\":1,\"f\":2}", "h:2: the entry has two keys `f`; keep one"),
+    ] {
+        refused(&after_an_entry(text), expected);
+    }
+    let error = Reader::new("h", &b"{\"f\":\"\xff\"}"[..]).find_map(Result::err);
+    assert!(error.is_some_and(|error| error.message.ends_with("convert the file to UTF-8")));
 }
 
 #[test]
@@ -162,8 +182,10 @@ fn deep_nesting_is_refused_and_does_not_exhaust_the_stack() {
         let text = format!("{{:process 0 :value {}", open.repeat(100_000));
         refused(&text, "nested");
     }
-    for open in ["[", "{\"a\":"] {
-        refused(&format!("{{\"value\":{}", open.repeat(100_000)), "nested");
+    for (open, close) in [("[", "]"), ("{\"a\":", "}")] {
+        let text = format!("{{\"value\":{}1", open.repeat(20_000));
+        refused(&text, "cut off");
+        refused(&format!("{text}{}}}", close.repeat(20_000)), "nested");
     }
 }
 
