@@ -57,7 +57,7 @@ mod tests;
 use std::collections::VecDeque;
 
 use elara_base::node::disk::{DiskError, DiskTicket, FileId};
-use elara_base::primitives::random::{Stream, scaled};
+use elara_base::primitives::random::{Probability, Stream, scaled};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use serde::Serialize;
@@ -130,7 +130,7 @@ impl PowerLoss {
 }
 
 /// One node's disk. The module's documentation states its rules.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct SimulatedDisk {
     options: DiskOptions,
     /// Latencies and faults: the n-th operation uses the n-th draw.
@@ -190,6 +190,13 @@ impl SimulatedDisk {
             faults: DiskFaults::default(),
             statistics: DiskStatistics::default(),
         }
+    }
+
+    /// Replaces the chances and the stream that decide later crashes and power failures. So a test can try several outcomes of
+    /// one failure, each on a clone of the disk.
+    pub fn set_power_odds(&mut self, survival: Probability, tearing: Probability, stream: Stream) {
+        (self.options.survival, self.options.tearing) = (survival, tearing);
+        self.power_stream = stream;
     }
 
     /// The counters so far.

@@ -168,7 +168,7 @@ mod tests {
 
     use super::*;
     use crate::components::engine_bench::on_machine;
-    use crate::components::storage::memory_disk::MemoryDisk;
+    use crate::components::storage::test_disk::TestDisk;
 
     fn report(node: u32, at: u64, released: Option<(u64, u64)>) -> StampedReport {
         let (member, requested_at) =
@@ -190,7 +190,7 @@ mod tests {
     /// So tokens and revisions continue after a restart, and leases expire at the same time as without a restart.
     #[test]
     fn a_snapshot_has_leases_tokens_and_changes() {
-        on_machine(&mut MemoryDisk::default(), |machine| {
+        on_machine(&mut TestDisk::default(), |machine| {
             let empty = CoreState::new(3, Duration::from_nanos(100), 4);
             let mut state = empty.clone();
             let reports = [report(1, 0, None), report(2, 50, None), report(1, 60, Some((2, 3)))];

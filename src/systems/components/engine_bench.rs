@@ -13,7 +13,7 @@ use elara_base::primitives::time::ClockLine;
 
 use crate::components::engine::{Engine, EngineContext, EngineTimer, Output};
 use crate::components::storage::ReadRetries;
-use crate::components::storage::memory_disk::MemoryDisk;
+use crate::components::storage::test_disk::TestDisk;
 
 /// An effect of a call. Marks, notes and disk writes without a sync are left out; timers and outputs come last.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,10 +37,7 @@ pub(crate) enum TimerChange {
 pub(crate) type ObservedOf<E> = Observed<<E as Engine>::Message, <E as Engine>::Command>;
 
 /// Calls a function with the machine of node 0 and this disk.
-pub(crate) fn on_machine<R>(
-    disk: &mut MemoryDisk,
-    handle: impl FnOnce(&mut Machine<'_>) -> R,
-) -> R {
+pub(crate) fn on_machine<R>(disk: &mut TestDisk, handle: impl FnOnce(&mut Machine<'_>) -> R) -> R {
     handle(&mut Machine::new(MachineParts {
         node: NodeId(0),
         nodes: 1,
@@ -62,7 +59,7 @@ pub(crate) struct Bench<E: Engine> {
 struct BenchMachine<E: Engine> {
     node: NodeId,
     nodes: u32,
-    disk: MemoryDisk,
+    disk: TestDisk,
     random: Stream,
     effects: Effects,
     outbox: Outbox<E::Message, EngineTimer>,
@@ -94,7 +91,7 @@ impl<E: Engine> Bench<E> {
         let mut machine = BenchMachine {
             node: NodeId(0),
             nodes,
-            disk: MemoryDisk::default(),
+            disk: TestDisk::default(),
             random: Stream::new(1, Purpose::Node, 0, 0),
             effects: Effects::default(),
             outbox: Outbox::default(),

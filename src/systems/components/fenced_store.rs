@@ -194,7 +194,7 @@ mod tests {
 
     use super::*;
     use crate::components::engine_bench::on_machine;
-    use crate::components::storage::memory_disk::MemoryDisk;
+    use crate::components::storage::test_disk::TestDisk;
 
     fn put(node: u32, (token, number): (u64, u64), value: i64) -> StoreRequest {
         let owner = Member { node: NodeId(node), generation: 9 };
@@ -203,7 +203,7 @@ mod tests {
     }
 
     /// The outcomes of these requests, after a restart.
-    fn restart_and_handle(disk: &mut MemoryDisk, requests: &[StoreRequest]) -> Vec<StoreOutcome> {
+    fn restart_and_handle(disk: &mut TestDisk, requests: &[StoreRequest]) -> Vec<StoreOutcome> {
         on_machine(disk, |machine| {
             let mut store = FencedStore::open(|fence, token, _| fence.admit(token), machine)
                 .expect("the disk works");
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_new_owner_fences_off_the_previous_one_even_after_a_restart() {
-        let disk = &mut MemoryDisk::default();
+        let disk = &mut TestDisk::default();
         assert_eq!(restart_and_handle(disk, &[put(1, (1, 1), 10)]), [StoreOutcome::Written]);
         let open = StoreRequest { action: StoreAction::Open, ..put(2, (2, 1), 0) };
         let objects: Objects = [(Value::Int(1), Value::Int(10))].into();
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn a_repeated_write_does_not_undo_a_later_one() {
-        let disk = &mut MemoryDisk::default();
+        let disk = &mut TestDisk::default();
         let (first, second) = (put(1, (1, 1), 10), put(1, (1, 2), 11));
         restart_and_handle(disk, &[first.clone(), second]);
         let open = StoreRequest { action: StoreAction::Open, ..put(1, (1, 3), 0) };

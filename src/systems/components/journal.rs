@@ -80,13 +80,13 @@ mod tests {
 
     use super::*;
     use crate::components::engine_bench::on_machine;
-    use crate::components::storage::memory_disk::MemoryDisk;
+    use crate::components::storage::test_disk::TestDisk;
 
     const NAME: &str = "journal";
 
     /// A disk whose journal has three records, of which the first `synced` were synced one by one.
-    fn disk(synced: u8) -> MemoryDisk {
-        let mut disk = MemoryDisk::default();
+    fn disk(synced: u8) -> TestDisk {
+        let mut disk = TestDisk::default();
         on_machine(&mut disk, |machine| {
             let disk = &mut machine.disk();
             let (mut journal, _) = Journal::open(disk, NAME)?;
@@ -103,7 +103,7 @@ mod tests {
     }
 
     /// Damages the record at index `damaged`, and returns the records that the journal then finds.
-    fn recover_after_damage(mut disk: MemoryDisk, damaged: u64) -> Result<Vec<Vec<u8>>, DiskError> {
+    fn recover_after_damage(mut disk: TestDisk, damaged: u64) -> Result<Vec<Vec<u8>>, DiskError> {
         on_machine(&mut disk, |machine| {
             let disk = &mut machine.disk();
             let file = disk.open(NAME, OpenMode::Existing)?;

@@ -452,6 +452,6 @@ impl Storage {
 #[cfg(test)]
 mod crash_tests;
 #[cfg(test)]
-pub(crate) mod memory_disk;
+pub(crate) mod test_disk;
 #[cfg(test)]
 mod tests;

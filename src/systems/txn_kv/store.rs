@@ -404,7 +404,7 @@ impl GroupState for Store {
 mod tests {
     use super::*;
     use crate::components::engine_bench::on_machine;
-    use crate::components::storage::memory_disk::MemoryDisk;
+    use crate::components::storage::test_disk::TestDisk;
     use crate::txn_kv::ownership::Partitioning;
 
     #[test]
@@ -412,7 +412,7 @@ mod tests {
         let groups = [GroupId(0), GroupId(1), GroupId(2)];
         let ownership = GroupRanges::initial(groups[0], Partitioning::Fixed(6), &groups[..1]);
         let mut store = Store::new(Parts::default(), ownership);
-        on_machine(&mut MemoryDisk::default(), |machine| {
+        on_machine(&mut TestDisk::default(), |machine| {
             let place = |groups: &[GroupId], after| TxnCommand::Place {
                 groups: groups.to_vec(),
                 after: Generation(after),

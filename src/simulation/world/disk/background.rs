@@ -25,7 +25,7 @@ impl SyncOutcome {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct BackgroundSync {
     pub ticket: DiskTicket,
     pub file: InodeId,

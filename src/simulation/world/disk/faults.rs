@@ -13,7 +13,7 @@ use crate::world::disk::background::SyncOutcome;
 use crate::world::fault::DiskFault;
 
 /// The active faults, and the changes queued for the next handler.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct DiskFaults {
     active: Vec<ActiveDiskFault>,
     queued: Vec<QueuedFault>,

@@ -30,7 +30,7 @@ pub struct FileContent {
 }
 
 /// Overwritten data, for undoing edits in reverse order.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Overwritten {
     bytes: Vec<u8>,
     entries: Vec<SectorEntry>,
@@ -44,7 +44,7 @@ impl Overwritten {
 }
 
 /// One change of a file's bytes or length, with the data that [`FileContent::undo`] needs.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct FileEdit {
     pub offset: usize,
     /// How many bytes were written; 0 if only the length changed.

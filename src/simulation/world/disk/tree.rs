@@ -29,7 +29,7 @@ pub struct InodeId(u32);
 /// The root directory, which always exists.
 const ROOT: InodeId = InodeId(0);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Inode {
     /// Free for reuse.
     Free,
@@ -39,21 +39,21 @@ enum Inode {
 
 type Names = SortedMap<Box<str>, InodeId>;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Directory {
     cached: Names,
     platter: Names,
 }
 
 /// The effects of a directory sync, for undoing it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct DirectorySync {
     pending: Vec<DirectoryChange>,
     /// The names written on the platter; `before` is what the platter had.
     written: Vec<NameChange>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct FileTree {
     inodes: Vec<Inode>,
     free: Vec<InodeId>,

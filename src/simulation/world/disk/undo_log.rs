@@ -11,7 +11,7 @@ use crate::world::disk::tree::{DirectorySync, InodeId};
 use crate::world::disk::unsynced::{Capture, Unsynced};
 
 /// The operations of the current handler, in order, with the data to undo them.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct UndoLog {
     /// The number of operations called on this disk, without those that a crash undid.
     pub calls: u64,
@@ -21,7 +21,7 @@ pub struct UndoLog {
     pub completed: Vec<(BackgroundSync, Unsynced)>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct UndoRecord {
     pub began: Instant,
     pub ended: Instant,
@@ -31,7 +31,7 @@ pub struct UndoRecord {
 }
 
 /// How to undo an operation, after all later ones are undone.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Undo {
     /// A file was written, truncated or extended.
     Edit(InodeId, FileEdit),
@@ -97,7 +97,7 @@ impl From<Instant> for Interruption {
 }
 
 /// Used buffers, kept so that a steady state allocates nothing.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct BufferPool {
     unsynced: Vec<Unsynced>,
     captures: Vec<Capture>,

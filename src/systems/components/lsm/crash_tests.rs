@@ -16,7 +16,7 @@ use elara_patterns::tombstone_retention::MergedVersion;
 
 use crate::components::lsm::tree::LEVEL_0_RUNS_MAX;
 use crate::components::lsm::{KeyChange, LsmOptions, LsmRules, LsmStore, OpenError, flush_marker};
-use crate::components::storage::memory_disk::{MemoryDisk, TestMachine, UnsyncedFate};
+use crate::components::storage::test_disk::{TestDisk, TestMachine, UnsyncedFate};
 use crate::components::storage::{ReadRetries, StorageStart};
 
 type Map = SortedMap<Vec<u8>, Vec<u8>>;
@@ -160,7 +160,7 @@ impl StoreAndModel {
     }
 
     /// Checks the recovery from this disk after a power failure.
-    fn check_crash(&self, disk: &MemoryDisk, fate: UnsyncedFate<'_>) -> Result<(), Violation> {
+    fn check_crash(&self, disk: &TestDisk, fate: UnsyncedFate<'_>) -> Result<(), Violation> {
         let mut machine = TestMachine::new();
         machine.disk = disk.clone();
         machine.disk.fail(fate);

@@ -9,7 +9,7 @@ use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::SortedMap;
 
-use crate::components::storage::memory_disk::{TestMachine, UnsyncedFate};
+use crate::components::storage::test_disk::{TestMachine, UnsyncedFate};
 use crate::components::storage::{
     HardState, LogRecord, OpenedStorage, ReadRetries, Snapshot, Storage, StorageCondition,
     StorageOptions, StorageStart,
@@ -330,7 +330,7 @@ fn an_interrupted_reset_does_not_make_a_damaged_store_sound() {
     }
 }
 
-/// The same script on the simulated disk, in one handler whose effects take time. Power fails at the end of each operation, and
+/// The same script on a disk with latency, in one handler whose effects take time. Power fails at the end of each operation, and
 /// during it.
 #[cfg(test)]
 mod simulated {

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use elara_base::node::disk::DiskError;
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 
-use crate::components::storage::memory_disk::{TestMachine, UnsyncedFate};
+use crate::components::storage::test_disk::{TestMachine, UnsyncedFate};
 use crate::components::storage::{
     DiscardRule, HardState, LogRecord, OpenedStorage, ReadRetries, Snapshot, Storage,
     StorageCondition, StorageOptions, StorageStart, VotingRights, WritePolicy,

@@ -1,0 +1,306 @@
+//! The simulated disk without latency, with controls for the tests of stores: they stop it at any operation, make one operation
+//! fail, or leave out syncs. What survives a crash or a power failure is decided by the simulated disk.
+
+use std::time::Duration;
+
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
+use elara_base::node::effects::{Effect, Effects};
+use elara_base::primitives::random::{Probability, Purpose, Stream};
+use elara_base::primitives::time::Instant;
+use elara_simulation::world::disk::SimulatedDisk;
+use elara_simulation::world::fault::DiskFault;
+use elara_simulation::world::options::DiskOptions;
+
+/// The time of all failures. No test that fails a disk lets time pass.
+const NOW: Instant = Instant::ZERO;
+
+/// A disk for tests, with the coverage marks and other effects of its use.
+pub(crate) struct TestMachine {
+    pub disk: TestDisk,
+    effects: Effects,
+}
+
+impl TestMachine {
+    pub(crate) fn new() -> Self {
+        let disk = TestDisk::default();
+        Self { disk, effects: Effects::default() }
+    }
+
+    /// Calls the disk as a handler does.
+    pub(crate) fn with<T>(&mut self, use_disk: impl FnOnce(&mut Disk<'_>) -> T) -> T {
+        use_disk(&mut Disk::new(&mut self.disk, &mut self.effects))
+    }
+
+    /// Whether the coverage mark was reached since the last call.
+    pub(crate) fn has_marked(&mut self, mark: &str) -> bool {
+        let count = self.effects.list.len();
+        self.effects.list.retain(|(_, effect)| !matches!(effect, Effect::Mark(m) if *m == mark));
+        self.effects.list.len() < count
+    }
+}
+
+pub(crate) enum UnsyncedFate<'a> {
+    /// The process crashed: the cache survives.
+    StaysCached,
+    /// The process crashed after a failed sync: the cache still shows the data, but later syncs do not write it.
+    StaysUnwritten,
+    /// All unsynced data is lost.
+    Lost,
+    /// All unsynced data reached the disk.
+    Survives,
+    /// Each sector and each change of a directory survives at random. One sector may be torn.
+    Random(&'a mut Stream),
+}
+
+#[derive(Clone)]
+pub(crate) struct TestDisk {
+    disk: SimulatedDisk,
+    /// The number of changes so far.
+    pub operations: u64,
+    /// Power fails after this number of changes. Later ones fail, but half of a write may reach the file.
+    pub operations_max: Option<u64>,
+    /// The number of changes before the next error, and the error.
+    pub next_error: Option<(u64, DiskError)>,
+    /// A file or directory that cannot be read.
+    pub unreadable: Option<String>,
+    /// The paths whose syncs do nothing, to test a missing sync.
+    pub skipped_syncs: Option<fn(&str) -> bool>,
+    /// A copy of the disk before each change, since a test began to record them.
+    pub recorded: Option<Vec<TestDisk>>,
+}
+
+impl Default for TestDisk {
+    fn default() -> Self {
+        let stream = |purpose| Stream::new(1, purpose, 0, 0);
+        Self {
+            disk: SimulatedDisk::new(
+                DiskOptions::default(),
+                stream(Purpose::Disk),
+                stream(Purpose::Power),
+            ),
+            operations: 0,
+            operations_max: None,
+            next_error: None,
+            unreadable: None,
+            skipped_syncs: None,
+            recorded: None,
+        }
+    }
+}
+
+impl TestDisk {
+    pub(crate) fn fail(&mut self, fate: UnsyncedFate<'_>) {
+        self.operations_max = None;
+        let DiskOptions { survival, tearing, .. } = DiskOptions::default();
+        let (survival, tearing, seed) = match fate {
+            UnsyncedFate::StaysCached => return self.disk.crash(NOW),
+            UnsyncedFate::StaysUnwritten => {
+                for path in self.files() {
+                    let file = self
+                        .disk
+                        .open(NOW, &path, OpenMode::Existing)
+                        .result
+                        .expect("it is listed");
+                    let synced = self.with_fault(failing_sync(), |disk| disk.sync(NOW, file));
+                    assert_eq!(synced.result, Err(DiskError::Sync));
+                }
+                return self.disk.crash(NOW);
+            }
+            UnsyncedFate::Lost => (Probability::NEVER, Probability::NEVER, 0),
+            UnsyncedFate::Survives => (Probability::ALWAYS, Probability::NEVER, 0),
+            UnsyncedFate::Random(stream) => (survival, tearing, stream.below(u64::MAX)),
+        };
+        self.disk.set_power_odds(survival, tearing, Stream::new(seed, Purpose::Power, 0, 0));
+        self.disk.power_failure(NOW);
+    }
+
+    /// Changes the content of a file, in the cache and on the platter.
+    pub(crate) fn damage(&mut self, path: &str, change: impl FnOnce(&mut Vec<u8>)) {
+        let mut effects = Effects::default();
+        let mut disk = Disk::new(&mut self.disk, &mut effects);
+        let mut bytes = disk.read_all(path).expect("it is a file");
+        change(&mut bytes);
+        let file = disk.open(path, OpenMode::Existing).expect("it is a file");
+        disk.write(file, 0, &bytes).expect("the disk works");
+        disk.set_len(file, bytes.len() as u64).expect("the disk works");
+        disk.sync(file).expect("the disk works");
+        disk.close(file);
+    }
+
+    /// The paths of all files, sorted.
+    pub(crate) fn files(&mut self) -> Vec<String> {
+        let (mut files, mut paths) =
+            (Vec::new(), self.disk.list(NOW, "").result.expect("the root"));
+        while let Some(path) = paths.pop() {
+            match self.disk.list(NOW, &path).result {
+                Ok(names) => paths.extend(names.iter().map(|name| format!("{path}/{name}"))),
+                Err(_) => files.push(path),
+            }
+        }
+        files.sort();
+        files
+    }
+
+    fn exists(&mut self, path: &str) -> bool {
+        let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
+        self.disk.list(NOW, parent).result.is_ok_and(|names| names.iter().any(|it| it == name))
+    }
+
+    fn with_fault<T>(&mut self, fault: DiskFault, call: impl FnOnce(&mut SimulatedDisk) -> T) -> T {
+        self.disk.begin_fault(0, 0, fault, Instant::MAX);
+        self.disk.begin_handler();
+        let result = call(&mut self.disk);
+        self.disk.end_fault(0);
+        self.disk.begin_handler();
+        result
+    }
+
+    /// Counts a change, and makes it unless it is to fail.
+    fn change<T>(
+        &mut self,
+        call: impl FnOnce(&mut SimulatedDisk) -> TimedResult<T>,
+    ) -> TimedResult<T> {
+        match self.count_operation() {
+            Ok(()) => call(&mut self.disk),
+            Err(error) => timed(Err(error)),
+        }
+    }
+
+    /// Fails after the power failure, or with the configured error.
+    fn count_operation(&mut self) -> Result<(), DiskError> {
+        if self.operations_max.is_some_and(|max| self.operations >= max) {
+            return Err(DiskError::Write);
+        }
+        // Empties the undo log, which no test needs.
+        self.disk.begin_handler();
+        if let Some(mut recorded) = self.recorded.take() {
+            recorded.push(self.clone());
+            self.recorded = Some(recorded);
+        }
+        self.operations += 1;
+        match &mut self.next_error {
+            Some((0, error)) => {
+                let error = *error;
+                self.next_error = None;
+                Err(error)
+            }
+            Some((count, _)) => {
+                *count -= 1;
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn skips_sync(&self, file: FileId) -> bool {
+        self.skipped_syncs.is_some_and(|skips| skips(&self.disk.describe(file).0))
+    }
+}
+
+fn failing_sync() -> DiskFault {
+    DiskFault { sync_failure: Some(Probability::ALWAYS), ..DiskFault::default() }
+}
+
+const fn timed<T>(result: Result<T, DiskError>) -> TimedResult<T> {
+    TimedResult { result, took: Duration::ZERO }
+}
+
+impl DiskDriver for TestDisk {
+    fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId> {
+        if matches!(mode, OpenMode::Existing) || self.exists(path) {
+            return self.disk.open(now, path, mode);
+        }
+        self.change(|disk| disk.open(now, path, mode))
+    }
+
+    fn close(&mut self, file: FileId) {
+        assert!(self.disk.len(NOW, file).result.is_ok(), "a file is closed once");
+        self.disk.close(file);
+    }
+
+    fn len(&mut self, now: Instant, file: FileId) -> TimedResult<u64> {
+        self.disk.len(now, file)
+    }
+
+    fn read(
+        &mut self,
+        now: Instant,
+        file: FileId,
+        offset: u64,
+        buffer: &mut [u8],
+    ) -> TimedResult<usize> {
+        if self.unreadable.as_ref().is_some_and(|path| *path == self.disk.describe(file).0) {
+            return timed(Err(DiskError::Read));
+        }
+        self.disk.read(now, file, offset, buffer)
+    }
+
+    fn write(&mut self, now: Instant, file: FileId, offset: u64, bytes: &[u8]) -> TimedResult<()> {
+        let result = self.count_operation();
+        // A failed write is half done.
+        let count = if result.is_ok() { bytes.len() } else { bytes.len() / 2 };
+        timed(self.disk.write(now, file, offset, &bytes[..count]).result.and(result))
+    }
+
+    fn append(&mut self, now: Instant, file: FileId, bytes: &[u8]) -> TimedResult<u64> {
+        let end = self.disk.len(now, file).result.expect("the file is open");
+        timed(self.write(now, file, end, bytes).result.map(|()| end))
+    }
+
+    fn set_len(&mut self, now: Instant, file: FileId, len: u64) -> TimedResult<()> {
+        self.change(|disk| disk.set_len(now, file, len))
+    }
+
+    fn sync(&mut self, now: Instant, file: FileId) -> TimedResult<()> {
+        if self.skips_sync(file) {
+            return timed(Ok(()));
+        }
+        self.change(|disk| disk.sync(now, file))
+    }
+
+    fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant) {
+        let fault = if self.skips_sync(file) {
+            DiskFault { lying_sync: Some(Probability::ALWAYS), ..DiskFault::default() }
+        } else {
+            self.count_operation().map_or_else(|_| failing_sync(), |()| DiskFault::default())
+        };
+        self.with_fault(fault, |disk| disk.start_sync(now, file))
+    }
+
+    fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()> {
+        self.disk.finish_sync(now, ticket)
+    }
+
+    fn create_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
+        if self.exists(path) {
+            return self.disk.create_directory(now, path);
+        }
+        self.change(|disk| disk.create_directory(now, path))
+    }
+
+    fn list(&mut self, now: Instant, path: &str) -> TimedResult<Vec<String>> {
+        if self.unreadable.as_deref() == Some(path) {
+            return timed(Err(DiskError::Read));
+        }
+        self.disk.list(now, path)
+    }
+
+    fn sync_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
+        if self.skipped_syncs.is_some_and(|skips| skips(path)) {
+            return timed(Ok(()));
+        }
+        self.change(|disk| disk.sync_directory(now, path))
+    }
+
+    fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()> {
+        self.change(|disk| disk.rename(now, from, to))
+    }
+
+    fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()> {
+        if !self.exists(path) {
+            return self.disk.remove(now, path);
+        }
+        self.change(|disk| disk.remove(now, path))
+    }
+}
