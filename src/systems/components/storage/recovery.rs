@@ -352,10 +352,18 @@ fn install_chain(
     }
     disk.sync(active)?;
     let snapshot_index = storage.snapshot.index;
-    for name in disk.list(&directory)? {
-        let is_older_snapshot =
-            snapshots::parse_index(&name).is_some_and(|index| index != snapshot_index);
-        if is_older_snapshot || name == snapshots::PARTIAL_FILE || chain.obsolete.contains(&name) {
+    let is_older_snapshot =
+        |name: &str| snapshots::parse_index(name).is_some_and(|index| index != snapshot_index);
+    let names = disk.list(&directory)?;
+    if names.iter().any(|name| is_older_snapshot(name)) {
+        // The last process may have crashed before the name of the latest snapshot was durable.
+        disk.sync_directory(&directory)?;
+    }
+    for name in names {
+        if is_older_snapshot(&name)
+            || name == snapshots::PARTIAL_FILE
+            || chain.obsolete.contains(&name)
+        {
             disk.remove(&format!("{directory}/{name}"))?;
         }
     }

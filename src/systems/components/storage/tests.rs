@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use elara_base::node::disk::DiskError;
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::random::{Purpose, Stream};
 
 use crate::components::storage::test_disk::{TestMachine, UnsyncedFate};
 use crate::components::storage::{
@@ -215,6 +216,28 @@ fn a_snapshot_is_saved_despite_an_unreadable_directory() {
     let snapshots =
         replica.machine.disk.files().into_iter().filter(|name| name.contains("snapshot"));
     assert_eq!(snapshots.count(), 1, "the old one is deleted");
+}
+
+/// The process may crash before the name of the new snapshot is durable, and power may fail during the recovery.
+#[test]
+fn a_recovery_keeps_the_previous_snapshot_until_the_new_one_is_durable() {
+    let mut stream = Stream::new(4, Purpose::User, 0, 0);
+    let mut replica = Harness::new();
+    replica.append_and_sync(1..=5);
+    replica.save_snapshot(2);
+    // Create, resize, write, sync and rename succeed; the sync of the directory does not.
+    replica.machine.disk.next_error = Some((5, DiskError::Sync));
+    let result = replica.machine.with(|disk| replica.storage.save_snapshot(disk, &snapshot(4)));
+    assert_eq!(result, Err(DiskError::Sync));
+    replica.machine.disk.fail(UnsyncedFate::StaysCached);
+    replica.machine.disk.recorded = Some(Vec::new());
+    assert_eq!(replica.open().expect("the disk works").snapshot, Some(snapshot(4)));
+    for disk in replica.machine.disk.recorded.take().expect("it is recorded") {
+        for _ in 0..32 {
+            replica.machine.disk = disk.clone();
+            assert!(replica.restart(UnsyncedFate::Random(&mut stream)).snapshot.is_some());
+        }
+    }
 }
 
 #[test]
