@@ -3,7 +3,7 @@
 //! A checker reports the problem and its evidence, and the trace has the cause of each event. A story has the evidence, and
 //! the faults, elections, restarts, stops and client operations that are nearest to it. Further steps are only counted.
 //!
-//! A story is checked like a verdict (`tests/long/true_stories.rs`), so it follows these rules:
+//! A story is checked like a verdict (`tests/long/exploring/true_stories.rs`), so it follows these rules:
 //!
 //! - Each step names its events, and the further events that prove what it says about them.
 //! - The root cause is a decision that the trace shows to be wrong, and it is not later than the first broken rule. If there is

@@ -4,7 +4,7 @@ use elara::checkers::transactions::{
     Consistency, TransactionEvent, TransactionsVerdict, Workload, check,
 };
 
-#[path = "../long/transactions/store.rs"]
+#[path = "../long/checkers/transactions/store.rs"]
 #[allow(dead_code, reason = "no bug is planted here")]
 mod store;
 

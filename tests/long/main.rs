@@ -7,37 +7,12 @@
 #[path = "../common/mod.rs"]
 mod common;
 
-mod ablations;
-mod assumptions;
-mod causes;
-mod clock_mutants;
-mod core_mutants;
-mod digests;
-mod explanations;
-mod gossip_membership;
-mod histories;
-#[cfg(target_os = "linux")]
-mod maelstrom;
-mod membership_mutants;
-mod nemesis;
-mod options;
-mod ordered_links;
-mod own_nodes;
-mod partition_mutants;
-mod patterns;
-mod paxos_mutants;
+mod checkers;
+mod command_line;
+mod exploring;
+mod mutants;
 #[cfg(target_os = "linux")]
 mod programs;
-mod quorum_mutants;
-mod raft_mutants;
-mod raft_properties;
-mod recovery;
-mod reports;
-mod service_mutants;
-mod shrink;
-mod shrink_causes;
-mod stories;
-mod story;
-mod transactions;
-mod true_stories;
-mod txn_mutants;
+mod project;
+mod simulation;
+mod systems;

@@ -40,7 +40,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
 
-use crate::schema::{self, complaint};
+use super::schema::{self, complaint};
 
 /// The schema for the systems that come with elara.
 fn schema() -> &'static Value {
@@ -645,7 +645,7 @@ static OWN: Description =
 
 #[test]
 fn the_fault_examples_of_the_reference_are_read() {
-    let reference = include_str!("../docs/scenarios.md");
+    let reference = include_str!("../../docs/scenarios.md");
     for form in elara::scenario::fault::FAULTS {
         assert!(reference.contains(form.example), "docs/scenarios.md shows: {}", form.example);
         let text = |kind| {
@@ -666,7 +666,7 @@ fn the_fault_examples_of_the_reference_are_read() {
 
 #[test]
 fn every_key_is_in_the_reference() {
-    let reference = include_str!("../docs/scenarios.md");
+    let reference = include_str!("../../docs/scenarios.md");
     let mut keys = Vec::new();
     schema::keys(schema(), &mut keys);
     // `elara explain` describes what belongs to one system.

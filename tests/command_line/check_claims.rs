@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::check_cli::{elara, judged, out, sequential};
+use super::check_cli::{elara, judged, out, sequential};
 
 fn verdict(arguments: &str, history: &str) -> Value {
     judged(&arguments.split_whitespace().collect::<Vec<_>>(), history)["verdict"].clone()

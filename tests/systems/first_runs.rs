@@ -1,4 +1,4 @@
-//! The runs that the README begins with. `tests/long/stories.rs` looks at more seeds.
+//! The runs that the README begins with. `tests/long/systems/stories.rs` looks at more seeds.
 
 use elara::run::report::RunVerdict;
 

@@ -151,7 +151,8 @@ fn a_panic_in_any_code_of_a_message_is_a_verdict_about_its_sender() {
             panic!("{code:?}: {:?}", outcome.violations)
         };
         assert_eq!(*checker, "panic");
-        let expected = format!("node#1 panicked: {code:?} went off, at tests/hostile_nodes.rs");
+        let expected =
+            format!("node#1 panicked: {code:?} went off, at tests/simulation/hostile_nodes.rs");
         assert!(violation.message.starts_with(&expected), "{}", violation.message);
     }
 }

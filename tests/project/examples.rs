@@ -2,10 +2,10 @@
 
 #![allow(clippy::duplicate_mod, reason = "one example is built on the other")]
 
-#[path = "../docs/examples/own_node.rs"]
+#[path = "../../docs/examples/own_node.rs"]
 mod own_node;
-#[allow(dead_code, reason = "its parts are public for tests/own_nodes.rs")]
-#[path = "../docs/examples/own_node_sweep.rs"]
+#[allow(dead_code, reason = "its parts are public for tests/long/simulation/own_nodes.rs")]
+#[path = "../../docs/examples/own_node_sweep.rs"]
 mod own_node_sweep;
 
 #[test]

@@ -113,7 +113,8 @@ fn the_history_of_each_workload_has_the_verdict_of_its_run() {
                 "workload.limit=25",
                 "workload.think=300ms",
             ];
-            let Some(run) = crate::programs::run(command.trim_end(), workload, &set) else {
+            let Some(run) = crate::programs::processes::run(command.trim_end(), workload, &set)
+            else {
                 return;
             };
             assert_eq!(run.verdict, verdict, "{command}: {run}");

@@ -1,4 +1,4 @@
-//! Stories that once said something false. `tests/long/true_stories.rs` looks for more.
+//! Stories that once said something false. `tests/long/exploring/true_stories.rs` looks for more.
 
 use elara::claim::Claim;
 use elara::node::Node;

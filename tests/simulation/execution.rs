@@ -104,7 +104,11 @@ fn a_panic_in_a_node_is_a_verdict() {
     let outcome = Simulation::builder(|_| Fragile).clients(1, &[("write", 1)]).simulate();
     let (checker, violation) = &outcome.violations[0];
     assert_eq!(*checker, "panic");
-    assert!(violation.message.contains("the third request is too much, at tests/simulation.rs"));
+    assert!(
+        violation
+            .message
+            .contains("the third request is too much, at tests/simulation/execution.rs")
+    );
     assert_eq!(outcome.operations.ok, 2);
 }
 

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use serde_json::Value as Json;
 
-use crate::programs::without_launcher;
+use crate::programs::processes::without_launcher;
 
 /// The exit code and the output of `elara run`. `node` is a file of `tests/programs` with its arguments.
 pub fn run(node: &str, options: &str) -> (i32, String) {

@@ -1,0 +1,12 @@
+//! The program from outside: its commands, its output and its files.
+
+mod check_claims;
+mod check_cli;
+mod cli;
+mod compare;
+mod other_program;
+mod sweep_cli;
+#[cfg(target_os = "linux")]
+mod trust;
+#[cfg(target_os = "linux")]
+mod watch;

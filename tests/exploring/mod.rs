@@ -1,0 +1,4 @@
+//! Sweeps, and the stories of the failures that they find.
+
+mod explanations;
+mod sweep;

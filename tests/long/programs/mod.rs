@@ -1,0 +1,4 @@
+//! Programs in other languages as nodes.
+
+mod maelstrom;
+pub mod processes;

@@ -1,0 +1,9 @@
+//! Whole systems over many seeds.
+
+mod ablations;
+mod assumptions;
+mod gossip_membership;
+mod options;
+mod raft_properties;
+mod recovery;
+mod stories;

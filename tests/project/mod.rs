@@ -1,0 +1,5 @@
+//! The rules of the project: its architecture, and documentation that is true.
+
+mod docs;
+mod examples;
+mod tidy;

@@ -1,0 +1,7 @@
+//! The format of scenarios, with its schema, errors and warnings.
+
+mod scenario_errors;
+mod scenario_format;
+mod scenario_in_code;
+mod schema;
+mod warnings;

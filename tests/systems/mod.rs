@@ -1,0 +1,11 @@
+//! Whole systems, elara's and your own, and the verdicts on their runs.
+
+mod descriptions;
+mod false_accusations;
+mod first_runs;
+mod parts;
+mod paxos_kv;
+mod progress;
+mod raft_kv;
+mod txn_kv;
+mod workloads;
