@@ -280,8 +280,7 @@ fn a_killed_sweep_leaves_no_half_written_file_and_can_be_run_again() {
 fn an_interrupted_sweep_ends_in_order_with_what_it_found() {
     let place = Place::new();
     let child = endless(&place);
-    let id = child.id().to_string();
-    Command::new("kill").args(["-INT", &id]).status().expect("there is a kill");
+    crate::common::interrupt(&child);
     let output = child.wait_with_output().expect("it ends");
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
     let document: Value = serde_json::from_slice(&output.stdout).expect("a document");

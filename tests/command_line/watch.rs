@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
-use crate::common::stderr;
+use crate::common::{interrupt, stderr};
 
 const SMALL: &str = r#"{ "elara": 1, "name": "NAME", "duration": "1s",
     "system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 } }"#;
@@ -54,9 +54,7 @@ fn a_scenario_runs_again_after_each_change_until_ctrl_c() {
         (0..3).map(|_| next_line(&mut out)).find(|line| line.starts_with("second seed 1: "));
     assert!(second.is_some());
 
-    let id = watch.0.id().to_string();
-    let kill = Command::new("kill").args(["-INT", &id]).status().expect("there is `kill`");
-    assert!(kill.success());
+    interrupt(&watch.0);
     assert_eq!(watch.0.wait().expect("it ends").code(), Some(0));
     let mut rest = String::new();
     notices.read_to_string(&mut rest).expect("it is text");

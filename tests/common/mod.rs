@@ -1,12 +1,15 @@
 //! Helpers that the tests of whole scenarios share.
 
 pub mod judge;
+pub mod needs;
 pub mod steps;
+#[cfg(target_os = "linux")]
+pub mod user;
 
 use std::fmt::Debug;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Output;
+use std::process::{Child, Command, Output};
 use std::time::Duration;
 
 use elara::primitives::distribution::Distribution;
@@ -20,6 +23,12 @@ use elara::world::fault::{Fault, ScheduledFault};
 /// The text that a program printed on standard error.
 pub fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).expect("it is text")
+}
+
+/// Sends Ctrl-C to a program. It uses the shell, because not every machine has a program `kill`.
+pub fn interrupt(child: &Child) {
+    let kill = Command::new("sh").arg("-c").arg(format!("kill -INT {}", child.id())).status();
+    assert!(kill.expect("a shell starts").success());
 }
 
 /// All shipped scenario files but the recorded failures, in order, by their path from the root of the crate.

@@ -2,14 +2,13 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { chromium } from "playwright-core";
 
 const file = process.env.PLAYGROUND;
-const skip = existsSync(file) || process.env.CI === "true" ? false : "docs/playground/build has not run";
 const address = pathToFileURL(file).href;
 
 /** @type {import("playwright-core").Browser} */
@@ -54,7 +53,7 @@ const natively = (runs) => runs.map((run) => {
 });
 
 for (const width of [1280, 400]) {
-  test(`it shows a run at once, and fits into ${width} pixels`, { skip }, async (context) => {
+  test(`it shows a run at once, and fits into ${width} pixels`, async (context) => {
     const page = await open(context, "", width);
     assert.equal(await verdict(page), "violation");
     const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
@@ -69,7 +68,7 @@ function lessons() {
   return JSON.parse(gunzipSync(Buffer.from(packed, "base64")));
 }
 
-test("the book has 30 patterns, and their pictures are those of the program's runs", { skip }, () => {
+test("the book has 30 patterns, and their pictures are those of the program's runs", () => {
   const all = lessons();
   assert.equal(all.filter(({ chapter }) => chapter).length, 30);
   const shown = all.map(({ page }) => page.compare.runs[1].report.digest);
@@ -80,7 +79,7 @@ test("the book has 30 patterns, and their pictures are those of the program's ru
   }
 });
 
-test("the first picture needs less than a second", { skip }, async (context) => {
+test("the first picture needs less than a second", async (context) => {
   const page = await browser.newPage();
   context.after(() => page.close());
   const session = await page.context().newCDPSession(page);
@@ -97,7 +96,7 @@ test("the first picture needs less than a second", { skip }, async (context) => 
   assert.ok(took.at(-1) < 1, `${took} s`);
 });
 
-test("without its fault, a pattern is not needed, and both runs say so", { skip }, async (context) => {
+test("without its fault, a pattern is not needed, and both runs say so", async (context) => {
   const page = await open(context, "#majority-quorum");
   const results = () => page.locator(".pair .head span").allInnerTexts();
   assert.match((await results())[1], /lost/);
@@ -110,13 +109,13 @@ test("without its fault, a pattern is not needed, and both runs say so", { skip 
   assert.equal(await verdict(page), "ok");
 });
 
-test("gossip shows who knows the news, and since when", { skip }, async (context) => {
+test("gossip shows who knows the news, and since when", async (context) => {
   const page = await open(context, "#gossip-dissemination");
   const [on, off] = await Promise.all([0, 1].map((side) => page.locator(`.side-${side} .news time`).allInnerTexts()));
   assert.ok(on.length > 2 && !on.includes("never") && off.includes("never"), `${on} | ${off}`);
 });
 
-test("the log of a store shows which file has lost something, and clocks show two orders", { skip }, async (context) => {
+test("the log of a store shows which file has lost something, and clocks show two orders", async (context) => {
   const page = await open(context, "#write-ahead-log");
   const lost = (side) => page.locator(`.side-${side} .files .lost`).count();
   assert.deepEqual([await lost(0), await lost(1)], [0, 1]);
@@ -129,7 +128,7 @@ test("the log of a store shows which file has lost something, and clocks show tw
   assert.deepEqual([await crossed(0), await crossed(1)], [0, 2]);
 });
 
-test("a pattern that is switched on again prevents the bug, and the way back undoes that", { skip }, async (context) => {
+test("a pattern that is switched on again prevents the bug, and the way back undoes that", async (context) => {
   const page = await open(context, "#without/majority-quorum");
   await page.getByRole("switch", { name: "majority-quorum" }).click();
   await settled(page);
@@ -141,7 +140,7 @@ test("a pattern that is switched on again prevents the bug, and the way back und
   await page.waitForSelector(".violation");
 });
 
-test("a lost vote is one leader less, and the link shows the same to others", { skip }, async (context) => {
+test("a lost vote is one leader less, and the link shows the same to others", async (context) => {
   const page = await open(context, "#without/durable-vote");
   assert.equal(await verdict(page), "violation");
   await page.keyboard.press("v");
@@ -160,7 +159,7 @@ test("a lost vote is one leader less, and the link shows the same to others", { 
   assert.equal(await other.locator("textarea").inputValue(), await page.locator("textarea").inputValue());
 });
 
-test("the saved scenario is the same run for the program", { skip }, async (context) => {
+test("the saved scenario is the same run for the program", async (context) => {
   const page = await open(context, "#patterns/08-majority-quorum");
   await page.getByRole("button", { name: "the next seed" }).click();
   await settled(page);
@@ -170,7 +169,7 @@ test("the saved scenario is the same run for the program", { skip }, async (cont
   assert.deepEqual(natively([["run", saved]]), await inBrowser(page, [["run", "patterns/08-majority-quorum", "--seed", "2"]]));
 });
 
-test("a lesson whose text has the pattern on again shows one run, with all that can be changed", { skip }, async (context) => {
+test("a lesson whose text has the pattern on again shows one run, with all that can be changed", async (context) => {
   const page = await open(context, "#majority-quorum");
   await page.getByRole("button", { name: "Edit as text" }).click();
   const text = JSON.parse(await page.locator("textarea").inputValue());
@@ -181,7 +180,7 @@ test("a lesson whose text has the pattern on again shows one run, with all that 
   assert.ok(await page.locator("#seed").isVisible());
 });
 
-test("what is wrong with the text is shown under its line", { skip }, async (context) => {
+test("what is wrong with the text is shown under its line", async (context) => {
   const page = await open(context);
   await page.getByRole("button", { name: "Edit as text" }).click();
   const text = await page.locator("textarea").inputValue();
@@ -194,7 +193,7 @@ test("what is wrong with the text is shown under its line", { skip }, async (con
   assert.equal(await page.locator("#seed").inputValue(), "5");
 });
 
-test("a hundred seeds give the digests that the program gives", { skip }, async (context) => {
+test("a hundred seeds give the digests that the program gives", async (context) => {
   const page = await open(context);
   const runs = Array.from({ length: 100 }, (_, seed) => ["run", "patterns/11-paxos", "--seed", String(seed)]);
   assert.deepEqual(await inBrowser(page, runs), natively(runs));

@@ -1,4 +1,4 @@
-"""Echoes, and exits if it can change a file that is not its own. Without Landlock, it does not try."""
+"""Echoes, and exits if it can change a file that is not its own."""
 
 import ctypes
 import json
@@ -30,8 +30,9 @@ def change(path):
         sys.exit(f"change {number} was possible")
 
 
-if ctypes.CDLL(None).syscall(*LANDLOCK_VERSION) >= 3:
-    change(sys.argv[1])
+if ctypes.CDLL(None).syscall(*LANDLOCK_VERSION) < 3:
+    sys.exit("this test needs Landlock: Linux 6.2 or newer, with `landlock` in /sys/kernel/security/lsm")
+change(sys.argv[1])
 try:
     socket.socket(socket.AF_UNIX).connect("\0" + sys.argv[2])
     sys.exit("a socket of another program was reached")

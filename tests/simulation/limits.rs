@@ -242,7 +242,7 @@ fn ctrl_c_ends_a_run_that_is_under_way() {
         while !catches_it() {
             std::thread::yield_now();
         }
-        Command::new("kill").args(["-INT", &id]).status().expect("there is a kill");
+        common::interrupt(&child);
         let output = child.wait_with_output().expect("it ends");
         assert_eq!(output.status.code(), Some(code), "{command}: {}", common::stderr(&output));
     }

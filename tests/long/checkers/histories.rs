@@ -113,10 +113,7 @@ fn the_history_of_each_workload_has_the_verdict_of_its_run() {
                 "workload.limit=25",
                 "workload.think=300ms",
             ];
-            let Some(run) = crate::programs::processes::run(command.trim_end(), workload, &set)
-            else {
-                return;
-            };
+            let run = crate::programs::run(command.trim_end(), workload, &set);
             assert_eq!(run.verdict, verdict, "{command}: {run}");
             let report = checked(&run);
             assert_eq!(report.verdict, verdict, "{command}: {report:?}");

@@ -1,4 +1,6 @@
-//! The program from outside, on every name that it knows.
+//! The program from outside, where that takes many runs or a terminal.
 
 mod explanations;
 mod reports;
+#[cfg(target_os = "linux")]
+mod trust;

@@ -9,13 +9,13 @@ use std::process::Command;
 
 use serde_json::Value as Json;
 
-use crate::programs::processes::without_launcher;
+use crate::programs::runnable;
 
 /// The exit code and the output of `elara run`. `node` is a file of `tests/programs` with its arguments.
 pub fn run(node: &str, options: &str) -> (i32, String) {
     let mut elara = Command::new(env!("CARGO_BIN_EXE_elara"));
     elara
-        .args(["run", "--node", &without_launcher(&format!("python3 tests/programs/{node}"))])
+        .args(["run", "--node", &runnable(&format!("python3 tests/programs/{node}"))])
         .args(options.split(' '));
     let output = elara.output().expect("elara starts");
     let text = [output.stdout, output.stderr].concat();

@@ -1,4 +1,58 @@
 //! Programs in other languages as nodes.
 
 mod maelstrom;
-pub mod processes;
+mod processes;
+
+use std::process::Command;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use elara::cli::maelstrom::Test;
+use elara::run::options::RunOptions;
+use elara::run::programs::programs;
+use elara::run::report::RunReport;
+use elara::run::run_on;
+use elara::run::systems::System;
+use elara::scenario::Scenario;
+
+use crate::common::needs;
+
+/// Fails if this machine cannot run the command as a node. Otherwise returns it, with the interpreter itself in place of
+/// `python3`. That name may be a script that chooses among versions, which takes far longer than a node.
+fn runnable(command: &str) -> String {
+    static PYTHON: LazyLock<String> = LazyLock::new(|| {
+        let output =
+            Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output();
+        String::from_utf8(output.expect("python3 is installed").stdout).expect("it is a path")
+    });
+    needs::ptrace();
+    let (language, arguments) = command.split_once(' ').expect("a command has arguments");
+    if language != "sh" {
+        needs::tool(language);
+    }
+    match language {
+        "python3" => format!("{} -S {arguments}", PYTHON.trim_end()),
+        _ => command.to_owned(),
+    }
+}
+
+/// Runs a program on three nodes.
+pub fn run(command: &str, workload: &str, set: &[&str]) -> RunReport {
+    let test = Test {
+        nodes: 3,
+        clients: Some(6),
+        time_limit: Duration::from_secs(6),
+        rate: 50.0,
+        latency: Duration::from_millis(5),
+        ..Test::new(&runnable(command), workload)
+    };
+    let text = test.scenario().expect("the workload exists").to_string();
+    let known: Vec<_> = programs().into_iter().map(System::description).collect();
+    let set: Vec<String> = set.iter().map(ToString::to_string).collect();
+    let scenario = Scenario::parse_with(&known, workload, text.as_bytes(), &set);
+    let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
+    let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
+    let options = RunOptions { keep_history: true, ..RunOptions::default() };
+    let report = run_on(system.expect("it is known"), &scenario, &options);
+    report.unwrap_or_else(|error| panic!("{error}"))
+}

@@ -33,7 +33,7 @@ fn a_lost_message_shrinks_to_one_broadcast_on_two_nodes() {
         elara.args(arguments).env("XDG_STATE_HOME", folder.path()).env_remove("ELARA_TRUST");
         String::from_utf8(elara.output().expect("elara starts").stdout).expect("it is text")
     };
-    let node = crate::programs::processes::without_launcher("python3 tests/programs/flood.py deaf");
+    let node = crate::programs::runnable("python3 tests/programs/flood.py deaf");
     elara(&[
         "run",
         "--node",

@@ -37,7 +37,7 @@ fn clients_and_random_faults_wait_for_the_setup() {
 fn the_name_of_the_folder_is_never_executed() {
     let folder = temp_dir::TempDir::with_prefix("it's $(exit 1) ").expect("a folder for the test");
     std::fs::copy("tests/programs/echo.py", folder.child("echo.py")).expect("there is room");
-    let node = crate::programs::processes::without_launcher("python3 echo.py x");
+    let node = crate::programs::runnable("python3 echo.py x");
     for command in [node.clone(), format!("sh -c '{node}'"), format!("sh -c \"{node}\"")] {
         let mut elara = std::process::Command::new(env!("CARGO_BIN_EXE_elara"));
         elara.args(["run", "--node", &command, "-w", "echo", "--nodes", "1", "--time-limit", "2"]);
@@ -162,10 +162,7 @@ fn the_replay_command_repeats_a_run_with_all_options() {
 #[test]
 fn the_commands_of_the_challenges_work() {
     let folder = temp_dir::TempDir::new().expect("a folder for the test");
-    let node = crate::programs::processes::without_launcher(concat!(
-        "python3 ",
-        env!("CARGO_MANIFEST_DIR")
-    ));
+    let node = crate::programs::runnable(concat!("python3 ", env!("CARGO_MANIFEST_DIR")));
     let script = format!("#!/bin/sh\nexec {node}/tests/programs/workloads.py \"$@\"\n");
     // Another thread may fork while this one writes, and a file that is open for writing cannot be executed.
     let mut shell = std::process::Command::new("sh");
