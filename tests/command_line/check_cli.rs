@@ -6,7 +6,6 @@ use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
-use temp_dir::TempDir;
 
 use crate::common::stderr;
 
@@ -249,21 +248,4 @@ fn the_examples_are_what_their_text_says() {
     let output = elara(&["check", both[0], both[1], "--model", "register", "--format", "json"], "");
     let document: Value = serde_json::from_str(&out(&output)).expect("it is JSON");
     assert_eq!(document.as_array().map(Vec::len), Some(2));
-}
-
-#[test]
-fn check_gives_a_recorded_history_the_verdict_of_its_run() {
-    let folder = TempDir::new().expect("a temporary folder");
-    for (arguments, file, code, level) in [
-        ("partition-log/isolated-leader", "log.jsonl", 0, "kafka, consistent-offsets"),
-        ("west-coast-partition --without follower-reads", "stale.edn", 1, "key-value, "),
-    ] {
-        let path = folder.child(file).display().to_string();
-        let run: Vec<&str> =
-            ["run", "-q", "--history", &path].into_iter().chain(arguments.split(' ')).collect();
-        assert_eq!(elara(&run, "").status.code(), Some(code), "{arguments}");
-        let output = elara(&["check", &path], "");
-        assert_eq!(output.status.code(), Some(code), "{}{}", out(&output), stderr(&output));
-        assert!(out(&output).contains(level), "{}", out(&output));
-    }
 }

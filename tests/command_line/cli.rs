@@ -1,46 +1,10 @@
 //! The program from outside: exit codes, and what goes to standard output and what to standard error.
 
 use std::fs;
-use std::io::Write;
-use std::process::{Command, Output, Stdio};
+use std::process::Output;
 
+use crate::common::program::{SMALL, elara, elara_reading, out, refused};
 use crate::common::stderr;
-
-/// The smallest scenario.
-const SMALL: &str = concat!(
-    r#"{ "elara": 1, "name": "small", "duration": "1s", "system": { "kind": "raft-kv" }, "#,
-    r#""cluster": { "nodes": 3 } }"#
-);
-
-fn elara(arguments: &[&str]) -> Output {
-    elara_reading(arguments, "")
-}
-
-fn elara_reading(arguments: &[&str], input: &str) -> Output {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_elara"))
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the program starts");
-    let mut stdin = child.stdin.take().expect("it was piped");
-    // A program that does not read its input may close it first.
-    let _ = stdin.write_all(input.as_bytes());
-    drop(stdin);
-    child.wait_with_output().expect("the program ends")
-}
-
-fn out(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).expect("it is text")
-}
-
-/// Ends with 2, says why on standard error, and nothing on standard output.
-fn refused(output: &Output, because: &str) {
-    assert_eq!(output.status.code(), Some(2), "{}", stderr(output));
-    assert_eq!(out(output), "");
-    assert!(stderr(output).contains(because), "{}", stderr(output));
-}
 
 #[test]
 fn without_arguments_and_with_help_the_examples_come_first() {
@@ -221,22 +185,6 @@ fn a_name_without_paired_runs_ends_with_2() {
 }
 
 #[test]
-fn without_paired_runs_a_scenario_shows_the_patterns_that_it_needs() {
-    let folder = temp_dir::TempDir::new().expect("there is room");
-    let path = folder.path().join("small.json");
-    let scenario = r#"{ "elara": 1, "name": "small", "duration": "1s", "without": ["write-ahead-log"],
-        "system": { "kind": "lsm-store" }, "cluster": { "nodes": 1 }, "disk": { "sync": "1ms" },
-        "workload": { "clients": [{ "count": 2 }], "operations": { "write": 1 }, "think": "10ms" },
-        "faults": [{ "at": "500ms", "power-failure": "n1", "restart": "100ms" }] }"#;
-    fs::write(&path, scenario).expect("there is room");
-    let output = elara(&["ablate", path.to_str().expect("it is text"), "--seeds", "2"]);
-    assert_eq!(output.status.code(), Some(0), "{}", out(&output));
-    assert!(out(&output).contains("--without write-ahead-log"), "{}", out(&output));
-    let others = "found no violation that these prevent: manifest";
-    assert!(stderr(&output).contains(others), "{}", stderr(&output));
-}
-
-#[test]
 fn colours_are_used_when_asked_for_only() {
     assert!(!out(&elara(&["list"])).contains('\x1b'));
     assert!(out(&elara(&["list", "--color", "always"])).contains('\x1b'));
@@ -280,24 +228,6 @@ fn a_warning_shows_its_line_and_does_not_fail_the_run() {
         message.lines().nth(1).and_then(|line| line.find("\"9s\"")),
         message.lines().nth(2).and_then(|line| line.find('^'))
     );
-}
-
-#[test]
-fn people_find_things_by_the_words_they_know() {
-    let words = "wal term epoch lsm quorum 2pc hlc phi swim tombstone kill get raft";
-    let phrases =
-        ["split brain", "leader election", "Vector clock", "fencing_token", "heartbeat timeout"];
-    for word in words.split(' ').chain(phrases) {
-        let page = elara(&[&["explain"], &word.split(' ').collect::<Vec<_>>()[..]].concat());
-        assert_eq!(page.status.code(), Some(0), "{word}: {}", stderr(&page));
-    }
-    assert!(out(&elara(&["explain", "split", "brain"])).starts_with("majority-quorum (pattern)\n"));
-    refused(&elara(&["explain", "fencing-tokne"]), "did you mean `fencing-token`?");
-    assert_eq!(out(&elara(&["list", "nemeses"])), out(&elara(&["list", "faults"])));
-    let report = elara_reading(&["run", "-", "--without", "WAL", "--format", "json"], SMALL);
-    let report: serde_json::Value = serde_json::from_str(&out(&report)).expect("it is JSON");
-    assert_eq!(report["without"], serde_json::json!(["write-ahead-log"]));
-    refused(&elara_reading(&["run", "-", "--without", "lease"], SMALL), "has no pattern `lease`");
 }
 
 #[test]

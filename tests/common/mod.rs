@@ -2,6 +2,9 @@
 
 pub mod judge;
 pub mod needs;
+pub mod place;
+pub mod program;
+pub mod schema;
 pub mod steps;
 #[cfg(target_os = "linux")]
 pub mod user;

@@ -1,4 +1,3 @@
-//! Sweeps, and the stories of the failures that they find.
+//! The stories of failures.
 
 mod explanations;
-mod sweep;

@@ -14,5 +14,6 @@ mod mutants;
 #[cfg(target_os = "linux")]
 mod programs;
 mod project;
+mod scenario_files;
 mod simulation;
 mod systems;

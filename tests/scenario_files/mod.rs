@@ -3,5 +3,4 @@
 mod scenario_errors;
 mod scenario_format;
 mod scenario_in_code;
-mod schema;
 mod warnings;

@@ -50,7 +50,7 @@ fn a_planted_nondeterminism_is_found_and_its_first_event_named() {
 
 #[test]
 fn another_process_gives_the_same_digest() {
-    let file = "scenarios/west-coast-partition.json";
+    let file = "scenarios/patterns/09-generation-clock.json";
     let [here, other] = [3, 4].map(|seed| common::run(&common::load(file), seed, &[]).digest);
     assert_ne!(here, other, "another seed is another run");
     let output = Command::new(env!("CARGO_BIN_EXE_elara"))

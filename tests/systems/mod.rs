@@ -3,9 +3,6 @@
 mod descriptions;
 mod false_accusations;
 mod first_runs;
-mod parts;
 mod paxos_kv;
 mod progress;
-mod raft_kv;
-mod txn_kv;
 mod workloads;

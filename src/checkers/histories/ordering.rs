@@ -33,8 +33,6 @@
 //!    state.
 
 mod classes;
-#[cfg(test)]
-mod cross_check;
 mod explain;
 mod frontier;
 mod memo;

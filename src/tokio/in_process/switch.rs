@@ -21,7 +21,7 @@ use libc::{siginfo_t, ucontext_t};
 use super::address_space::{AddressSpace, REGION, SIZE};
 
 /// The seconds of processor time without a system call after which a thread is in an endless loop.
-const SECONDS_MAX: u64 = if cfg!(test) { 2 } else { 60 };
+const SECONDS_MAX: u64 = if cfg!(test) { 1 } else { 60 };
 
 /// The signals that elara handles, with their names. `SIGSYS` reports a system call, and `SIGXCPU` a second of processor time.
 const SIGNALS: [(c_int, &str); 7] = [

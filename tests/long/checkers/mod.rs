@@ -2,3 +2,4 @@
 
 mod histories;
 mod transactions;
+mod cross_check;

@@ -4,3 +4,5 @@ mod explanations;
 mod reports;
 #[cfg(target_os = "linux")]
 mod trust;
+mod cli;
+mod sweep_cli;

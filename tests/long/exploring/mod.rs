@@ -1,7 +1,8 @@
-//! Shrinking failures, grouping them by cause, and their stories.
+//! Sweeps, and the failures that they find: shrunk, grouped by cause, and told as stories.
 
 mod causes;
 mod shrink;
 mod shrink_causes;
 mod story;
 mod true_stories;
+mod sweep;

@@ -1,5 +1,8 @@
-//! Random faults, ordered links and your own nodes, over many runs.
+//! The devices, random faults and your own nodes, over many runs.
 
 mod nemesis;
 mod ordered_links;
 mod own_nodes;
+mod explicit;
+#[cfg(unix)]
+mod disk_conformance;

@@ -7,3 +7,6 @@ mod options;
 mod raft_properties;
 mod recovery;
 mod stories;
+mod parts;
+mod txn_kv;
+mod raft_kv;

@@ -88,8 +88,9 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
         }
     }
 
-    #[cfg(test)]
-    pub(in crate::histories) fn with_segment_min(self, segment_min: usize) -> Self {
+    /// Checks an object as soon as it has this many new operations. Tests use it to cut short histories into segments.
+    #[must_use]
+    pub fn with_segment_min(self, segment_min: usize) -> Self {
         Self { segment_min, ..self }
     }
 

@@ -248,6 +248,16 @@ fn crash_everywhere(parts: TestedParts, length: u64) -> Result<usize, Violation>
     Ok(operations)
 }
 
+/// Runs the workload, and compares the store with the map after each call.
+fn run_without_crashes(parts: TestedParts) -> Result<(), Violation> {
+    let mut pair = StoreAndModel::new(parts);
+    pair.machine.disk.recorded = None;
+    workload(LENGTH).iter().try_for_each(|call| {
+        pair.call(call).expect("the disk works");
+        pair.compare()
+    })
+}
+
 #[test]
 fn a_power_failure_at_any_disk_operation_is_harmless() {
     let parts = TestedParts::with(LsmRules::default());
@@ -379,7 +389,13 @@ fn every_bug_breaks_its_invariant() {
     ];
     println!("{} bugs, and the invariant that each of them breaks:", bugs.len());
     for (name, parts, invariant) in bugs {
-        let violation = crash_everywhere(parts, LENGTH).expect_err(name);
+        let needs_crashes = matches!(invariant, "durability" | "recovery-equivalence");
+        let result = if needs_crashes {
+            crash_everywhere(parts, LENGTH).map(drop)
+        } else {
+            run_without_crashes(parts)
+        };
+        let violation = result.expect_err(name);
         println!("{name}: {}, {}", violation.0, violation.1);
         assert_eq!(violation.0, invariant, "{name}: {}", violation.1);
     }

@@ -4,18 +4,17 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
-use elara_base::primitives::ids::{ClientId, RequestId};
-use elara_base::primitives::sorted::SortedMap;
-use elara_base::primitives::time::Instant;
+use elara::checkers::histories::bounded_staleness;
+use elara::checkers::histories::linearizability::{self, Linearizability};
+use elara::checkers::histories::sequential_consistency;
+use elara::checkers::models::{KeyValue, MODELS, SequentialSpecification};
+use elara::checkers::recorded::{HistoryVerdict, SearchOptions};
+use elara::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
+use elara::primitives::ids::{ClientId, RequestId};
+use elara::primitives::sorted::SortedMap;
+use elara::primitives::time::Instant;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-
-use crate::histories::bounded_staleness;
-use crate::histories::linearizability::{self, Linearizability};
-use crate::histories::sequential_consistency;
-use crate::models::{KeyValue, MODELS, SequentialSpecification};
-use crate::recorded::{HistoryVerdict, SearchOptions};
 
 /// The maximum number of operations in a history.
 const OPERATIONS: usize = 7;

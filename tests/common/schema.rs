@@ -1,7 +1,42 @@
 //! A validator for as much of JSON Schema (draft 2020-12) as the schema of scenarios uses. A keyword that it does not
 //! know is a panic, so that the schema cannot say what nobody checks.
 
+use std::sync::LazyLock;
+
+use elara::run::systems::{System, all};
+use elara::scenario::Scenario;
 use serde_json::Value;
+
+/// The schema for the systems that come with elara.
+pub fn schema() -> &'static Value {
+    static SCHEMA: LazyLock<Value> = LazyLock::new(|| {
+        let systems: Vec<_> = all().into_iter().map(System::description).collect();
+        elara::scenario::schema::schema(&systems, &[])
+    });
+    &SCHEMA
+}
+
+pub fn parse(text: &str) -> Result<Scenario, String> {
+    Scenario::parse("s.json", text.as_bytes(), &[]).map_err(|error| error.to_string())
+}
+
+/// Every object of a value, by the path of keys and places that leads to it.
+pub fn objects(value: &Value, path: &str, found: &mut Vec<String>) {
+    match value {
+        Value::Object(entries) => {
+            found.push(path.to_owned());
+            for (key, item) in entries {
+                objects(item, &format!("{path}/{key}"), found);
+            }
+        }
+        Value::Array(items) => {
+            for (place, item) in items.iter().enumerate() {
+                objects(item, &format!("{path}/{place}"), found);
+            }
+        }
+        _ => {}
+    }
+}
 
 /// The problem of a value, if it has one.
 pub fn complaint(root: &Value, value: &Value) -> Option<String> {

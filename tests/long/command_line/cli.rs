@@ -1,0 +1,57 @@
+//! Commands that take seconds without optimisation: `explain` with many words, `ablate`, and `check` on whole runs.
+
+use std::fs;
+
+use crate::common::program::{SMALL, elara, elara_reading, out, refused};
+use crate::common::stderr;
+
+#[test]
+fn people_find_things_by_the_words_they_know() {
+    let words = "wal term epoch lsm quorum 2pc hlc phi swim tombstone kill get raft";
+    let phrases =
+        ["split brain", "leader election", "Vector clock", "fencing_token", "heartbeat timeout"];
+    for word in words.split(' ').chain(phrases) {
+        let page = elara(&[&["explain"], &word.split(' ').collect::<Vec<_>>()[..]].concat());
+        assert_eq!(page.status.code(), Some(0), "{word}: {}", stderr(&page));
+    }
+    assert!(out(&elara(&["explain", "split", "brain"])).starts_with("majority-quorum (pattern)\n"));
+    refused(&elara(&["explain", "fencing-tokne"]), "did you mean `fencing-token`?");
+    assert_eq!(out(&elara(&["list", "nemeses"])), out(&elara(&["list", "faults"])));
+    let report = elara_reading(&["run", "-", "--without", "WAL", "--format", "json"], SMALL);
+    let report: serde_json::Value = serde_json::from_str(&out(&report)).expect("it is JSON");
+    assert_eq!(report["without"], serde_json::json!(["write-ahead-log"]));
+    refused(&elara_reading(&["run", "-", "--without", "lease"], SMALL), "has no pattern `lease`");
+}
+
+#[test]
+fn without_paired_runs_a_scenario_shows_the_patterns_that_it_needs() {
+    let folder = temp_dir::TempDir::new().expect("there is room");
+    let path = folder.path().join("small.json");
+    let scenario = r#"{ "elara": 1, "name": "small", "duration": "1s", "without": ["write-ahead-log"],
+        "system": { "kind": "lsm-store" }, "cluster": { "nodes": 1 }, "disk": { "sync": "1ms" },
+        "workload": { "clients": [{ "count": 2 }], "operations": { "write": 1 }, "think": "10ms" },
+        "faults": [{ "at": "500ms", "power-failure": "n1", "restart": "100ms" }] }"#;
+    fs::write(&path, scenario).expect("there is room");
+    let output = elara(&["ablate", path.to_str().expect("it is text"), "--seeds", "2"]);
+    assert_eq!(output.status.code(), Some(0), "{}", out(&output));
+    assert!(out(&output).contains("--without write-ahead-log"), "{}", out(&output));
+    let others = "found no violation that these prevent: manifest";
+    assert!(stderr(&output).contains(others), "{}", stderr(&output));
+}
+
+#[test]
+fn check_gives_a_recorded_history_the_verdict_of_its_run() {
+    let folder = temp_dir::TempDir::new().expect("a temporary folder");
+    for (arguments, file, code, level) in [
+        ("partition-log/isolated-leader", "log.jsonl", 0, "kafka, consistent-offsets"),
+        ("west-coast-partition --without follower-reads", "stale.edn", 1, "key-value, "),
+    ] {
+        let path = folder.child(file).display().to_string();
+        let run: Vec<&str> =
+            ["run", "-q", "--history", &path].into_iter().chain(arguments.split(' ')).collect();
+        assert_eq!(elara(&run).status.code(), Some(code), "{arguments}");
+        let output = elara(&["check", &path]);
+        assert_eq!(output.status.code(), Some(code), "{}{}", out(&output), stderr(&output));
+        assert!(out(&output).contains(level), "{}", out(&output));
+    }
+}

@@ -1,0 +1,3 @@
+//! The format of scenarios, on many random and changed files.
+
+mod scenario_format;
