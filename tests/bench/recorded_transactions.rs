@@ -1,10 +1,10 @@
-//! Histories of transactions for the benchmark and for measuring memory, by the store of the tests.
+//! Histories of transactions for the benchmark and for measuring memory, by a store that the tests use too.
 
 use elara::checkers::transactions::{
     Consistency, TransactionEvent, TransactionsVerdict, Workload, check,
 };
 
-#[path = "../long/checkers/transactions/store.rs"]
+#[path = "store.rs"]
 #[allow(dead_code, reason = "no bug is planted here")]
 mod store;
 

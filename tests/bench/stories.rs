@@ -10,8 +10,6 @@ use elara::run::report::RunReport;
 use elara::scenario::Scenario;
 use elara::story::Story;
 
-const WEST_COAST: &str = include_str!("../../scenarios/west-coast-partition.json");
-
 /// The calm part of R1: five nodes, eight clients that ask without a pause, for this many virtual seconds.
 const R1: &str = r#"{
   "elara": 1, "name": "r1", "seed": 1,
@@ -22,6 +20,11 @@ const R1: &str = r#"{
   "workload": { "clients": [{ "count": 8 }], "operations": { "write": 1, "read": 1 }, "think": "0s" },
   "duration": "60s", "quiet": "5s"
 }"#;
+
+fn west_coast() -> &'static str {
+    let found = elara::SCENARIOS.iter().find(|(name, _)| *name == "west-coast-partition");
+    found.expect("it comes with elara").1
+}
 
 fn scenario(text: &str) -> Scenario {
     Scenario::parse("a benchmark", text.as_bytes(), &[]).expect("a sound scenario")
@@ -41,7 +44,7 @@ pub fn r1(seconds: u64) -> u64 {
 
 /// The West Coast story with this many seeds; returns how many were ok.
 pub fn s1(seeds: u64) -> u64 {
-    let scenario = scenario(WEST_COAST);
+    let scenario = scenario(west_coast());
     (1..=seeds).filter(|&seed| run(&scenario, seed).as_expected).count() as u64
 }
 
@@ -52,7 +55,7 @@ fn stretched(times: u64) -> Scenario {
         .into_iter()
         .chain([format!("watch.from={}s", 10 * times + 2), format!("watch.to={}s", 70 * times)]);
     let changes: Vec<String> = times.collect();
-    Scenario::parse("a benchmark", WEST_COAST.as_bytes(), &changes).expect("a sound scenario")
+    Scenario::parse("a benchmark", west_coast().as_bytes(), &changes).expect("a sound scenario")
 }
 
 /// The run that fails, as the command line makes it if it does not expect a failure: once for the verdict, and once more for the

@@ -2,6 +2,7 @@
 
 mod brute_force;
 mod levels;
+#[path = "../../../bench/store.rs"]
 mod store;
 
 use std::collections::BTreeSet;
