@@ -18,7 +18,7 @@ pub fn tool(name: &str) {
     assert!(is_found, "this test needs `{name}` on the PATH: `apt-get install {package}`");
 }
 
-/// Fails unless elara can trace a program. A program that cannot start is a violation too, so a test that expects one could pass.
+/// Fails unless elara can trace a program.
 #[track_caller]
 pub fn ptrace() {
     static REPORT: LazyLock<String> = LazyLock::new(|| {

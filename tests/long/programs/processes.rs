@@ -298,3 +298,20 @@ fn a_program_that_ends_is_reported_with_its_last_words() {
     assert_eq!(found.checker, "exit");
     assert!(found.message.contains("code 3 (no disk here)"), "{}", found.message);
 }
+
+/// Containers forbid these calls. `pidfd_getfd` has the same number everywhere.
+#[test]
+fn a_machine_that_forbids_tracing_is_an_error_and_no_violation() {
+    needs::tool("python3");
+    let ptrace = if cfg!(target_arch = "x86_64") { "101" } else { "117" };
+    for (number, name) in [(ptrace, "`ptrace`"), ("438", "`pidfd_getfd`")] {
+        let output = Command::new("python3")
+            .args(["tests/programs/forbid.py", number, env!("CARGO_BIN_EXE_elara")])
+            .args(["run", "--node", "cat", "-w", "echo"])
+            .output();
+        let output = output.expect("python starts");
+        let error = crate::common::stderr(&output);
+        assert_eq!(output.status.code(), Some(2), "{error}");
+        assert!(error.contains(name) && error.contains("--cap-add SYS_PTRACE"), "{error}");
+    }
+}
