@@ -212,8 +212,8 @@ mod tests {
         let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../patterns");
         let files = std::fs::read_dir(folder).expect("the patterns");
         let files = files.map(|entry| entry.expect("a file").path());
-        let crate_itself = ["Cargo.toml", "lib.rs"];
-        for path in files.filter(|path| !crate_itself.iter().any(|name| path.ends_with(name))) {
+        let is_source = |path: &std::path::PathBuf| path.extension().is_some_and(|it| it == "rs");
+        for path in files.filter(|path| is_source(path) && !path.ends_with("lib.rs")) {
             let stem = path.file_stem().expect("a name").to_string_lossy().replace('_', "-");
             let listed = PATTERNS.iter().find(|pattern| pattern.name == stem);
             let header = listed.map(header).unwrap_or_default();

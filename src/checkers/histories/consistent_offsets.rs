@@ -13,8 +13,8 @@
 //!
 //! Offsets need not be contiguous, and a poll may return any number of events. A committed offset may be stale or decrease.
 //!
-//! [Consumers](elara_base::history::logs) are promised less, as in Maelstrom: it is enough that *some* poll returns an event. So a
-//! log may drop the events at its beginning that were polled, and a node may serve only some of the logs.
+//! [Consumers](elara_base::history::logs) are promised less, as in Maelstrom: it is enough that *some* poll returns an event. So
+//! a log may drop the events at its beginning that were polled, and a node may serve only some of the logs.
 //!
 //! Source: the Kafka workloads of Jepsen and Maelstrom. Input: the history of operations on logs. Only the last 65,536 events of
 //! each log are remembered.
