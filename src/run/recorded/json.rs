@@ -15,6 +15,9 @@ use crate::recorded::bytes::Bytes;
 use crate::recorded::fields::Fields;
 use crate::recorded::{DEPTH_MAX, LineError, number_value, sorted_list};
 
+/// The maximal size of an entry, in bytes. A text that lacks its closing quote must not fill the memory.
+const ENTRY_MAX: usize = if cfg!(test) { 1 << 20 } else { 1 << 28 };
+
 /// The position of the parser in the file.
 #[derive(Debug, Default)]
 pub(super) enum JsonParser {
@@ -84,7 +87,7 @@ fn skip_whitespace(bytes: &mut Bytes<impl Read>) -> Result<Option<u8>, LineError
 
 /// Reads an entry; the next byte is its `{`.
 fn entry(bytes: &mut Bytes<impl Read>, fields: &mut Fields) -> Result<(), LineError> {
-    let mut input = EntryInput { last: (bytes.line(), bytes.column()), bytes };
+    let mut input = EntryInput { last: (bytes.line(), bytes.column()), size: 0, bytes };
     let raw = Box::<RawValue>::deserialize(&mut serde_json::Deserializer::from_reader(&mut input));
     let raw = raw.map_err(|error| input.error(&error))?;
     let line = fields.line;
@@ -95,14 +98,23 @@ fn entry(bytes: &mut Bytes<impl Read>, fields: &mut Fields) -> Result<(), LineEr
 /// Gives `serde_json` one byte at a time, so that it consumes nothing after the entry.
 struct EntryInput<'a, R> {
     bytes: &'a mut Bytes<R>,
-    /// The line and the column of the last byte that it asked for. If it fails, it fails there.
+    /// The line and the column of the last byte that it asked for. It fails there, except that it checks UTF-8 at the end.
     last: (u64, u64),
+    /// The number of bytes so far.
+    size: usize,
 }
 
 impl<R: Read> Read for EntryInput<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let [first, ..] = buffer else { return Ok(0) };
         self.last = (self.bytes.line(), self.bytes.column());
+        self.size += 1;
+        if self.size > ENTRY_MAX {
+            let limit = ENTRY_MAX >> 20;
+            return Err(io::Error::other(format!(
+                "an entry is longer than {limit} MiB; shorten it"
+            )));
+        }
         let byte = self.bytes.next().map_err(|error| io::Error::other(error.message))?;
         let Some(byte) = byte else { return Ok(0) };
         *first = byte;
@@ -119,7 +131,6 @@ impl<R> EntryInput<'_, R> {
             }
             "invalid number" => "write it as 10 or 0.5",
             "invalid escape" => "write a backslash as `\\\\`",
-            "invalid unicode code point" => "convert the file to UTF-8",
             _ if problem.starts_with("control character") => {
                 "end the text with a quote on its line"
             }
@@ -129,6 +140,9 @@ impl<R> EntryInput<'_, R> {
             Category::Io => problem,
             Category::Eof => {
                 "the file ends here: it is cut off; complete or delete the last entry".to_owned()
+            }
+            Category::Syntax if problem == "invalid unicode code point" => {
+                "the entry that ends here is not in UTF-8; convert the file".to_owned()
             }
             Category::Syntax | Category::Data => {
                 format!("not JSON at column {column}: {problem}; {fix}")
@@ -180,7 +194,7 @@ pub(super) fn string(quoted: &str, line: u64) -> Result<Value, LineError> {
 fn decode<'a, T: Deserialize<'a>>(text: &'a str, line: u64) -> Result<T, LineError> {
     serde_json::from_str(text).map_err(|error| {
         let fix = "after `\\`, write one of `\"\\/bfnrt`, or `u` and four hexadecimal digits; a surrogate needs its second half";
-        LineError::new(line, format!("{} in a text; {fix}", problem(&error)))
+        LineError::new(line, format!("{} in a text of this entry; {fix}", problem(&error)))
     })
 }
 

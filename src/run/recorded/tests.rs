@@ -115,7 +115,16 @@ fn an_error_in_json_names_its_position_in_the_file_and_a_fix() {
         refused(&after_an_entry(text), expected);
     }
     let error = Reader::new("h", &b"{\"f\":\"\xff\"}"[..]).find_map(Result::err);
-    assert!(error.is_some_and(|error| error.message.ends_with("convert the file to UTF-8")));
+    assert!(error.is_some_and(|error| {
+        error.message.starts_with("the entry that ends here is not in UTF-8")
+    }));
+}
+
+#[test]
+fn a_text_without_an_end_does_not_fill_the_memory() {
+    let endless = std::io::Read::chain(&b"{\"value\":\""[..], std::io::repeat(b'a'));
+    let error = Reader::new("h", endless).find_map(Result::err).expect("it is refused");
+    assert!(error.to_string().contains("an entry is longer than 1 MiB"), "{error}");
 }
 
 #[test]
