@@ -88,7 +88,7 @@ fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     assert!(message.contains("(never-twice)"), "{message}");
     assert!(message.contains("loses 1 sector that it had not synced"), "{message}");
     assert!(
-        message.contains("replay: cargo test own_nodes::a_failing_run_of_ones_own"),
+        message.contains("replay: cargo test simulation::own_nodes::a_failing_run_of_ones_own"),
         "{message}"
     );
     let file = message.split('"').nth(1).expect("the file is named");
