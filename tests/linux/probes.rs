@@ -1,0 +1,78 @@
+//! Small programs in C, each of which shows one behaviour of Linux. They must print the same under elara.
+//!
+//! `probes/probe.h` says how to write one.
+
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use crate::differences::{Comparison, hold_to_list, selected};
+use crate::lab::{Lab, Run, in_parallel, sources};
+
+/// On Linux a probe takes a second at most. This is more than its own timeouts, so that it can say what it waited for.
+const NATIVE_LIMIT: Duration = Duration::from_secs(60);
+
+/// Under elara a probe takes a fraction of a second, unless elara hangs.
+const SIMULATED_LIMIT: Duration = Duration::from_secs(15);
+
+/// Probes mostly sleep, so more of them run at a time than there are processors.
+const WIDTH: usize = 8;
+
+/// The ending of the name of a pair whose server and client run on two nodes.
+const TWO_NODES: &str = "/two-nodes";
+
+#[test]
+fn probes_print_the_same_as_on_linux() {
+    let lab = Lab::new();
+    let program = build(&lab);
+    let rows = lab.natively(&[&program], NATIVE_LIMIT).lines;
+    let probes: Vec<(&str, &str)> = rows.iter().filter_map(|row| row.split_once(' ')).collect();
+    assert!(!probes.is_empty(), "the program lists no probes");
+    let is_pair = |name: &str| probes.contains(&(name, "pair"));
+    let names = || probes.iter().map(|(name, _)| *name);
+
+    let results = in_parallel(&selected(names()), WIDTH, |name| {
+        let native = output(lab.natively(&[&program, name, "native"], NATIVE_LIMIT));
+        let is_complete = has_ended(&native) && !native.iter().any(|it| it.starts_with("cannot "));
+        assert!(is_complete, "the probe {name} does not work on Linux itself: {native:#?}");
+        let compare = |suffix: &str, place: &str, nodes: usize| {
+            let simulated =
+                output(lab.under_elara(&[&program, name, place], nodes, SIMULATED_LIMIT));
+            let (name, native) = (format!("{name}{suffix}"), native.clone());
+            Comparison { name, is_same: simulated == native, native, simulated }
+        };
+        let mut comparisons = vec![compare("", "one-node", 1)];
+        comparisons.extend(is_pair(name).then(|| compare(TWO_NODES, "two-nodes", 2)));
+        comparisons
+    });
+
+    let pairs: Vec<String> =
+        names().filter(|name| is_pair(name)).map(|name| format!("{name}{TWO_NODES}")).collect();
+    let all: Vec<&str> = names().chain(pairs.iter().map(String::as_str)).collect();
+    hold_to_list("probes", &all, &results.into_iter().flatten().collect::<Vec<_>>());
+}
+
+/// Compiles the probes. Returns the path of the program.
+fn build(lab: &Lab) -> String {
+    let files = fs::read_dir(sources().join("probes")).expect("the folder of the probes");
+    let files = files.map(|entry| entry.expect("an entry").path());
+    let mut compiler = Command::new("cc");
+    compiler.args(["-Wall", "-Wextra", "-Werror", "-pthread", "-o", &lab.path("built")]);
+    compiler.args(files.filter(|path| path.extension().is_some_and(|it| it == "c")));
+    let built = compiler.output().expect("`cc` starts; install the packages gcc and libc6-dev");
+    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    lab.install(lab.path("built").as_ref(), "probes");
+    lab.path("probes")
+}
+
+fn has_ended(lines: &[String]) -> bool {
+    lines.last().is_some_and(|line| line == "end")
+}
+
+/// The lines of a probe, and how its run ended if it has not reached its end.
+fn output(Run { mut lines, has_hung, ending }: Run) -> Vec<String> {
+    if has_hung || !has_ended(&lines) {
+        lines.push(format!("({ending})"));
+    }
+    lines
+}
