@@ -17,6 +17,10 @@ concurrency:
 jobs:
   gate:
     runs-on: ubuntu-24.04
+    # The scripts install packages of Debian 12. The tests trace programs, and turn off their address randomisation.
+    container:
+      image: rust:1-bookworm
+      options: --init --cap-add SYS_PTRACE --security-opt seccomp=unconfined
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v6

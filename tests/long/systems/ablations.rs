@@ -1,5 +1,5 @@
 //! A pattern that is switched off must be missed, and only a fault may show it. `elara ablate` proves that for every pattern of
-//! the shipped scenarios; `.ci/nightly` calls it.
+//! the shipped scenarios; `.ci/run` calls it.
 
 use std::time::Duration;
 
