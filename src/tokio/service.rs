@@ -3,7 +3,6 @@
 use std::env;
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
-use std::rc::Rc;
 use std::thread;
 
 use elara::checkers::Checker;
@@ -136,7 +135,7 @@ impl Cluster {
         let (arguments, name) = (self.arguments.clone(), self.description.name);
         #[cfg(target_arch = "x86_64")]
         if self.is_in_process {
-            return Rc::new(move |machine| {
+            return std::rc::Rc::new(move |machine| {
                 Ok(Box::new(VirtualProcess::start(&arguments, format!("{NODE}={name}"), machine)?))
             });
         }
@@ -219,6 +218,7 @@ impl System for Cluster {
     }
 
     fn check_machine(&self) -> Result<(), String> {
-        if self.is_in_process { Ok(()) } else { elara::process::check_permissions() }
+        let is_traced = !self.is_in_process || cfg!(not(target_arch = "x86_64"));
+        if is_traced { elara::process::check_permissions() } else { Ok(()) }
     }
 }

@@ -17,7 +17,6 @@ mod threads;
 use std::collections::HashSet;
 use std::fs::{self, File};
 use std::future::pending;
-use std::hint::black_box;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::os::unix::net::UnixStream;

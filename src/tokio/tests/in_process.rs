@@ -1,5 +1,7 @@
 //! The limits of a node in elara's process, and how they are reported.
 
+use std::hint::black_box;
+
 use super::*;
 
 #[test]
