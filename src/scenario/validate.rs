@@ -8,7 +8,7 @@ use crate::json::{IdAllocator, Json};
 use crate::{Scenario, comment, read, to_value};
 
 impl Scenario {
-    /// Checks a scenario that was made in code as strictly as a file. [`run`](elara_run::run) does this first.
+    /// Checks a scenario that was made in code as strictly as a file. Each run does this first.
     ///
     /// # Errors
     /// The problem that [`parse`](Self::parse) finds in the text of [`to_json`](Self::to_json), or a value that this text cannot
