@@ -9,7 +9,8 @@ use elara::patterns::PATTERNS;
 
 use crate::common;
 
-/// The allowed imports inside a crate; Cargo keeps the crates apart. A module may always import itself.
+/// The parts of elara-base and elara-simulation that a module or a crate may import. Cargo keeps whole crates apart, but not
+/// their parts. A module may always import itself.
 const IMPORTS: &[(&str, &str)] = &[
     ("base/primitives", ""),
     ("base/book", "node system"),
@@ -21,8 +22,16 @@ const IMPORTS: &[(&str, &str)] = &[
     ("base/trace", "primitives claim history node"),
     ("base/words", "primitives claim history node trace"),
     ("base/figure", "primitives words"),
-    ("simulation/world", ""),
-    ("simulation/client", "world"),
+    ("simulation/world", "primitives node system trace"),
+    ("simulation/client", "primitives history node system trace world"),
+    ("scenario", "primitives book history system world client checkers"),
+    (
+        "run",
+        "primitives book claim history node system trace words world client checkers simulation",
+    ),
+    ("story", "primitives claim history trace words world"),
+    ("explore", "primitives history system trace words world client checkers"),
+    ("report", "primitives words"),
 ];
 
 /// Where a run must be the same for ever: no order by address, no wall clock, no thread, no environment.
@@ -135,13 +144,18 @@ fn imports_point_down_the_table_only() {
             let may = |name: &str| {
                 Path::new(module).ends_with(name) || allowed.split(' ').any(|other| other == name)
             };
-            for name in names_after(line, "crate::").filter(|name| name.is_empty() || !may(name)) {
+            let mut names: Vec<&str> = names_after(line, "elara_base::").collect();
+            names.extend(names_after(line, "elara_simulation::").map(|name| match name {
+                "world" | "client" => name,
+                _ => "simulation",
+            }));
+            names.extend(line.contains("elara_checkers").then_some("checkers"));
+            // A row of a whole crate says nothing about the imports inside it.
+            names.extend(names_after(line, "crate::").filter(|_| module.contains('/')));
+            for name in names.into_iter().filter(|name| name.is_empty() || !may(name)) {
                 problems.push(format!(
                     "{shown}:{number}: `{module}` must not import `{name}`; change the design, not this test",
                 ));
-            }
-            if line.contains("elara_checkers") {
-                problems.push(format!("{shown}:{number}: `{module}` must not know the checkers"));
             }
         }
     }
