@@ -2,14 +2,18 @@
 
 use serde_json::{Value, json};
 
-use super::check_cli::{elara, judged, out, sequential};
+use super::check_cli::{judged, sequential};
+use crate::common::program::{elara_reading, out};
 
 fn verdict(arguments: &str, history: &str) -> Value {
     judged(&arguments.split_whitespace().collect::<Vec<_>>(), history)["verdict"].clone()
 }
 
 fn text(arguments: &str, history: &str) -> String {
-    out(&elara(&format!("check - {arguments}").split_whitespace().collect::<Vec<_>>(), history))
+    out(&elara_reading(
+        &format!("check - {arguments}").split_whitespace().collect::<Vec<_>>(),
+        history,
+    ))
 }
 
 #[track_caller]
@@ -270,7 +274,7 @@ fn a_consumer_gets_each_event_from_its_offset_on() {
 #[test]
 fn an_answer_of_the_wrong_form_is_the_fault_of_the_system_only_if_elara_recorded_it() {
     let history = sequential(&[(0, "txn", "[[:r x nil]]", "7")]);
-    assert_eq!(elara(&["check", "-"], &history).status.code(), Some(2));
+    assert_eq!(elara_reading(&["check", "-"], &history).status.code(), Some(2));
     let of_a_run =
         format!("{{:process :elara :type :info :f :model :value list-append}}\n{history}");
     assert_says("", &of_a_run, "violation: line 3: the value is 7; expected a list");

@@ -2,39 +2,18 @@
 //! it reads what `elara run` writes.
 
 use std::fs;
-use std::io::Write;
-use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
+use crate::common::program::{elara_reading, out};
 use crate::common::stderr;
 
 /// One broken history in a block: the arguments, the history, and the error.
 const CASES: &str = include_str!("golden/check_errors.txt");
 
-pub fn elara(arguments: &[&str], input: &str) -> Output {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_elara"))
-        .args(arguments)
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("the program starts");
-    let mut stdin = child.stdin.take().expect("it was piped");
-    // A program that does not read its input may close it first.
-    let _ = stdin.write_all(input.as_bytes());
-    drop(stdin);
-    child.wait_with_output().expect("the program ends")
-}
-
-pub fn out(output: &Output) -> String {
-    String::from_utf8(output.stdout.clone()).expect("it is text")
-}
-
 /// A history of one process and its verdict as JSON; the exit code agrees with it.
 pub fn judged(arguments: &[&str], input: &str) -> Value {
-    let output = elara(&[&["check", "-", "--format", "json"], arguments].concat(), input);
+    let output = elara_reading(&[&["check", "-", "--format", "json"], arguments].concat(), input);
     let document: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", stderr(&output)));
     let code = match document["verdict"].as_str() {
@@ -72,7 +51,7 @@ fn each_broken_history_is_refused_with_its_line_and_the_fix() {
     for block in blocks {
         let (head, expected) = block.split_once("error: ").expect("a block has an error");
         let (arguments, history) = head.split_once('\n').expect("arguments have their line");
-        let output = elara(&arguments.split(' ').collect::<Vec<_>>(), history);
+        let output = elara_reading(&arguments.split(' ').collect::<Vec<_>>(), history);
         let message = stderr(&output);
         assert_eq!(message.trim_end(), format!("error: {expected}"), "{block}");
         assert_eq!(output.status.code(), Some(2), "{block}");
@@ -240,12 +219,13 @@ fn the_examples_are_what_their_text_says() {
         ("list-append.edn", "list-append", 1),
     ] {
         let path = format!("docs/examples/histories/{file}");
-        let output = elara(&["check", &path, "--model", model], "");
+        let output = elara_reading(&["check", &path, "--model", model], "");
         assert_eq!(output.status.code(), Some(code), "{}", out(&output));
         assert!(out(&output).starts_with(&path));
     }
     let both = ["docs/examples/histories/register.edn", "docs/examples/histories/register.edn"];
-    let output = elara(&["check", both[0], both[1], "--model", "register", "--format", "json"], "");
+    let output =
+        elara_reading(&["check", both[0], both[1], "--model", "register", "--format", "json"], "");
     let document: Value = serde_json::from_str(&out(&output)).expect("it is JSON");
     assert_eq!(document.as_array().map(Vec::len), Some(2));
 }

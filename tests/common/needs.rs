@@ -2,8 +2,6 @@
 //! looks like one that has passed.
 
 use std::env;
-use std::process::Command;
-use std::sync::LazyLock;
 
 /// The programs that long tests start, with their packages in Debian and Ubuntu. A plain `cargo test` needs none of them.
 const TOOLS: [(&str, &str); 4] =
@@ -21,13 +19,7 @@ pub fn tool(name: &str) {
 /// Fails unless elara can trace a program.
 #[track_caller]
 pub fn ptrace() {
-    static REPORT: LazyLock<String> = LazyLock::new(|| {
-        let output = Command::new(env!("CARGO_BIN_EXE_elara"))
-            .args(["run", "--node", "sh -c 'exit 3'", "-w", "echo", "--nodes", "1", "-q"])
-            .args(["--seed", "1", "--time-limit", "1"])
-            .output();
-        let output = output.expect("elara starts");
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
-    });
-    assert!(REPORT.contains("it exited with code 3"), "this test needs `ptrace`:\n{}", *REPORT);
+    let systems = elara::run::programs::programs();
+    let system = systems.first().expect("this test needs Linux on x86-64 or arm64");
+    system.check_machine().unwrap_or_else(|reason| panic!("{reason}"));
 }
