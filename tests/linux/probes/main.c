@@ -13,7 +13,7 @@ static const struct probe *const tables[] = {
     tcp_probes, address_probes, udp_unix_probes, polling_probes, signal_probes, process_probes, file_probes, identity_time_probes,
 };
 
-// Where n1 waits for the connection of `tell` and `hear`. A simulated node has its ports to itself.
+// Where n1 waits for the connection of `send_number` and `receive_number`. A simulated node has its ports to itself.
 static const char server_node_ip[] = "10.0.0.2";
 enum { CONTROL_PORT = 7000 };
 
@@ -122,11 +122,11 @@ int await(int fd, short events) {
     return entry.revents;
 }
 
-void tell(long number) {
+void send_number(long number) {
     MUST(write(control, &number, sizeof number));
 }
 
-long hear(void) {
+long receive_number(void) {
     long number;
     if (MUST(read(control, &number, sizeof number)) != sizeof number) stop(EXIT_FAILURE);
     return number;
@@ -153,10 +153,10 @@ int tcp_connection(void) {
     if (is_server) {
         const struct sockaddr_in address = bind_free_port(fd);
         MUST(listen(fd, 1));
-        tell(ntohs(address.sin_port));
+        send_number(ntohs(address.sin_port));
         return MUST(accept(fd, NULL, NULL));
     }
-    const struct sockaddr_in address = server_address(hear());
+    const struct sockaddr_in address = server_address(receive_number());
     MUST(connect(fd, ADDRESS(address)));
     return fd;
 }

@@ -86,9 +86,9 @@ static int count_events(int epoll, int timeout_ms) {
 // Writes once, and once more when the client asks.
 static void serve_two_parts(int fd) {
     put(fd, "abc");
-    hear();
+    receive_number();
     put(fd, "def");
-    tell(0);
+    send_number(0);
 }
 
 // With EPOLLET, only new data is an event, and not data that is still unread. epoll(7)
@@ -105,9 +105,9 @@ static void probe_epoll_edge(void) {
     watch(epoll, EPOLL_CTL_ADD, fd, EPOLLIN | EPOLLET);
     say_result("with data", count_events(epoll, PATIENCE_MS));
     say_result("with the same data", count_events(epoll, 50));
-    tell(0);
+    send_number(0);
     say_result("with more data", count_events(epoll, PATIENCE_MS));
-    hear();
+    receive_number();
 }
 
 // With EPOLLONESHOT, a descriptor has one event until it is armed again. epoll_ctl(2)
@@ -120,8 +120,8 @@ static void probe_epoll_oneshot(void) {
     const int epoll = MUST(epoll_create1(0));
     watch(epoll, EPOLL_CTL_ADD, fd, EPOLLIN | EPOLLONESHOT);
     say_result("with data", count_events(epoll, PATIENCE_MS));
-    tell(0);
-    hear();
+    send_number(0);
+    receive_number();
     say_result("with more data", count_events(epoll, 100));
     watch(epoll, EPOLL_CTL_MOD, fd, EPOLLIN | EPOLLONESHOT);
     say_result("armed again", count_events(epoll, PATIENCE_MS));

@@ -87,8 +87,8 @@ extern char zeros[4 << 20];
 // Which side of a pair this is. Only the client speaks.
 extern bool is_server;
 // The sides wait for each other with these, through a connection of their own.
-void tell(long number);
-long hear(void);
+void send_number(long number);
+long receive_number(void);
 
 // The last two arguments of `bind`, `connect` and `sendto`.
 #define ADDRESS(address) (const struct sockaddr *)&(address), sizeof(address)

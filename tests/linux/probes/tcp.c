@@ -8,19 +8,19 @@
 
 // The server listens at a new port. Returns its address on both sides.
 static struct sockaddr_in open_port(void) {
-    if (!is_server) return server_address(hear());
+    if (!is_server) return server_address(receive_number());
     const int listener = tcp_socket();
     const struct sockaddr_in address = bind_free_port(listener);
     MUST(listen(listener, 8));
-    tell(ntohs(address.sin_port));
+    send_number(ntohs(address.sin_port));
     return address;
 }
 
 // The server holds a new port, so that no other program gets it, but does not listen. Returns its address on both sides.
 static struct sockaddr_in closed_port(void) {
-    if (!is_server) return server_address(hear());
+    if (!is_server) return server_address(receive_number());
     const struct sockaddr_in address = bind_free_port(tcp_socket());
-    tell(ntohs(address.sin_port));
+    send_number(ntohs(address.sin_port));
     return address;
 }
 
@@ -37,12 +37,12 @@ static void serve_echo(int fd) {
 // Reads late, so that the client's buffer is full, and tells it how many bytes came.
 static void serve_count(int fd) {
     sleep_ms(300);
-    tell(drain(fd));
+    send_number(drain(fd));
 }
 
 static void close_and_say_count(int fd) {
     MUST(close(fd));
-    say("the server got: %ld", hear());
+    say("the server got: %ld", receive_number());
 }
 
 // Bytes go there and back. tcp(7)
@@ -113,12 +113,12 @@ static void probe_tcp_linger_reset(void) {
     const int fd = tcp_connection();
     if (is_server) {
         const struct linger none = {.l_onoff = 1, .l_linger = 0};
-        hear();
+        receive_number();
         MUST(setsockopt(fd, SOL_SOCKET, SO_LINGER, &none, sizeof none));
         MUST(close(fd));
         return;
     }
-    tell(0);
+    send_number(0);
     say_result("read", take(fd));
 }
 
@@ -297,15 +297,15 @@ static void probe_tcp_names(void) {
     if (is_server) {
         own = bind_free_port(fd);
         MUST(listen(fd, 1));
-        tell(ntohs(own.sin_port));
+        send_number(ntohs(own.sin_port));
         MUST(accept(fd, (struct sockaddr *)&seen, &size));
-        tell((long)seen.sin_addr.s_addr << 16 | seen.sin_port);
+        send_number((long)seen.sin_addr.s_addr << 16 | seen.sin_port);
         return;
     }
-    const struct sockaddr_in server = server_address(hear());
+    const struct sockaddr_in server = server_address(receive_number());
     MUST(connect(fd, ADDRESS(server)));
     MUST(getsockname(fd, (struct sockaddr *)&own, &size));
-    say_whether("the same address", hear() == ((long)own.sin_addr.s_addr << 16 | own.sin_port));
+    say_whether("the same address", receive_number() == ((long)own.sin_addr.s_addr << 16 | own.sin_port));
 }
 
 static void *shut_down_soon(void *fd) {

@@ -16,7 +16,7 @@ static void serve_echo(int fd) {
     struct sockaddr_in address = bind_free_port(fd);
     socklen_t size = sizeof address;
     char bytes[64];
-    tell(ntohs(address.sin_port));
+    send_number(ntohs(address.sin_port));
     const long count = MUST(recvfrom(fd, bytes, sizeof bytes, 0, (struct sockaddr *)&address, &size));
     MUST(sendto(fd, bytes, count, 0, ADDRESS(address)));
 }
@@ -33,7 +33,7 @@ static void probe_udp_echo(void) {
         serve_echo(fd);
         return;
     }
-    const struct sockaddr_in server = server_address(hear());
+    const struct sockaddr_in server = server_address(receive_number());
     MUST(sendto(fd, "abc", 3, 0, ADDRESS(server)));
     say_answer(fd);
 }
@@ -45,7 +45,7 @@ static void probe_udp_sendmmsg(void) {
         serve_echo(fd);
         return;
     }
-    struct sockaddr_in server = server_address(hear());
+    struct sockaddr_in server = server_address(receive_number());
     struct iovec part = {.iov_base = "abc", .iov_len = 3};
     struct mmsghdr message = {.msg_hdr = {.msg_name = &server, .msg_namelen = sizeof server, .msg_iov = &part, .msg_iovlen = 1}};
     say_result("sendmmsg", sendmmsg(fd, &message, 1, 0));
@@ -59,10 +59,10 @@ static void probe_udp_refused(void) {
         // The socket keeps other programs from the port, and takes datagrams only from itself.
         const struct sockaddr_in own = bind_free_port(fd);
         MUST(connect(fd, ADDRESS(own)));
-        tell(ntohs(own.sin_port));
+        send_number(ntohs(own.sin_port));
         return;
     }
-    const struct sockaddr_in server = server_address(hear());
+    const struct sockaddr_in server = server_address(receive_number());
     MUST(connect(fd, ADDRESS(server)));
     put(fd, "a");
     say_answer(fd);

@@ -1,4 +1,4 @@
-//! Sweeps, and the failures that they find: shrunk, grouped by cause, and told as stories.
+//! Sweeps, and the failures that they find: shrunk, grouped by cause, and explained.
 
 mod causes;
 mod shrink;
