@@ -83,8 +83,6 @@ pub(crate) fn run<T: Debug, A: IntoReply + 'static>(
     serve: impl AsyncFnOnce(Node) -> T,
     client: impl AsyncFn(Node, Operation) -> A + 'static,
 ) -> ! {
-    #[cfg(target_arch = "x86_64")]
-    crate::in_process::install_shortcuts();
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime starts");
     LocalSet::new().block_on(&runtime, async {
         let input = io::stdin().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd);
@@ -108,8 +106,6 @@ async fn initialise(lines: &mut Lines<BufReader<Receiver>>) -> Node {
     let init_ok = json!({ "type": "init_ok", "in_reply_to": body["msg_id"] });
     println!("\n{}", json!({ "src": name, "dest": init["src"], "body": init_ok }));
     let nodes = body["node_ids"].as_array().map_or(1, Vec::len) as u32;
-    #[cfg(target_env = "gnu")]
-    crate::calls::activate(nodes);
     Node { index: number - 1, nodes }
 }
 

@@ -29,20 +29,13 @@
 //! virtual, its folder is the node's disk, and its connections go over the simulated network. A crash kills it, so nothing
 //! survives but the disk.
 //!
-//! [`Cluster::in_process`] runs the nodes inside the test's process instead, which is many times faster.
-//!
 //! # Platforms
 //!
 //! This needs Linux on x86-64 or arm64. Elsewhere the crate is empty, so mark your tests with `#[cfg(target_os = "linux")]`.
 
 #![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 
-// A static program cannot replace functions of its C library.
-#[cfg(target_env = "gnu")]
-mod calls;
 mod guest;
-#[cfg(target_arch = "x86_64")]
-mod in_process;
 mod service;
 #[cfg(test)]
 mod tests;

@@ -20,8 +20,6 @@ use elara::system::{Assumption, Description, SystemConfig};
 use serde_json::{Value as Json, json};
 
 use crate::guest::{self, IntoReply, Node};
-#[cfg(target_arch = "x86_64")]
-use crate::in_process::VirtualProcess;
 
 /// The environment variable of a process that is to become a node; its value is the name of the service.
 const NODE: &str = "ELARA_NODE";
@@ -69,14 +67,7 @@ impl<T: Debug, S: AsyncFnOnce(Node) -> T> Service<S> {
         if env::var(NODE).is_ok_and(|name| name == description.name) {
             guest::run(serve, client);
         }
-        Cluster {
-            description,
-            functions,
-            arguments: arguments(),
-            is_in_process: false,
-            nodes: 3,
-            set: Vec::new(),
-        }
+        Cluster { description, functions, arguments: arguments(), nodes: 3, set: Vec::new() }
     }
 }
 
@@ -102,11 +93,6 @@ pub struct Cluster {
     description: &'static Description,
     functions: &'static [&'static str],
     arguments: Vec<String>,
-    #[cfg_attr(
-        not(target_arch = "x86_64"),
-        allow(dead_code, reason = "all nodes are traced there")
-    )]
-    pub(crate) is_in_process: bool,
     nodes: u32,
     set: Vec<String>,
 }
@@ -118,28 +104,9 @@ impl Cluster {
         Self { nodes, ..self }
     }
 
-    /// Runs the nodes inside the test's process, which is many times faster than tracing a process for each of them.
-    ///
-    /// Each node still has its own statics, heap and threads, and a crash still leaves only its disk. But a node cannot start
-    /// programs, map its files or listen at a Unix socket; the report names such a call. Its addresses differ in each run, and it
-    /// reads the processor's real time counter. So a run cannot be repeated if it depends on the order of a map of `hashbrown` or
-    /// `ahash`, or on the clock of `quanta`.
-    ///
-    /// The same seed gives different runs with and without it. On arm64 it has no effect.
-    #[must_use]
-    pub fn in_process(self) -> Self {
-        Self { is_in_process: true, ..self }
-    }
-
     fn starter(&self) -> Starter {
-        let (arguments, name) = (self.arguments.clone(), self.description.name);
-        #[cfg(target_arch = "x86_64")]
-        if self.is_in_process {
-            return std::rc::Rc::new(move |machine| {
-                Ok(Box::new(VirtualProcess::start(&arguments, format!("{NODE}={name}"), machine)?))
-            });
-        }
-        let words: Vec<String> = arguments.iter().map(|word| quoted(word)).collect();
+        let name = self.description.name;
+        let words: Vec<String> = self.arguments.iter().map(|word| quoted(word)).collect();
         sandbox::traced(format!("{NODE}={} {}", quoted(name), words.join(" ")), NodeNames::Numbered)
     }
 
@@ -218,7 +185,6 @@ impl System for Cluster {
     }
 
     fn check_machine(&self) -> Result<(), String> {
-        let is_traced = !self.is_in_process || cfg!(not(target_arch = "x86_64"));
-        if is_traced { elara::process::check_permissions() } else { Ok(()) }
+        elara::process::check_permissions()
     }
 }

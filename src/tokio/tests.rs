@@ -1,6 +1,4 @@
-//! Small services that check what they see of their machine. Most run both traced and in elara's process.
-//!
-//! A traced service uses the real kernel for its files, pipes and `epoll`. So these tests also compare the emulation with Linux.
+//! Small services that check what they see of their machine.
 
 #![allow(
     clippy::disallowed_types,
@@ -9,8 +7,6 @@
 )]
 
 mod files;
-#[cfg(target_arch = "x86_64")]
-mod in_process;
 mod network;
 mod threads;
 
@@ -52,32 +48,17 @@ fn run(cluster: &Cluster, seed: u64) -> RunReport {
     run_on(cluster, &cluster.scenario(), &options).expect("the scenario is valid")
 }
 
-fn both_ways(cluster: Cluster) -> [Cluster; 2] {
-    [cluster.clone(), cluster.in_process()]
-}
-
 /// Expects that `count` starts of nodes pass their check, and that the run can be repeated.
-fn expect_done(cluster: Cluster, count: u64) {
-    for cluster in both_ways(cluster) {
-        let first = run(&cluster, 1);
-        assert!(first.violations.is_empty(), "in process: {}\n{first}", cluster.is_in_process);
-        assert_eq!(
-            first.coverage.get("done"),
-            Some(&count),
-            "in process: {}\n{first}",
-            cluster.is_in_process
-        );
-        assert_eq!(run(&cluster, 1).digest, first.digest, "in process: {}", cluster.is_in_process);
-    }
+fn expect_done(cluster: &Cluster, count: u64) {
+    let first = run(cluster, 1);
+    assert!(first.violations.is_empty(), "{first}");
+    assert_eq!(first.coverage.get("done"), Some(&count), "{first}");
+    assert_eq!(run(cluster, 1).digest, first.digest);
 }
 
 fn expect_end(cluster: &Cluster, reason: &str) {
     let run = run(cluster, 1);
-    assert!(
-        run.violations.iter().any(|it| it.message.contains(reason)),
-        "in process: {}\n{run}",
-        cluster.is_in_process
-    );
+    assert!(run.violations.iter().any(|it| it.message.contains(reason)), "{run}");
 }
 
 fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {

@@ -46,7 +46,6 @@ const BANNED: &[(&str, &str)] = &[
     ("std::env", "a run depends on its scenario and seed only"),
     ("std::fs", "only the command line touches files"),
     ("println!", "only the command line prints"),
-    ("unsafe", "nothing here needs it"),
 ];
 
 const FILE_LINES_MAX: usize = 450;
@@ -229,18 +228,6 @@ fn nothing_banned_is_used_where_runs_must_repeat() {
         }
     }
     none(&problems);
-}
-
-#[test]
-fn only_four_files_of_elara_tokio_have_unsafe_code() {
-    let has_unsafe_code = |(_, text): &(PathBuf, String)| text.contains("unsafe_code");
-    let files: Vec<PathBuf> =
-        product().into_iter().filter(has_unsafe_code).map(|(path, _)| path).collect();
-    let allowed =
-        ["calls", "in_process/address_space", "in_process/shortcuts", "in_process/switch"];
-    let is_allowed =
-        |path: &PathBuf| allowed.iter().any(|name| is_in(path, &format!("tokio/{name}")));
-    assert!(files.len() == allowed.len() && files.iter().all(is_allowed), "{files:?}");
 }
 
 #[test]

@@ -32,7 +32,7 @@ mod on_turmoil {
 
 /// The virtual duration of a run.
 const SECONDS: u64 = 20;
-const SEEDS: u64 = 21;
+const SEEDS: u64 = 3;
 
 fn main() {
     let cluster = elara_tokio::service(|node: Node| on_tokio::service::serve(node.index as u8))
@@ -40,15 +40,14 @@ fn main() {
         .set("nemesis=[]")
         .set(format!("duration={SECONDS}s"))
         .set("quiet=0.1s");
-    println!("| pause of a client | turmoil | elara, in process | ratio | elara, traced |");
-    println!("|---|---|---|---|---|");
+    println!("| pause of a client | turmoil | elara | ratio |");
+    println!("|---|---|---|---|");
     // The default of `elara-tokio` is 50 ms, and that of a scenario file is 20 ms.
     for pause in [50, 20, 5, 0] {
-        let traced = cluster.clone().set(format!("workload.think={pause}ms"));
-        let in_process = traced.clone().in_process();
+        let cluster = cluster.clone().set(format!("workload.think={pause}ms"));
         let pairs = (1..=SEEDS).map(|seed| {
             let turmoil = micros_per_operation(|| run_turmoil(seed, pause));
-            (turmoil, micros_per_operation(|| run_elara(&in_process, seed)))
+            (turmoil, micros_per_operation(|| run_elara(&cluster, seed)))
         });
         let pairs: Vec<(f64, f64)> = pairs.collect();
         let median = |of: fn(&(f64, f64)) -> f64| {
@@ -58,9 +57,7 @@ fn main() {
         };
         let (turmoil, elara, ratio) =
             (median(|it| it.0), median(|it| it.1), median(|it| it.1 / it.0));
-        // One run, because it is slow.
-        let traced = micros_per_operation(|| run_elara(&traced, 1));
-        println!("| {pause} ms | {turmoil:.0} us | {elara:.0} us | {ratio:.2} | {traced:.0} us |");
+        println!("| {pause} ms | {turmoil:.0} us | {elara:.0} us | {ratio:.1} |");
     }
 }
 

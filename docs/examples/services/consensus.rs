@@ -414,7 +414,6 @@ fn it_is_linearizable_through_cuts_and_power_failures() {
     let checks =
         r#"checks=["linearizability", "progress", "election-safety", "state-machine-safety"]"#;
     cluster(true).set(checks).expect_ok(1..=4);
-    cluster(true).set(checks).in_process().expect_ok(1..=4);
 }
 
 #[test]
@@ -427,11 +426,4 @@ fn its_runs_can_be_repeated() {
 fn without_a_sync_it_is_not() {
     let all = r#"nemesis=[{ "power-failure": "all", "every": "2s", "restart": "0.3s" }]"#;
     cluster(false).set(all).expect_ok(1..=4);
-}
-
-#[test]
-#[should_panic(expected = "linearizability")]
-fn without_a_sync_it_is_not_in_process() {
-    let all = r#"nemesis=[{ "power-failure": "all", "every": "2s", "restart": "0.3s" }]"#;
-    cluster(false).set(all).in_process().expect_ok(1..=4);
 }

@@ -74,7 +74,6 @@ fn cluster(durability: Durability) -> elara_tokio::Cluster {
 #[test]
 fn committed_transactions_survive() {
     cluster(Durability::Immediate).expect_ok(1..=4);
-    cluster(Durability::Immediate).in_process().expect_ok(1..=4);
 }
 
 /// Power fails at the first disk operation of a transaction, in the next run at the second one, and so on.
@@ -89,7 +88,6 @@ fn power_may_fail_at_any_disk_operation() {
             .set("duration=1s")
             .set("quiet=0.2s");
         cluster.expect_ok(operation..=operation);
-        cluster.in_process().expect_ok(operation..=operation);
     }
 }
 
@@ -102,10 +100,4 @@ fn its_runs_can_be_repeated() {
 #[should_panic(expected = "that it had not synced")]
 fn without_durability_they_are_lost() {
     cluster(Durability::None).expect_ok(1..=4);
-}
-
-#[test]
-#[should_panic(expected = "that it had not synced")]
-fn without_durability_they_are_lost_in_process() {
-    cluster(Durability::None).in_process().expect_ok(1..=4);
 }

@@ -9,17 +9,15 @@ use elara::run::report::RunVerdict;
 use elara::run::run_on;
 use elara_tokio::Cluster;
 
-/// Expects that a run is ok, and has the same digest in three processes. It checks both traced nodes and `in_process` ones.
-/// `SEEDS=500` in the environment makes it 500 runs of each.
+/// Expects that a run is ok, and has the same digest in three processes. `SEEDS=50` in the environment makes it 50 runs.
 #[allow(clippy::disallowed_methods, reason = "the variable only sets the number of runs")]
 pub fn expect_the_same_run_elsewhere(cluster: Cluster) {
     let seeds: u64 = env::var("SEEDS").map_or(1, |count| count.parse().expect("SEEDS is a number"));
-    let traced = cluster.set("duration=5s").set("quiet=2s");
-    let (in_process, scenario) = (traced.clone().in_process(), traced.scenario());
-    let runs = (1..=seeds).flat_map(|seed| [(&traced, seed), (&in_process, seed)]);
-    let digests = runs.map(|(cluster, seed)| {
+    let cluster = cluster.set("duration=5s").set("quiet=2s");
+    let scenario = cluster.scenario();
+    let digests = (1..=seeds).map(|seed| {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-        let run = run_on(cluster, &scenario, &options).expect("the scenario is valid");
+        let run = run_on(&cluster, &scenario, &options).expect("the scenario is valid");
         assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
         format!("seed {seed} has the digest {}", run.digest)
     });

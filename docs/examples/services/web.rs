@@ -54,7 +54,6 @@ fn cluster(syncs: bool) -> elara_tokio::Cluster {
 #[test]
 fn no_write_is_lost() {
     cluster(true).expect_ok(1..=4);
-    cluster(true).in_process().expect_ok(1..=4);
 }
 
 #[test]
@@ -66,10 +65,4 @@ fn its_runs_can_be_repeated() {
 #[should_panic(expected = "that it had not synced")]
 fn a_write_is_lost_without_a_sync() {
     cluster(false).expect_ok(1..=4);
-}
-
-#[test]
-#[should_panic(expected = "that it had not synced")]
-fn a_write_is_lost_without_a_sync_in_process() {
-    cluster(false).in_process().expect_ok(1..=4);
 }

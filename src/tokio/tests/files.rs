@@ -41,7 +41,7 @@ fn files_behave_as_on_linux() {
         assert_eq!((io::read_to_string(&file)?, fs::read_dir(".")?.count()), ("lp".to_owned(), 0));
         file.sync_all()
     };
-    expect_done(cluster(check), 2);
+    expect_done(&cluster(check), 2);
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_lock_excludes_other_descriptors() {
         second.lock_shared()?;
         File::open("lock")?.lock_shared()
     };
-    expect_done(cluster(check), 2);
+    expect_done(&cluster(check), 2);
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn real_files_cannot_be_changed() {
         assert_eq!(kind(fs::create_dir("../new")), Some(ErrorKind::PermissionDenied));
         Ok(())
     };
-    expect_done(cluster(check), 2);
+    expect_done(&cluster(check), 2);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn only_synced_files_survive_a_power_failure() {
         pending().await
     };
     let failure = r#"faults=[{"at":"1s","power-failure":"all","restart":"0.1s"}]"#;
-    expect_done(cluster(check).set(failure).set("disk.survival=0"), 2);
+    expect_done(&cluster(check).set(failure).set("disk.survival=0"), 2);
 }
 
 #[test]
@@ -106,5 +106,5 @@ fn a_full_disk_fails_a_write_until_a_file_is_removed() {
         fs::remove_file("large")?;
         fs::write("small", vec![1; 1 << 19])
     };
-    expect_done(cluster(check).set("disk.capacity=1048576"), 2);
+    expect_done(&cluster(check).set("disk.capacity=1048576"), 2);
 }

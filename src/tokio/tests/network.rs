@@ -27,7 +27,7 @@ fn a_writer_waits_for_a_slow_reader_and_can_close_one_direction() {
         let remote = connection(node).await?;
         if node.index == 0 { send(remote, &data).await } else { receive(remote, &data).await }
     };
-    expect_done(cluster(check).set("network.loss=0.05").set("duration=20s"), 2);
+    expect_done(&cluster(check).set("network.loss=0.05").set("duration=20s"), 2);
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn sockets_have_addresses_and_errors() {
         drop(first);
         TcpListener::bind("0.0.0.0:82").await.map(drop)
     };
-    expect_done(cluster(check), 2);
+    expect_done(&cluster(check), 2);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn a_restarted_peer_resets_the_connection() {
         assert_eq!(kind(stream.read_u8().await), Some(ErrorKind::ConnectionReset));
         Ok(())
     };
-    expect_done(cluster(check).set(r#"faults=[{"at":"1s","crash":"n1","restart":"0.1s"}]"#), 1);
+    expect_done(&cluster(check).set(r#"faults=[{"at":"1s","crash":"n1","restart":"0.1s"}]"#), 1);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_response_is_sent_though_the_request_is_not_read_to_its_end() {
         assert_eq!(stream.read_u8().await?, 7);
         Ok(())
     };
-    expect_done(cluster(check).set("network.ordered=true"), 2);
+    expect_done(&cluster(check).set("network.ordered=true"), 2);
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn duplicated_and_late_segments_deliver_each_request_once() {
         Ok(())
     };
     let network = r#"network={"delay":{"exponential":"5ms"},"duplication":0.9}"#;
-    expect_done(cluster(check).set(network).set("duration=20s"), 2);
+    expect_done(&cluster(check).set(network).set("duration=20s"), 2);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn datagrams_carry_their_sender() {
         assert!(timeout(100 * MILLISECOND, socket.recv(&mut bytes)).await.is_err());
         Ok(())
     };
-    expect_done(cluster(check), 2);
+    expect_done(&cluster(check), 2);
 }
 
 #[test]
@@ -154,5 +154,5 @@ fn blocking_sockets_block_one_thread() {
         assert_eq!(blocked.join().expect("it does not panic")?, "");
         server.join().expect("it does not panic")
     };
-    expect_done(cluster(check), 2);
+    expect_done(&cluster(check), 2);
 }

@@ -1,5 +1,8 @@
 //! Clocks, threads, random numbers, and the end of a service.
 
+use std::hint::black_box;
+use std::process::Command;
+
 use super::*;
 
 #[test]
@@ -17,7 +20,7 @@ fn all_clocks_are_virtual() {
         }
         Ok(())
     };
-    expect_done(cluster(check), 2);
+    expect_done(&cluster(check), 2);
 }
 
 #[test]
@@ -32,7 +35,7 @@ fn timers_fire_on_a_fast_clock() {
         Ok(())
     };
     let faults = r#"faults=[{"at":"0s","clock":{"nodes":"n1","drift-ppm":70001}},{"at":"0s","power-failure":"n2"}]"#;
-    expect_done(cluster(check).set(faults), 1);
+    expect_done(&cluster(check).set(faults), 1);
 }
 
 #[test]
@@ -52,7 +55,7 @@ fn threads_that_poll_in_a_loop_let_time_pass() {
         IS_OVER.store(true, Ordering::Relaxed);
         threads.into_iter().try_for_each(|thread| thread.join().expect("it does not panic"))
     };
-    expect_done(cluster(check).nodes(1), 1);
+    expect_done(&cluster(check).nodes(1), 1);
 }
 
 #[test]
@@ -79,26 +82,53 @@ fn the_seed_decides_the_order_of_threads_and_hash_maps() {
         Ok(())
     };
     let cluster = cluster(check).nodes(1);
-    expect_done(cluster.clone(), 1);
-    for cluster in both_ways(cluster) {
-        let marks = (1..=3).flat_map(|seed| run(&cluster, seed).coverage.into_keys());
-        let marks: HashSet<String> = marks.collect();
-        for kind in ["threads", "set"] {
-            assert!(marks.iter().filter(|mark| mark.starts_with(kind)).count() > 1, "{marks:?}");
-        }
+    expect_done(&cluster, 1);
+    let marks = (1..=3).flat_map(|seed| run(&cluster, seed).coverage.into_keys());
+    let marks: HashSet<String> = marks.collect();
+    for kind in ["threads", "set"] {
+        assert!(marks.iter().filter(|mark| mark.starts_with(kind)).count() > 1, "{marks:?}");
     }
+}
+
+#[test]
+fn addresses_are_the_same_in_every_run() {
+    let check = async |node: Node| connection(node).await?.write_u64(&raw const node as u64).await;
+    expect_done(&cluster(check), 2);
 }
 
 #[test]
 fn a_panic_is_reported_with_its_message() {
-    for cluster in both_ways(cluster(async |_| panic!("the log is damaged"))) {
-        expect_end(&cluster, "the log is damaged");
-    }
+    expect_end(&cluster(async |_| panic!("the log is damaged")), "the log is damaged");
 }
 
 #[test]
 fn an_abort_ends_only_the_node() {
-    for cluster in both_ways(cluster(async |_| std::process::abort())) {
-        expect_end(&cluster, "SIGABRT ended it");
+    expect_end(&cluster(async |_| std::process::abort()), "SIGABRT ended it");
+}
+
+#[test]
+fn a_stack_overflow_ends_only_the_node() {
+    fn recurse(depth: u64) -> u64 {
+        if black_box(depth) == u64::MAX { 0 } else { black_box(recurse(depth + 1)) }
     }
+    let check = async |_| Err(io::Error::other(recurse(0).to_string()));
+    expect_end(&cluster(check), "has overflowed its stack");
+}
+
+#[test]
+fn an_endless_loop_ends_the_node() {
+    let check = async |_| {
+        while black_box(true) {}
+        Ok(())
+    };
+    expect_end(&cluster(check).nodes(1), "without a system call");
+}
+
+#[test]
+fn a_service_can_start_a_program() {
+    let check = async |_| {
+        assert_eq!(Command::new("/bin/echo").arg("hello").output()?.stdout, b"hello\n");
+        Ok(())
+    };
+    expect_done(&cluster(check), 2);
 }
