@@ -11,6 +11,7 @@ pub mod disk;
 pub mod effects;
 pub mod host;
 pub mod hosted;
+pub mod inodes;
 pub mod note;
 pub mod timers;
 mod variant;

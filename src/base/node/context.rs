@@ -292,14 +292,14 @@ impl<'a> Machine<'a> {
 
 /// The disk. Each operation returns its result at once, and takes virtual time.
 pub struct Disk<'a> {
-    driver: &'a mut dyn DiskDriver,
-    effects: &'a mut Effects,
+    pub(super) driver: &'a mut dyn DiskDriver,
+    pub(super) effects: &'a mut Effects,
     group: GroupId,
 }
 
 /// The subject of a disk operation, for the trace.
 #[derive(Clone, Copy)]
-enum Subject<'a> {
+pub(super) enum Subject<'a> {
     Path(&'a str),
     Open(FileId),
     /// The old and the new path.
@@ -479,7 +479,7 @@ impl<'a> Disk<'a> {
         self.effects.note(self.group, note);
     }
 
-    fn complete<T>(
+    pub(super) fn complete<T>(
         &mut self,
         action: DiskAction,
         bytes: u64,

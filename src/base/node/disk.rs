@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::node::inodes::InodeDriver;
 use crate::primitives::ids::GroupId;
 use crate::primitives::time::Instant;
 
@@ -119,6 +120,10 @@ pub enum DiskAction {
     Rename,
     /// A file or a directory was removed.
     Remove,
+    /// A file got another name.
+    Link,
+    /// Two names were swapped.
+    Exchange,
 }
 
 impl DiskAction {
@@ -126,12 +131,13 @@ impl DiskAction {
     #[must_use]
     pub const fn change(self) -> Option<&'static str> {
         match self {
-            Self::Open | Self::Read | Self::Directory => None,
+            Self::Open | Self::Read | Self::Directory | Self::Link => None,
             Self::Write => Some("a write to a file"),
             Self::SetLength => Some("a change of a file's length"),
             Self::Sync => Some("a sync of a file"),
             Self::SyncDirectory => Some("a sync of a directory"),
             Self::Rename => Some("the renaming of a file"),
+            Self::Exchange => Some("the exchange of two files"),
             Self::Remove => Some("the removal of a file"),
         }
     }
@@ -202,4 +208,8 @@ pub trait DiskDriver {
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()>;
     /// Removes a file or an empty directory.
     fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()>;
+    /// The further operations that a kernel needs. A driver that only serves the tests of a store has none.
+    fn inodes(&mut self) -> Option<&mut dyn InodeDriver> {
+        None
+    }
 }

@@ -187,6 +187,8 @@ const fn disk_verb(action: DiskAction) -> &'static str {
         DiskAction::Directory => "use a directory",
         DiskAction::Rename => "rename a file",
         DiskAction::Remove => "remove a file",
+        DiskAction::Link => "link a file",
+        DiskAction::Exchange => "exchange two files",
     }
 }
 
@@ -204,6 +206,8 @@ fn disk(action: DiskAction, bytes: u64, error: Option<DiskError>) -> String {
         DiskAction::Directory => "lists or creates a directory".into(),
         DiskAction::Rename => "renames a file".into(),
         DiskAction::Remove => "removes a file".into(),
+        DiskAction::Link => "links a file".into(),
+        DiskAction::Exchange => "exchanges two files".into(),
     }
 }
 

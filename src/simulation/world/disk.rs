@@ -7,6 +7,9 @@
 //! and each pending name change survives or is lost, independently. One of the sectors being written may be torn: its first bytes
 //! are new, the rest old.
 //!
+//! A write beyond the end of a file, or an extension, leaves a hole. Holes are never dirty, take no time to sync, and do not rot.
+//! They do count against the capacity, as if their space were reserved. [`elara_base::node::inodes`] has the rules for attributes.
+//!
 //! # Why operations can be undone
 //!
 //! A handler runs in zero simulated time, but its disk operations begin and end later. If the node crashes or loses power between
@@ -46,7 +49,9 @@ mod crash;
 mod driver;
 mod faults;
 mod file;
+mod inodes;
 mod sectors;
+mod sparse;
 mod tree;
 mod undo_log;
 mod unsynced;
@@ -155,6 +160,8 @@ pub struct SimulatedDisk {
     device_free_at: Instant,
     faults: DiskFaults,
     statistics: DiskStatistics,
+    /// The number of power failures and wipes.
+    power_failures: u64,
 }
 
 /// Bit rot and latent sector errors use the draws from this index on, far beyond those of operations.
@@ -189,6 +196,7 @@ impl SimulatedDisk {
             device_free_at: Instant::ZERO,
             faults: DiskFaults::default(),
             statistics: DiskStatistics::default(),
+            power_failures: 0,
         }
     }
 
@@ -248,6 +256,7 @@ impl SimulatedDisk {
         self.sync_results.clear();
         self.close_all();
         self.tree = FileTree::default();
+        self.power_failures += 1;
     }
 
     fn running_sync(&self, ticket: DiskTicket) -> Option<&BackgroundSync> {
@@ -338,14 +347,14 @@ impl SimulatedDisk {
         }
     }
 
-    /// Maps a uniform word to a byte of the platter.
+    /// Maps a uniform word to a byte of the platter that is not in a hole.
     fn durable_byte(&mut self, word: u64) -> Option<(InodeId, usize)> {
-        let lengths = self.tree.files_mut().map(|(_, content)| content.unsynced().platter_len);
+        let lengths = self.tree.files_mut().map(|(_, content)| content.durable_data_len());
         let mut offset = scaled(word, lengths.sum::<usize>() as u64) as usize;
         for (file, content) in self.tree.files_mut() {
-            let len = content.unsynced().platter_len;
+            let len = content.durable_data_len();
             if offset < len {
-                return Some((file, offset));
+                return Some((file, content.offset_of_data(offset)));
             }
             offset -= len;
         }

@@ -79,6 +79,7 @@ impl SimulatedDisk {
             }));
         }
         loss.was_reported_durable |= tree.lose_cache(|| power_stream.chance(options.survival));
+        self.power_failures += 1;
         self.statistics.lost_sectors += loss.lost_sectors;
         self.statistics.torn_sectors += loss.torn_sectors;
         self.background_syncs.clear();
@@ -111,6 +112,7 @@ impl SimulatedDisk {
                 Undo::StartSync => self.undo_start_sync(),
                 Undo::Completed => self.undo_completion(),
                 Undo::Name => self.tree.undo(),
+                Undo::Attributes(inode, old) => drop(self.tree.replace_attributes(inode, old)),
                 Undo::SyncDirectory(sync) => {
                     self.statistics.syncs -= 1;
                     if let Some(sync) = sync {
@@ -135,7 +137,8 @@ impl SimulatedDisk {
     fn undo_partial_write(&mut self, file: InodeId, edit: FileEdit) {
         let (offset, written) = (edit.offset, edit.written);
         let prefix = self.power_stream.below(written as u64) as usize;
-        let done = self.tree.file(file).bytes()[offset..offset + prefix].to_vec();
+        let mut done = vec![0; prefix];
+        self.tree.file(file).bytes().read(offset, &mut done);
         self.undo_edit(file, edit);
         if !done.is_empty() {
             self.tree.file_mut(file).write(offset, &done, &mut self.undo_log.saved);
@@ -170,7 +173,7 @@ impl SimulatedDisk {
             }
         }
         let &(file, sector) = self.power_stream.pick(&candidates)?;
-        let len = sector.slice(self.tree.file(file).bytes()).len();
+        let len = self.tree.file(file).bytes().sector(sector).len();
         assert!(len > 0, "a dirty sector has content");
         Some(TornSector { file, sector, new_bytes: self.power_stream.below(len as u64) as usize })
     }

@@ -3,21 +3,21 @@
 use std::time::Duration;
 
 use elara_base::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
+use elara_base::node::inodes::{FILE_BYTES_MAX, InodeDriver};
 use elara_base::primitives::random::{Draws, scaled};
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::SimulatedDisk;
 use crate::world::disk::background::{BackgroundSync, SyncOutcome};
 use crate::world::disk::faults::OperationDraws;
-use crate::world::disk::file::FILE_BYTES_MAX;
 use crate::world::disk::sectors::{SECTOR_BYTES, Sector};
-use crate::world::disk::tree::InodeId;
+use crate::world::disk::tree::{DirectoryChange, FileTree, InodeId};
 use crate::world::disk::undo_log::Undo;
 
 #[derive(Clone, Copy)]
-struct DiskCall {
-    began: Instant,
-    ended: Instant,
+pub(super) struct DiskCall {
+    pub began: Instant,
+    pub ended: Instant,
     draws: Draws,
 }
 
@@ -32,7 +32,7 @@ impl DiskCall {
     }
 
     /// Pairs a result with the time that a caller at `now` waits for it.
-    fn timed<T>(&self, now: Instant, result: Result<T, DiskError>) -> TimedResult<T> {
+    pub fn timed<T>(&self, now: Instant, result: Result<T, DiskError>) -> TimedResult<T> {
         TimedResult { result, took: self.ended.since(now) }
     }
 }
@@ -83,7 +83,7 @@ impl DiskDriver for SimulatedDisk {
         if self.faults.fails_read(call.fault_draws()) || !content.is_readable(start, end) {
             return call.timed(now, Err(DiskError::Read));
         }
-        buffer[..end - start].copy_from_slice(&content.bytes()[start..end]);
+        content.bytes().read(start, &mut buffer[..end - start]);
         call.timed(now, Ok(end - start))
     }
 
@@ -208,9 +208,28 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()> {
+        self.change_names(now, |tree| tree.plan_rename(from, to))
+    }
+
+    fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()> {
+        self.change_names(now, |tree| tree.plan_remove(path).map(Some))
+    }
+
+    fn inodes(&mut self) -> Option<&mut dyn InodeDriver> {
+        Some(self)
+    }
+}
+
+impl SimulatedDisk {
+    /// A call that changes existing names. Its plan is `None` if nothing has to change.
+    pub(super) fn change_names(
+        &mut self,
+        now: Instant,
+        plan: impl FnOnce(&FileTree) -> Result<Option<DirectoryChange>, DiskError>,
+    ) -> TimedResult<()> {
         self.undo_log.calls += 1;
         let call = self.begin_cache_call(now, 0);
-        let result = self.tree.plan_rename(from, to).and_then(|change| {
+        let result = plan(&self.tree).and_then(|change| {
             self.check_can_change_names(&call)?;
             if let Some(change) = change {
                 self.tree.apply(change);
@@ -221,22 +240,8 @@ impl DiskDriver for SimulatedDisk {
         call.timed(now, result)
     }
 
-    fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()> {
-        self.undo_log.calls += 1;
-        let call = self.begin_cache_call(now, 0);
-        let result = self.tree.plan_remove(path).and_then(|change| {
-            self.check_can_change_names(&call)?;
-            self.tree.apply(change);
-            self.undo_log.push(call.began, call.ended, Undo::Name);
-            Ok(())
-        });
-        call.timed(now, result)
-    }
-}
-
-impl SimulatedDisk {
     /// Starts a cache operation that moves this many bytes. It does not wait for the device.
-    fn begin_cache_call(&mut self, now: Instant, bytes: usize) -> DiskCall {
+    pub(super) fn begin_cache_call(&mut self, now: Instant, bytes: usize) -> DiskCall {
         self.complete_syncs_until(now);
         let draws = self.next_draws();
         let took = self.options.access.sample(draws[0]) + self.transfer_time(bytes);
@@ -294,20 +299,14 @@ impl SimulatedDisk {
     }
 
     fn try_create_directory(&mut self, call: &DiskCall, path: &str) -> Result<(), DiskError> {
-        if path.is_empty() {
-            return Err(DiskError::Exists);
-        }
-        let location = self.tree.locate(path)?;
-        if self.tree.look_up(location).is_some() {
-            return Err(DiskError::Exists);
-        }
+        let location = self.tree.locate_unused(path)?;
         self.check_can_create(call)?;
         self.tree.create_directory(location);
         self.undo_log.push(call.began, call.ended, Undo::Name);
         Ok(())
     }
 
-    fn check_can_create(&self, call: &DiskCall) -> Result<(), DiskError> {
+    pub(super) fn check_can_create(&self, call: &DiskCall) -> Result<(), DiskError> {
         if self.faults.is_full() {
             return Err(DiskError::Full);
         }
@@ -332,6 +331,7 @@ impl SimulatedDisk {
         let end = offset.saturating_add(bytes.len() as u64);
         let max_end = self.max_len(file, end);
         let fits = bytes.len().min(usize::try_from(max_end.saturating_sub(offset)).unwrap_or(0));
+        let fits = fits.min(self.tree.file(file).bytes().room_at(offset as usize));
         let (prefix, result) = if self.faults.fails_write(call.fault_draws()) {
             (call.random_below(fits + 1), Err(DiskError::Write))
         } else if fits < bytes.len() {
@@ -378,7 +378,8 @@ impl SimulatedDisk {
         let content = self.tree.file_mut(file);
         let file_len = content.bytes().len();
         if file_len < offset + len {
-            let edit = content.set_len(offset + len, &mut self.undo_log.saved);
+            let edit =
+                content.allocate(offset.max(file_len)..offset + len, &mut self.undo_log.saved);
             self.undo_log.push(call.began, call.ended, Undo::Edit(file, edit));
         }
         let sectors = Sector::containing((offset + len).max(file_len) - 1).0 as usize + 1;

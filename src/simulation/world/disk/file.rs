@@ -12,54 +12,22 @@
 //!
 //! After a truncation, the removed sectors stay listed, beyond the end of the cache, until the truncation is synced.
 
+mod edit;
+
 use std::mem;
 
 use crate::world::disk::PowerLoss;
-use crate::world::disk::sectors::{SECTOR_BYTES, Sector, SectorEntry, SectorState};
+pub use crate::world::disk::file::edit::{FileEdit, Overwritten};
+use crate::world::disk::sectors::{SECTOR_BYTES, Sector, SectorState};
+use crate::world::disk::sparse::SparseBytes;
 use crate::world::disk::unsynced::{Capture, Unsynced};
-
-/// The greatest length of a file, in bytes. A longer one is reported as a full disk.
-pub const FILE_BYTES_MAX: u64 = 1 << 31;
 
 #[derive(Clone, Debug, Default)]
 pub struct FileContent {
-    bytes: Vec<u8>,
+    bytes: SparseBytes,
     unsynced: Unsynced,
     /// Sectors that are unreadable until they are written again, in order.
     unreadable: Vec<Sector>,
-}
-
-/// Overwritten data, for undoing edits in reverse order.
-#[derive(Clone, Debug, Default)]
-pub struct Overwritten {
-    bytes: Vec<u8>,
-    entries: Vec<SectorEntry>,
-}
-
-impl Overwritten {
-    pub fn clear(&mut self) {
-        self.bytes.clear();
-        self.entries.clear();
-    }
-}
-
-/// One change of a file's bytes or length, with the data that [`FileContent::undo`] needs.
-#[derive(Clone, Debug)]
-pub struct FileEdit {
-    pub offset: usize,
-    /// How many bytes were written; 0 if only the length changed.
-    pub written: usize,
-    /// The first changed byte. It is before `offset` if the write left a gap.
-    start: usize,
-    len_before: usize,
-    sectors: (Sector, Sector),
-    /// Where this edit's data begins in [`Overwritten`].
-    saved_bytes: usize,
-    saved_entries: usize,
-    buffer_len: usize,
-    truncated_to_before: Option<usize>,
-    /// The sectors that this edit made readable again.
-    healed: Vec<Sector>,
 }
 
 /// The effect of a power failure on an unsynced sector.
@@ -75,7 +43,7 @@ pub enum SectorFate {
 
 impl FileContent {
     /// The bytes that the node sees.
-    pub fn bytes(&self) -> &[u8] {
+    pub const fn bytes(&self) -> &SparseBytes {
         &self.bytes
     }
 
@@ -87,92 +55,6 @@ impl FileContent {
     /// Whether every byte from `start` to `end` can be read.
     pub fn is_readable(&self, start: usize, end: usize) -> bool {
         !self.unreadable.iter().any(|sector| sector.start() < end && start < sector.end())
-    }
-
-    /// Writes at least one byte at `offset`. A gap between the old end and `offset` is filled with zeros.
-    pub fn write(&mut self, offset: usize, data: &[u8], saved: &mut Overwritten) -> FileEdit {
-        assert!(!data.is_empty(), "callers skip empty writes");
-        let len_before = self.bytes.len();
-        let end = offset + data.len();
-        let edit = self.prepare_edit(offset.min(len_before), end, saved);
-        if offset > len_before {
-            self.bytes.resize(offset, 0);
-        }
-        let (overwriting, appended) = data.split_at((self.bytes.len() - offset).min(data.len()));
-        self.bytes[offset..offset + overwriting.len()].copy_from_slice(overwriting);
-        self.bytes.extend_from_slice(appended);
-        FileEdit { offset, written: data.len(), ..edit }
-    }
-
-    /// Truncates the file, or extends it with zeros. The length must change.
-    pub fn set_len(&mut self, len: usize, saved: &mut Overwritten) -> FileEdit {
-        let len_before = self.bytes.len();
-        assert!(len != len_before, "callers skip unchanged lengths");
-        let edit = self.prepare_edit(len.min(len_before), len.max(len_before), saved);
-        self.bytes.resize(len, 0);
-        if len < len_before {
-            self.unsynced.truncated_to = min_some(self.unsynced.truncated_to, Some(len));
-        }
-        edit
-    }
-
-    /// Prepares an edit of the bytes from `start` to `end`: saves them for an undo, and marks their sectors as dirty.
-    fn prepare_edit(&mut self, start: usize, end: usize, saved: &mut Overwritten) -> FileEdit {
-        let len_before = self.bytes.len();
-        let sectors = (Sector::containing(start), Sector::containing(end - 1));
-        let edit = FileEdit {
-            offset: start,
-            written: 0,
-            start,
-            len_before,
-            sectors,
-            saved_bytes: saved.bytes.len(),
-            saved_entries: saved.entries.len(),
-            buffer_len: self.unsynced.sectors.buffer_len(),
-            truncated_to_before: self.unsynced.truncated_to,
-            healed: self.heal(start, end),
-        };
-        saved.bytes.extend_from_slice(&self.bytes[start..end.min(len_before)]);
-        let Unsynced { sectors: list, platter_len, .. } = &mut self.unsynced;
-        saved.entries.extend_from_slice(&list.entries()[list.positions(sectors.0, sectors.1)]);
-        // An unlisted sector is the same on the platter as in the cache.
-        let platter = &self.bytes[..len_before.min(*platter_len)];
-        list.make_dirty(sectors, &saved.entries[edit.saved_entries..], |sector| {
-            sector.slice(platter)
-        });
-        edit
-    }
-
-    /// Makes fully overwritten sectors readable again.
-    fn heal(&mut self, start: usize, end: usize) -> Vec<Sector> {
-        if self.unreadable.is_empty() {
-            return Vec::new();
-        }
-        let reaches_end = end >= self.bytes.len();
-        let is_overwritten = |sector: &Sector| {
-            start <= sector.start()
-                && (sector.end() <= end || (reaches_end && sector.start() < end))
-        };
-        let healed = self.unreadable.iter().copied().filter(is_overwritten).collect();
-        self.unreadable.retain(|sector| !is_overwritten(sector));
-        healed
-    }
-
-    /// Undoes the last edit.
-    pub fn undo(&mut self, edit: FileEdit, saved: &mut Overwritten) {
-        let list = &mut self.unsynced.sectors;
-        list.restore(edit.sectors, &saved.entries[edit.saved_entries..], edit.buffer_len);
-        saved.entries.truncate(edit.saved_entries);
-        self.unsynced.truncated_to = edit.truncated_to_before;
-        let old = &saved.bytes[edit.saved_bytes..];
-        self.bytes.truncate(edit.len_before);
-        let (overwriting, appended) = old.split_at((self.bytes.len() - edit.start).min(old.len()));
-        self.bytes[edit.start..edit.start + overwriting.len()].copy_from_slice(overwriting);
-        self.bytes.extend_from_slice(appended);
-        saved.bytes.truncate(edit.saved_bytes);
-        self.unreadable.extend(edit.healed);
-        self.unreadable.sort_unstable();
-        assert!(self.bytes.len() == edit.len_before, "an undone edit restores the length");
     }
 
     /// Makes the dirty sectors durable. Returns the previous differences. `spare` is an old buffer to reuse.
@@ -232,7 +114,7 @@ impl FileContent {
         spare.is_reported_durable = self.unsynced.is_reported_durable;
         let old = mem::replace(&mut self.unsynced, spare);
         for entry in old.sectors.entries() {
-            let cached = entry.sector.slice(&self.bytes);
+            let cached = self.bytes.sector(entry.sector);
             let state = if is_abandoned(entry.sector, cached) {
                 SectorState::Abandoned
             } else {
@@ -249,7 +131,7 @@ impl FileContent {
         spare.platter_len = self.synced_len();
         spare.truncated_to = self.unsynced.truncated_to.take();
         for sector in self.dirty() {
-            spare.sectors.push(sector, SectorState::Dirty, sector.slice(&self.bytes));
+            spare.sectors.push(sector, SectorState::Dirty, self.bytes.sector(sector));
         }
         spare
     }
@@ -288,6 +170,12 @@ impl FileContent {
                     let content = capture.sectors.bytes_of(found);
                     self.write_to_platter(entry.sector, content, later.clone());
                 }
+                (None, SectorState::Dirty) => {
+                    // The capture may have had a hole here, behind its truncation.
+                    let end = capture.truncated_to.unwrap_or(usize::MAX);
+                    let len = image.len().min(end.saturating_sub(entry.sector.start()));
+                    self.keep_on_platter(entry.sector, SectorState::Dirty, &image[..len]);
+                }
                 (_, state) => self.keep_on_platter(entry.sector, state, image),
             }
         }
@@ -307,7 +195,7 @@ impl FileContent {
         mut later: impl Iterator<Item = &'a Capture>,
     ) {
         let end = sector.start() + content.len();
-        let is_clean = sector.slice(&self.bytes) == content
+        let is_clean = self.bytes.sector(sector) == content
             && self.unsynced.truncated_to.is_none_or(|truncated_to| end <= truncated_to)
             && later.all(|later| later.leaves_unchanged(sector, content));
         if !is_clean {
@@ -358,7 +246,7 @@ impl FileContent {
         let mut len = platter_len;
         let mut loss = PowerLoss::default();
         let mut has_lost = truncation.is_some() && truncated_to.is_none();
-        self.bytes.resize(cached_len.max(platter_len), 0);
+        self.bytes.set_len(cached_len.max(platter_len), &mut Vec::new());
         for entry in sectors.entries() {
             let sector = entry.sector;
             let is_cached = sector.start() < cached_len;
@@ -382,11 +270,26 @@ impl FileContent {
             let image = &image[..image.len().min(platter_len.saturating_sub(sector.start()))];
             overlay(&mut self.bytes, sector, new_bytes, image);
         }
-        self.bytes.truncate(len);
+        self.bytes.set_len(len, &mut Vec::new());
         self.unreadable.retain(|sector| sector.start() < len);
         self.unsynced.platter_len = len;
         loss.was_reported_durable = is_reported_durable && has_lost;
         loss
+    }
+
+    /// The number of bytes on the platter that are not in a hole of the cache.
+    pub fn durable_data_len(&self) -> usize {
+        let len = self.unsynced.platter_len;
+        len - self.bytes.holes().map(|hole| hole.end.min(len) - hole.start.min(len)).sum::<usize>()
+    }
+
+    /// The offset of the byte with this index among those that are not in a hole.
+    pub fn offset_of_data(&self, index: usize) -> usize {
+        let holes = self.bytes.holes();
+        holes.fold(
+            index,
+            |offset, hole| if hole.start <= offset { offset + hole.len() } else { offset },
+        )
     }
 
     /// Flips a bit on the platter, and in the cache unless the cache has newer data.
@@ -395,7 +298,7 @@ impl FileContent {
         let sector = Sector::containing(offset);
         let mask = 1 << (bit % 8);
         match self.unsynced.sectors.find(sector).copied() {
-            None => self.bytes[offset] ^= mask,
+            None => self.bytes.stored_byte_mut(offset).into_iter().for_each(|byte| *byte ^= mask),
             Some(entry) => {
                 let image = self.unsynced.sectors.bytes_of_mut(&entry);
                 // A byte that the image lacks is in a hole, which is not on the platter.
@@ -415,14 +318,13 @@ impl FileContent {
 }
 
 /// Writes the image into a sector, from byte `new_bytes` on, followed by zeros.
-fn overlay(bytes: &mut [u8], sector: Sector, new_bytes: usize, image: &[u8]) {
-    let start = (sector.start() + new_bytes).min(bytes.len());
-    let end = sector.end().min(bytes.len());
-    let target = &mut bytes[start..end.max(start)];
-    let image = image.get(new_bytes..).unwrap_or(&[]);
-    let len = image.len().min(target.len());
-    target[..len].copy_from_slice(&image[..len]);
-    target[len..].fill(0);
+fn overlay(bytes: &mut SparseBytes, sector: Sector, new_bytes: usize, image: &[u8]) {
+    let mut content = [0; SECTOR_BYTES];
+    content[..image.len()].copy_from_slice(image);
+    let old = content.get(new_bytes..bytes.sector(sector).len()).unwrap_or(&[]);
+    if !old.is_empty() {
+        bytes.write(sector.start() + new_bytes, old, &mut Vec::new());
+    }
 }
 
 /// The smaller value, or the only one.

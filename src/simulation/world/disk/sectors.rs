@@ -16,6 +16,12 @@ impl Sector {
         Self((offset / SECTOR_BYTES) as u32)
     }
 
+    /// The sectors that contain these bytes.
+    pub fn covering(bytes: Range<usize>) -> impl Iterator<Item = Self> {
+        let end = if bytes.is_empty() { 0 } else { bytes.end.div_ceil(SECTOR_BYTES) as u32 };
+        (Self::containing(bytes.start).0..end).map(Self)
+    }
+
     /// The offset of the sector's first byte.
     pub const fn start(self) -> usize {
         self.0 as usize * SECTOR_BYTES
@@ -24,12 +30,6 @@ impl Sector {
     /// The offset after the sector's last byte.
     pub const fn end(self) -> usize {
         self.start() + SECTOR_BYTES
-    }
-
-    /// The part of a file's bytes in this sector. It is shorter at the end of the file, and empty beyond it.
-    pub fn slice(self, bytes: &[u8]) -> &[u8] {
-        let end = self.end().min(bytes.len());
-        &bytes[self.start().min(end)..end]
     }
 }
 
@@ -105,11 +105,12 @@ impl SectorList {
         start..start + count
     }
 
-    /// Lists the sectors `first..=last` as dirty. Those in `listed_entries` keep their bytes; `image`
-    /// gives the bytes of the others.
+    /// Lists `sectors` as dirty. They increase, lie in `first..=last`, and include `listed_entries`: the entries that are in this
+    /// range already. Those keep their bytes; `image` gives the bytes of the others.
     pub fn make_dirty<'a>(
         &mut self,
         (first, last): (Sector, Sector),
+        sectors: impl Iterator<Item = Sector>,
         listed_entries: &[SectorEntry],
         image: impl Fn(Sector) -> &'a [u8],
     ) {
@@ -120,8 +121,7 @@ impl SectorList {
         );
         let Self { entries, bytes } = self;
         let mut listed_entries = listed_entries.iter().peekable();
-        let merged = (first.0..=last.0).map(|number| {
-            let sector = Sector(number);
+        let merged = sectors.map(|sector| {
             listed_entries.next_if(|entry| entry.sector == sector).map_or_else(
                 || store(bytes, sector, image(sector)),
                 |entry| SectorEntry { state: SectorState::Dirty, ..*entry },
@@ -133,6 +133,7 @@ impl SectorList {
         } else {
             entries.splice(positions, merged);
         }
+        assert!(listed_entries.next().is_none(), "a listed sector stays listed");
     }
 
     /// Undoes [`make_dirty`](Self::make_dirty), given the same arguments and the buffer's length before it.
@@ -155,7 +156,7 @@ impl SectorList {
 
 fn store(buffer: &mut Vec<u8>, sector: Sector, bytes: &[u8]) -> SectorEntry {
     assert!(bytes.len() <= SECTOR_BYTES, "a sector's bytes fit in a sector");
-    let offset = u32::try_from(buffer.len()).expect("a file has at most 2^31 bytes");
+    let offset = u32::try_from(buffer.len()).expect("a file has at most 2^31 bytes of data");
     buffer.extend_from_slice(bytes);
     SectorEntry { sector, state: SectorState::Dirty, len: bytes.len() as u16, offset }
 }
@@ -174,7 +175,7 @@ mod tests {
         list.push(Sector(2), SectorState::Abandoned, b"two");
         list.push(Sector(5), SectorState::Dirty, b"five");
         let listed_entries = list.entries()[..1].to_vec();
-        list.make_dirty((Sector(1), Sector(3)), &listed_entries, |_| b"new");
+        list.make_dirty((Sector(1), Sector(3)), (1..=3).map(Sector), &listed_entries, |_| b"new");
         let expected = [(1, &b"new"[..]), (2, b"two"), (3, b"new"), (5, b"five")];
         assert_eq!(listed(&list), expected.map(|(n, bytes)| (n, bytes.to_vec())));
         assert_eq!(list.find(Sector(2)).unwrap().state, SectorState::Dirty);
@@ -186,7 +187,12 @@ mod tests {
         list.push(Sector(2), SectorState::Abandoned, b"two");
         let (before, buffer_len) = (listed(&list), list.buffer_len());
         let listed_entries = list.entries().to_vec();
-        list.make_dirty((Sector(0), Sector(9)), &listed_entries, |_| b"new");
+        list.make_dirty(
+            (Sector(0), Sector(9)),
+            [0, 2, 9].into_iter().map(Sector),
+            &listed_entries,
+            |_| b"new",
+        );
         list.restore((Sector(0), Sector(9)), &listed_entries, buffer_len);
         assert_eq!(listed(&list), before);
         assert_eq!(list.find(Sector(2)).unwrap().state, SectorState::Abandoned);

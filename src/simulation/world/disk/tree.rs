@@ -1,16 +1,18 @@
 //! Directories: the names in the cache, the names on the platter, and the pending changes.
 //!
-//! A create, rename or remove is one [`DirectoryChange`]: one or two names change together. It applies to the cache at once, and
-//! is pending until a directory that it changes is synced. In a power failure each pending change survives or is lost,
-//! independently; the survivors are applied in order.
+//! A create, link, rename, exchange or remove is one [`DirectoryChange`]: one or two names change together. It applies to the
+//! cache at once, and is pending until a directory that it changes is synced. In a power failure each pending change survives or
+//! is lost, independently; the survivors are applied in order.
 //!
 //! Three rules keep the platter consistent:
 //!
 //! - A sync of a directory also makes the earlier changes durable on which its own changes depend, even in other directories.
-//! - A file has only one name: a surviving rename removes the file's other name, wherever it is.
+//! - An inode has only one name: a surviving rename removes its other name, wherever it is. So a hard link is an inode of its
+//!   own, which points to the file, and renames never add to a file's names or take from them.
 //! - Renames of directories become durable in order. Otherwise two directories could contain each other.
 
 mod change;
+mod plan;
 #[cfg(test)]
 mod tests;
 
@@ -20,11 +22,18 @@ use elara_base::node::disk::DiskError;
 use elara_base::primitives::sorted::SortedMap;
 
 use crate::world::disk::file::FileContent;
-use crate::world::disk::tree::change::{DirectoryChange, NameChange, changes_made_durable};
+pub use crate::world::disk::tree::change::DirectoryChange;
+use crate::world::disk::tree::change::{NameChange, changes_made_durable};
 
 /// A file or a directory, independent of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InodeId(u32);
+
+impl InodeId {
+    pub const fn number(self) -> u64 {
+        self.0 as u64
+    }
+}
 
 /// The root directory, which always exists.
 const ROOT: InodeId = InodeId(0);
@@ -35,6 +44,8 @@ enum Inode {
     Free,
     File(FileContent),
     Directory(Directory),
+    /// A further name of this file.
+    Link(InodeId),
 }
 
 type Names = SortedMap<Box<str>, InodeId>;
@@ -56,6 +67,8 @@ pub struct DirectorySync {
 #[derive(Clone, Debug)]
 pub struct FileTree {
     inodes: Vec<Inode>,
+    /// The attributes of the inodes that have some. They are the same in the cache and on the platter.
+    attributes: SortedMap<InodeId, Box<[u8]>>,
     free: Vec<InodeId>,
     pending: Vec<DirectoryChange>,
     /// The number of inodes that lost a name since the last [`collect_garbage`](Self::collect_garbage).
@@ -66,6 +79,7 @@ impl Default for FileTree {
     fn default() -> Self {
         Self {
             inodes: vec![Inode::Directory(Directory::default())],
+            attributes: SortedMap::new(),
             free: Vec::new(),
             pending: Vec::new(),
             unlinked: 0,
@@ -108,14 +122,17 @@ impl FileTree {
             Inode::Directory(directory) => Some(directory.cached.values()),
             _ => None,
         });
+        let mut named: Vec<_> = named.flatten().map(|&entry| self.follow(entry)).collect();
+        named.sort_unstable();
+        named.dedup();
         let size = |inode: &InodeId| match &self.inodes[inode.0 as usize] {
             Inode::File(content) => content.bytes().len() as u64,
             _ => 0,
         };
-        named.flatten().map(size).sum()
+        named.iter().map(size).sum()
     }
 
-    /// The path of a file or a directory; empty if it has no name.
+    /// A path of a file or a directory; empty if it has no name.
     pub fn path(&self, inode: InodeId) -> String {
         let directories =
             (0..).map(InodeId).zip(&self.inodes).filter_map(|(id, entry)| match entry {
@@ -125,7 +142,7 @@ impl FileTree {
         let mut names = directories.flat_map(|(id, directory)| {
             directory.cached.iter().map(move |(name, named)| (id, name, *named))
         });
-        match names.find(|(.., named)| *named == inode) {
+        match names.find(|(.., named)| self.follow(*named) == inode) {
             None => String::new(),
             Some((ROOT, name, _)) => name.to_string(),
             Some((parent, name, _)) => format!("{}/{name}", self.path(parent)),
@@ -163,8 +180,48 @@ impl FileTree {
         Ok(EntryLocation { directory, name })
     }
 
+    /// Like [`locate`](Self::locate), for a name that is to be created.
+    ///
+    /// # Errors
+    /// Also `Exists`.
+    pub fn locate_unused<'p>(&self, path: &'p str) -> Result<EntryLocation<'p>, DiskError> {
+        if path.is_empty() {
+            return Err(DiskError::Exists);
+        }
+        let location = self.locate(path)?;
+        if self.entry(location).is_some() { Err(DiskError::Exists) } else { Ok(location) }
+    }
+
+    /// The file or the directory with this name.
     pub fn look_up(&self, location: EntryLocation<'_>) -> Option<InodeId> {
+        self.entry(location).map(|entry| self.follow(entry))
+    }
+
+    /// The inode with this name, which may be a link.
+    fn entry(&self, location: EntryLocation<'_>) -> Option<InodeId> {
         self.directory(location.directory).cached.get(location.name).copied()
+    }
+
+    fn follow(&self, entry: InodeId) -> InodeId {
+        match self.inodes[entry.0 as usize] {
+            Inode::Link(file) => file,
+            _ => entry,
+        }
+    }
+
+    pub fn attributes(&self, inode: InodeId) -> &[u8] {
+        self.attributes.get(&inode).map_or(&[], |attributes| attributes)
+    }
+
+    /// Sets the attributes of an inode; returns the previous ones.
+    pub fn replace_attributes(&mut self, inode: InodeId, new: Box<[u8]>) -> Box<[u8]> {
+        assert!(self.follow(inode) == inode, "a link shares the attributes of its file");
+        let old = if new.is_empty() {
+            self.attributes.remove(&inode)
+        } else {
+            self.attributes.insert(inode, new)
+        };
+        old.unwrap_or_default()
     }
 
     pub fn is_directory(&self, inode: InodeId) -> bool {
@@ -185,6 +242,12 @@ impl FileTree {
         self.create(location, Inode::Directory(Directory::default()))
     }
 
+    /// Gives a file a further name, which is unused.
+    pub fn create_link(&mut self, location: EntryLocation<'_>, file: InodeId) {
+        assert!(matches!(self.inodes[file.0 as usize], Inode::File(_)), "only files have links");
+        self.create(location, Inode::Link(file));
+    }
+
     fn create(&mut self, location: EntryLocation<'_>, inode: Inode) -> InodeId {
         let id = if let Some(free) = self.free.pop() {
             self.inodes[free.0 as usize] = inode;
@@ -197,50 +260,6 @@ impl FileTree {
         assert!(entry.before.is_none(), "callers check that the name is unused");
         self.apply(DirectoryChange::new(vec![entry]));
         id
-    }
-
-    /// The change for a rename; `None` if both names are the same.
-    ///
-    /// # Errors
-    /// `NotFound`; `WrongKind` if a file and a directory would replace each other, if the replaced directory is not empty, or if
-    /// a directory would move into itself.
-    pub fn plan_rename(&self, from: &str, to: &str) -> Result<Option<DirectoryChange>, DiskError> {
-        let is_into_itself = to.strip_prefix(from).is_some_and(|rest| rest.starts_with('/'));
-        let (from, to) = (self.locate(from)?, self.locate(to)?);
-        let (moved, replaced) = (self.look_up(from).ok_or(DiskError::NotFound)?, self.look_up(to));
-        if replaced == Some(moved) {
-            return Ok(None);
-        }
-        let moves_directory = self.is_directory(moved);
-        let cannot_be_replaced =
-            |inode| self.is_directory(inode) != moves_directory || self.has_entries(inode);
-        if is_into_itself || replaced.is_some_and(cannot_be_replaced) {
-            return Err(DiskError::WrongKind);
-        }
-        let names = vec![self.name_change(from, None), self.name_change(to, Some(moved))];
-        Ok(Some(DirectoryChange { moves_directory, ..DirectoryChange::new(names) }))
-    }
-
-    fn has_entries(&self, inode: InodeId) -> bool {
-        self.is_directory(inode) && !self.directory(inode).cached.is_empty()
-    }
-
-    /// The change for the removal of a file or an empty directory.
-    ///
-    /// # Errors
-    /// `NotFound`; `WrongKind` if it is a directory that is not empty.
-    pub fn plan_remove(&self, path: &str) -> Result<DirectoryChange, DiskError> {
-        let location = self.locate(path)?;
-        let inode = self.look_up(location).ok_or(DiskError::NotFound)?;
-        if self.has_entries(inode) {
-            return Err(DiskError::WrongKind);
-        }
-        Ok(DirectoryChange::new(vec![self.name_change(location, None)]))
-    }
-
-    fn name_change(&self, location: EntryLocation<'_>, after: Option<InodeId>) -> NameChange {
-        let before = self.look_up(location);
-        NameChange { directory: location.directory, name: location.name.into(), before, after }
     }
 
     /// Applies a change to the cache. It is pending from now on.
@@ -362,11 +381,15 @@ impl FileTree {
             if mem::replace(&mut used[inode.0 as usize], true) {
                 continue;
             }
-            if let Inode::Directory(Directory { cached, platter }) = &self.inodes[inode.0 as usize]
-            {
-                worklist.extend(cached.values().chain(platter.values()));
+            match &self.inodes[inode.0 as usize] {
+                Inode::Directory(Directory { cached, platter }) => {
+                    worklist.extend(cached.values().chain(platter.values()));
+                }
+                Inode::Link(file) => worklist.push(*file),
+                Inode::File(_) | Inode::Free => {}
             }
         }
+        self.attributes.retain(|inode, _| used[inode.0 as usize]);
         for (index, used) in used.into_iter().enumerate() {
             if !used && !matches!(self.inodes[index], Inode::Free) {
                 self.inodes[index] = Inode::Free;
@@ -383,7 +406,7 @@ impl FileTree {
             Inode::Directory(directory) => Some((index, directory)),
             _ => None,
         });
-        format!("{:?} {:?}", directories.collect::<Vec<_>>(), self.pending)
+        format!("{:?} {:?} {:?}", directories.collect::<Vec<_>>(), self.pending, self.attributes)
     }
 
     fn directory(&self, directory: InodeId) -> &Directory {

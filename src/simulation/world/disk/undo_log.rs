@@ -43,6 +43,8 @@ pub enum Undo {
     Completed,
     /// A name was changed; it is the last pending change.
     Name,
+    /// The attributes of an inode were set; with the previous ones.
+    Attributes(InodeId, Box<[u8]>),
     /// A directory was synced; `None` if the sync failed.
     SyncDirectory(Option<DirectorySync>),
 }
@@ -55,7 +57,7 @@ impl UndoRecord {
     pub const fn is_complete(&self, interruption: Interruption) -> bool {
         match &self.undo {
             Undo::Edit(_, edit) if edit.written == 0 => self.has_begun(interruption),
-            Undo::Name | Undo::StartSync => self.has_begun(interruption),
+            Undo::Name | Undo::Attributes(..) | Undo::StartSync => self.has_begun(interruption),
             Undo::Edit(..) | Undo::Sync(..) | Undo::SyncDirectory(_) => {
                 interruption.comes_after(self.ended, self.call)
             }
@@ -133,6 +135,15 @@ impl UndoLog {
         assert!(began <= ended, "an operation begins before it ends");
         let call = self.calls;
         self.records.push(UndoRecord { began, ended, call, undo });
+    }
+
+    /// Records new attributes. Directly after a change of a name they begin with it, so that both happen or neither.
+    pub fn push_attributes(&mut self, now: Instant, inode: InodeId, old: Box<[u8]>) {
+        let joined = self.records.last().filter(|last| {
+            matches!(last.undo, Undo::Name | Undo::Attributes(..))
+                && (last.ended, last.call) == (now, self.calls)
+        });
+        self.push(joined.map_or(now, |last| last.began), now, Undo::Attributes(inode, old));
     }
 
     /// Clears the log, because all of its operations have happened.

@@ -90,7 +90,7 @@ fn apply_step(
         }
         Step::NextHandler => bench.disk.begin_handler(),
     }
-    assert_eq!(bench.disk.tree.files_mut().next().unwrap().1.bytes(), content);
+    assert_eq!(bench.disk.tree.files_mut().next().unwrap().1.bytes().to_vec(), content);
     model.seen.push((bench.now, content));
 }
 

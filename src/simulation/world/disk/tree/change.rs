@@ -17,7 +17,7 @@ impl NameChange {
     }
 }
 
-/// A create, rename or remove: all of its names change, or none.
+/// A create, link, rename, exchange or remove: all of its names change, or none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirectoryChange {
     pub names: Vec<NameChange>,

@@ -1,0 +1,154 @@
+//! The part of a disk that an operating system's file tree needs, beyond files and directories: hard links, the exchange of
+//! two names, attributes, and holes.
+//!
+//! An *inode* is a file or a directory, independent of its names. Its *attributes* are a short string of bytes that the disk
+//! does not interpret. A kernel keeps the mode, the owner, the times and the target of a symbolic link in them.
+//!
+//! # A simplification
+//!
+//! A real kernel keeps inodes in a cache, and writes them with its journal. Here, looking at an inode and setting its attributes
+//! are *free*: they take no time, no fault makes them fail, they draw no random number, and they leave no event in the trace.
+//! New attributes are durable at once, so a power failure never loses a `chmod`. But like any operation they are undone if the
+//! node fails before it gets to them. Attributes that are set directly after a change of a name are one atomic step with it, so
+//! no failure leaves a new inode without its attributes.
+
+use std::ops::Range;
+
+use crate::node::context::{Disk, Machine, Subject};
+use crate::node::disk::{DiskAction, DiskResult, FileId, TimedResult};
+use crate::primitives::time::Instant;
+
+/// The greatest length of a file, in bytes. A longer one is reported as a full disk.
+pub const FILE_BYTES_MAX: u64 = 1 << 40;
+
+/// The greatest length of an inode's attributes, in bytes. It has room for the longest path of Linux.
+pub const ATTRIBUTE_BYTES_MAX: usize = 8192;
+
+/// A way to refer to an inode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskTarget<'a> {
+    /// The file or the directory with this path.
+    Path(&'a str),
+    /// An open file, which need not have a name.
+    Open(FileId),
+}
+
+/// What the disk stores about an inode.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DiskMetadata {
+    /// The same for all names of a file, and across restarts. The root has 0. A removed inode's number may be used again.
+    pub inode: u64,
+    /// Whether it is a directory.
+    pub is_directory: bool,
+    /// The length in bytes; 0 for a directory.
+    pub len: u64,
+    /// The number of bytes that are not in holes.
+    pub data_bytes: u64,
+    /// The attributes; empty if none were set.
+    pub attributes: Vec<u8>,
+}
+
+/// The size of a disk, and its use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// The capacity in bytes, if the scenario sets one.
+    pub capacity: Option<u64>,
+    /// The total length of the files that have a name. Holes count, as if their space were reserved.
+    pub used: u64,
+    /// Whether a fault makes the disk full now.
+    pub is_full: bool,
+}
+
+/// The driver behind the methods of [`Disk`] with the same names, which have the documentation.
+#[expect(clippy::missing_errors_doc, reason = "the methods of `Disk` list the errors")]
+pub trait InodeDriver {
+    /// See [`Disk::link`].
+    fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()>;
+    /// See [`Disk::exchange`].
+    fn exchange(&mut self, now: Instant, first: &str, second: &str) -> TimedResult<()>;
+    /// See [`Disk::set_attributes`].
+    fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult;
+    /// See [`Disk::metadata`].
+    fn metadata(&self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata>;
+    /// See [`Disk::names`].
+    fn names(&self, path: &str) -> DiskResult<Vec<String>>;
+    /// See [`Disk::next_data`].
+    fn next_data(&self, file: FileId, offset: u64) -> Option<Range<u64>>;
+    /// See [`Disk::space`].
+    fn space(&self) -> DiskSpace;
+    /// See [`Machine::power_failures`].
+    fn power_failures(&self) -> u64;
+}
+
+/// These methods need a driver with [inodes](crate::node::disk::DiskDriver::inodes), as every simulated node has. They panic with
+/// another one.
+impl Disk<'_> {
+    /// Gives an open file another name, even if it has none left. The name is durable after
+    /// [`sync_directory`](Self::sync_directory).
+    ///
+    /// # Errors
+    /// `NotFound`, `Exists`, `WrongKind`, `Full`, `Write`.
+    pub fn link(&mut self, file: FileId, path: &str) -> DiskResult {
+        let now = self.effects.now;
+        let timed = self.inodes().link(now, file, path);
+        self.complete(DiskAction::Link, 0, timed, Subject::Path(path))
+    }
+
+    /// Swaps two names of files or directories. It is atomic, but only durable after a sync of a parent directory.
+    ///
+    /// # Errors
+    /// `NotFound`; `WrongKind` if one contains the other; `Write`.
+    pub fn exchange(&mut self, first: &str, second: &str) -> DiskResult {
+        let now = self.effects.now;
+        let timed = self.inodes().exchange(now, first, second);
+        self.complete(DiskAction::Exchange, 0, timed, Subject::Renamed(first, second))
+    }
+
+    /// Replaces the attributes of an inode by at most [`ATTRIBUTE_BYTES_MAX`] bytes. It is [free](self).
+    ///
+    /// # Errors
+    /// `NotFound`; `WrongKind` if the path leads through a file.
+    pub fn set_attributes(&mut self, target: DiskTarget<'_>, attributes: &[u8]) -> DiskResult {
+        let now = self.effects.now;
+        self.inodes().set_attributes(now, target, attributes)
+    }
+
+    /// Looks at an inode. It is [free](self).
+    ///
+    /// # Errors
+    /// `NotFound`; `WrongKind` if the path leads through a file.
+    pub fn metadata(&mut self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata> {
+        self.inodes().metadata(target)
+    }
+
+    /// The names in a directory, sorted. Unlike [`list`](Self::list), it is [free](self).
+    ///
+    /// # Errors
+    /// `NotFound`, `WrongKind`.
+    pub fn names(&mut self, path: &str) -> DiskResult<Vec<String>> {
+        self.inodes().names(path)
+    }
+
+    /// The first run of data at or after `offset`, up to the next hole or the end of the file. `None` if only a hole follows,
+    /// or if the file is not open. Holes consist of whole sectors of 512 bytes. It is [free](self).
+    pub fn next_data(&mut self, file: FileId, offset: u64) -> Option<Range<u64>> {
+        self.inodes().next_data(file, offset)
+    }
+
+    /// The size of the disk, and its use. It is [free](self).
+    pub fn space(&mut self) -> DiskSpace {
+        self.inodes().space()
+    }
+
+    fn inodes(&mut self) -> &mut dyn InodeDriver {
+        self.driver.inodes().expect("the disk of a simulated node has inodes")
+    }
+}
+
+impl Machine<'_> {
+    /// How often this node's power has failed, or its disk was wiped. If the number is the same as at the last start, then only
+    /// the process has crashed, and the memory of the operating system has survived.
+    pub fn power_failures(&mut self) -> u64 {
+        self.disk().inodes().power_failures()
+    }
+}

@@ -1,0 +1,156 @@
+//! Writes and changes of a file's length: the sectors that they make dirty, and how to undo them.
+//!
+//! A hole is the same on the platter as in the cache, so an edit does not list the holes that it makes or removes. The exception
+//! is the file's last sector: a new length reaches the platter with it.
+
+use std::ops::Range;
+
+use crate::world::disk::file::{FileContent, min_some};
+use crate::world::disk::sectors::{Sector, SectorEntry};
+use crate::world::disk::sparse::{BytesEdit, SparseBytes};
+use crate::world::disk::unsynced::Unsynced;
+
+/// Overwritten data, for undoing edits in reverse order.
+#[derive(Clone, Debug, Default)]
+pub struct Overwritten {
+    bytes: Vec<u8>,
+    entries: Vec<SectorEntry>,
+}
+
+impl Overwritten {
+    pub fn clear(&mut self) {
+        self.bytes.clear();
+        self.entries.clear();
+    }
+}
+
+/// One change of a file's bytes or length, with the data that [`FileContent::undo`] needs.
+#[derive(Clone, Debug)]
+pub struct FileEdit {
+    pub offset: usize,
+    /// How many bytes were written; 0 if only the length changed.
+    pub written: usize,
+    bytes: BytesEdit,
+    marks: Marks,
+}
+
+/// The effects of an edit on the lists of sectors.
+#[derive(Clone, Debug)]
+struct Marks {
+    sectors: (Sector, Sector),
+    /// Where this edit's entries begin in [`Overwritten`].
+    saved_entries: usize,
+    buffer_len: usize,
+    truncated_to_before: Option<usize>,
+    /// The sectors that this edit made readable again.
+    healed: Vec<Sector>,
+}
+
+impl FileContent {
+    /// Writes at least one byte at `offset`. A gap between the old end and `offset` reads as zeros.
+    pub fn write(&mut self, offset: usize, data: &[u8], saved: &mut Overwritten) -> FileEdit {
+        assert!(!data.is_empty(), "callers skip empty writes");
+        let end = offset + data.len();
+        let marks = self.mark(offset.min(self.bytes.len())..end, offset..end, saved);
+        let bytes = self.bytes.write(offset, data, &mut saved.bytes);
+        FileEdit { offset, written: data.len(), bytes, marks }
+    }
+
+    /// Extends the file to the end of `range`, which gets sectors of zeros instead of a hole.
+    pub fn allocate(&mut self, range: Range<usize>, saved: &mut Overwritten) -> FileEdit {
+        assert!(range.start >= self.bytes.len(), "an allocation overwrites nothing");
+        FileEdit { written: 0, ..self.write(range.start, &vec![0; range.len()], saved) }
+    }
+
+    /// Truncates the file, or extends it with a hole. The length must change.
+    pub fn set_len(&mut self, len: usize, saved: &mut Overwritten) -> FileEdit {
+        let len_before = self.bytes.len();
+        assert!(len != len_before, "callers skip unchanged lengths");
+        let last_byte = len.saturating_sub(1)..len;
+        let marks = if len > len_before {
+            self.mark(len_before..len, last_byte, saved)
+        } else {
+            // A last sector with data is durable or listed already, and so is the length up to its end.
+            let is_hole = self.bytes.stored(Sector::containing(last_byte.start)).is_empty();
+            let forced = if is_hole { last_byte } else { len..len };
+            let marks = self.mark(forced.start..len_before, forced, saved);
+            self.unsynced.truncated_to = min_some(self.unsynced.truncated_to, Some(len));
+            marks
+        };
+        let bytes = self.bytes.set_len(len, &mut saved.bytes);
+        FileEdit { offset: len.min(len_before), written: 0, bytes, marks }
+    }
+
+    /// Marks the sectors of the bytes that are about to change as dirty. Unlisted holes are left out, except those in `forced`.
+    fn mark(
+        &mut self,
+        changed: Range<usize>,
+        forced: Range<usize>,
+        saved: &mut Overwritten,
+    ) -> Marks {
+        let sectors = (Sector::containing(changed.start), Sector::containing(changed.end - 1));
+        let marks = Marks {
+            sectors,
+            saved_entries: saved.entries.len(),
+            buffer_len: self.unsynced.sectors.buffer_len(),
+            truncated_to_before: self.unsynced.truncated_to,
+            healed: self.heal(changed.start, changed.end),
+        };
+        let Unsynced { sectors: list, platter_len, .. } = &mut self.unsynced;
+        saved.entries.extend_from_slice(&list.entries()[list.positions(sectors.0, sectors.1)]);
+        let listed = &saved.entries[marks.saved_entries..];
+        // An unlisted sector is the same on the platter as in the cache.
+        let image = |sector: Sector| {
+            let cached = self.bytes.stored(sector);
+            &cached[..cached.len().min(platter_len.saturating_sub(sector.start()))]
+        };
+        if forced == changed {
+            list.make_dirty(sectors, Sector::covering(forced), listed, image);
+        } else {
+            let dirty = dirty_at_the_end(&self.bytes, sectors.0, listed, forced);
+            list.make_dirty(sectors, dirty.into_iter(), listed, image);
+        }
+        marks
+    }
+
+    /// Makes fully overwritten sectors readable again.
+    fn heal(&mut self, start: usize, end: usize) -> Vec<Sector> {
+        if self.unreadable.is_empty() {
+            return Vec::new();
+        }
+        let reaches_end = end >= self.bytes.len();
+        let is_overwritten = |sector: &Sector| {
+            start <= sector.start()
+                && (sector.end() <= end || (reaches_end && sector.start() < end))
+        };
+        let healed = self.unreadable.iter().copied().filter(is_overwritten).collect();
+        self.unreadable.retain(|sector| !is_overwritten(sector));
+        healed
+    }
+
+    /// Undoes the last edit.
+    pub fn undo(&mut self, FileEdit { bytes, marks, .. }: FileEdit, saved: &mut Overwritten) {
+        let list = &mut self.unsynced.sectors;
+        list.restore(marks.sectors, &saved.entries[marks.saved_entries..], marks.buffer_len);
+        saved.entries.truncate(marks.saved_entries);
+        self.unsynced.truncated_to = marks.truncated_to_before;
+        self.bytes.undo(bytes, &mut saved.bytes);
+        self.unreadable.extend(marks.healed);
+        self.unreadable.sort_unstable();
+    }
+}
+
+/// The dirty sectors of an edit that reaches from the sector `first` to the end of the file or beyond, in order.
+fn dirty_at_the_end(
+    bytes: &SparseBytes,
+    first: Sector,
+    listed: &[SectorEntry],
+    forced: Range<usize>,
+) -> Vec<Sector> {
+    let listed = listed.iter().map(|entry| entry.sector);
+    let mut dirty: Vec<_> =
+        bytes.stored_from(first).chain(listed).chain(Sector::covering(forced)).collect();
+    dirty.sort_unstable();
+    dirty.dedup();
+    dirty
+}

@@ -1,0 +1,87 @@
+//! Hard links, exchanges, attributes and holes: the operations that only a kernel calls.
+
+use std::ops::Range;
+
+use elara_base::node::disk::{DiskError, DiskResult, FileId, TimedResult};
+use elara_base::node::inodes::{
+    ATTRIBUTE_BYTES_MAX, DiskMetadata, DiskSpace, DiskTarget, InodeDriver,
+};
+use elara_base::primitives::time::Instant;
+
+use crate::world::disk::SimulatedDisk;
+use crate::world::disk::tree::InodeId;
+use crate::world::disk::undo_log::Undo;
+
+impl InodeDriver for SimulatedDisk {
+    fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()> {
+        self.undo_log.calls += 1;
+        let call = self.begin_cache_call(now, 0);
+        let result = self.find(DiskTarget::Open(file)).and_then(|file| {
+            let location = self.tree.locate_unused(path)?;
+            self.check_can_create(&call)?;
+            self.tree.create_link(location, file);
+            self.undo_log.push(call.began, call.ended, Undo::Name);
+            Ok(())
+        });
+        call.timed(now, result)
+    }
+
+    fn exchange(&mut self, now: Instant, first: &str, second: &str) -> TimedResult<()> {
+        self.change_names(now, |tree| tree.plan_exchange(first, second))
+    }
+
+    fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult {
+        assert!(bytes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
+        let inode = self.find(target)?;
+        let old = self.tree.replace_attributes(inode, bytes.into());
+        self.undo_log.push_attributes(now, inode, old);
+        Ok(())
+    }
+
+    fn metadata(&self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata> {
+        let inode = self.find(target)?;
+        let is_directory = self.tree.is_directory(inode);
+        let bytes = (!is_directory).then(|| self.tree.file(inode).bytes());
+        Ok(DiskMetadata {
+            inode: inode.number(),
+            is_directory,
+            len: bytes.map_or(0, |bytes| bytes.len() as u64),
+            data_bytes: bytes.map_or(0, |bytes| bytes.data_len() as u64),
+            attributes: self.tree.attributes(inode).to_vec(),
+        })
+    }
+
+    fn names(&self, path: &str) -> DiskResult<Vec<String>> {
+        Ok(self.tree.list(self.tree.find_directory(path)?))
+    }
+
+    fn next_data(&self, file: FileId, offset: u64) -> Option<Range<u64>> {
+        let bytes = self.tree.file(*self.open.get(&file)?).bytes();
+        let data = bytes.next_data(usize::try_from(offset).ok()?)?;
+        Some(data.start as u64..data.end as u64)
+    }
+
+    fn space(&self) -> DiskSpace {
+        DiskSpace {
+            capacity: self.options.capacity,
+            used: self.tree.used_bytes(),
+            is_full: self.faults.is_full(),
+        }
+    }
+
+    fn power_failures(&self) -> u64 {
+        self.power_failures
+    }
+}
+
+impl SimulatedDisk {
+    fn find(&self, target: DiskTarget<'_>) -> DiskResult<InodeId> {
+        match target {
+            DiskTarget::Path("") => self.tree.find_directory(""),
+            DiskTarget::Path(path) => {
+                self.tree.look_up(self.tree.locate(path)?).ok_or(DiskError::NotFound)
+            }
+            DiskTarget::Open(file) => self.open.get(&file).copied().ok_or(DiskError::NotFound),
+        }
+    }
+}
