@@ -5,6 +5,8 @@
 mod background;
 mod faults;
 mod handlers;
+mod holes;
+mod inodes;
 mod model;
 mod power;
 mod replay;

@@ -23,14 +23,14 @@ enum Step {
 
 /// Some lengths are frequent, so that they repeat.
 fn len(bound: u64) -> impl Strategy<Value = u64> {
-    prop_oneof![0..bound, prop::sample::select(&[0, 512, 600, 1_024, 2_048][..])]
+    prop_oneof![0..bound, prop::sample::select(&[0, 512, 600, 1_024, 2_048, 4_096][..])]
 }
 
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
-        4 => (len(3_000), 1..1_200_usize).prop_map(|(at, len)| Step::Write(at, len)),
+        4 => (len(5_000), 1..1_200_usize).prop_map(|(at, len)| Step::Write(at, len)),
         4 => (1..1_200_usize).prop_map(Step::Append),
-        3 => len(3_500).prop_map(Step::SetLen),
+        3 => len(6_000).prop_map(Step::SetLen),
         2 => Just(Step::Sync),
         3 => Just(Step::StartSync),
         2 => Just(Step::NextHandler),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use elara_base::node::disk::{DiskDriver, FileId, OpenMode};
+use elara_base::node::inodes::{DiskTarget, InodeDriver};
 use proptest::prelude::*;
 
 use super::{DiskBench, lossy, options};
@@ -20,6 +21,9 @@ enum Step {
     Rename(&'static str, &'static str),
     Remove(&'static str),
     CreateDirectory,
+    Link(usize, &'static str),
+    Exchange(&'static str, &'static str),
+    SetAttributes(&'static str),
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -28,15 +32,18 @@ fn step() -> impl Strategy<Value = Step> {
     let file = || 0..4_usize;
     prop_oneof![
         2 => path().prop_map(Step::Open),
-        4 => (file(), 0..2_000_u64, 1..1_500_usize).prop_map(|(f, at, n)| Step::Write(f, at, n)),
+        4 => (file(), 0..5_000_u64, 1..1_500_usize).prop_map(|(f, at, n)| Step::Write(f, at, n)),
         4 => (file(), 1..1_500_usize).prop_map(|(f, n)| Step::Append(f, n)),
-        2 => (file(), 0..2_500_u64).prop_map(|(f, n)| Step::SetLen(f, n)),
+        2 => (file(), 0..6_000_u64).prop_map(|(f, n)| Step::SetLen(f, n)),
         3 => file().prop_map(Step::Sync),
         2 => file().prop_map(Step::StartSync),
         1 => directory.prop_map(Step::SyncDirectory),
         2 => (path(), path()).prop_map(|(from, to)| Step::Rename(from, to)),
         1 => path().prop_map(Step::Remove),
         1 => Just(Step::CreateDirectory),
+        1 => (file(), path()).prop_map(|(f, path)| Step::Link(f, path)),
+        1 => (path(), path()).prop_map(|(first, second)| Step::Exchange(first, second)),
+        1 => path().prop_map(Step::SetAttributes),
     ]
 }
 
@@ -65,6 +72,14 @@ fn apply_step(bench: &mut DiskBench, step: &Step, number: usize) {
         Step::Rename(from, to) => drop(bench.call(|disk, now| disk.rename(now, from, to))),
         Step::Remove(path) => drop(bench.call(|disk, now| disk.remove(now, path))),
         Step::CreateDirectory => drop(bench.call(|disk, now| disk.create_directory(now, "d"))),
+        Step::Link(f, path) => {
+            let file = file(f);
+            let _ = bench.call(|disk, now| disk.link(now, file, path));
+        }
+        Step::Exchange(a, b) => drop(bench.call(|disk, now| disk.exchange(now, a, b))),
+        Step::SetAttributes(path) => {
+            let _ = bench.disk.set_attributes(now, DiskTarget::Path(path), &bytes(3));
+        }
     }
 }
 
