@@ -4,6 +4,7 @@
 
 use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
 
+use elara_base::words::{escape, is_printable};
 use elara_report::text::{ColorMode, Detail, Style, TextColor, WIDTH};
 use elara_scenario::{ScenarioError, SourceExcerpt};
 
@@ -129,18 +130,12 @@ pub fn printable(text: &str) -> String {
         let is_safe = match character {
             '\n' | '\t' => true,
             '\x1b' => starts_with_color(&text[index..]),
-            // The controls of bidirectional text.
-            '\u{61c}'
-            | '\u{200e}'
-            | '\u{200f}'
-            | '\u{202a}'..='\u{202e}'
-            | '\u{2066}'..='\u{2069}' => false,
-            _ => !character.is_control(),
+            _ => is_printable(character),
         };
         if is_safe {
             shown.push(character);
         } else {
-            shown += &format!("\\u{:04x}", u32::from(character));
+            shown += &escape(character);
         }
     }
     shown

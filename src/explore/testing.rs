@@ -24,7 +24,7 @@ use std::{fmt, fs, io, process, thread};
 use elara_base::system::Description;
 use elara_run::options::RunOptions;
 use elara_run::repeat::explain_replay_mismatch;
-use elara_run::report::{RunReport, RunVerdict};
+use elara_run::report::{NodeSymptoms, RunReport, RunVerdict};
 use elara_run::systems::{System, shipped};
 use elara_run::{RunError, run_on};
 use elara_scenario::Scenario;
@@ -175,6 +175,12 @@ pub fn hold(system: &dyn System, scenario: &Scenario) -> Result<RunReport, HoldE
 /// The story of a run that has a violation, then which run it was, and how to repeat it.
 fn failure_text(system: &dyn System, scenario: &Scenario, run: &RunReport) -> String {
     let mut lines = Account::repeating(system, scenario, run).story;
+    // The nodes run the same code, so one is enough. One that has ended or panicked has the most to show.
+    let broken = run.symptoms.iter().rev().max_by_key(|it| it.symptoms.standard_error.len());
+    if let Some(NodeSymptoms { node, symptoms }) = broken {
+        lines.push(format!("{node} {}.", symptoms.state));
+        lines.extend(symptoms.standard_error.iter().map(|line| format!("  | {line}")));
+    }
     let without = match &run.without[..] {
         [] => String::new(),
         off => format!(" without {}", off.join(", ")),

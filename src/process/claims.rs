@@ -9,6 +9,8 @@ use elara_base::primitives::ids::{Generation, LogIndex};
 use elara_base::primitives::names::interned;
 use serde_json::Value as Json;
 
+use crate::protocol::excerpt;
+
 #[derive(Debug, PartialEq)]
 pub(crate) enum Report {
     Mark(&'static str),
@@ -22,12 +24,15 @@ pub(crate) enum Report {
 pub(crate) fn report(body: &Json) -> Result<Option<Report>, String> {
     let kind = body["type"].as_str().unwrap_or_default();
     let needs = |field: &str| format!("its message `{kind}` to elara needs {field}");
-    let number =
-        |name: &str| body[name].as_u64().ok_or_else(|| needs(&format!("`{name}`, a whole number")));
+    // The checkers count on from these numbers.
+    let number = |name: &str| {
+        let number = body[name].as_i64().and_then(|number| u64::try_from(number).ok());
+        number.ok_or_else(|| needs(&format!("`{name}`, a whole number below 2^63")))
+    };
     Ok(Some(match kind {
         "mark" => {
             let name = body["name"].as_str().ok_or_else(|| needs("`name`, a text"))?;
-            Report::Mark(interned(name))
+            Report::Mark(interned(&excerpt(name)))
         }
         "role" => {
             let role = match body["role"].as_str() {
@@ -77,6 +82,9 @@ mod tests {
             error(json!({ "type": "role", "term": 4, "role": "boss" })).contains("`role`: leader")
         );
         assert!(error(json!({ "type": "apply", "index": 1 })).contains("needs `entry`"));
+        assert!(
+            error(json!({ "type": "apply", "index": u64::MAX, "entry": 1 })).contains("below 2^63")
+        );
         assert!(error(json!({ "type": "mark" })).contains("needs `name`"));
     }
 }

@@ -27,6 +27,7 @@ pub mod call_notes;
 mod calls;
 mod claims;
 pub mod clock;
+pub mod command;
 pub mod connection;
 pub mod datagrams;
 mod file_calls;

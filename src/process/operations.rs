@@ -8,6 +8,8 @@ use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 
+use crate::protocol::excerpt;
+
 /// The start of a reply, which distinguishes it from the other output of the service.
 const REPLY: &str = "elara-reply ";
 
@@ -48,9 +50,9 @@ pub fn decode_reply(line: &str) -> Option<(ReplyToken, Reply)> {
         serde_json::from_str(line.strip_prefix(REPLY)?).ok()?;
     let reply = match (kind, value) {
         ("ok", value) => Reply::Ok { value, version },
-        ("fail", Value::Text(why)) => Reply::Fail(interned(&why)),
-        ("refused", Value::Text(why)) => Reply::Refused(interned(&why)),
-        ("unknown", Value::Text(why)) => Reply::Unknown(interned(&why)),
+        ("fail", Value::Text(why)) => Reply::Fail(interned(&excerpt(&why))),
+        ("refused", Value::Text(why)) => Reply::Refused(interned(&excerpt(&why))),
+        ("unknown", Value::Text(why)) => Reply::Unknown(interned(&excerpt(&why))),
         ("not-leader", leader) => Reply::NotLeader(leader.as_int().map(|node| NodeId(node as u32))),
         _ => return None,
     };

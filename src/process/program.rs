@@ -376,6 +376,7 @@ impl Node for Program {
             // It has stopped because of its disk.
             _ if self.guest.is_none() => return None,
             (None, Some(kind)) => (format!("has not answered `{kind}`"), self.hint()),
+            (None, None) if unanswered.is_none() => (self.output.error_replies()?, String::new()),
             (None, None) if unanswered? == 1 => {
                 ("has not answered its last request".into(), self.hint())
             }

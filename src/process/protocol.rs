@@ -14,11 +14,18 @@ use std::fmt;
 
 use elara_base::node;
 use elara_base::primitives::names::interned;
+use elara_base::words::printable_line;
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 
 /// The destination of a program's claims.
 pub const ELARA: &str = "elara";
+
+/// The length of a line on standard output, in bytes. Without a limit, a program that never ends its line would fill the memory.
+pub(crate) const LINE_BYTES_MAX: usize = 16 << 20;
+
+/// The number of characters of an [`excerpt`].
+const EXCERPT_MAX: usize = 160;
 
 /// The differences between the messages of workloads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,9 +87,9 @@ impl Message {
         if let Some(name) =
             fields.keys().find(|it| !["src", "dest", "body", "id"].contains(&it.as_str()))
         {
-            return Err(format!("`{name}` is outside of `body`"));
+            return Err(format!("`{}` is outside of `body`", excerpt(name)));
         }
-        let kind = text(&body, "type").map_or("message", |kind| interned(&kind));
+        let kind = text(&body, "type").map_or("message", |kind| interned(&excerpt(&kind)));
         let body = serde_json::to_string(&body).expect("it was JSON before");
         Ok(Self { source, destination, kind, body })
     }
@@ -94,10 +101,24 @@ impl Message {
         format!(r#"{{"id":{id},"src":{source},"dest":{destination},"body":{}}}"#, self.body)
     }
 
-    /// The body; `null` if it is nested too deeply, or has a number that is too large.
+    /// The body; `null` if elara cannot read it, because it is nested too deeply, say.
     #[must_use]
     pub fn body(&self) -> Json {
         serde_json::from_str(&self.body).unwrap_or_default()
+    }
+
+    /// Checks that elara can read the body. Between nodes that does not matter, because the body stays text.
+    ///
+    /// # Errors
+    /// A clause about the sender.
+    pub(crate) fn check_readable(&self) -> Result<(), String> {
+        serde_json::from_str::<Json>(&self.body).map(drop).map_err(|_| {
+            format!(
+                "sent {} a body that is nested more than 127 levels deep, or has an invalid number or text: {}",
+                excerpt(&self.destination),
+                excerpt(&self.body)
+            )
+        })
     }
 
     /// The text of a field of the body, as the sender wrote it.
@@ -109,7 +130,7 @@ impl Message {
 
 impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.body)
+        f.write_str(&printable_line(&self.body, usize::MAX))
     }
 }
 
@@ -125,13 +146,8 @@ impl node::Message for Message {
 
 /// The start of a text from a program, short enough for a report, and without characters that would control a terminal.
 pub(crate) fn excerpt(text: &str) -> String {
-    const CHARACTERS_MAX: usize = 120;
-    let printable = text.trim_end().chars().map(|it| if it.is_control() { ' ' } else { it });
-    let mut excerpt: String = printable.take(CHARACTERS_MAX).collect();
-    if text.trim_end().chars().nth(CHARACTERS_MAX).is_some() {
-        excerpt += " ...";
-    }
-    excerpt
+    let start: String = text.trim_end().chars().take(EXCERPT_MAX + 1).collect();
+    printable_line(&start.replace(['\n', '\t'], " "), EXCERPT_MAX)
 }
 
 #[cfg(test)]
@@ -146,6 +162,25 @@ mod tests {
             forwarded,
             r#"{"id":7,"src":"n0","dest":"n1","body":{"n":1237940039285380274899124225,"type":"b"}}"#
         );
+    }
+
+    #[test]
+    fn a_deep_body_is_forwarded_but_not_read() {
+        let nested = |depth: usize| {
+            let value = "[".repeat(depth - 1) + &"]".repeat(depth - 1);
+            let line = format!(r#"{{"src":"n0","dest":"c1","body":{{"value":{value}}}}}"#);
+            Message::parse(&line).expect("it is a message")
+        };
+        assert_eq!(nested(127).check_readable(), Ok(()));
+        assert!(nested(128).check_readable().is_err());
+        assert!(nested(1_000_000).line(1).ends_with("]]}}"));
+    }
+
+    #[test]
+    fn an_excerpt_is_one_short_printable_line() {
+        assert_eq!(excerpt("a\n\tb\x1b[1m\u{202e}\n"), "a  b\\u001b[1m\\u202e");
+        assert_eq!(excerpt(&"é".repeat(EXCERPT_MAX)), "é".repeat(EXCERPT_MAX));
+        assert_eq!(excerpt(&"é".repeat(EXCERPT_MAX + 1)), "é".repeat(EXCERPT_MAX) + " ...");
     }
 
     #[test]

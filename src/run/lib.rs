@@ -146,6 +146,7 @@ pub fn run_valid(
     let scenario = &expand(scenario, seed)?;
     let without = scenario.without_also(&options.without);
     let config = scenario.system.config(&without).map_err(RunError::new)?;
+    system.check_options(&config).map_err(RunError::new)?;
     let checkers = RunCheckers::select(scenario, &config, system.checkers())?;
     if let Some(name) = options.stop_at.as_ref().filter(|name| !checkers.has(name)) {
         let message =

@@ -6,7 +6,7 @@ use elara_base::trace::{Event, Fact};
 use elara_checkers::Checker;
 use elara_process::call_notes::why_it_differs;
 pub(crate) use elara_process::call_notes::with_call_notes;
-use elara_process::workloads::{WORKLOADS, Workload};
+use elara_process::workloads::{PROGRAM, WORKLOADS, Workload};
 use serde_json::Value;
 
 use crate::systems::System;
@@ -22,6 +22,10 @@ impl System for Workload {
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         Self::checkers(self)
+    }
+
+    fn check_options(&self, config: &SystemConfig) -> Result<(), String> {
+        elara_process::command::check(&config.text(PROGRAM))
     }
 
     fn check_machine(&self) -> Result<(), String> {

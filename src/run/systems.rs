@@ -35,6 +35,14 @@ pub trait System: Sync {
     fn check_machine(&self) -> Result<(), String> {
         Ok(())
     }
+
+    /// Checks before a run that what the options name exists on this machine, such as a program.
+    ///
+    /// # Errors
+    /// What is missing, and the fix.
+    fn check_options(&self, _config: &SystemConfig) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 impl System for ShippedSystem {

@@ -83,6 +83,7 @@ pub(crate) fn run<T: Debug, A: IntoReply + 'static>(
     serve: impl AsyncFnOnce(Node) -> T,
     client: impl AsyncFn(Node, Operation) -> A + 'static,
 ) -> ! {
+    crate::backtrace::print_at_panics();
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime starts");
     LocalSet::new().block_on(&runtime, async {
         let input = io::stdin().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd);

@@ -35,6 +35,7 @@
 
 #![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 
+mod backtrace;
 mod guest;
 mod service;
 #[cfg(test)]

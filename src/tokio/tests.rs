@@ -61,6 +61,13 @@ fn expect_end(cluster: &Cluster, reason: &str) {
     assert!(run.violations.iter().any(|it| it.message.contains(reason)), "{run}");
 }
 
+/// The message with which a user's test of this cluster fails.
+fn failure_text(cluster: &Cluster) -> String {
+    let panic =
+        std::panic::catch_unwind(|| cluster.expect_ok(1..=1)).expect_err("the run is not ok");
+    *panic.downcast().expect("the message is formatted")
+}
+
 fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
     result.err().map(|error| error.kind())
 }

@@ -12,11 +12,12 @@ use std::fmt;
 use crate::claim::Claim;
 use crate::node::disk::{DiskAction, DiskError, DiskFile, DiskTicket};
 use crate::node::host::MessageHandle;
-use crate::node::note::Note;
+use crate::node::note::{Note, NoteKind};
 use crate::node::{Reply, ReplyToken};
 use crate::primitives::ids::{GroupId, NodeId};
 use crate::primitives::time::Instant;
 use crate::primitives::traced::Traced;
+use crate::words::printable_line;
 
 /// One effect of a handler. Timers are not effects: they are set at once, because they end with the process anyway.
 #[derive(Debug)]
@@ -48,6 +49,11 @@ pub enum Effect {
     Stop(&'static str),
 }
 
+/// The number of effects of one handler after which its notes are left out.
+const NOTED_EFFECTS_MAX: usize = 100_000;
+const NOTE_CHARACTERS_MAX: usize = 4_000;
+const LEFT_OUT: &str = "has more notes in this step than a trace keeps";
+
 /// The effects of one handler, in order.
 #[derive(Debug, Default)]
 pub struct Effects {
@@ -74,9 +80,20 @@ impl Effects {
     }
 
     /// Adds the note that `note` returns, if any. `note` is only called if a trace is kept.
+    ///
+    /// The log lines of programs are notes. So their number and length are limited, and their text is made safe for a terminal.
     pub(super) fn note_if(&mut self, group: GroupId, note: impl FnOnce() -> Option<Note>) {
-        if let Some(note) = self.tracing.then(note).flatten() {
-            self.push(Effect::Note(group, Box::new(note)));
+        let note = if !self.tracing {
+            None
+        } else if self.list.len() < NOTED_EFFECTS_MAX {
+            note()
+        } else {
+            let is_reported = matches!(self.list.last(), Some((_, Effect::Note(_, last))) if last.text == LEFT_OUT);
+            (!is_reported).then(|| Note::from(LEFT_OUT.to_owned()).kind(NoteKind::Routine))
+        };
+        if let Some(note) = note {
+            let text = printable_line(&note.text, NOTE_CHARACTERS_MAX);
+            self.push(Effect::Note(group, Box::new(Note { text, ..note })));
         }
     }
 }
@@ -98,5 +115,26 @@ impl<M, T> Default for Outbox<M, T> {
 impl<M, T> fmt::Debug for Outbox<M, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Outbox({} messages, {} timers)", self.messages.len(), self.timers.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_of_notes_is_cut_and_escaped() {
+        let mut effects = Effects { tracing: true, ..Effects::default() };
+        effects.note(GroupId::default(), || "\x1b[31mred\r\u{202e}\té".to_owned());
+        effects.note(GroupId::default(), || "x".repeat(1 << 20));
+        (0..2 * NOTED_EFFECTS_MAX).for_each(|_| effects.note(GroupId::default(), String::new));
+        let text = |index: usize| match &effects.list[index].1 {
+            Effect::Note(_, note) => note.text.clone(),
+            other => panic!("{other:?} is no note"),
+        };
+        assert_eq!(text(0), "\\u001b[31mred\\u000d\\u202e\té");
+        assert_eq!(text(1), "x".repeat(NOTE_CHARACTERS_MAX) + " ...");
+        assert_eq!(effects.list.len(), NOTED_EFFECTS_MAX + 1);
+        assert_eq!(text(NOTED_EFFECTS_MAX), LEFT_OUT);
     }
 }

@@ -10,6 +10,9 @@ use elara_base::primitives::ids::LogIndex;
 /// The maximum number of entries that are kept for a lagging node.
 pub(super) const SLACK: u64 = 1 << 16;
 
+/// The length from which a window takes no more gaps.
+const GAPS_UNTIL: usize = 1 << 20;
+
 /// At most one value for each index in a range of the log.
 #[derive(Debug)]
 pub(crate) struct IndexWindow<T> {
@@ -45,8 +48,10 @@ impl<T> IndexWindow<T> {
         if self.items.is_empty() {
             self.first = index.0;
         }
+        // Many small jumps must not fill the memory either.
+        let gap_max = if self.items.len() < GAPS_UNTIL { SLACK } else { 1 };
         if index.0 < self.first {
-            if self.first - index.0 > SLACK {
+            if self.first - index.0 > gap_max {
                 return;
             }
             for _ in index.0..self.first {
@@ -55,7 +60,7 @@ impl<T> IndexWindow<T> {
             self.first = index.0;
         }
         let mut position = index.0 - self.first;
-        if position > self.items.len() as u64 + SLACK {
+        if position > self.items.len() as u64 + gap_max {
             self.items.clear();
             self.first = index.0;
             position = 0;
@@ -82,6 +87,17 @@ impl<T> IndexWindow<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_small_jumps_take_bounded_memory() {
+        for indices in [(1..=40).collect::<Vec<u64>>(), (1..=40).rev().collect()] {
+            let mut window = IndexWindow::default();
+            for index in indices {
+                window.set(LogIndex(index * SLACK), (), LogIndex(0));
+                assert!(window.items.len() <= GAPS_UNTIL + SLACK as usize);
+            }
+        }
+    }
 
     const FLOOR: LogIndex = LogIndex(0);
 

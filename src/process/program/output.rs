@@ -2,7 +2,10 @@
 
 use std::collections::VecDeque;
 
-use crate::protocol::excerpt;
+use elara_base::node::Reply;
+use elara_base::words::count_of;
+
+use crate::protocol::{LINE_BYTES_MAX, excerpt};
 
 /// The number of lines of standard error that are kept. A stack trace may follow the error.
 const KEPT_MAX: usize = 200;
@@ -13,6 +16,12 @@ const LINE_MAX: usize = 200;
 /// The number of lines that a report shows.
 const SHOWN_MAX: usize = 8;
 
+/// The number of lines that a report shows of a panic in Rust, with its backtrace.
+const PANIC_SHOWN_MAX: usize = 30;
+
+/// The words before the place of a panic in Rust. The message follows in the next line.
+const PANICKED: &str = "panicked at ";
+
 /// The output of a program.
 #[derive(Debug, Default)]
 pub(super) struct Output {
@@ -21,14 +30,21 @@ pub(super) struct Output {
     /// The last lines of standard error; the last one may be incomplete.
     errors: VecDeque<String>,
     is_error_line_open: bool,
+    /// The number of the latest replies that were errors, and the text of the last one.
+    error_replies: Option<(u64, &'static str)>,
 }
 
 impl Output {
-    /// Adds text from standard output, and returns the lines that it completes.
+    /// Adds text from standard output, and returns the lines that it completes. A line that is too long counts as complete.
     pub fn complete_lines(&mut self, text: &str) -> String {
         let Some((lines, rest)) = text.rsplit_once('\n') else {
             self.partial_line += text;
-            return String::new();
+            let is_too_long = self.partial_line.len() > LINE_BYTES_MAX;
+            return if is_too_long {
+                std::mem::take(&mut self.partial_line)
+            } else {
+                String::new()
+            };
         };
         std::mem::replace(&mut self.partial_line, rest.to_owned()) + lines
     }
@@ -46,13 +62,46 @@ impl Output {
         }
     }
 
-    /// The last lines of standard error. Go writes its error first, and then the stacks of all threads.
+    /// Adds a reply to a client. A definite failure is a result, like that of a compare-and-set that finds another value.
+    pub fn add_reply(&mut self, reply: &Reply) {
+        let earlier = self.error_replies.map_or(0, |(count, _)| count);
+        self.error_replies = match *reply {
+            Reply::Unknown(text) | Reply::Refused(text) => Some((earlier + 1, text)),
+            _ => None,
+        };
+    }
+
+    /// A clause about the errors with which the program has answered since its last result, if there are any.
+    pub fn error_replies(&self) -> Option<String> {
+        Some(match self.error_replies? {
+            (1, text) => format!("answered its last request with the error \"{text}\""),
+            (count, text) => format!(
+                "answered its last {} with errors, the last one \"{text}\"",
+                count_of(count, "request")
+            ),
+        })
+    }
+
+    /// The last lines of standard error. Go and Rust write the error first, and then the stacks.
     pub fn last_errors(&self) -> Vec<String> {
-        let lines: Vec<&String> = self.errors.iter().filter(|it| !it.trim().is_empty()).collect();
+        let lines = self.errors.iter().map(String::as_str).filter(|it| !it.trim().is_empty());
+        let lines: Vec<&str> = lines.collect();
+        if let Some(start) = final_panic(&lines) {
+            return lines[start..].iter().take(PANIC_SHOWN_MAX).map(|line| excerpt(line)).collect();
+        }
         let start = lines.iter().position(|line| is_go_error(line));
         let start = start.unwrap_or(lines.len().saturating_sub(SHOWN_MAX));
         lines[start..].iter().take(SHOWN_MAX).map(|line| excerpt(line)).collect()
     }
+}
+
+/// The index of the line that starts a panic in Rust, if little but its message and its indented backtrace follows. A program
+/// may survive the panic of a thread, and end much later for another reason.
+fn final_panic(lines: &[&str]) -> Option<usize> {
+    let start =
+        lines.iter().rposition(|line| line.starts_with("thread '") && line.contains(PANICKED))?;
+    let later = lines[start..].iter().filter(|line| !line.starts_with(char::is_whitespace));
+    (later.count() <= SHOWN_MAX).then_some(start)
 }
 
 fn is_go_error(line: &str) -> bool {
@@ -60,7 +109,14 @@ fn is_go_error(line: &str) -> bool {
 }
 
 /// The line with the error in the last output of a program: the last one that is not part of a stack trace or of general advice.
+/// Of a panic in Rust, it is the place and the first line of the message.
 pub(super) fn error_message(errors: &str) -> Option<&str> {
+    let lines: Vec<&str> = errors.split_inclusive('\n').collect();
+    if let Some(index) = final_panic(&lines) {
+        let length = |count: usize| lines.iter().take(count).map(|line| line.len()).sum::<usize>();
+        let panic = &errors[length(index)..length(index + 2)];
+        return panic.find(PANICKED).map(|start| panic[start..].trim_end());
+    }
     let is_message = |line: &&str| {
         let is_general = ["note: ", "Node.js v"].iter().any(|start| line.starts_with(start));
         !is_general && !line.starts_with(char::is_whitespace) && line.contains(char::is_alphabetic)
@@ -93,5 +149,30 @@ mod tests {
             assert!(output.last_errors().iter().any(|line| line.ends_with("boom")), "{errors}");
         }
         assert_eq!(error_message("\n"), None);
+    }
+
+    #[test]
+    fn a_panic_has_its_place_and_backtrace_unless_the_program_went_on() {
+        let frames = "   0: store::apply\n      at src/store.rs:7:5\n".repeat(10);
+        let panic = format!(
+            "log\nthread 'main' (7) panicked at src/store.rs:7:5:\nboom\n  left: 2\nstack backtrace:\n{frames}"
+        );
+        assert_eq!(error_message(&panic), Some("panicked at src/store.rs:7:5:\nboom"));
+        let mut output = Output::default();
+        output.add_errors(&panic);
+        assert_eq!(output.last_errors(), panic.lines().skip(1).collect::<Vec<_>>());
+
+        let later = "a line of the log\n".repeat(SHOWN_MAX) + "no disk\n";
+        assert_eq!(error_message(&(panic + &later)), Some("no disk"));
+        output.add_errors(&later);
+        assert_eq!(output.last_errors().pop().as_deref(), Some("no disk"));
+    }
+
+    #[test]
+    fn a_line_without_an_end_is_handed_over_at_the_limit() {
+        let mut output = Output::default();
+        assert_eq!(output.complete_lines(&"x".repeat(LINE_BYTES_MAX)), "");
+        assert_eq!(output.complete_lines("x").len(), LINE_BYTES_MAX + 1);
+        assert_eq!(output.partial_line, "");
     }
 }

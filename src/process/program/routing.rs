@@ -2,14 +2,14 @@
 
 use elara_base::node::context::Context;
 use elara_base::node::note::{Note, NoteKind};
-use elara_base::node::{ReplyToken, Request};
+use elara_base::node::{Reply, ReplyToken, Request};
 
 use crate::claims::{self, Report};
 use crate::operations;
 use crate::program::setup::{Stage, is_setup_client};
 use crate::program::{Program, ProgramMessage, Timer};
 use crate::protocol::checker::SERVICE_CALLED;
-use crate::protocol::{ELARA, Message, Protocol, excerpt, replies, requests};
+use crate::protocol::{ELARA, LINE_BYTES_MAX, Message, Protocol, excerpt, replies, requests};
 use crate::services::SERVICES;
 
 /// The number of a client with this name.
@@ -45,13 +45,21 @@ impl Program {
         line: &str,
         ctx: &mut Context<'_, Self>,
     ) -> Result<(), String> {
+        if line.len() > LINE_BYTES_MAX {
+            let limit = LINE_BYTES_MAX >> 20;
+            return Err(format!(
+                "wrote a line of more than {limit} MiB to standard output: {}",
+                excerpt(line)
+            ));
+        }
         let is_service = self.settings.protocol == Protocol::Service;
         if is_service && let Some((token, reply)) = operations::decode_reply(line) {
-            ctx.reply(token, reply);
+            self.answer(token, reply, ctx);
             return Ok(());
         }
         match Message::parse(line) {
             Ok(message) if message.destination == ELARA => {
+                message.check_readable()?;
                 match claims::report(&message.body())
                     .map_err(|why| format!("sent elara a wrong claim: {why}"))?
                 {
@@ -100,7 +108,10 @@ impl Program {
         let destination = &*message.destination;
         if let Some(node) = self.settings.names.node(destination, ctx.cluster_size()) {
             ctx.send(node, ProgramMessage::Line(Box::new(message)));
-        } else if SERVICES.contains(&destination) {
+            return Ok(());
+        }
+        message.check_readable()?;
+        if SERVICES.contains(&destination) {
             ctx.mark(SERVICE_CALLED);
             self.send_delayed(message, ctx);
         } else if is_setup_client(destination) {
@@ -126,10 +137,18 @@ impl Program {
             ReplyToken { client: client.saturating_add(ctx.cluster_size() as u32), attempt };
         let operation = self.shared.borrow_mut().take_request(token);
         match operation {
-            Some(operation) => ctx
-                .reply(token, replies::decode(&operation, self.settings.protocol, message, &body)),
+            Some(operation) => {
+                let reply = replies::decode(&operation, self.settings.protocol, message, &body);
+                self.answer(token, reply, ctx);
+            }
             None => self.note_stray_reply(message),
         }
+    }
+
+    /// Sends a reply to a client. Clients retry after some errors and then report only a timeout, so the text is kept here.
+    fn answer(&mut self, token: ReplyToken, reply: Reply, ctx: &mut Context<'_, Self>) {
+        self.output.add_reply(&reply);
+        ctx.reply(token, reply);
     }
 
     /// Remembers a message that a client ignores. It may be the reason why the program seems silent.

@@ -97,8 +97,26 @@ fn addresses_are_the_same_in_every_run() {
 }
 
 #[test]
-fn a_panic_is_reported_with_its_message() {
-    expect_end(&cluster(async |_| panic!("the log is damaged")), "the log is damaged");
+fn a_panic_is_reported_with_its_place_and_backtrace() {
+    #[inline(never)]
+    fn read_log() -> io::Result<()> {
+        panic!("the log is damaged\nin page 7")
+    }
+    let cluster = cluster(async |_| black_box(read_log())).nodes(1);
+    let failure = failure_text(&cluster);
+    let place = format!("panicked at {}:{}:9: the log is damaged", file!(), line!() - 4);
+    for part in [&place, "| in page 7", "| stack backtrace:", "read_log\n"] {
+        assert!(failure.contains(part), "no {part} in\n{failure}");
+    }
+    assert!(!failure.contains("block_on"), "{failure}");
+}
+
+#[test]
+fn the_error_of_a_client_is_shown_though_it_retries() {
+    let cluster = service(async |_| pending::<()>().await)
+        .client(&["read"], async |_, _| Err::<i64, _>("bad checksum\x1b[2J in page 7"));
+    let failure = failure_text(&cluster.nodes(1).set("nemesis=[]").set("duration=1s"));
+    assert!(failure.contains(r"bad checksum\u001b[2J in page 7"), "{failure}");
 }
 
 #[test]
@@ -112,7 +130,7 @@ fn a_stack_overflow_ends_only_the_node() {
         if black_box(depth) == u64::MAX { 0 } else { black_box(recurse(depth + 1)) }
     }
     let check = async |_| Err(io::Error::other(recurse(0).to_string()));
-    expect_end(&cluster(check), "has overflowed its stack");
+    expect_end(&cluster(check), "stack overflow");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Programs in other languages as nodes.
 
+mod bounds;
 mod maelstrom;
 mod processes;
 

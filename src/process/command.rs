@@ -1,0 +1,154 @@
+//! Checks before a run that the command of a program can be started.
+//!
+//! A command that does not exist is a mistake in the input. Without this check it would look like a program that ends at once,
+//! which is a violation. The command is never executed here: its first words are read as a shell reads them. If only a shell can
+//! find out what they mean, as in `$HOME/node`, the command passes.
+
+use std::env;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::Read;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use elara_base::command_line::quoted;
+
+use crate::protocol::excerpt;
+
+/// The number of bytes in which Linux looks for the line `#!interpreter`; see execve(2).
+const FIRST_LINE_MAX: u64 = 255;
+
+/// Checks that the first word of a command, after its variables, is a file that can be executed.
+///
+/// # Errors
+/// What is wrong, and the remedy.
+pub fn check(command: &str) -> Result<(), String> {
+    if command.trim().is_empty() {
+        return Err("no command was given; set `system.options.program`".to_owned());
+    }
+    let mut search_path = env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+    for word in plain_words(command) {
+        match word.split_once('=') {
+            Some(("PATH", value)) => search_path = value.into(),
+            Some(_) => {}
+            None => {
+                let checked =
+                    find(&word, &search_path).and_then(|file| check_file(&file, &search_path));
+                return checked
+                    .map_err(|why| format!("`{}` cannot be started: {why}", excerpt(command)));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The words of a command without their quotes, up to the first one that a shell would expand or interpret.
+fn plain_words(command: &str) -> Vec<String> {
+    let (mut words, mut word, mut open_quote) = (Vec::new(), String::new(), None);
+    for character in command.chars().chain([' ']) {
+        match (open_quote, character) {
+            (Some(quote), _) if quote == character => open_quote = None,
+            (None, '\'' | '"') => open_quote = Some(character),
+            (None, ' ' | '\t') if word.is_empty() => {}
+            (None, ' ' | '\t') => words.push(std::mem::take(&mut word)),
+            (None | Some('"'), '$' | '`' | '\\') => break,
+            (None, _) if "~*?[{(<>;|&#\n".contains(character) => break,
+            _ => word.push(character),
+        }
+    }
+    words
+}
+
+fn is_executable(file: &Path) -> bool {
+    file.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
+}
+
+fn in_path(name: &str, search_path: &OsString) -> Option<PathBuf> {
+    env::split_paths(search_path).map(|folder| folder.join(name)).find(|file| is_executable(file))
+}
+
+/// The file that a word names. One with a dot, such as `node.py`, may be in the working directory.
+fn find(word: &str, search_path: &OsString) -> Result<PathBuf, String> {
+    let exists = Path::new(word).exists();
+    if word.contains('/') || (word.contains('.') && exists) {
+        return Ok(word.into());
+    }
+    in_path(word, search_path).ok_or_else(|| {
+        let name = excerpt(word);
+        let remedy = if exists {
+            format!("write ./{name} for the file here")
+        } else {
+            "install it, or give its path".to_owned()
+        };
+        format!("there is no command {name} on the PATH; {remedy}")
+    })
+}
+
+fn check_file(file: &Path, search_path: &OsString) -> Result<(), String> {
+    let name = excerpt(&quoted(&file.to_string_lossy()));
+    if !file.is_file() {
+        return Err(format!(
+            "there is no file {name}; build it, or correct its path, which starts at the working directory"
+        ));
+    }
+    if !is_executable(file) {
+        return Err(format!(
+            "{name} is not executable; run `chmod +x {name}`, or put its interpreter before it"
+        ));
+    }
+    match missing_interpreter(file, search_path) {
+        Some(missing) if missing.ends_with('\r') => {
+            Err(format!("{name} has the line ends of Windows; convert them to those of Unix"))
+        }
+        Some(missing) => Err(format!(
+            "{name} needs the interpreter {}; install it, or correct the line `#!`",
+            excerpt(&missing)
+        )),
+        None => Ok(()),
+    }
+}
+
+/// The interpreter that the first line of a script names, if it does not exist.
+fn missing_interpreter(script: &Path, search_path: &OsString) -> Option<String> {
+    let mut start = Vec::new();
+    File::open(script).ok()?.take(FIRST_LINE_MAX).read_to_end(&mut start).ok()?;
+    let start = String::from_utf8_lossy(start.strip_prefix(b"#!")?);
+    let mut words = start.split('\n').next()?.split([' ', '\t']).filter(|word| !word.is_empty());
+    let interpreter = words.next()?;
+    if !is_executable(interpreter.as_ref()) {
+        return Some(interpreter.to_owned());
+    }
+    let name =
+        words.next().filter(|name| interpreter.ends_with("/env") && !name.starts_with('-'))?;
+    in_path(name, search_path).is_none().then(|| name.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_are_read_until_only_a_shell_could_go_on() {
+        assert_eq!(plain_words(r#" A='b $c'  "my node"x last"#), ["A=b $c", "my nodex", "last"]);
+        assert_eq!(plain_words("A=b $HOME/node"), ["A=b"]);
+        assert_eq!(plain_words("node|cat"), [""; 0]);
+    }
+
+    #[test]
+    fn only_a_command_that_surely_fails_is_refused() {
+        for command in ["sh -c 'exit 3'", "A=b /bin/sh", "~/node", "$(which node)"] {
+            assert_eq!(check(command), Ok(()));
+        }
+        for (command, remedy) in [
+            (" ", "set `system.options.program`"),
+            ("A=b no-such-command x", "no command no-such-command on the PATH; install it"),
+            ("PATH=/nowhere sh", "no command sh on the PATH"),
+            ("'./no such file'", "no file './no such file'; build it"),
+            ("/bin", "no file /bin"),
+            ("Cargo.toml", "run `chmod +x Cargo.toml`"),
+        ] {
+            let error = check(command).expect_err(command);
+            assert!(error.contains(remedy), "{error}");
+        }
+    }
+}
