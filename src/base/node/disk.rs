@@ -208,6 +208,10 @@ pub trait DiskDriver {
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()>;
     /// Removes a file or an empty directory.
     fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()>;
+    /// How often power has failed, or the disk was wiped.
+    fn power_failures(&self) -> u64 {
+        0
+    }
     /// The further operations that a kernel needs. A driver that only serves the tests of a store has none.
     fn inodes(&mut self) -> Option<&mut dyn InodeDriver> {
         None

@@ -76,8 +76,6 @@ pub trait InodeDriver {
     fn next_data(&self, file: FileId, offset: u64) -> Option<Range<u64>>;
     /// See [`Disk::space`].
     fn space(&self) -> DiskSpace;
-    /// See [`Machine::power_failures`].
-    fn power_failures(&self) -> u64;
 }
 
 /// These methods need a driver with [inodes](crate::node::disk::DiskDriver::inodes), as every simulated node has. They panic with
@@ -148,7 +146,8 @@ impl Disk<'_> {
 impl Machine<'_> {
     /// How often this node's power has failed, or its disk was wiped. If the number is the same as at the last start, then only
     /// the process has crashed, and the memory of the operating system has survived.
-    pub fn power_failures(&mut self) -> u64 {
-        self.disk().inodes().power_failures()
+    #[must_use]
+    pub fn power_failures(&self) -> u64 {
+        self.disk.power_failures()
     }
 }

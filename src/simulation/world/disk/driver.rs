@@ -215,6 +215,10 @@ impl DiskDriver for SimulatedDisk {
         self.change_names(now, |tree| tree.plan_remove(path).map(Some))
     }
 
+    fn power_failures(&self) -> u64 {
+        self.power_failures
+    }
+
     fn inodes(&mut self) -> Option<&mut dyn InodeDriver> {
         Some(self)
     }

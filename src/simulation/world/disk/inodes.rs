@@ -68,10 +68,6 @@ impl InodeDriver for SimulatedDisk {
             is_full: self.faults.is_full(),
         }
     }
-
-    fn power_failures(&self) -> u64 {
-        self.power_failures
-    }
 }
 
 impl SimulatedDisk {
