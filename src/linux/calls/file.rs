@@ -1,0 +1,124 @@
+//! The calls that change the size of a file, make it durable, or give advice about it.
+
+use std::rc::Rc;
+
+use nix::libc;
+
+use crate::arguments::{Fd, PathPointer};
+use crate::call::Call;
+use crate::calls::attributes::at_descriptor;
+use crate::errno::{EBADF, EFBIG, EINVAL, EISDIR, ENODEV, EOPNOTSUPP, ESPIPE, Result, ensure};
+use crate::files::{self, Inode, Volume};
+
+pub(crate) fn truncate(call: &mut Call<'_>, path: PathPointer, size: i64) -> Result {
+    ensure(size >= 0, EINVAL)?;
+    let inode = files::find(call, Fd::WORKING_DIRECTORY, &path.read(call.memory)?, 0)?;
+    ensure(!inode.is_directory(), EISDIR)?;
+    ensure(inode.kind() == libc::S_IFREG, EINVAL)?;
+    inode.permit(libc::W_OK)?;
+    resize(call, &inode, size as u64)
+}
+
+pub(crate) fn ftruncate(call: &mut Call<'_>, fd: Fd, size: i64) -> Result {
+    ensure(size >= 0, EINVAL)?;
+    let inode = at_descriptor(call, fd)?;
+    ensure(inode.kind() == libc::S_IFREG && call.description(fd)?.may_write(), EINVAL)?;
+    resize(call, &inode, size as u64)
+}
+
+fn resize(call: &mut Call<'_>, inode: &Rc<Inode>, size: u64) -> Result {
+    if size > inode.size() {
+        files::check_size_limit(call, size)?;
+    }
+    inode.prepare_change_of_prefix(call, size)?;
+    inode.set_size(call, size)?;
+    inode.touch(call);
+    Ok(())
+}
+
+/// The disk counts a hole against its capacity, so a longer file has reserved its space.
+pub(crate) fn fallocate(
+    call: &mut Call<'_>,
+    fd: Fd,
+    mode: i32,
+    offset: i64,
+    length: i64,
+) -> Result {
+    let inode = at_descriptor(call, fd)?;
+    ensure(offset >= 0 && length > 0, EINVAL)?;
+    let keeps_size = mode & libc::FALLOC_FL_KEEP_SIZE != 0;
+    let zeroes = match mode & !libc::FALLOC_FL_KEEP_SIZE {
+        0 => false,
+        libc::FALLOC_FL_ZERO_RANGE => true,
+        libc::FALLOC_FL_PUNCH_HOLE if keeps_size => true,
+        _ => return Err(EOPNOTSUPP),
+    };
+    ensure(call.description(fd)?.may_write(), EBADF)?;
+    ensure(inode.status(call)?.mode & libc::S_IFMT != libc::S_IFIFO, ESPIPE)?;
+    ensure(inode.kind() == libc::S_IFREG, ENODEV)?;
+    let end = offset.checked_add(length).ok_or(EFBIG)? as u64;
+    inode.prepare_change(call)?;
+    if zeroes {
+        inode.zero(call, offset as u64..end)?;
+        inode.touch(call);
+    }
+    if keeps_size || end <= inode.size() { Ok(()) } else { resize(call, &inode, end) }
+}
+
+/// Also `fdatasync`: the disk always syncs a file's length with its content, and attributes are durable at once.
+pub(crate) fn fsync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
+    if let Some(result) = files::resume_sync(call) {
+        return result;
+    }
+    let inode = at_descriptor(call, fd)?;
+    ensure(inode.volume != Volume::System, EINVAL)?;
+    match inode.kind() {
+        libc::S_IFDIR => files::sync_directory(call, &inode).map(|()| 0),
+        _ => files::sync_file(call, &inode, 0),
+    }
+}
+
+/// It has no way to report an error.
+pub(crate) fn sync(call: &mut Call<'_>) -> Result {
+    call.end_step_first()?;
+    files::sync_all(call).or(Ok(()))
+}
+
+pub(crate) fn syncfs(call: &mut Call<'_>, fd: Fd) -> Result {
+    if at_descriptor(call, fd)?.volume == Volume::Disk { files::sync_all(call) } else { Ok(()) }
+}
+
+/// It syncs nothing, because it guarantees nothing: it flushes neither metadata nor the cache of the device.
+pub(crate) fn sync_file_range(
+    call: &mut Call<'_>,
+    fd: Fd,
+    offset: i64,
+    length: i64,
+    flags: u32,
+) -> Result {
+    let inode = at_descriptor(call, fd)?;
+    ensure(
+        flags < 8 && offset >= 0 && length >= 0 && offset.checked_add(length).is_some(),
+        EINVAL,
+    )?;
+    ensure(matches!(inode.kind(), libc::S_IFREG | libc::S_IFDIR), ESPIPE)
+}
+
+pub(crate) fn fadvise64(
+    call: &mut Call<'_>,
+    fd: Fd,
+    _offset: i64,
+    length: i64,
+    advice: i32,
+) -> Result {
+    ensure(at_descriptor(call, fd)?.status(call)?.mode & libc::S_IFMT != libc::S_IFIFO, ESPIPE)?;
+    ensure(
+        length >= 0 && (libc::POSIX_FADV_NORMAL..=libc::POSIX_FADV_NOREUSE).contains(&advice),
+        EINVAL,
+    )
+}
+
+pub(crate) fn readahead(call: &mut Call<'_>, fd: Fd, _offset: i64, _count: usize) -> Result {
+    ensure(call.description(fd)?.may_read(), EBADF)?;
+    ensure(at_descriptor(call, fd)?.kind() == libc::S_IFREG, EINVAL)
+}

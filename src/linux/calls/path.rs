@@ -1,0 +1,227 @@
+//! The calls that create, remove and read names, and those about the working directory.
+
+use std::rc::Rc;
+
+use nix::libc;
+
+use crate::arguments::{Fd, PathPointer};
+use crate::call::Call;
+use crate::errno::{
+    EBUSY, EINVAL, EISDIR, ENAMETOOLONG, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, ERANGE, Result, ensure,
+};
+use crate::files::{self, Follow, Inode, OpenFile, Place, names};
+use crate::memory::{PATH_MAX, Pointer, Structure};
+
+const HERE: Fd = Fd::WORKING_DIRECTORY;
+
+/// The most bytes of entries that one call returns.
+const ENTRIES_BYTES_MAX: usize = 1 << 20;
+
+fn place(call: &Call<'_>, directory: Fd, path: PathPointer) -> Result<Place> {
+    files::place(call, directory, &path.read(call.memory)?, Follow::Never)
+}
+
+pub(crate) fn mkdir(call: &mut Call<'_>, path: PathPointer, mode: u32) -> Result {
+    mkdirat(call, HERE, path, mode)
+}
+
+pub(crate) fn mkdirat(call: &mut Call<'_>, directory: Fd, path: PathPointer, mode: u32) -> Result {
+    let mode = libc::S_IFDIR | mode & 0o1777 & !call.process().directories.umask;
+    names::create(call, &place(call, directory, path)?, mode, &[]).map(drop)
+}
+
+pub(crate) fn mknod(call: &mut Call<'_>, path: PathPointer, mode: u32) -> Result {
+    mknodat(call, HERE, path, mode)
+}
+
+pub(crate) fn mknodat(call: &mut Call<'_>, directory: Fd, path: PathPointer, mode: u32) -> Result {
+    let kind = match mode & libc::S_IFMT {
+        0 => libc::S_IFREG,
+        kind @ (libc::S_IFREG | libc::S_IFIFO | libc::S_IFSOCK) => kind,
+        libc::S_IFCHR | libc::S_IFBLK | libc::S_IFDIR => return Err(EPERM),
+        _ => return Err(EINVAL),
+    };
+    let mode = kind | mode & 0o7777 & !call.process().directories.umask;
+    names::create(call, &place(call, directory, path)?, mode, &[]).map(drop)
+}
+
+pub(crate) fn symlink(call: &mut Call<'_>, target: PathPointer, path: PathPointer) -> Result {
+    symlinkat(call, target, HERE, path)
+}
+
+pub(crate) fn symlinkat(
+    call: &mut Call<'_>,
+    target: PathPointer,
+    directory: Fd,
+    path: PathPointer,
+) -> Result {
+    let target = target.read(call.memory)?;
+    ensure(!target.is_empty(), ENOENT)?;
+    names::create(call, &place(call, directory, path)?, libc::S_IFLNK | 0o777, &target).map(drop)
+}
+
+pub(crate) fn link(call: &mut Call<'_>, old: PathPointer, new: PathPointer) -> Result {
+    linkat(call, HERE, old, HERE, new, 0)
+}
+
+pub(crate) fn linkat(
+    call: &mut Call<'_>,
+    old_directory: Fd,
+    old: PathPointer,
+    new_directory: Fd,
+    new: PathPointer,
+    flags: i32,
+) -> Result {
+    ensure(flags & !(libc::AT_SYMLINK_FOLLOW | libc::AT_EMPTY_PATH) == 0, EINVAL)?;
+    let flags = if flags & libc::AT_SYMLINK_FOLLOW == 0 {
+        flags | libc::AT_SYMLINK_NOFOLLOW
+    } else {
+        flags
+    };
+    let inode = files::find(call, old_directory, &old.read(call.memory)?, flags)?;
+    names::link(call, &inode, &place(call, new_directory, new)?)
+}
+
+pub(crate) fn unlink(call: &mut Call<'_>, path: PathPointer) -> Result {
+    unlinkat(call, HERE, path, 0)
+}
+
+pub(crate) fn rmdir(call: &mut Call<'_>, path: PathPointer) -> Result {
+    unlinkat(call, HERE, path, libc::AT_REMOVEDIR)
+}
+
+pub(crate) fn unlinkat(
+    call: &mut Call<'_>,
+    directory: Fd,
+    path: PathPointer,
+    flags: i32,
+) -> Result {
+    ensure(flags & !libc::AT_REMOVEDIR == 0, EINVAL)?;
+    let (place, is_directory) = (place(call, directory, path)?, flags != 0);
+    match &place.name[..] {
+        _ if place.is_entry() => names::remove(call, &place, is_directory),
+        _ if !is_directory => Err(EISDIR),
+        b"." => Err(EINVAL),
+        b".." => Err(ENOTEMPTY),
+        _ => Err(EBUSY),
+    }
+}
+
+pub(crate) fn rename(call: &mut Call<'_>, old: PathPointer, new: PathPointer) -> Result {
+    renameat2(call, HERE, old, HERE, new, 0)
+}
+
+pub(crate) fn renameat(
+    call: &mut Call<'_>,
+    old_directory: Fd,
+    old: PathPointer,
+    new_directory: Fd,
+    new: PathPointer,
+) -> Result {
+    renameat2(call, old_directory, old, new_directory, new, 0)
+}
+
+pub(crate) fn renameat2(
+    call: &mut Call<'_>,
+    old_directory: Fd,
+    old: PathPointer,
+    new_directory: Fd,
+    new: PathPointer,
+    flags: u32,
+) -> Result {
+    ensure(matches!(flags, 0 | libc::RENAME_NOREPLACE | libc::RENAME_EXCHANGE), EINVAL)?;
+    names::rename(call, &place(call, old_directory, old)?, &place(call, new_directory, new)?, flags)
+}
+
+pub(crate) fn readlink(
+    call: &mut Call<'_>,
+    path: PathPointer,
+    buffer: Pointer,
+    size: i32,
+) -> Result<usize> {
+    readlinkat(call, HERE, path, buffer, size)
+}
+
+pub(crate) fn readlinkat(
+    call: &mut Call<'_>,
+    directory: Fd,
+    path: PathPointer,
+    buffer: Pointer,
+    size: i32,
+) -> Result<usize> {
+    ensure(size > 0, EINVAL)?;
+    let path = path.read(call.memory)?;
+    let inode =
+        files::find(call, directory, &path, libc::AT_SYMLINK_NOFOLLOW | libc::AT_EMPTY_PATH)?;
+    ensure(inode.kind() == libc::S_IFLNK, if path.is_empty() { ENOENT } else { EINVAL })?;
+    let target = &inode.attributes.borrow().target;
+    let count = target.len().min(size as usize);
+    call.memory.write(buffer, &target[..count])?;
+    Ok(count)
+}
+
+pub(crate) fn getdents64(call: &mut Call<'_>, fd: Fd, buffer: Pointer, size: u32) -> Result<usize> {
+    read_entries(call, fd, buffer, size, false)
+}
+
+pub(crate) fn getdents(call: &mut Call<'_>, fd: Fd, buffer: Pointer, size: u32) -> Result<usize> {
+    read_entries(call, fd, buffer, size, true)
+}
+
+/// The legacy layout has the type in the last byte of an entry, and not before the name.
+fn read_entries(
+    call: &mut Call<'_>,
+    fd: Fd,
+    buffer: Pointer,
+    size: u32,
+    is_legacy: bool,
+) -> Result<usize> {
+    let description = files::opened(call, fd)?;
+    let file = description.downcast::<OpenFile>().ok_or(ENOTDIR)?;
+    let (mut bytes, mut position) = (Vec::new(), file.position.get());
+    for entry in file.entries(call)?.iter().skip(position as usize) {
+        let length = (20 + entry.name.len()).next_multiple_of(8);
+        if bytes.len() + length > ENTRIES_BYTES_MAX.min(size as usize) {
+            ensure(!bytes.is_empty(), EINVAL)?;
+            break;
+        }
+        position += 1;
+        let (kind_at, name_at) = if is_legacy { (length - 1, 18) } else { (18, 19) };
+        let mut record = Structure::zeroed(length);
+        record.set(0, entry.number).set(8, position).set(16, length as u16);
+        record.set(kind_at, (entry.kind >> 12) as u8).set_bytes(name_at, &entry.name);
+        bytes.extend(record.0);
+    }
+    call.memory.write(buffer, &bytes)?;
+    file.position.set(position);
+    Ok(bytes.len())
+}
+
+pub(crate) fn getcwd(call: &mut Call<'_>, buffer: Pointer, size: usize) -> Result<usize> {
+    let mut path = call.process().directories.working.path().ok_or(ENOENT)?;
+    path.push(0);
+    ensure(path.len() <= PATH_MAX, ENAMETOOLONG)?;
+    ensure(path.len() <= size, ERANGE)?;
+    call.memory.write(buffer, &path)?;
+    Ok(path.len())
+}
+
+pub(crate) fn chdir(call: &mut Call<'_>, path: PathPointer) -> Result {
+    enter(call, files::find(call, HERE, &path.read(call.memory)?, 0)?)
+}
+
+pub(crate) fn fchdir(call: &mut Call<'_>, fd: Fd) -> Result {
+    let inode = files::inode_of(&call.description(fd)?);
+    enter(call, inode)
+}
+
+fn enter(call: &mut Call<'_>, directory: Rc<Inode>) -> Result {
+    directory.directory()?;
+    directory.permit(libc::X_OK)?;
+    call.process_mut().directories.working = directory;
+    Ok(())
+}
+
+pub(crate) fn umask(call: &mut Call<'_>, mask: u32) -> Result<u32> {
+    Ok(std::mem::replace(&mut call.process_mut().directories.umask, mask & 0o777))
+}

@@ -1,0 +1,124 @@
+//! The pages of a file that a program has mapped or executed: a real memfd, which the real kernel can map.
+//!
+//! `write` changes both the disk and the cache. A store to a shared mapping changes only the cache, and elara does not see it.
+//! So a cache that was mapped for writing keeps a *clean* copy of what the disk has. A sync writes the sectors that differ.
+
+use std::fs::File;
+use std::ops::Range;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileExt;
+
+use nix::sys::memfd::{MFdFlags, memfd_create};
+use nix::unistd::{Whence, lseek};
+
+use crate::errno::Result;
+use crate::files::pages::Pages;
+
+/// The most bytes that elara holds at once when it copies or compares.
+pub(super) const CHUNK: u64 = 1 << 20;
+
+const SECTOR: usize = 512;
+
+#[derive(Debug)]
+pub(crate) struct Cache {
+    pub file: File,
+    pub clean: Option<Pages>,
+}
+
+/// Splits a range into parts of at most [`CHUNK`] bytes: the offset and the length of each.
+pub(super) fn chunks(range: Range<u64>) -> impl Iterator<Item = (u64, usize)> {
+    let end = range.end;
+    range.step_by(CHUNK as usize).map(move |start| (start, (end - start).min(CHUNK) as usize))
+}
+
+impl Cache {
+    /// All zeros.
+    pub fn new(size: u64) -> Result<Self> {
+        let file = File::from(memfd_create(c"file", MFdFlags::MFD_CLOEXEC)?);
+        file.set_len(size)?;
+        Ok(Self { file, clean: None })
+    }
+
+    /// The same file, but a shared mapping of it can never become writable.
+    pub fn read_only(&self) -> Result<File> {
+        Ok(File::open(format!("/proc/self/fd/{}", self.file.as_raw_fd()))?)
+    }
+
+    /// Writes what the disk has too.
+    pub fn write(&mut self, offset: u64, bytes: &[u8]) -> Result {
+        if let Some(clean) = &mut self.clean {
+            clean.write(offset, bytes);
+        }
+        Ok(self.file.write_all_at(bytes, offset)?)
+    }
+
+    pub fn set_size(&mut self, size: u64) -> Result {
+        if let Some(clean) = &mut self.clean {
+            clean.truncate(size);
+        }
+        Ok(self.file.set_len(size)?)
+    }
+
+    /// The parts of the file that may hold data, in chunks. Where holes are depends on the real machine, so no program sees it.
+    pub fn data(&self) -> Vec<(u64, usize)> {
+        let mut end = 0;
+        let runs = std::iter::from_fn(|| {
+            let start = lseek(&self.file, end, Whence::SeekData).ok()?;
+            end = lseek(&self.file, start, Whence::SeekHole).ok()?;
+            Some(start as u64..end as u64)
+        });
+        runs.flat_map(chunks).collect()
+    }
+
+    /// Begins to look for stores, unless it does already.
+    pub fn watch(&mut self) -> Result {
+        if self.clean.is_none() {
+            let mut clean = Pages::default();
+            for (offset, length) in self.data() {
+                let mut bytes = vec![0; length];
+                self.file.read_exact_at(&mut bytes, offset)?;
+                clean.write(offset, &bytes);
+            }
+            self.clean = Some(clean);
+        }
+        Ok(())
+    }
+
+    /// The runs of sectors that stores have changed.
+    pub fn changes(&self) -> Result<Vec<Range<u64>>> {
+        let Some(clean) = &self.clean else { return Ok(Vec::new()) };
+        let (mut runs, mut new, mut old) = (Vec::<Range<u64>>::new(), Vec::new(), Vec::new());
+        for (offset, length) in self.data() {
+            new.resize(length, 0);
+            old.resize(length, 0);
+            self.file.read_exact_at(&mut new, offset)?;
+            clean.read(offset, &mut old);
+            let sectors =
+                (offset..).step_by(SECTOR).zip(new.chunks(SECTOR).zip(old.chunks(SECTOR)));
+            for (start, (sector, _)) in sectors.filter(|(_, (new, old))| new != old) {
+                let end = start + sector.len() as u64;
+                match runs.last_mut() {
+                    Some(run) if run.end == start => run.end = end,
+                    _ => runs.push(start..end),
+                }
+            }
+        }
+        Ok(runs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_stores_are_changes() {
+        let mut cache = Cache::new((1 << 30) + 10).unwrap();
+        cache.write(0, b"before").unwrap();
+        cache.watch().unwrap();
+        cache.write(9_000, b"after").unwrap();
+        cache.file.write_all_at(b"ab", 1_023).unwrap();
+        cache.file.write_all_at(b"c", 1 << 30).unwrap();
+        assert_eq!(cache.changes().unwrap(), [512..1_536, 1 << 30..(1 << 30) + 10]);
+    }
+}

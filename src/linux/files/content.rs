@@ -1,0 +1,221 @@
+//! The bytes of a regular file, wherever they are.
+
+use std::fs::File;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::rc::{Rc, Weak};
+
+use elara_base::node::disk::{FileId, OpenMode};
+use elara_base::node::inodes::{DiskTarget, FILE_BYTES_MAX};
+use nix::libc;
+
+use crate::call::Call;
+use crate::errno::{EFBIG, ENOSPC, EPERM, Result, ensure};
+use crate::files::cache::{Cache, chunks};
+use crate::files::disk::{self, Handle};
+use crate::files::inode::{Inode, Volume};
+use crate::files::pages::Pages;
+use crate::files::{MEMORY_VOLUME_BYTES, real};
+
+#[derive(Debug)]
+pub(crate) struct Content {
+    pub size: u64,
+    pub store: Store,
+    pub cache: Option<Cache>,
+    /// The seals of fcntl(2).
+    pub seals: i32,
+}
+
+#[derive(Debug)]
+pub(crate) enum Store {
+    /// A real file, which is open as long as the program has it open.
+    Real(PathBuf, Weak<File>),
+    /// A file of the disk, which is open from its first use on.
+    Disk(Option<Handle>),
+    Memory(Pages),
+    /// A file in memory that has moved to its cache.
+    Cache,
+}
+
+impl Content {
+    pub const fn new(size: u64, store: Store) -> Self {
+        Self { size, store, cache: None, seals: libc::F_SEAL_SEAL }
+    }
+
+    /// The real file, if the content is still there.
+    pub fn real_file(&mut self) -> Result<Option<Rc<File>>> {
+        let Store::Real(path, open) = &mut self.store else { return Ok(None) };
+        let file = open.upgrade().map_or_else(|| real::open(path).map(Rc::new), Ok)?;
+        *open = Rc::downgrade(&file);
+        Ok(Some(file))
+    }
+}
+
+impl Inode {
+    /// Opens it on the disk, if it is stored there.
+    pub(super) fn disk_file(&self, call: &mut Call<'_>) -> Result<Option<FileId>> {
+        let Store::Disk(handle) = &mut self.content()?.borrow_mut().store else { return Ok(None) };
+        if handle.is_none() {
+            *handle = Some(disk::open(call, &disk::path(self)?, OpenMode::Existing)?);
+        }
+        Ok(handle.as_ref().map(|handle| handle.id))
+    }
+
+    /// Calls `action` with a way to refer to it on the disk, if there is one.
+    pub(super) fn with_target<T>(&self, action: impl FnOnce(DiskTarget<'_>) -> T) -> Option<T> {
+        if self.volume != Volume::Disk || !self.is_stored.get() {
+            return None;
+        }
+        if let Ok(content) = self.content()
+            && let Store::Disk(Some(handle)) = &content.borrow().store
+        {
+            return Some(action(DiskTarget::Open(handle.id)));
+        }
+        Some(action(DiskTarget::Path(&disk::path(self).ok()?)))
+    }
+
+    /// The number of its bytes that are not in holes.
+    pub(super) fn data_bytes(&self, call: &mut Call<'_>) -> u64 {
+        let Ok(content) = self.content() else { return self.size() };
+        if let Store::Memory(pages) = &content.borrow().store {
+            return pages.data_bytes();
+        }
+        let metadata = self.with_target(|target| call.machine.disk().metadata(target).ok());
+        metadata.flatten().map_or(content.borrow().size, |metadata| metadata.data_bytes)
+    }
+
+    /// The first run of data at or after `offset`.
+    pub fn next_data(&self, call: &mut Call<'_>, offset: u64) -> Result<Option<Range<u64>>> {
+        let file = self.disk_file(call)?;
+        let content = self.content()?.borrow();
+        let has_stores = content.cache.as_ref().is_some_and(|cache| cache.clean.is_some());
+        let run = match (&content.store, file) {
+            (_, Some(file)) if !has_stores => call.machine.disk().next_data(file, offset),
+            (Store::Memory(pages), _) => pages.next_data(offset),
+            _ => Some(offset..content.size),
+        };
+        Ok(run.map(|run| run.start..run.end.min(content.size)).filter(|run| !run.is_empty()))
+    }
+
+    /// Reads at most `length` bytes, which the caller must bound.
+    pub fn read(&self, call: &mut Call<'_>, offset: u64, length: usize) -> Result<Vec<u8>> {
+        let file = self.disk_file(call)?;
+        let mut content = self.content()?.borrow_mut();
+        let mut bytes = vec![0; content.size.saturating_sub(offset).min(length as u64) as usize];
+        if bytes.is_empty() {
+            return Ok(bytes);
+        }
+        if let Some(file) = file {
+            let count = disk::perform(call, |disk| disk.read(file, offset, &mut bytes))?;
+            bytes.truncate(count);
+        }
+        if let Some(real) = content.real_file()? {
+            let count = real.read_at(&mut bytes, offset)?;
+            bytes.truncate(count);
+        } else if let Store::Memory(pages) = &content.store {
+            pages.read(offset, &mut bytes);
+        } else if let Some(cache) = &content.cache {
+            cache.file.read_exact_at(&mut bytes, offset)?;
+        }
+        Ok(bytes)
+    }
+
+    /// Writes all bytes. If it fails, some of them may have been written.
+    pub fn write(&self, call: &mut Call<'_>, offset: u64, bytes: &[u8]) -> Result {
+        assert!(self.is_stored.get(), "a real file is copied before it is written");
+        let end = offset + bytes.len() as u64;
+        ensure(end <= FILE_BYTES_MAX, EFBIG)?;
+        let file = self.disk_file(call)?;
+        let mut content = self.content()?.borrow_mut();
+        let grows = if end > content.size { libc::F_SEAL_GROW } else { 0 };
+        ensure(
+            content.seals & (libc::F_SEAL_WRITE | libc::F_SEAL_FUTURE_WRITE | grows) == 0,
+            EPERM,
+        )?;
+        if let Some(file) = file {
+            let written = disk::perform(call, |disk| disk.write(file, offset, bytes));
+            // A failed write may have made the file longer, and so may a misdirected one.
+            let size =
+                call.machine.disk().metadata(DiskTarget::Open(file)).expect("it is open").len;
+            content.size = size;
+            if let Some(cache) = &mut content.cache {
+                cache.set_size(size)?;
+            }
+            written?;
+        } else if let Store::Memory(pages) = &mut content.store {
+            let used = call.kernel.files.memory_used();
+            ensure(used + bytes.len() as u64 <= MEMORY_VOLUME_BYTES, ENOSPC)?;
+            pages.write(offset, bytes);
+        }
+        content.size = content.size.max(end);
+        content.cache.as_mut().map_or(Ok(()), |cache| cache.write(offset, bytes))
+    }
+
+    /// Truncates it, or extends it with a hole.
+    pub fn set_size(&self, call: &mut Call<'_>, size: u64) -> Result {
+        assert!(self.is_stored.get(), "a real file is copied before it is truncated");
+        ensure(size <= FILE_BYTES_MAX, EFBIG)?;
+        let file = self.disk_file(call)?;
+        let mut content = self.content()?.borrow_mut();
+        if size == content.size {
+            return Ok(());
+        }
+        let seal = if size > content.size { libc::F_SEAL_GROW } else { libc::F_SEAL_SHRINK };
+        ensure(content.seals & seal == 0, EPERM)?;
+        if let Some(file) = file {
+            disk::perform(call, |disk| disk.set_len(file, size))?;
+        } else if let Store::Memory(pages) = &mut content.store {
+            pages.truncate(size);
+        }
+        content.size = size;
+        content.cache.as_mut().map_or(Ok(()), |cache| cache.set_size(size))
+    }
+
+    /// Makes the bytes of a range zero. Those on the disk keep their space.
+    pub fn zero(&self, call: &mut Call<'_>, mut range: Range<u64>) -> Result {
+        while let Some(run) = self.next_data(call, range.start)?.filter(|it| it.start < range.end) {
+            for (offset, length) in chunks(run.start..run.end.min(range.end)) {
+                if self.read(call, offset, length)?.iter().any(|&byte| byte != 0) {
+                    self.write(call, offset, &vec![0; length])?;
+                }
+            }
+            range.start = run.end;
+        }
+        Ok(())
+    }
+
+    /// Reads the whole file into a cache, unless it has one.
+    pub(super) fn load_cache(&self, call: &mut Call<'_>) -> Result {
+        assert!(self.is_stored.get(), "a real file needs no cache");
+        if self.content()?.borrow().cache.is_some() {
+            return Ok(());
+        }
+        let (mut cache, mut position) = (Cache::new(self.size())?, 0);
+        while let Some(run) = self.next_data(call, position)? {
+            position = run.end;
+            for (offset, length) in chunks(run) {
+                cache.write(offset, &self.read(call, offset, length)?)?;
+            }
+        }
+        let mut content = self.content()?.borrow_mut();
+        content.cache = Some(cache);
+        if self.volume == Volume::Memory {
+            content.store = Store::Cache;
+        }
+        Ok(())
+    }
+
+    /// Writes to the disk what stores to a mapping have changed.
+    pub(super) fn write_back(&self, call: &mut Call<'_>) -> Result {
+        let changes = self.content()?.borrow().cache.as_ref().map(Cache::changes).transpose()?;
+        for (offset, length) in changes.into_iter().flatten().flat_map(chunks) {
+            let mut bytes = vec![0; length];
+            if let Some(cache) = &self.content()?.borrow().cache {
+                cache.file.read_exact_at(&mut bytes, offset)?;
+            }
+            self.write(call, offset, &bytes)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,243 @@
+//! The inodes of the tree. All that the node has written are in memory; a real one is there from its first lookup on.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::PathBuf;
+use std::rc::{Rc, Weak};
+
+use elara_base::primitives::digest::Digest;
+use nix::libc;
+
+use crate::call::Call;
+use crate::descriptors::Status;
+use crate::errno::{EACCES, EISDIR, ENOTDIR, Result, ensure};
+use crate::files::attributes::Attributes;
+use crate::files::content::Content;
+use crate::files::devices::Device;
+use crate::files::generated::Generated;
+use crate::files::locks::Locks;
+use crate::identity::{GROUP, USER};
+use crate::terminals::slave_status;
+
+/// The size of a block, and of every directory.
+pub(crate) const BLOCK_SIZE: u64 = 4_096;
+
+/// A file system. The value is the number of its device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Volume {
+    /// The simulated disk.
+    Disk = 0x801,
+    /// The node's memory, as in tmpfs(5).
+    Memory = 0x16,
+    /// What the kernel generates. It belongs to root.
+    System = 0x5,
+}
+
+pub(crate) struct Inode {
+    pub volume: Volume,
+    pub number: u64,
+    pub attributes: RefCell<Attributes>,
+    /// Its names, each with its directory. Only the root, and what was removed or never linked, has none.
+    pub names: RefCell<Vec<(Weak<Self>, Vec<u8>)>>,
+    /// Whether its volume stores it. If not, it is generated, or exists only on the real machine.
+    pub is_stored: Cell<bool>,
+    /// Whether it was created with `O_TMPFILE` and without `O_EXCL`, and has never had a name.
+    pub may_get_first_name: Cell<bool>,
+    pub body: Body,
+    pub locks: Locks,
+    /// A generated inode is not an entry of its directory, which may be generated too. So it keeps that alive.
+    pub generated_in: Option<Rc<Self>>,
+}
+
+pub(crate) enum Body {
+    Directory(Directory),
+    /// A regular file; or, without bytes, a symbolic link, a FIFO or a socket.
+    Content(RefCell<Content>),
+    Generated(Generated),
+}
+
+#[derive(Default)]
+pub(crate) struct Directory {
+    pub entries: RefCell<BTreeMap<Vec<u8>, Rc<Inode>>>,
+    /// The real directory, whose names show unless they are among `entries` or `removed`.
+    pub real: Option<PathBuf>,
+    pub removed: RefCell<BTreeSet<Vec<u8>>>,
+    /// Whether it has generated names. They hide real ones.
+    pub has_generated: bool,
+    /// Whether it can be neither removed nor renamed.
+    pub is_mount_point: bool,
+}
+
+/// The number of an inode that is known by its path. It is far from the others, and exact in a floating-point number.
+pub(crate) fn number_of_path(path: &[u8]) -> u64 {
+    Digest::of(path) >> 16 | 1 << 48
+}
+
+impl Inode {
+    /// An inode without a name, which its volume stores.
+    pub fn new(volume: Volume, number: u64, attributes: Attributes, body: Body) -> Self {
+        let is_directory = attributes.kind() == libc::S_IFDIR;
+        assert!(is_directory == matches!(body, Body::Directory(_)), "the mode has the body's type");
+        Self {
+            volume,
+            number,
+            attributes: RefCell::new(attributes),
+            names: RefCell::default(),
+            is_stored: Cell::new(true),
+            may_get_first_name: Cell::new(false),
+            body,
+            locks: Locks::default(),
+            generated_in: None,
+        }
+    }
+
+    /// The type, such as `S_IFREG`.
+    pub fn kind(&self) -> u32 {
+        self.attributes.borrow().kind()
+    }
+
+    /// Identifies it among the inodes that exist at one time.
+    pub const fn key(&self) -> (Volume, u64) {
+        (self.volume, self.number)
+    }
+
+    pub const fn is_directory(&self) -> bool {
+        matches!(self.body, Body::Directory(_))
+    }
+
+    pub const fn directory(&self) -> Result<&Directory> {
+        match &self.body {
+            Body::Directory(directory) => Ok(directory),
+            _ => Err(ENOTDIR),
+        }
+    }
+
+    /// `EISDIR` for a directory, and `EACCES` for what is generated.
+    pub const fn content(&self) -> Result<&RefCell<Content>> {
+        match &self.body {
+            Body::Content(content) => Ok(content),
+            Body::Directory(_) => Err(EISDIR),
+            Body::Generated(_) => Err(EACCES),
+        }
+    }
+
+    pub fn size(&self) -> u64 {
+        match &self.body {
+            Body::Directory(_) if self.volume == Volume::System => 0,
+            Body::Directory(_) => BLOCK_SIZE,
+            _ if self.kind() == libc::S_IFLNK => self.attributes.borrow().target.len() as u64,
+            Body::Content(content) => content.borrow().size,
+            Body::Generated(Generated::File(bytes)) => bytes.len() as u64,
+            Body::Generated(_) => 0,
+        }
+    }
+
+    /// Checks the user's permission for a combination of `R_OK`, `W_OK` and `X_OK`.
+    pub fn permit(&self, wanted: i32) -> Result {
+        let shift = if self.volume == Volume::System { 0 } else { 6 };
+        ensure(wanted as u32 & !(self.attributes.borrow().mode >> shift) == 0, EACCES)
+    }
+
+    /// The directory of its first name.
+    pub fn parent(&self) -> Option<Rc<Self>> {
+        self.names.borrow().first()?.0.upgrade()
+    }
+
+    pub fn is_root(&self) -> bool {
+        self.directory().is_ok_and(|it| it.is_mount_point) && self.names.borrow().is_empty()
+    }
+
+    pub fn is_linked(&self) -> bool {
+        !self.names.borrow().is_empty() || self.is_root()
+    }
+
+    /// Its absolute path, without symbolic links. `None` if it has no name.
+    pub fn path(&self) -> Option<Vec<u8>> {
+        if self.is_root() {
+            return Some(b"/".to_vec());
+        }
+        self.parent()?.path_of(&self.names.borrow()[0].1)
+    }
+
+    /// The absolute path of a name in this directory.
+    pub fn path_of(&self, name: &[u8]) -> Option<Vec<u8>> {
+        let mut path = self.path()?;
+        if path != b"/" {
+            path.push(b'/');
+        }
+        path.extend(name);
+        Some(path)
+    }
+
+    /// Itself, its directory, and so on up to the root.
+    pub fn ancestors(self: &Rc<Self>) -> impl Iterator<Item = Rc<Self>> {
+        std::iter::successors(Some(Rc::clone(self)), |inode| inode.parent())
+    }
+
+    /// Adds a name to this directory, in memory only.
+    pub fn attach(self: &Rc<Self>, name: &[u8], inode: &Rc<Self>) {
+        let entries = &self.directory().expect("a name is in a directory").entries;
+        let replaced = entries.borrow_mut().insert(name.to_vec(), Rc::clone(inode));
+        assert!(replaced.is_none(), "the name is free");
+        inode.names.borrow_mut().push((Rc::downgrade(self), name.to_vec()));
+    }
+
+    /// Takes a name from this directory, in memory only.
+    pub fn detach(self: &Rc<Self>, name: &[u8]) {
+        let entries = &self.directory().expect("a name is in a directory").entries;
+        let inode = entries.borrow_mut().remove(name).expect("the name was looked up");
+        let is_this = |(directory, it): &(Weak<Self>, Vec<u8>)| {
+            directory.as_ptr() == Rc::as_ptr(self) && it == name
+        };
+        inode.names.borrow_mut().retain(|it| !is_this(it));
+    }
+
+    fn links(&self) -> usize {
+        match &self.body {
+            Body::Directory(_) if !self.is_linked() => 0,
+            // As in other union file systems, 1 means that the subdirectories were not counted.
+            Body::Directory(directory) if directory.real.is_some() || directory.has_generated => 1,
+            Body::Directory(directory) => {
+                2 + directory.entries.borrow().values().filter(|it| it.is_directory()).count()
+            }
+            _ => self.names.borrow().len(),
+        }
+    }
+
+    pub fn status(&self, call: &mut Call<'_>) -> Result<Status> {
+        let special_device = match &self.body {
+            Body::Generated(Generated::Object(description)) => {
+                return description.file.status(call);
+            }
+            Body::Generated(Generated::Device(Device::TerminalSlave(number))) => {
+                return Ok(slave_status(*number));
+            }
+            Body::Generated(Generated::Device(device)) => device.number(),
+            _ => 0,
+        };
+        let blocks = self.data_bytes(call).next_multiple_of(BLOCK_SIZE) / 512;
+        let Attributes { mode, accessed, modified, changed, .. } = *self.attributes.borrow();
+        let (user, group) = if self.volume == Volume::System { (0, 0) } else { (USER, GROUP) };
+        Ok(Status {
+            device: self.volume as u64,
+            inode: self.number,
+            mode,
+            links: self.links() as u32,
+            user,
+            group,
+            special_device,
+            size: self.size(),
+            blocks,
+            accessed,
+            modified,
+            changed,
+        })
+    }
+}
+
+impl fmt::Debug for Inode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "inode {} at \"{}\"", self.number, self.path().unwrap_or_default().escape_ascii())
+    }
+}

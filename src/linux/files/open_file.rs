@@ -1,0 +1,262 @@
+//! An open inode: a regular file, a directory, a simple device, or anything that was opened with `O_PATH`.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use elara_base::primitives::digest::Digest;
+use nix::libc;
+
+use crate::buffers::Buffers;
+use crate::call::Call;
+use crate::descriptors::{File, Status, Transfer};
+use crate::errno::{EFBIG, EINVAL, EISDIR, ENOENT, ENOTTY, ENXIO, Result, ensure};
+use crate::files::cache::chunks;
+use crate::files::generated::{self, Generated};
+use crate::files::inode::{Body, Inode, Volume};
+use crate::files::locks::{LockOwner, OpenId};
+use crate::files::sync::{resume_sync, sync_file};
+use crate::memory::Pointer;
+use crate::processes::Pid;
+
+/// With `O_DIRECT`, offsets and lengths must be multiples of this.
+const DIRECT_ALIGNMENT: u64 = 512;
+
+#[derive(Debug)]
+pub(crate) struct OpenFile {
+    pub inode: Rc<Inode>,
+    pub id: OpenId,
+    /// An offset in a file, or the index of an entry in a directory.
+    pub position: Cell<u64>,
+    /// What `/proc/self/fd` shows when the inode has no name.
+    pub first_path: Vec<u8>,
+    /// The entries of a directory, when its first one was read.
+    entries: RefCell<Rc<[DirectoryEntry]>>,
+    /// The content of a generated file, when its first byte was read.
+    generated: RefCell<Option<Vec<u8>>>,
+    /// It keeps a real file open.
+    real: Option<Rc<std::fs::File>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct DirectoryEntry {
+    pub name: Vec<u8>,
+    pub number: u64,
+    /// The type, such as `S_IFREG`.
+    pub kind: u32,
+}
+
+/// Applies `RLIMIT_FSIZE` to a file that is to grow to `size`.
+pub(crate) fn check_size_limit(call: &mut Call<'_>, size: u64) -> Result {
+    if size <= call.process().limits.soft(libc::RLIMIT_FSIZE) {
+        return Ok(());
+    }
+    call.raise(libc::SIGXFSZ);
+    Err(EFBIG)
+}
+
+impl OpenFile {
+    pub fn new(call: &mut Call<'_>, inode: Rc<Inode>) -> Self {
+        call.kernel.files.last_open_id += 1;
+        Self {
+            id: call.kernel.files.last_open_id,
+            position: Cell::new(0),
+            first_path: inode.path().unwrap_or_else(|| format!("/#{}", inode.number).into()),
+            entries: RefCell::default(),
+            generated: RefCell::default(),
+            real: None,
+            inode,
+        }
+    }
+
+    /// Opens a regular file where its content is, so that it can outlive its name.
+    pub fn with_content(call: &mut Call<'_>, inode: Rc<Inode>) -> Result<Self> {
+        inode.disk_file(call)?;
+        let real = inode.content()?.borrow_mut().real_file()?;
+        let mut file = Self::new(call, inode);
+        file.real = real;
+        Ok(file)
+    }
+
+    /// The entries of a directory. The node's own directories have an order that the seed decides.
+    pub fn entries(&self, call: &Call<'_>) -> Result<Rc<[DirectoryEntry]>> {
+        let directory = self.inode.directory()?;
+        ensure(self.inode.is_linked(), ENOENT)?;
+        if self.position.get() == 0 || self.entries.borrow().is_empty() {
+            let mut entries = self.inode.list(call)?;
+            if directory.real.is_none() && self.inode.volume != Volume::System {
+                let order = call.kernel.files.listing_order;
+                entries.sort_by_cached_key(|(name, _)| Digest::of(&(order, name)));
+            }
+            let dot = |name: &[u8]| Some((name.to_vec(), self.inode.look_up(call, name)?));
+            let entries = dot(b".").into_iter().chain(dot(b"..")).chain(entries);
+            let entry = |(name, it): (_, Rc<Inode>)| DirectoryEntry {
+                name,
+                number: it.number,
+                kind: it.kind(),
+            };
+            self.entries.replace(entries.map(entry).collect());
+        }
+        Ok(Rc::clone(&self.entries.borrow()))
+    }
+
+    fn read_content(&self, call: &mut Call<'_>, offset: u64, buffers: &Buffers) -> Result<usize> {
+        let mut count = 0;
+        for (start, length) in chunks(0..buffers.len() as u64) {
+            let bytes = self.inode.read(call, offset + start, length)?;
+            buffers.scatter(count, &bytes)?;
+            count += bytes.len();
+            if bytes.len() < length {
+                break;
+            }
+        }
+        Ok(count)
+    }
+
+    fn read_generated(
+        &self,
+        call: &Call<'_>,
+        first: &[u8],
+        offset: u64,
+        buffers: &Buffers,
+    ) -> Result<usize> {
+        let mut content = self.generated.borrow_mut();
+        // Programs keep files of `/proc` open, and read them again from the start.
+        if offset == 0
+            && content.is_some()
+            && let Some(Generated::File(bytes)) = generated::at(call, &self.first_path)
+        {
+            *content = Some(bytes);
+        }
+        let rest = content
+            .get_or_insert_with(|| first.to_vec())
+            .get(offset as usize..)
+            .unwrap_or_default();
+        let count = rest.len().min(buffers.len());
+        buffers.scatter(0, &rest[..count])?;
+        Ok(count)
+    }
+
+    fn write_content(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
+        self.inode.prepare_change(call)?;
+        let appends = transfer.flags & libc::O_APPEND != 0;
+        let offset = if appends { self.inode.size() } else { self.offset(transfer)? };
+        check_size_limit(call, offset + 1)?;
+        let room = call.process().limits.soft(libc::RLIMIT_FSIZE) - offset;
+        let count = room.min(transfer.buffers.len() as u64);
+        for (start, length) in chunks(0..count) {
+            let bytes = transfer.buffers.gather(start as usize, length)?;
+            self.inode.write(call, offset + start, &bytes)?;
+        }
+        self.inode.touch(call);
+        if transfer.offset.is_none() {
+            self.position.set(offset + count);
+        }
+        Ok(count as usize)
+    }
+
+    fn offset(&self, transfer: &Transfer<'_>) -> Result<u64> {
+        let (offset, length) =
+            (transfer.offset.unwrap_or(self.position.get()), transfer.buffers.len() as u64);
+        ensure(i64::try_from(offset.saturating_add(length)).is_ok(), EINVAL)?;
+        let is_direct = transfer.flags & libc::O_DIRECT != 0 && self.inode.volume == Volume::Disk;
+        ensure(!is_direct || (offset | length).is_multiple_of(DIRECT_ALIGNMENT), EINVAL)?;
+        Ok(offset)
+    }
+
+    /// The result of `SEEK_DATA` or `SEEK_HOLE`.
+    fn seek_run(&self, call: &mut Call<'_>, offset: u64, wants_data: bool) -> Result<u64> {
+        ensure(self.inode.content().is_ok(), EINVAL)?;
+        ensure(offset < self.inode.size(), ENXIO)?;
+        let run = self.inode.next_data(call, offset)?;
+        if wants_data {
+            return run.map(|run| run.start).ok_or(ENXIO);
+        }
+        Ok(run.filter(|run| run.start == offset).map_or(offset, |run| run.end))
+    }
+}
+
+impl File for OpenFile {
+    fn name(&self, _: &Call<'_>) -> Vec<u8> {
+        self.inode.path().unwrap_or_else(|| [&self.first_path[..], b" (deleted)"].concat())
+    }
+
+    fn status(&self, call: &mut Call<'_>) -> Result<Status> {
+        self.inode.status(call)
+    }
+
+    fn read(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
+        let offset = self.offset(transfer)?;
+        let count = match &self.inode.body {
+            Body::Directory(_) => return Err(EISDIR),
+            Body::Content(_) => self.read_content(call, offset, transfer.buffers)?,
+            Body::Generated(Generated::File(first)) => {
+                self.read_generated(call, first, offset, transfer.buffers)?
+            }
+            Body::Generated(Generated::Device(device)) => {
+                return device.read(call, transfer.buffers);
+            }
+            Body::Generated(_) => return Err(EINVAL),
+        };
+        if transfer.offset.is_none() {
+            self.position.set(offset + count as u64);
+        }
+        Ok(count)
+    }
+
+    fn write(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
+        if let Body::Generated(Generated::Device(device)) = &self.inode.body {
+            return device.write(transfer.buffers);
+        }
+        if let Some(result) = resume_sync(call) {
+            return result;
+        }
+        if transfer.buffers.len() == 0 {
+            return Ok(0);
+        }
+        let count = self.write_content(call, transfer)?;
+        // `O_SYNC` includes this bit.
+        if transfer.flags & libc::O_DSYNC == 0 {
+            Ok(count)
+        } else {
+            sync_file(call, &self.inode, count)
+        }
+    }
+
+    fn is_seekable(&self) -> bool {
+        true
+    }
+
+    fn seek(&self, call: &mut Call<'_>, offset: i64, whence: i32) -> Result<u64> {
+        let from = |base: u64| {
+            (base as i64).checked_add(offset).and_then(|it| u64::try_from(it).ok()).ok_or(EINVAL)
+        };
+        let position = match whence {
+            _ if self.inode.kind() == libc::S_IFCHR => 0,
+            libc::SEEK_SET => from(0)?,
+            libc::SEEK_CUR => from(self.position.get())?,
+            libc::SEEK_END => from(self.inode.size())?,
+            libc::SEEK_DATA | libc::SEEK_HOLE => {
+                self.seek_run(call, offset as u64, whence == libc::SEEK_DATA)?
+            }
+            _ => return Err(EINVAL),
+        };
+        self.position.set(position);
+        Ok(position)
+    }
+
+    fn ioctl(&self, call: &mut Call<'_>, request: u32, argument: Pointer) -> Result<i64> {
+        ensure(request == libc::FIONREAD as u32 && self.inode.kind() == libc::S_IFREG, ENOTTY)?;
+        call.memory.set(argument, self.inode.size().wrapping_sub(self.position.get()) as i32)?;
+        Ok(0)
+    }
+
+    fn on_close(&self, process: Pid) {
+        self.inode.locks.release(LockOwner::Process(process), 0..u64::MAX);
+    }
+}
+
+impl Drop for OpenFile {
+    fn drop(&mut self) {
+        self.inode.locks.release_through(self.id);
+    }
+}

@@ -1,0 +1,177 @@
+//! What a node keeps in its memory when its program is killed: the files of `/tmp` and its like, and the stores to mappings.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::rc::Rc;
+
+use elara_base::node::context::Machine;
+use elara_base::node::disk::{DiskResult, OpenMode};
+use nix::libc;
+
+use crate::files::attributes::{Attributes, INSTALLED_AT};
+use crate::files::cache::{Cache, chunks};
+use crate::files::content::{Content, Store};
+use crate::files::inode::{Body, Directory, Inode, Volume};
+use crate::files::pages::{Pages, Usage};
+use crate::files::{disk, real};
+use crate::memory::PAGE;
+
+/// What a node keeps in its memory when its program is killed, until power fails. Clones are the same.
+#[derive(Clone, Debug, Default)]
+pub struct PageCache(Rc<Kept>);
+
+#[derive(Debug, Default)]
+struct Kept {
+    /// The node's number of power failures at the last mount.
+    power_failures: Cell<u64>,
+    /// The top directories of the memory volume, by their paths.
+    tops: RefCell<BTreeMap<&'static str, Rc<Inode>>>,
+    last_number: Cell<u64>,
+    usage: Usage,
+    /// The files of the disk that have had a shared mapping, by their numbers.
+    mapped: RefCell<BTreeMap<u64, Rc<Inode>>>,
+    /// Whether the present program has had a writable shared mapping of a file with a name.
+    is_written_by_stores: Cell<bool>,
+}
+
+impl PageCache {
+    pub(super) fn used(&self) -> u64 {
+        self.0.usage.get()
+    }
+
+    pub(super) fn new_pages(&self) -> Pages {
+        Pages::new(Rc::clone(&self.0.usage))
+    }
+
+    /// An inode of the memory volume.
+    pub(super) fn new_inode(&self, attributes: Attributes) -> Rc<Inode> {
+        let body = match attributes.kind() {
+            libc::S_IFDIR => Body::Directory(Directory::default()),
+            _ => Body::Content(RefCell::new(Content::new(0, Store::Memory(self.new_pages())))),
+        };
+        self.0.last_number.set(self.0.last_number.get() + 1);
+        Rc::new(Inode::new(Volume::Memory, self.0.last_number.get(), attributes, body))
+    }
+
+    /// The top directory with this path, without a name yet.
+    pub(super) fn top(&self, path: &'static str, shows_real: bool) -> Rc<Inode> {
+        let create = || {
+            let mut top =
+                real::directory(PathBuf::from(path), Volume::Memory, Directory::default());
+            let real = shows_real.then(|| PathBuf::from(path));
+            top.body =
+                Body::Directory(Directory { real, is_mount_point: true, ..Directory::default() });
+            top.attributes.replace(Attributes::new(libc::S_IFDIR | 0o1777, INSTALLED_AT));
+            Rc::new(top)
+        };
+        let top = Rc::clone(self.0.tops.borrow_mut().entry(path).or_insert_with(create));
+        top.names.borrow_mut().clear();
+        top
+    }
+
+    pub(super) fn add_mapped(&self, inode: &Rc<Inode>, is_writable: bool) {
+        if inode.volume == Volume::Disk {
+            self.0.mapped.borrow_mut().insert(inode.number, Rc::clone(inode));
+        }
+        if is_writable && inode.is_linked() {
+            self.0.is_written_by_stores.set(true);
+        }
+    }
+
+    pub(super) fn mapped(&self) -> Vec<Rc<Inode>> {
+        self.0.mapped.borrow().values().cloned().collect()
+    }
+
+    pub(super) fn is_written_by_stores(&self) -> bool {
+        self.0.is_written_by_stores.get()
+    }
+
+    /// Forgets the mapped files that nothing can reach any more. Call it only when no crash can undo their removal.
+    pub(super) fn forget_removed(&self) {
+        self.0.mapped.borrow_mut().retain(|_, it| it.is_linked() || Rc::strong_count(it) > 1);
+    }
+
+    /// Loses the memory volume if power has failed since the last mount. Returns whether it has.
+    pub(super) fn begin_mount(&self, machine: &mut Machine<'_>) -> bool {
+        self.0.is_written_by_stores.set(false);
+        let has_lost_power = machine.power_failures() != self.0.power_failures.get();
+        if has_lost_power {
+            self.0.tops.borrow_mut().clear();
+        }
+        has_lost_power
+    }
+
+    /// Passes the stores to mapped files on to the new inodes of the disk, which are given by their numbers.
+    pub(super) fn end_mount(
+        &self,
+        machine: &mut Machine<'_>,
+        inodes: &BTreeMap<u64, Rc<Inode>>,
+        has_lost_power: bool,
+    ) -> DiskResult {
+        self.0.power_failures.set(machine.power_failures());
+        let mut survivors = Vec::new();
+        for (number, old) in self.0.mapped.take() {
+            let cache = old.content().ok().and_then(|content| content.borrow_mut().cache.take());
+            if let (Some(cache), Some(new)) = (cache, inodes.get(&number)) {
+                survivors.push((cache, new));
+            }
+        }
+        for (mut cache, inode) in survivors {
+            let Ok(content) = inode.content() else { continue };
+            cache.set_size(content.borrow().size).expect("a memfd takes any length");
+            if has_lost_power {
+                write_some_changes(machine, &cache, inode)?;
+            } else if cache.clean.is_some() {
+                keep_changes(machine, &mut cache, inode)?;
+                content.borrow_mut().cache = Some(cache);
+                self.add_mapped(inode, false);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// After a crash, the stores are still unsynced. The crash may have undone their write to the disk, so the clean copy is renewed.
+fn keep_changes(machine: &mut Machine<'_>, cache: &mut Cache, inode: &Inode) -> DiskResult {
+    let mut disk = machine.disk();
+    let file = disk.open(&disk::path(inode).expect("it was just mounted"), OpenMode::Existing)?;
+    let (mut clean, mut position) = (Pages::default(), 0);
+    while let Some(run) = disk.next_data(file, position) {
+        position = run.end;
+        for (offset, length) in chunks(run) {
+            let mut bytes = vec![0; length];
+            // If the disk cannot read them, the next sync writes these sectors again.
+            if disk.read(file, offset, &mut bytes).is_ok() {
+                clean.write(offset, &bytes);
+            }
+        }
+    }
+    disk.close(file);
+    cache.clean = Some(clean);
+    Ok(())
+}
+
+/// Linux may write a changed page at any time. So each one has reached the disk before a power failure, or not.
+fn write_some_changes(machine: &mut Machine<'_>, cache: &Cache, inode: &Inode) -> DiskResult {
+    let changes = cache.changes().expect("a memfd can be read");
+    let pages_of = |run: std::ops::Range<u64>| run.start / PAGE..run.end.div_ceil(PAGE);
+    let mut pages: Vec<_> = changes.into_iter().flat_map(pages_of).collect();
+    pages.dedup();
+    pages.retain(|_| machine.random().below(2) == 0);
+    if pages.is_empty() {
+        return Ok(());
+    }
+    let mut disk = machine.disk();
+    let file = disk.open(&disk::path(inode).expect("it was just mounted"), OpenMode::Existing)?;
+    // A page that the disk refuses is one more that was lost.
+    for page in pages {
+        let mut bytes = [0; PAGE as usize];
+        let count = cache.file.read_at(&mut bytes, page * PAGE).expect("a memfd can be read");
+        _ = disk.write(file, page * PAGE, &bytes[..count]);
+    }
+    _ = disk.sync(file);
+    disk.close(file);
+    Ok(())
+}

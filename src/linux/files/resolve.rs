@@ -1,0 +1,171 @@
+//! From a path to an inode. See `path_resolution`(7).
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use nix::libc;
+
+use crate::arguments::Fd;
+use crate::call::Call;
+use crate::errno::{ELOOP, ENAMETOOLONG, ENOENT, ENOTDIR, Result, ensure};
+use crate::files::generated::{self, Generated};
+use crate::files::inode::{Body, Inode, Volume};
+use crate::files::{inode_of, real};
+
+/// The greatest length of a name.
+pub(crate) const NAME_MAX: usize = 255;
+
+/// The most symbolic links in the resolution of one path.
+const LINKS_MAX: u32 = 40;
+
+/// The last component of a path, in its directory.
+#[derive(Debug)]
+pub(crate) struct Place {
+    pub directory: Rc<Inode>,
+    /// It is empty for the root, and may be `.` or `..`.
+    pub name: Vec<u8>,
+    /// What is there.
+    pub inode: Option<Rc<Inode>>,
+    /// Whether a slash follows the name, which must therefore be a directory's.
+    pub has_slash: bool,
+}
+
+impl Place {
+    /// Whether the name is an entry that could be removed or created.
+    pub fn is_entry(&self) -> bool {
+        !matches!(&self.name[..], b"" | b"." | b"..")
+    }
+
+    pub fn existing(&self) -> Result<Rc<Inode>> {
+        let inode = self.inode.clone().ok_or(ENOENT)?;
+        ensure(!self.has_slash || inode.is_directory(), ENOTDIR)?;
+        Ok(inode)
+    }
+}
+
+/// What happens if the last component is a symbolic link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Follow {
+    Always,
+    /// As with `AT_SYMLINK_NOFOLLOW`.
+    BeforeSlash,
+    /// As in the calls that create and remove names.
+    Never,
+}
+
+/// Resolves all of a path but for the last component, which need not exist.
+pub(crate) fn place(call: &Call<'_>, start: Fd, path: &[u8], follow: Follow) -> Result<Place> {
+    let start = match path.first().ok_or(ENOENT)? {
+        b'/' => Rc::clone(&call.kernel.files.root),
+        _ => start_of(call, start)?,
+    };
+    walk(call, start, path, follow, &mut 0)
+}
+
+/// Finds an inode. Of `flags`, `AT_EMPTY_PATH` and `AT_SYMLINK_NOFOLLOW` count.
+pub(crate) fn find(call: &Call<'_>, start: Fd, path: &[u8], flags: i32) -> Result<Rc<Inode>> {
+    if path.is_empty() && flags & libc::AT_EMPTY_PATH != 0 {
+        return start_of(call, start);
+    }
+    let follows = flags & libc::AT_SYMLINK_NOFOLLOW == 0;
+    place(call, start, path, if follows { Follow::Always } else { Follow::BeforeSlash })?.existing()
+}
+
+fn start_of(call: &Call<'_>, fd: Fd) -> Result<Rc<Inode>> {
+    if fd == Fd::WORKING_DIRECTORY {
+        return Ok(Rc::clone(&call.process().directories.working));
+    }
+    call.process().descriptors.get(fd).map(inode_of)
+}
+
+fn walk(
+    call: &Call<'_>,
+    start: Rc<Inode>,
+    path: &[u8],
+    follow: Follow,
+    links: &mut u32,
+) -> Result<Place> {
+    let start = if path.starts_with(b"/") { Rc::clone(&call.kernel.files.root) } else { start };
+    let inode = Some(Rc::clone(&start));
+    let mut place = Place { directory: start, name: Vec::new(), inode, has_slash: false };
+    let mut names = path.split(|&byte| byte == b'/').filter(|name| !name.is_empty()).peekable();
+    while let Some(name) = names.next() {
+        let directory = place.inode.ok_or(ENOENT)?;
+        directory.directory()?;
+        directory.permit(libc::X_OK)?;
+        ensure(name.len() <= NAME_MAX, ENAMETOOLONG)?;
+        let is_last = names.peek().is_none();
+        let has_slash = is_last && path.ends_with(b"/");
+        let inode = directory.look_up(call, name);
+        place = Place { directory, name: name.to_vec(), inode, has_slash };
+        if !is_last || follow == Follow::Always || (has_slash && follow == Follow::BeforeSlash) {
+            place = follow_link(call, place, links)?;
+        }
+    }
+    Ok(place)
+}
+
+fn follow_link(call: &Call<'_>, place: Place, links: &mut u32) -> Result<Place> {
+    let Some(link) = place.inode.as_ref().filter(|it| it.kind() == libc::S_IFLNK) else {
+        return Ok(place);
+    };
+    *links += 1;
+    ensure(*links <= LINKS_MAX, ELOOP)?;
+    if let Body::Generated(Generated::Descriptor(description)) = &link.body {
+        return Ok(Place { inode: Some(inode_of(description)), ..place });
+    }
+    let target = link.attributes.borrow().target.clone();
+    let found = walk(call, place.directory, &target, Follow::Always, links)?;
+    Ok(Place { has_slash: found.has_slash || place.has_slash, ..found })
+}
+
+impl Inode {
+    /// The inode with a name in this directory.
+    pub(super) fn look_up(self: &Rc<Self>, call: &Call<'_>, name: &[u8]) -> Option<Rc<Self>> {
+        let directory = self.directory().ok()?;
+        match name {
+            b"." => Some(Rc::clone(self)),
+            b".." if self.is_root() => Some(Rc::clone(self)),
+            b".." => self.parent(),
+            _ if directory.has_generated => {
+                generated::look_up(call, self, name).or_else(|| self.entry(name))
+            }
+            _ => self.entry(name),
+        }
+    }
+
+    /// The node's own inode with a name in this directory, or else the real one.
+    pub(super) fn entry(self: &Rc<Self>, name: &[u8]) -> Option<Rc<Self>> {
+        if let Some(inode) = self.directory().ok()?.entries.borrow().get(name) {
+            return Some(Rc::clone(inode));
+        }
+        let inode = Rc::new(self.real_entry(name)?);
+        self.attach(name, &inode);
+        Some(inode)
+    }
+
+    /// The real inode with a name in this directory, unless the node has removed it.
+    pub(super) fn real_entry(&self, name: &[u8]) -> Option<Self> {
+        let directory = self.directory().ok()?;
+        let real =
+            directory.real.as_ref().filter(|_| !directory.removed.borrow().contains(name))?;
+        real::look_up(real, name, self.volume)
+    }
+
+    /// The entries of this directory, sorted, without `.` and `..`.
+    pub(super) fn list(self: &Rc<Self>, call: &Call<'_>) -> Result<Vec<(Vec<u8>, Rc<Self>)>> {
+        let directory = self.directory()?;
+        // The real `/tmp` is full of the files of other programs. They can be opened, but are not listed.
+        let hides_real = directory.is_mount_point && self.volume == Volume::Memory;
+        let mut names: BTreeSet<_> = directory.entries.borrow().keys().cloned().collect();
+        if let Some(real) = directory.real.as_ref().filter(|_| !hides_real) {
+            names.extend(real::names(real));
+        }
+        if directory.has_generated {
+            names.extend(generated::names(call, self));
+        }
+        let entries = names.into_iter().filter_map(|name| Some((self.look_up(call, &name)?, name)));
+        let entries = entries.filter(|(inode, _)| !hides_real || inode.is_stored.get());
+        Ok(entries.map(|(inode, name)| (name, inode)).collect())
+    }
+}

@@ -1,0 +1,75 @@
+//! Making data durable. The sync of a file blocks one thread; that of a directory or of the whole disk blocks the node.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use elara_base::node::disk::DiskResult;
+
+use crate::call::{Call, OnSignal};
+use crate::errno::Result;
+use crate::files::disk;
+use crate::files::inode::{Inode, Volume};
+use crate::wait_queue::WaitQueue;
+
+/// A program has recovered from a disk error if it syncs a file at least this long after it.
+const RECOVERED_AFTER: Duration = Duration::from_secs(1);
+
+/// A background sync, for which a thread waits.
+#[derive(Debug, Default)]
+pub(super) struct RunningSync {
+    pub result: Cell<Option<DiskResult>>,
+    pub ended: WaitQueue,
+    /// The result of the system call if the sync succeeds.
+    value: usize,
+}
+
+/// Continues a call that has blocked in [`sync_file`]. `None` if it has not.
+pub(crate) fn resume_sync(call: &mut Call<'_>) -> Option<Result<usize>> {
+    let sync = Rc::clone(call.progress.state.as_ref()?.downcast_ref::<Rc<RunningSync>>()?);
+    let Some(result) = sync.result.get() else {
+        return Some(Err(call.block([&sync.ended], None, OnSignal::Wait)));
+    };
+    call.progress.state = None;
+    let now = call.now();
+    call.kernel.files.failed_at.take_if(|at| result.is_ok() && *at + RECOVERED_AFTER <= now);
+    Some(result.map(|()| sync.value).map_err(|error| disk::fail(call, error)))
+}
+
+/// Syncs a regular file, and then returns `value`. The handler must begin with [`resume_sync`].
+pub(crate) fn sync_file(call: &mut Call<'_>, inode: &Inode, value: usize) -> Result<usize> {
+    let Some(file) = inode.disk_file(call)? else { return Ok(value) };
+    inode.write_back(call)?;
+    let ticket = disk::perform(call, |disk| Ok(disk.start_sync(file)))?;
+    let sync = Rc::new(RunningSync { value, ..RunningSync::default() });
+    let earlier = call.kernel.files.syncs.insert(ticket.number, Rc::clone(&sync));
+    assert!(earlier.is_none(), "each sync has its own ticket");
+    call.progress.state = Some(Box::new(sync));
+    resume_sync(call).expect("it has just begun")
+}
+
+pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Inode) -> Result {
+    if inode.volume != Volume::Disk || !inode.is_stored.get() || !inode.is_linked() {
+        return Ok(());
+    }
+    call.end_step_first()?;
+    let path = disk::path(inode)?;
+    disk::perform(call, |disk| disk.sync_directory(&path))
+}
+
+/// Syncs every file and every directory of the disk.
+pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
+    call.end_step_first()?;
+    let mut pending = vec![Rc::clone(&call.kernel.files.root)];
+    while let Some(inode) = pending.pop() {
+        if let Ok(directory) = inode.directory() {
+            sync_directory(call, &inode)?;
+            let entries = directory.entries.borrow();
+            pending.extend(entries.values().filter(|it| it.volume == Volume::Disk).cloned());
+        } else if let Some(file) = inode.disk_file(call)? {
+            inode.write_back(call)?;
+            disk::perform(call, |disk| disk.sync(file))?;
+        }
+    }
+    Ok(())
+}
