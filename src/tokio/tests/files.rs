@@ -59,18 +59,22 @@ fn a_lock_excludes_other_descriptors() {
 }
 
 #[test]
-fn real_files_cannot_be_changed() {
-    let check = async |_| {
-        let real = std::env::current_exe()?;
-        assert_eq!(File::open(&real)?.read(&mut [0])?, 1);
-        assert_eq!(
-            kind(File::create(real.with_extension("new"))),
-            Some(ErrorKind::PermissionDenied)
-        );
-        assert_eq!(kind(fs::create_dir("../new")), Some(ErrorKind::PermissionDenied));
-        Ok(())
+fn a_change_of_a_real_file_stays_on_its_node() -> io::Result<()> {
+    let real = std::env::current_exe()?.with_extension("real");
+    let new = real.with_extension("new");
+    let check = async |node: Node| {
+        sleep(node.index * 100 * MILLISECOND).await;
+        assert_eq!(fs::read_to_string(&real)?, "text");
+        File::options().append(true).open(&real)?.write_all(b", changed")?;
+        assert_eq!(fs::read_to_string(&real)?, "text, changed");
+        File::create_new(&new).map(drop)
     };
-    expect_done(&cluster(check), 2);
+    let cluster = cluster(check);
+    fs::write(&real, "text")?;
+    expect_done(&cluster, 2);
+    assert_eq!(fs::read_to_string(&real)?, "text");
+    assert!(!fs::exists(&new)?);
+    fs::remove_file(real)
 }
 
 #[test]

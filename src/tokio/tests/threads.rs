@@ -59,6 +59,22 @@ fn threads_that_poll_in_a_loop_let_time_pass() {
 }
 
 #[test]
+fn a_thread_that_spins_without_a_system_call_lets_another_one_run() {
+    let check = async |_| {
+        static IS_SET: AtomicBool = AtomicBool::new(false);
+        thread::spawn(|| {
+            thread::sleep(MILLISECOND);
+            IS_SET.store(true, Ordering::Release);
+        });
+        while !IS_SET.load(Ordering::Acquire) {
+            std::hint::spin_loop();
+        }
+        Ok(())
+    };
+    expect_done(&cluster(check), 2);
+}
+
+#[test]
 fn the_seed_decides_the_order_of_threads_and_hash_maps() {
     let check = async |_| {
         let order = Arc::new(Mutex::new(Vec::new()));

@@ -1,6 +1,8 @@
 //! Programs in other languages as nodes.
 
 mod bounds;
+mod containment;
+mod everyday;
 mod maelstrom;
 mod processes;
 

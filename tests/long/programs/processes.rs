@@ -1,8 +1,6 @@
 //! Programs in other languages as nodes: they run as they are, a run can be repeated, and what a loss of power does to them is
 //! found.
 
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixListener};
 use std::process::Command;
 
 use elara::run::report::{RunReport, RunVerdict};
@@ -169,21 +167,6 @@ fn a_run_that_cannot_be_repeated_is_explained() {
 }
 
 #[test]
-fn a_program_changes_only_its_own_files() {
-    let folder = TempDir::new().expect("a folder for the test");
-    let file = folder.path().join("file");
-    std::fs::write(&file, "text").expect("there is room");
-    // An abstract socket belongs to the whole machine.
-    let name = format!("elara-test-{}", std::process::id());
-    let address = SocketAddr::from_abstract_name(&name).expect("a valid name");
-    let _listener = UnixListener::bind_addr(&address).expect("nobody else has this name");
-    let command = format!("python3 tests/programs/outside.py {} {name}", file.display());
-    let report = run(&command, "echo", &["coverage=[\"files.changed\"]"]);
-    assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
-    assert_eq!(std::fs::read_to_string(&file).expect("it is still there"), "text");
-}
-
-#[test]
 fn the_clocks_of_two_nodes_never_agree_exactly() {
     let report = run("python3 tests/programs/clocks.py", "unique-ids", &[]);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
@@ -201,7 +184,7 @@ fn datagrams_reach_a_node_by_its_name() {
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
 }
 
-/// One thread of it sleeps in a system call that elara does not answer, until another one has read.
+/// One thread of it waits for room in a pipe, until another one has read.
 #[test]
 fn a_thread_that_sleeps_holds_nobody_up() {
     let few = ["workload.think=2s", "workload.clients=[{ \"count\": 2 }]"];
@@ -297,21 +280,4 @@ fn a_program_that_ends_is_reported_with_its_last_words() {
     let found = &report.violations[0];
     assert_eq!(found.checker, "exit");
     assert!(found.message.contains("code 3 (no disk here)"), "{}", found.message);
-}
-
-/// Containers forbid these calls. `pidfd_getfd` has the same number everywhere.
-#[test]
-fn a_machine_that_forbids_tracing_is_an_error_and_no_violation() {
-    needs::tool("python3");
-    let ptrace = if cfg!(target_arch = "x86_64") { "101" } else { "117" };
-    for (number, name) in [(ptrace, "`ptrace`"), ("438", "`pidfd_getfd`")] {
-        let output = Command::new("python3")
-            .args(["tests/programs/forbid.py", number, env!("CARGO_BIN_EXE_elara")])
-            .args(["run", "--node", "cat", "-w", "echo"])
-            .output();
-        let output = output.expect("python starts");
-        let error = crate::common::stderr(&output);
-        assert_eq!(output.status.code(), Some(2), "{error}");
-        assert!(error.contains(name) && error.contains("--cap-add SYS_PTRACE"), "{error}");
-    }
 }
