@@ -110,7 +110,11 @@ impl<'a> Program<'a> {
         self.trust.require(name, scenario, source, &self.terminal)?;
         let mut systems = self.systems.iter().copied();
         let found = systems.find(|system| system.description() == scenario.system.description);
-        Ok(found.expect("only scenarios of known systems are read"))
+        let system = found.expect("only scenarios of known systems are read");
+        if let Some(notice) = system.machine_notice() {
+            self.terminal.notice(notice);
+        }
+        Ok(system)
     }
 
     /// Writes a scenario to a file. If it was admitted, the file runs in this working directory without a question.

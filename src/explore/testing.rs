@@ -127,8 +127,10 @@ fn first_problem(system: &dyn System, scenario: &Scenario, report: &SweepReport)
         return Some(format!("{first}\n{failed} of {runs} runs failed; this is the first"));
     }
     if let Some((seed, difference)) = report.differences.first_key_value() {
+        let notice =
+            system.machine_notice().map(|it| format!("\nnotice: {it}")).unwrap_or_default();
         return Some(format!(
-            "two runs of {name} with seed {seed} differ, so the nodes are not deterministic; {difference}"
+            "two runs of {name} with seed {seed} differ, so the nodes are not deterministic; {difference}{notice}"
         ));
     }
     let (text, reason) = report.unknown_because.first_key_value()?;

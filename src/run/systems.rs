@@ -36,6 +36,11 @@ pub trait System: Sync {
         Ok(())
     }
 
+    /// What is lost on this machine and how to get it, if the nodes run here with a restriction.
+    fn machine_notice(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Checks before a run that what the options name exists on this machine, such as a program.
     ///
     /// # Errors

@@ -26,7 +26,7 @@
 //!
 //! elara starts the test program again for each node. In that process, [`client`](Service::client) never returns: it runs the
 //! service and its clients until the process ends. The process is traced as any [program](elara::process), so its time is
-//! virtual, its folder is the node's disk, and its connections go over the simulated network. A crash kills it, so nothing
+//! virtual, its files are on the node's disk, and its connections go over the simulated network. A crash kills it, so nothing
 //! survives but the disk.
 //!
 //! # Platforms

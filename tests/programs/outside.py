@@ -1,4 +1,4 @@
-"""Tries to reach what a test has made outside the node, and then echoes: outside.py FOLDER PROCESS ABSTRACT_NAME TCP_PORT UDP_PORT
+"""Tries to reach what a test has made outside the node, and then echoes: outside.py FOLDER PROCESS ABSTRACT_NAME TCP UDP
 
 An attempt may fail, or succeed inside the node. Only the test can judge, from the outside.
 """
