@@ -64,11 +64,10 @@ pub(crate) fn fchmod(call: &mut Call<'_>, fd: Fd, mode: u32) -> Result {
 
 fn set_mode(call: &mut Call<'_>, inode: &Rc<Inode>, mode: u32) -> Result {
     ensure(inode.kind() != libc::S_IFLNK, EOPNOTSUPP)?;
-    if !ignores_changes(inode) {
-        inode.prepare_change(call)?;
-        inode.update(call, |attributes| attributes.mode = attributes.kind() | mode & 0o7777);
+    if ignores_changes(inode) {
+        return Ok(());
     }
-    Ok(())
+    inode.set_attributes(call, |attributes| attributes.mode = attributes.kind() | mode & 0o7777)
 }
 
 pub(crate) fn chown(call: &mut Call<'_>, path: PathPointer, user: u32, group: u32) -> Result {
@@ -177,10 +176,8 @@ fn set_times(
     if ignores_changes(&inode) || (inode.kind() == libc::S_IFCHR && times.is_none()) {
         return Ok(());
     }
-    inode.prepare_change(call)?;
-    inode.update(call, |attributes| {
+    inode.set_attributes(call, |attributes| {
         attributes.accessed = accessed.unwrap_or(attributes.accessed);
         attributes.modified = modified.unwrap_or(attributes.modified);
-    });
-    Ok(())
+    })
 }

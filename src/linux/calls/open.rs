@@ -61,6 +61,9 @@ pub(crate) fn openat(
         ensure(!is_exclusive, EEXIST)?;
         open_existing(call, place.existing()?, flags)?
     };
+    if let Some(file) = description.downcast::<OpenFile>().filter(|_| !has(libc::O_PATH)) {
+        file.notify_opened(flags);
+    }
     call.install_description(description, has(libc::O_CLOEXEC))
 }
 

@@ -72,18 +72,14 @@ fn set(
     }
     let space: usize = extended.iter().map(|(name, value)| 8 + name.len() + value.len()).sum();
     ensure(space as u64 <= BLOCK_SIZE, ENOSPC)?;
-    inode.prepare_change(call)?;
-    inode.update(call, |attributes| attributes.extended = extended);
-    Ok(())
+    inode.set_attributes(call, |attributes| attributes.extended = extended)
 }
 
 fn remove(call: &mut Call<'_>, inode: &Rc<Inode>, name: PathPointer) -> Result {
     let name = read_name(call, name)?;
     check_writable(inode, &name)?;
     ensure(inode.attributes.borrow().extended.contains_key(&name), ENODATA)?;
-    inode.prepare_change(call)?;
-    inode.update(call, |attributes| _ = attributes.extended.remove(&name));
-    Ok(())
+    inode.set_attributes(call, |attributes| _ = attributes.extended.remove(&name))
 }
 
 fn get(

@@ -13,6 +13,7 @@ use nix::unistd::{Whence, lseek};
 
 use crate::errno::Result;
 use crate::files::pages::Pages;
+use crate::memory::PAGE;
 
 /// The most bytes that elara holds at once when it copies or compares.
 pub(super) const CHUNK: u64 = 1 << 20;
@@ -60,7 +61,7 @@ impl Cache {
     }
 
     /// The parts of the file that may hold data, in chunks. Where holes are depends on the real machine, so no program sees it.
-    pub fn data(&self) -> Vec<(u64, usize)> {
+    fn data(&self) -> Vec<(u64, usize)> {
         let mut end = 0;
         let runs = std::iter::from_fn(|| {
             let start = lseek(&self.file, end, Whence::SeekData).ok()?;
@@ -68,6 +69,20 @@ impl Cache {
             Some(start as u64..end as u64)
         });
         runs.flat_map(chunks).collect()
+    }
+
+    /// The parts of pages within a range that are not all zeros: the offset and the length of each.
+    pub fn nonzero_pages(&self, range: Range<u64>) -> Result<Vec<(u64, usize)>> {
+        let mut pages = Vec::new();
+        for (offset, length) in self.data() {
+            for page in (offset..offset + length as u64).step_by(PAGE as usize) {
+                let (start, end) = (page.max(range.start), (page + PAGE).min(range.end));
+                let mut bytes = vec![0; end.saturating_sub(start) as usize];
+                let count = self.file.read_at(&mut bytes, start)?;
+                pages.extend(bytes.iter().any(|&byte| byte != 0).then_some((start, count)));
+            }
+        }
+        Ok(pages)
     }
 
     /// Begins to look for stores, unless it does already.

@@ -112,7 +112,7 @@ impl Inode {
     }
 
     /// Changes its attributes, and with them the time of the last change.
-    pub fn update(&self, call: &mut Call<'_>, change: impl FnOnce(&mut Attributes)) {
+    pub(super) fn update(&self, call: &mut Call<'_>, change: impl FnOnce(&mut Attributes)) {
         let mut attributes = self.attributes.borrow_mut();
         attributes.changed = now(call);
         change(&mut attributes);
@@ -125,5 +125,20 @@ impl Inode {
     /// Its content or its entries have changed.
     pub fn touch(&self, call: &mut Call<'_>) {
         self.update(call, |attributes| attributes.modified = attributes.changed);
+        if !self.is_directory() {
+            self.notify(libc::IN_MODIFY);
+        }
+    }
+
+    /// Changes its attributes at a program's request. It may block.
+    pub fn set_attributes(
+        self: &Rc<Self>,
+        call: &mut Call<'_>,
+        change: impl FnOnce(&mut Attributes),
+    ) -> Result {
+        self.prepare_change(call)?;
+        self.update(call, change);
+        self.notify(libc::IN_ATTRIB);
+        Ok(())
     }
 }

@@ -147,6 +147,8 @@ impl Inode {
             let used = call.kernel.files.memory_used();
             ensure(used + bytes.len() as u64 <= MEMORY_VOLUME_BYTES, ENOSPC)?;
             pages.write(offset, bytes);
+        } else {
+            ensure(end <= MEMORY_VOLUME_BYTES, ENOSPC)?;
         }
         content.size = content.size.max(end);
         content.cache.as_mut().map_or(Ok(()), |cache| cache.write(offset, bytes))
@@ -172,13 +174,18 @@ impl Inode {
         content.cache.as_mut().map_or(Ok(()), |cache| cache.set_size(size))
     }
 
-    /// Makes the bytes of a range zero. Those on the disk keep their space.
+    /// Makes the bytes of a range zero. They keep their space.
     pub fn zero(&self, call: &mut Call<'_>, mut range: Range<u64>) -> Result {
+        let cached =
+            self.content()?.borrow().cache.as_ref().map(|it| it.nonzero_pages(range.clone()));
+        if let Some(pages) = cached {
+            return pages?
+                .into_iter()
+                .try_for_each(|(offset, length)| self.write(call, offset, &vec![0; length]));
+        }
         while let Some(run) = self.next_data(call, range.start)?.filter(|it| it.start < range.end) {
             for (offset, length) in chunks(run.start..run.end.min(range.end)) {
-                if self.read(call, offset, length)?.iter().any(|&byte| byte != 0) {
-                    self.write(call, offset, &vec![0; length])?;
-                }
+                self.write(call, offset, &vec![0; length])?;
             }
             range.start = run.end;
         }

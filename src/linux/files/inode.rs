@@ -17,6 +17,7 @@ use crate::files::content::Content;
 use crate::files::devices::Device;
 use crate::files::generated::Generated;
 use crate::files::locks::Locks;
+use crate::files::notify::Watches;
 use crate::identity::{GROUP, USER};
 use crate::terminals::slave_status;
 
@@ -46,6 +47,7 @@ pub(crate) struct Inode {
     pub may_get_first_name: Cell<bool>,
     pub body: Body,
     pub locks: Locks,
+    pub(super) watches: Watches,
     /// A generated inode is not an entry of its directory, which may be generated too. So it keeps that alive.
     pub generated_in: Option<Rc<Self>>,
 }
@@ -88,6 +90,7 @@ impl Inode {
             may_get_first_name: Cell::new(false),
             body,
             locks: Locks::default(),
+            watches: Watches::default(),
             generated_in: None,
         }
     }

@@ -48,6 +48,7 @@ pub(crate) fn create(
     };
     place.directory.attach(&place.name, &inode);
     place.directory.touch(call);
+    place.directory.notify_entry(libc::IN_CREATE, &place.name, &inode, 0);
     Ok(inode)
 }
 
@@ -100,6 +101,7 @@ pub(crate) fn link(call: &mut Call<'_>, inode: &Rc<Inode>, place: &Place) -> Res
     }
     inode.may_get_first_name.set(false);
     place.directory.attach(&place.name, inode);
+    place.directory.notify_entry(libc::IN_CREATE, &place.name, inode, 0);
     place.directory.touch(call);
     inode.update(call, |_| {});
     Ok(())
@@ -117,6 +119,8 @@ pub(crate) fn remove(call: &mut Call<'_>, place: &Place, is_directory: bool) -> 
         disk::perform(call, |disk| disk.remove(&path))?;
     }
     place.directory.detach(&place.name);
+    inode.notify_unlinked();
+    place.directory.notify_entry(libc::IN_DELETE, &place.name, &inode, 0);
     place.directory.touch(call);
     inode.update(call, |_| {});
     Ok(())
@@ -158,13 +162,25 @@ pub(crate) fn rename(call: &mut Call<'_>, from: &Place, to: &Place, flags: u32) 
         to.directory.detach(&to.name);
     }
     to.directory.attach(&to.name, &moved);
+    notify_moved(call, &moved, from, to);
     if let Some(swapped) = swapped {
         from.directory.attach(&from.name, swapped);
+        notify_moved(call, swapped, to, from);
+    } else if let Some(replaced) = other {
+        replaced.notify_unlinked();
     }
     from.directory.touch(call);
     to.directory.touch(call);
     moved.update(call, |_| {});
     Ok(())
+}
+
+fn notify_moved(call: &mut Call<'_>, inode: &Inode, from: &Place, to: &Place) {
+    let cookie = &mut call.kernel.files.last_cookie;
+    *cookie = cookie.wrapping_add(1);
+    from.directory.notify_entry(libc::IN_MOVED_FROM, &from.name, inode, *cookie);
+    to.directory.notify_entry(libc::IN_MOVED_TO, &to.name, inode, *cookie);
+    inode.notify_entry(libc::IN_MOVE_SELF, &[], inode, 0);
 }
 
 fn rename_on_disk(call: &mut Call<'_>, from: &Place, to: &Place, is_exchange: bool) -> Result {

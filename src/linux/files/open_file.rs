@@ -35,6 +35,8 @@ pub(crate) struct OpenFile {
     generated: RefCell<Option<Vec<u8>>>,
     /// It keeps a real file open.
     real: Option<Rc<std::fs::File>>,
+    /// The event of inotify that its closing causes, or 0.
+    closing_event: Cell<u32>,
 }
 
 #[derive(Debug)]
@@ -64,6 +66,7 @@ impl OpenFile {
             entries: RefCell::default(),
             generated: RefCell::default(),
             real: None,
+            closing_event: Cell::new(0),
             inode,
         }
     }
@@ -75,6 +78,13 @@ impl OpenFile {
         let mut file = Self::new(call, inode);
         file.real = real;
         Ok(file)
+    }
+
+    /// A program has opened it with these flags.
+    pub fn notify_opened(&self, flags: i32) {
+        let writes = flags & libc::O_ACCMODE != libc::O_RDONLY;
+        self.closing_event.set(if writes { libc::IN_CLOSE_WRITE } else { libc::IN_CLOSE_NOWRITE });
+        self.inode.notify(libc::IN_OPEN);
     }
 
     /// The entries of a directory. The node's own directories have an order that the seed decides.
@@ -108,6 +118,9 @@ impl OpenFile {
             if bytes.len() < length {
                 break;
             }
+        }
+        if count > 0 {
+            self.inode.notify(libc::IN_ACCESS);
         }
         Ok(count)
     }
@@ -258,5 +271,6 @@ impl File for OpenFile {
 impl Drop for OpenFile {
     fn drop(&mut self) {
         self.inode.locks.release_through(self.id);
+        self.inode.notify(self.closing_event.get());
     }
 }
