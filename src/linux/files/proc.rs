@@ -1,32 +1,119 @@
 //! The content of `/proc` and `/sys`, and the generated files of `/etc`. See proc(5).
+//!
+//! They describe the node, and nothing of the real machine. A file that is not listed here does not exist. All are read-only.
+
+mod etc;
+mod machine;
+mod process;
+mod real;
 
 use std::rc::Rc;
 
 use crate::arguments::Fd;
 use crate::call::Call;
 use crate::files::generated::Generated;
+use crate::files::proc::process::Task;
+use crate::processes::Pid;
+
+/// Where a file with a fixed path gets its content.
+#[derive(Clone, Copy)]
+enum Source {
+    Text(&'static str),
+    Computed(fn(&Call<'_>) -> String),
+    /// A symbolic link with this target.
+    Link(&'static str),
+}
 
 /// What is at an absolute path, given by its components. For `["etc"]`, a directory adds its names to the real ones.
 pub(super) fn find(call: &Call<'_>, path: &[&str]) -> Option<Generated> {
-    let directory =
-        |names: &[&str]| Generated::Directory(names.iter().map(|&it| it.into()).collect());
-    let ["proc", rest @ ..] = path else { return None };
-    let (id, rest) = match rest {
-        [] => return Some(directory(&["self"])),
-        ["self"] => return Some(Generated::Link(call.pid.to_string().into())),
-        [id, rest @ ..] => (id.parse().ok()?, rest),
-    };
-    let process = call.kernel.processes.get(&id)?;
-    Some(match rest {
-        [] => directory(&["cwd", "exe", "fd"]),
-        ["cwd"] => Generated::Link(process.directories.working.path()?),
-        ["exe"] => Generated::Link(process.program.executable.clone()),
-        ["fd"] => Generated::Directory(
-            process.descriptors.iter().map(|(fd, _)| fd.0.to_string()).collect(),
-        ),
-        ["fd", fd] => {
-            Generated::Descriptor(Rc::clone(process.descriptors.get(Fd(fd.parse().ok()?)).ok()?))
+    match *path {
+        ["proc"] => {
+            let mut names = fixed_names(machine::FILES, "/proc");
+            names.extend(["self", "thread-self"].map(String::from));
+            names.extend(call.kernel.processes.keys().map(Pid::to_string));
+            Some(Generated::Directory(names))
         }
+        ["proc", "self"] => Some(Generated::Link(call.pid.to_string().into())),
+        ["proc", "thread-self"] => Some(Generated::Link(format!("{}/task/{}", call.pid, call.tid).into())),
+        ["proc", name, ref rest @ ..] if number(name).is_some() => {
+            let id = number(name)?;
+            // As in Linux, the directory of a thread is there, though it is not listed.
+            let pid = call.kernel.threads.get(&id).map_or(id, |thread| thread.process);
+            find_in_task(Task { call, process: call.kernel.processes.get(&pid)?, id, is_thread: false }, rest)
+        }
+        ["etc", ..] => find_fixed(call, etc::FILES, path),
+        _ => find_fixed(call, machine::FILES, path),
+    }
+}
+
+/// A name that is a number in its one usual form: without a sign or leading zeros.
+fn number(name: &str) -> Option<i32> {
+    name.parse().ok().filter(|number: &i32| *number >= 0 && number.to_string() == name)
+}
+
+fn find_fixed(call: &Call<'_>, files: &[(&str, Source)], path: &[&str]) -> Option<Generated> {
+    let path = format!("/{}", path.join("/"));
+    match files.iter().find(|(name, _)| *name == path).map(|(_, source)| *source) {
+        Some(Source::Text(text)) => Some(Generated::File(text.into())),
+        Some(Source::Computed(compute)) => Some(Generated::File(compute(call).into())),
+        Some(Source::Link(target)) => Some(Generated::Link(target.into())),
+        None => Some(fixed_names(files, &path)).filter(|names| !names.is_empty()).map(Generated::Directory),
+    }
+}
+
+/// The names in a directory. It exists only through the files below it.
+fn fixed_names(files: &[(&str, Source)], directory: &str) -> Vec<String> {
+    let below = files.iter().filter_map(|(path, _)| path.strip_prefix(directory)?.strip_prefix('/'));
+    let mut names: Vec<_> = below.filter_map(|rest| rest.split('/').next()).map(String::from).collect();
+    names.dedup();
+    names
+}
+
+fn find_in_task(task: Task<'_, '_>, path: &[&str]) -> Option<Generated> {
+    let Task { call, process, is_thread, .. } = task;
+    let is_alive = process.end.is_none();
+    // The first thread stays listed until its process is reaped.
+    let threads = || {
+        let later = call.kernel.threads_of(process.id).map(|thread| thread.id).filter(|&id| id != process.id);
+        [process.id].into_iter().chain(later)
+    };
+    Some(match *path {
+        [] => {
+            let others = ["cwd", "exe", "fd", "net", "root"].into_iter().chain((!is_thread).then_some("task"));
+            let names = process::FILES.iter().map(|(name, _)| *name).chain(others);
+            Generated::Directory(names.map(String::from).collect())
+        }
+        ["cwd"] if is_alive => Generated::Link(process.directories.working.path()?),
+        ["exe"] if is_alive => Generated::Link(process.program.executable.clone()),
+        ["root"] if is_alive => Generated::Link(b"/".into()),
+        ["fd"] => Generated::Directory(process.descriptors.iter().map(|(fd, _)| fd.0.to_string()).collect()),
+        ["fd", fd] => Generated::Descriptor(Rc::clone(process.descriptors.get(Fd(number(fd)?)).ok()?)),
+        ["net"] => Generated::Link(b"/proc/net".into()),
+        ["task"] if !is_thread => Generated::Directory(threads().map(|id| id.to_string()).collect()),
+        ["task", name, ref rest @ ..] if !is_thread => {
+            let id = number(name).filter(|&id| threads().any(|thread| thread == id))?;
+            find_in_task(Task { id, is_thread: true, ..task }, rest)?
+        }
+        [name] => Generated::File(process::FILES.iter().find(|(file, _)| *file == name)?.1(task)),
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fixed_paths_are_sorted_so_that_each_directory_is_listed_once() {
+        for files in [machine::FILES, etc::FILES] {
+            assert!(files.is_sorted_by(|(earlier, _), (later, _)| earlier < later));
+        }
+        assert_eq!(fixed_names(machine::FILES, "/sys"), ["devices", "kernel"]);
+        assert!(fixed_names(machine::FILES, "/proc/sy").is_empty());
+    }
+
+    #[test]
+    fn a_number_has_one_name() {
+        assert_eq!(["0", "12", "012", "+12", "-1", "x"].map(number), [Some(0), Some(12), None, None, None, None]);
+    }
 }

@@ -1,8 +1,13 @@
 // The facts that a program learns about itself, its machine and the time. Their values differ, but their sources must agree.
 #include "probe.h"
 
+#include <dirent.h>
 #include <limits.h>
+#include <pwd.h>
 #include <sched.h>
+#include <sys/auxv.h>
+#include <sys/resource.h>
+#include <sys/stat.h>
 #include <sys/sysinfo.h>
 #include <sys/time.h>
 #include <sys/utsname.h>
@@ -63,6 +68,102 @@ static void probe_proc_files(void) {
     say_status("exe", readlink("/proc/self/exe", path, sizeof path));
 }
 
+// The start of a file, as a text that is valid until the next call.
+static const char *text_of(const char *path) {
+    static char text[8192];
+    const int fd = MUST(open(path, O_RDONLY));
+    text[MUST(read(fd, text, sizeof text - 1))] = '\0';
+    close(fd);
+    return text;
+}
+
+// The number after a label in a file, or -1.
+static long number_after(const char *path, const char *label, int base) {
+    const char *const found = strstr(text_of(path), label);
+    return found == NULL ? -1 : strtol(found + strlen(label), NULL, base);
+}
+
+// The files about a process agree with its system calls. proc_pid_stat(5), proc_pid_status(5), proc_pid_limits(5)
+static void probe_proc_status(void) {
+    struct rlimit limit;
+    struct stat directory;
+    int parent = 0, group = 0, fields = 1;
+    char state = '?';
+    MUST(pthread_setname_np(pthread_self(), "a (name)"));
+    MUST(getrlimit(RLIMIT_NOFILE, &limit));
+    MUST(stat("/proc/self", &directory));
+    signal(SIGUSR1, SIG_IGN);
+    umask(027);
+    const char *const rest = strrchr(text_of("/proc/self/stat"), ')');
+    sscanf(rest, ") %c %d %d", &state, &parent, &group);
+    for (const char *next = rest; *next != '\0'; next++) fields += *next == ' ';
+    say("state %c, %d fields after the id", state, fields);
+    say_whether("the parent and the group agree", parent == getppid() && group == getpgrp());
+    say_whether("the name agrees", strcmp(text_of("/proc/self/comm"), "a (name)\n") == 0);
+    say_whether("the user agrees", number_after("/proc/self/status", "Uid:", 10) == getuid() && directory.st_uid == getuid());
+    say_whether("SIGUSR1 is ignored", number_after("/proc/self/status", "SigIgn:", 16) >> (SIGUSR1 - 1) & 1);
+    say("umask: %lo", number_after("/proc/self/status", "Umask:", 8));
+    say_whether("the limit agrees", number_after("/proc/self/limits", "Max open files", 10) == (long)limit.rlim_cur);
+}
+
+static void *look_at_own_thread(void *unused) {
+    int entries = 0;
+    DIR *const threads = opendir("/proc/self/task");
+    while (readdir(threads) != NULL) entries++;
+    say("entries: %d, threads: %ld", entries, number_after("/proc/self/status", "Threads:", 10));
+    say_whether("thread-self agrees", atoi(text_of("/proc/thread-self/stat")) == gettid());
+    return unused;
+}
+
+// Each thread has a directory. proc_pid_task(5)
+static void probe_proc_threads(void) {
+    pthread_join(start_thread(look_at_own_thread, NULL), NULL);
+}
+
+// A zombie has a state and no command line, until it is reaped. proc_pid_stat(5), proc_pid_cmdline(5)
+static void probe_proc_zombie(void) {
+    char path[64];
+    siginfo_t information;
+    const pid_t child = start_child();
+    if (child == 0) _exit(0);
+    MUST(waitid(P_PID, child, &information, WEXITED | WNOWAIT));
+    snprintf(path, sizeof path, "/proc/%d/stat", child);
+    say("state: %c", strrchr(text_of(path), ')')[2]);
+    snprintf(path, sizeof path, "/proc/%d/cmdline", child);
+    say("command line: '%s'", text_of(path));
+    join_child(child);
+    say_status("open", open(path, O_RDONLY));
+}
+
+// The C library finds the first thread's stack in /proc/self/maps. pthread_getattr_np(3)
+static void probe_main_stack(void) {
+    pthread_attr_t attributes;
+    void *start = NULL;
+    size_t size = 0;
+    say_result("pthread_getattr_np", pthread_getattr_np(pthread_self(), &attributes));
+    pthread_attr_getstack(&attributes, &start, &size);
+    say_whether("it contains a local variable", (char *)start < (char *)&size && (char *)&size < (char *)start + size);
+}
+
+// The auxiliary vector in /proc is the one that the program got. proc_pid_auxv(5)
+static void probe_proc_auxv(void) {
+    unsigned long entry[2];
+    const int fd = MUST(open("/proc/self/auxv", O_RDONLY));
+    while (MUST(read(fd, entry, sizeof entry)) == sizeof entry) {
+        if (entry[0] == AT_PAGESZ || entry[0] == AT_UID) say_whether("it agrees", entry[1] == getauxval(entry[0]));
+    }
+}
+
+// Root has a name, and each random UUID is new. getpwuid(3), random(4)
+static void probe_names_and_ids(void) {
+    char first[64];
+    const struct passwd *const root = getpwuid(0);
+    say("user 0: %s", root == NULL ? "none" : root->pw_name);
+    snprintf(first, sizeof first, "%.60s", text_of("/proc/sys/kernel/random/uuid"));
+    say("a UUID has %zu bytes", strlen(first));
+    say_whether("the next is the same", strcmp(first, text_of("/proc/sys/kernel/random/uuid")) == 0);
+}
+
 // The call time also stores its result. time(2)
 static void probe_time_pointer(void) {
     time_t stored = 0;
@@ -117,6 +218,12 @@ const struct probe identity_time_probes[] = {
     SOLO(cpu_counts),
     SOLO(memory_size),
     SOLO(proc_files),
+    SOLO(proc_status),
+    SOLO(proc_threads),
+    SOLO(proc_zombie),
+    SOLO(main_stack),
+    SOLO(proc_auxv),
+    SOLO(names_and_ids),
     SOLO(time_pointer),
     SOLO(clocks_agree),
     SOLO(clock_tai),
