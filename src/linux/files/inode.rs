@@ -221,7 +221,10 @@ impl Inode {
         };
         let blocks = self.data_bytes(call).next_multiple_of(BLOCK_SIZE) / 512;
         let Attributes { mode, accessed, modified, changed, .. } = *self.attributes.borrow();
-        let (user, group) = if self.volume == Volume::System { (0, 0) } else { (USER, GROUP) };
+        let is_about_process =
+            || self.path().is_some_and(|path| super::proc::is_about_process(&path));
+        let belongs_to_root = self.volume == Volume::System && !is_about_process();
+        let (user, group) = if belongs_to_root { (0, 0) } else { (USER, GROUP) };
         Ok(Status {
             device: self.volume as u64,
             inode: self.number,

@@ -34,16 +34,26 @@ pub(super) fn find(call: &Call<'_>, path: &[&str]) -> Option<Generated> {
             Some(Generated::Directory(names))
         }
         ["proc", "self"] => Some(Generated::Link(call.pid.to_string().into())),
-        ["proc", "thread-self"] => Some(Generated::Link(format!("{}/task/{}", call.pid, call.tid).into())),
+        ["proc", "thread-self"] => {
+            Some(Generated::Link(format!("{}/task/{}", call.pid, call.tid).into()))
+        }
         ["proc", name, ref rest @ ..] if number(name).is_some() => {
             let id = number(name)?;
             // As in Linux, the directory of a thread is there, though it is not listed.
             let pid = call.kernel.threads.get(&id).map_or(id, |thread| thread.process);
-            find_in_task(Task { call, process: call.kernel.processes.get(&pid)?, id, is_thread: false }, rest)
+            find_in_task(
+                Task { call, process: call.kernel.processes.get(&pid)?, id, is_thread: false },
+                rest,
+            )
         }
         ["etc", ..] => find_fixed(call, etc::FILES, path),
         _ => find_fixed(call, machine::FILES, path),
     }
+}
+
+/// Whether an absolute path is in the directory of a process. Its owner is that of the process, which is how `ps` finds the user.
+pub(super) fn is_about_process(path: &[u8]) -> bool {
+    path.strip_prefix(b"/proc/").and_then(<[u8]>::first).is_some_and(u8::is_ascii_digit)
 }
 
 /// A name that is a number in its one usual form: without a sign or leading zeros.
@@ -57,14 +67,18 @@ fn find_fixed(call: &Call<'_>, files: &[(&str, Source)], path: &[&str]) -> Optio
         Some(Source::Text(text)) => Some(Generated::File(text.into())),
         Some(Source::Computed(compute)) => Some(Generated::File(compute(call).into())),
         Some(Source::Link(target)) => Some(Generated::Link(target.into())),
-        None => Some(fixed_names(files, &path)).filter(|names| !names.is_empty()).map(Generated::Directory),
+        None => Some(fixed_names(files, &path))
+            .filter(|names| !names.is_empty())
+            .map(Generated::Directory),
     }
 }
 
 /// The names in a directory. It exists only through the files below it.
 fn fixed_names(files: &[(&str, Source)], directory: &str) -> Vec<String> {
-    let below = files.iter().filter_map(|(path, _)| path.strip_prefix(directory)?.strip_prefix('/'));
-    let mut names: Vec<_> = below.filter_map(|rest| rest.split('/').next()).map(String::from).collect();
+    let below =
+        files.iter().filter_map(|(path, _)| path.strip_prefix(directory)?.strip_prefix('/'));
+    let mut names: Vec<_> =
+        below.filter_map(|rest| rest.split('/').next()).map(String::from).collect();
     names.dedup();
     names
 }
@@ -74,22 +88,34 @@ fn find_in_task(task: Task<'_, '_>, path: &[&str]) -> Option<Generated> {
     let is_alive = process.end.is_none();
     // The first thread stays listed until its process is reaped.
     let threads = || {
-        let later = call.kernel.threads_of(process.id).map(|thread| thread.id).filter(|&id| id != process.id);
+        let later = call
+            .kernel
+            .threads_of(process.id)
+            .map(|thread| thread.id)
+            .filter(|&id| id != process.id);
         [process.id].into_iter().chain(later)
     };
     Some(match *path {
         [] => {
-            let others = ["cwd", "exe", "fd", "net", "root"].into_iter().chain((!is_thread).then_some("task"));
+            let others = ["cwd", "exe", "fd", "net", "root"]
+                .into_iter()
+                .chain((!is_thread).then_some("task"));
             let names = process::FILES.iter().map(|(name, _)| *name).chain(others);
             Generated::Directory(names.map(String::from).collect())
         }
         ["cwd"] if is_alive => Generated::Link(process.directories.working.path()?),
         ["exe"] if is_alive => Generated::Link(process.program.executable.clone()),
         ["root"] if is_alive => Generated::Link(b"/".into()),
-        ["fd"] => Generated::Directory(process.descriptors.iter().map(|(fd, _)| fd.0.to_string()).collect()),
-        ["fd", fd] => Generated::Descriptor(Rc::clone(process.descriptors.get(Fd(number(fd)?)).ok()?)),
+        ["fd"] => Generated::Directory(
+            process.descriptors.iter().map(|(fd, _)| fd.0.to_string()).collect(),
+        ),
+        ["fd", fd] => {
+            Generated::Descriptor(Rc::clone(process.descriptors.get(Fd(number(fd)?)).ok()?))
+        }
         ["net"] => Generated::Link(b"/proc/net".into()),
-        ["task"] if !is_thread => Generated::Directory(threads().map(|id| id.to_string()).collect()),
+        ["task"] if !is_thread => {
+            Generated::Directory(threads().map(|id| id.to_string()).collect())
+        }
         ["task", name, ref rest @ ..] if !is_thread => {
             let id = number(name).filter(|&id| threads().any(|thread| thread == id))?;
             find_in_task(Task { id, is_thread: true, ..task }, rest)?
@@ -114,6 +140,9 @@ mod tests {
 
     #[test]
     fn a_number_has_one_name() {
-        assert_eq!(["0", "12", "012", "+12", "-1", "x"].map(number), [Some(0), Some(12), None, None, None, None]);
+        assert_eq!(
+            ["0", "12", "012", "+12", "-1", "x"].map(number),
+            [Some(0), Some(12), None, None, None, None]
+        );
     }
 }

@@ -7,9 +7,9 @@ use elara_base::primitives::ids::NodeId;
 
 use crate::call::Call;
 use crate::files::HOME;
+use crate::files::proc::Source::{self, Computed, Link, Text};
 use crate::identity::{GROUP, USER, USER_NAME};
 use crate::network::address_of;
-use crate::files::proc::Source::{self, Computed, Link, Text};
 
 /// The files, by path.
 pub(super) const FILES: &[(&str, Source)] = &[
@@ -22,7 +22,12 @@ pub(super) const FILES: &[(&str, Source)] = &[
     ("/etc/localtime", Link("/usr/share/zoneinfo/Etc/UTC")),
     ("/etc/machine-id", Computed(machine_id)),
     ("/etc/mtab", Link("../proc/self/mounts")),
-    ("/etc/nsswitch.conf", Text("passwd: files\ngroup: files\nhosts: files\nnetworks: files\nprotocols: files\nservices: files\n")),
+    (
+        "/etc/nsswitch.conf",
+        Text(
+            "passwd: files\ngroup: files\nhosts: files\nnetworks: files\nprotocols: files\nservices: files\n",
+        ),
+    ),
     ("/etc/passwd", Computed(users)),
     // There is no name server. A resolver that asks this one anyway is refused at once.
     ("/etc/resolv.conf", Text("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n")),

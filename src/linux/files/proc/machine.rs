@@ -10,9 +10,12 @@ use elara_base::primitives::digest::Digest;
 use crate::call::Call;
 use crate::calls::process::TASKS_MAX;
 use crate::clock::ClockKind;
-use crate::identity::{FREE_MEMORY_BYTES, MEMORY_BYTES, RELEASE, VERSION};
 use crate::files::proc::Source::{self, Computed, Link, Text};
 use crate::files::proc::process::{is_runnable, ticks};
+use crate::identity::{MEMORY_BYTES, RELEASE, VERSION};
+
+/// The real use of memory differs between runs.
+const FREE_MEMORY_BYTES: u64 = MEMORY_BYTES / 4 * 3;
 
 /// The files, by path.
 pub(super) const FILES: &[(&str, Source)] = &[
@@ -20,7 +23,10 @@ pub(super) const FILES: &[(&str, Source)] = &[
     ("/proc/cmdline", Text("\n")),
     ("/proc/cpuinfo", Text(PROCESSOR)),
     ("/proc/diskstats", Text("")),
-    ("/proc/filesystems", Text("nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\nnodev\tdevtmpfs\n\text4\n")),
+    (
+        "/proc/filesystems",
+        Text("nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\nnodev\tdevtmpfs\n\text4\n"),
+    ),
     ("/proc/loadavg", Computed(load)),
     ("/proc/meminfo", Computed(memory)),
     ("/proc/mounts", Link("self/mounts")),
@@ -34,7 +40,10 @@ pub(super) const FILES: &[(&str, Source)] = &[
     ("/proc/sys/fs/nr_open", Text("1048576\n")),
     ("/proc/sys/fs/pipe-max-size", Text("1048576\n")),
     ("/proc/sys/kernel/cap_last_cap", Text("40\n")),
-    ("/proc/sys/kernel/hostname", Computed(|call| format!("{}\n", call.kernel.identity.host_name()))),
+    (
+        "/proc/sys/kernel/hostname",
+        Computed(|call| format!("{}\n", call.kernel.identity.host_name())),
+    ),
     ("/proc/sys/kernel/ngroups_max", Text("65536\n")),
     ("/proc/sys/kernel/osrelease", Computed(|_| format!("{RELEASE}\n"))),
     ("/proc/sys/kernel/ostype", Text("Linux\n")),
@@ -62,7 +71,10 @@ pub(super) const FILES: &[(&str, Source)] = &[
     ("/sys/devices/system/cpu/online", Text("0\n")),
     ("/sys/devices/system/cpu/possible", Text("0\n")),
     ("/sys/devices/system/cpu/present", Text("0\n")),
-    ("/sys/kernel/mm/transparent_hugepage/defrag", Text("always defer defer+madvise madvise [never]\n")),
+    (
+        "/sys/kernel/mm/transparent_hugepage/defrag",
+        Text("always defer defer+madvise madvise [never]\n"),
+    ),
     ("/sys/kernel/mm/transparent_hugepage/enabled", Text("always madvise [never]\n")),
     ("/sys/kernel/mm/transparent_hugepage/hpage_pmd_size", Text("2097152\n")),
 ];
@@ -86,9 +98,16 @@ const ROUTES: &str = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\t
     eth0\t00000000\t00000000\t0001\t0\t0\t0\t00000000\t0\t0\t0\n";
 
 fn memory(_: &Call<'_>) -> String {
-    let sizes = [("MemTotal", MEMORY_BYTES), ("MemFree", FREE_MEMORY_BYTES), ("MemAvailable", FREE_MEMORY_BYTES)];
+    let sizes = [
+        ("MemTotal", MEMORY_BYTES),
+        ("MemFree", FREE_MEMORY_BYTES),
+        ("MemAvailable", FREE_MEMORY_BYTES),
+    ];
     let unused = "Buffers Cached SwapCached Active Inactive SwapTotal SwapFree Dirty Shmem Slab SReclaimable Committed_AS";
-    let sizes = sizes.into_iter().chain(unused.split(' ').map(|name| (name, 0))).chain([("Hugepagesize", 2 << 20)]);
+    let sizes = sizes
+        .into_iter()
+        .chain(unused.split(' ').map(|name| (name, 0)))
+        .chain([("Hugepagesize", 2 << 20)]);
     sizes.fold(String::new(), |mut text, (name, bytes)| {
         writeln!(text, "{:16}{:8} kB", format!("{name}:"), bytes >> 10).expect("a string grows");
         text
@@ -97,7 +116,12 @@ fn memory(_: &Call<'_>) -> String {
 
 /// The times for which the processor has been busy and idle. Only the processes that still exist count.
 fn processor_times(call: &Call<'_>) -> (Duration, Duration) {
-    let busy = call.kernel.processes.values().map(|process| process.processor_time + process.children_time).sum();
+    let busy = call
+        .kernel
+        .processes
+        .values()
+        .map(|process| process.processor_time + process.children_time)
+        .sum();
     (busy, call.kernel.clock.read(ClockKind::Monotonic).saturating_sub(busy))
 }
 
@@ -107,17 +131,27 @@ fn runnable_threads(call: &Call<'_>) -> usize {
 
 fn uptime(call: &Call<'_>) -> String {
     let seconds = |time: Duration| format!("{}.{:02}", time.as_secs(), time.subsec_millis() / 10);
-    format!("{} {}\n", seconds(call.kernel.clock.read(ClockKind::Monotonic)), seconds(processor_times(call).1))
+    format!(
+        "{} {}\n",
+        seconds(call.kernel.clock.read(ClockKind::Monotonic)),
+        seconds(processor_times(call).1)
+    )
 }
 
 fn load(call: &Call<'_>) -> String {
-    format!("0.00 0.00 0.00 {}/{} {}\n", runnable_threads(call), call.kernel.threads.len(), call.kernel.last_pid)
+    format!(
+        "0.00 0.00 0.00 {}/{} {}\n",
+        runnable_threads(call),
+        call.kernel.threads.len(),
+        call.kernel.last_pid
+    )
 }
 
 fn statistics(call: &Call<'_>) -> String {
     let (clock, (busy, idle)) = (&call.kernel.clock, processor_times(call));
     let times = format!("{} 0 0 {} 0 0 0 0 0 0", ticks(busy), ticks(idle));
-    let booted = clock.read(ClockKind::Wall).saturating_sub(clock.read(ClockKind::Monotonic)).as_secs();
+    let booted =
+        clock.read(ClockKind::Wall).saturating_sub(clock.read(ClockKind::Monotonic)).as_secs();
     let (created, running) = (call.kernel.last_pid, runnable_threads(call));
     format!(
         "cpu  {times}\ncpu0 {times}\nintr 0\nctxt 0\nbtime {booted}\n\
@@ -140,7 +174,14 @@ fn random_id(call: &Call<'_>) -> String {
 /// A line with a UUID of version 4 (RFC 9562).
 fn uuid(high: u64, low: u64) -> String {
     let digits = format!("{:016x}{:016x}", high & !0xf000 | 0x4000, low >> 2 | 1 << 63);
-    format!("{}-{}-{}-{}-{}\n", &digits[..8], &digits[8..12], &digits[12..16], &digits[16..20], &digits[20..])
+    format!(
+        "{}-{}-{}-{}-{}\n",
+        &digits[..8],
+        &digits[8..12],
+        &digits[12..16],
+        &digits[16..20],
+        &digits[20..]
+    )
 }
 
 #[cfg(test)]

@@ -10,10 +10,10 @@ use nix::libc;
 use crate::call::Call;
 use crate::calls::resources::{RESIDENT_KIB, TICK};
 use crate::clock::ClockKind;
-use crate::identity::{GROUP, USER};
-use crate::memory::PAGE;
 use crate::files::inode::Volume;
 use crate::files::proc::real;
+use crate::identity::{GROUP, USER};
+use crate::memory::PAGE;
 use crate::processes::{Pid, Process, Thread, ThreadState};
 use crate::signals::{PENDING_MAX, SIGNAL_MAX};
 
@@ -70,7 +70,8 @@ impl<'a> Task<'a, '_> {
     }
 
     fn name(self) -> &'a [u8] {
-        let file = self.process.program.executable.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
+        let file =
+            self.process.program.executable.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
         self.thread().map_or_else(|| &file[..file.len().min(15)], |thread| &thread.name)
     }
 
@@ -104,10 +105,12 @@ impl<'a> Task<'a, '_> {
     /// The signals that are pending for the thread, blocked, ignored and caught.
     fn signals(self) -> [u64; 4] {
         let with_handler = |condition: fn(u64) -> bool| {
-            let chosen = (1..=SIGNAL_MAX).filter(|&signal| condition(self.process.actions.get(signal).handler.0));
+            let chosen = (1..=SIGNAL_MAX)
+                .filter(|&signal| condition(self.process.actions.get(signal).handler.0));
             chosen.map(|signal| 1 << (signal - 1)).sum()
         };
-        let (pending, blocked) = self.thread().map_or((0, 0), |thread| (thread.pending.set().0, thread.mask.0));
+        let (pending, blocked) =
+            self.thread().map_or((0, 0), |thread| (thread.pending.set().0, thread.mask.0));
         let ignored = with_handler(|handler| handler == libc::SIG_IGN as u64);
         [pending, blocked, ignored, with_handler(|handler| handler > libc::SIG_IGN as u64)]
     }
@@ -115,7 +118,8 @@ impl<'a> Task<'a, '_> {
     fn statistics(self) -> Vec<u8> {
         let Process { parent, group, session, nice, exit_signal, started_at, .. } = *self.process;
         let thread = self.thread().filter(|_| self.is_thread);
-        let time = ticks(thread.map_or(self.process.processor_time, |thread| thread.processor_time));
+        let time =
+            ticks(thread.map_or(self.process.processor_time, |thread| thread.processor_time));
         let uptime = self.call.kernel.clock.read(ClockKind::Monotonic);
         let started = ticks(uptime.saturating_sub(self.call.now().since(started_at)));
         let [pending, blocked, ignored, caught] = self.signals().map(|set| set & 0x7fff_ffff);
@@ -152,7 +156,12 @@ impl<'a> Task<'a, '_> {
             umask = self.process.directories.umask,
             state = self.state(),
             id = self.id,
-            slots = self.process.descriptors.iter().last().map_or(0, |(fd, _)| (fd.0 as u32 + 1).next_multiple_of(64)),
+            slots = self
+                .process
+                .descriptors
+                .iter()
+                .last()
+                .map_or(0, |(fd, _)| (fd.0 as u32 + 1).next_multiple_of(64)),
             threads = self.thread_count(),
             shared = self.process.pending.set().0,
             none = 0,
@@ -182,10 +191,13 @@ const RESOURCES: [(&str, &str); 16] = [
 ];
 
 fn limits(process: &Process) -> String {
-    let shown = |limit: u64| if limit == libc::RLIM_INFINITY { "unlimited".to_owned() } else { limit.to_string() };
+    let shown = |limit: u64| {
+        if limit == libc::RLIM_INFINITY { "unlimited".to_owned() } else { limit.to_string() }
+    };
     let mut text = format!("{:26}{:21}{:21}{:10}\n", "Limit", "Soft Limit", "Hard Limit", "Units");
     for ((name, unit), (soft, hard)) in RESOURCES.into_iter().zip(process.limits.0) {
-        writeln!(text, "Max {name:22}{:21}{:21}{unit:10}", shown(soft), shown(hard)).expect("a string grows");
+        writeln!(text, "Max {name:22}{:21}{:21}{unit:10}", shown(soft), shown(hard))
+            .expect("a string grows");
     }
     text
 }
@@ -210,7 +222,8 @@ fn mount_information() -> String {
     let mut text = String::new();
     for (id, (source, point, kind, volume)) in (1..).zip(MOUNTS) {
         let (major, minor) = (libc::major(volume as u64), libc::minor(volume as u64));
-        writeln!(text, "{id} 1 {major}:{minor} / {point} rw - {kind} {source} rw").expect("a string grows");
+        writeln!(text, "{id} 1 {major}:{minor} / {point} rw - {kind} {source} rw")
+            .expect("a string grows");
     }
     text
 }

@@ -26,10 +26,11 @@ pub(super) fn maps(real: &[u8]) -> Vec<u8> {
         if inode == b"0" {
             text.extend(b" 00:00 0 ");
         } else {
-            let index = files.iter().position(|&file| file == (device, inode)).unwrap_or_else(|| {
-                files.push((device, inode));
-                files.len() - 1
-            });
+            let index =
+                files.iter().position(|&file| file == (device, inode)).unwrap_or_else(|| {
+                    files.push((device, inode));
+                    files.len() - 1
+                });
             write!(text, " 08:01 {} ", index + 1).expect("a vector grows");
         }
         if !name.is_empty() {
@@ -76,7 +77,8 @@ mod tests {
 
     #[test]
     fn the_auxiliary_vector_has_the_user_of_the_node_and_no_vdso() {
-        let bytes = |words: &[u64]| words.iter().flat_map(|it| it.to_ne_bytes()).collect::<Vec<_>>();
+        let bytes =
+            |words: &[u64]| words.iter().flat_map(|it| it.to_ne_bytes()).collect::<Vec<_>>();
         let real = bytes(&[libc::AT_SYSINFO_EHDR, 7, libc::AT_UID, 0, libc::AT_PAGESZ, 4096, 0, 0]);
         let expected = bytes(&[libc::AT_UID, USER.into(), libc::AT_PAGESZ, 4096, 0, 0]);
         assert_eq!(auxiliary_vector(&real), expected);
