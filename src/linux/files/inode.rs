@@ -49,6 +49,7 @@ pub(crate) struct Inode {
     pub locks: Locks,
     pub(super) watches: Watches,
     /// A generated inode is not an entry of its directory, which may be generated too. So it keeps that alive.
+    #[expect(dead_code, reason = "it is only held")]
     pub generated_in: Option<Rc<Self>>,
 }
 

@@ -3,6 +3,7 @@
 mod bounds;
 mod containment;
 mod everyday;
+mod files;
 mod maelstrom;
 mod processes;
 
