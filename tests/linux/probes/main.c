@@ -10,7 +10,7 @@
 #include <stdarg.h>
 
 static const struct probe *const tables[] = {
-    tcp_probes, address_probes, udp_unix_probes, polling_probes, signal_probes, process_probes, file_probes, path_probes,
+    tcp_probes, address_probes, udp_unix_probes, polling_probes, signal_probes, process_probes, file_probes, path_probes, descriptor_probes,
     identity_time_probes,
 };
 

@@ -1,0 +1,165 @@
+//! Reading, writing and seeking, for every kind of file.
+
+use nix::libc;
+
+use crate::arguments::{DataPointer, Fd};
+use crate::buffers::Buffers;
+use crate::call::Call;
+use crate::descriptors::Transfer;
+use crate::errno::{EBADF, EINVAL, EOPNOTSUPP, ESPIPE, Result, ensure};
+use crate::memory::Pointer;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Direction {
+    Read,
+    Write,
+}
+
+/// Where the bytes of a transfer are.
+#[derive(Clone, Copy, Debug)]
+enum Place {
+    /// An address and a length.
+    Single(Pointer, usize),
+    /// An array of `iovec`, and the number of its elements.
+    Vectored(Pointer, u32),
+}
+
+pub(crate) fn read(call: &mut Call<'_>, fd: Fd, buffer: Pointer, count: usize) -> Result<usize> {
+    transfer(call, Direction::Read, fd, Place::Single(buffer, count), None, 0)
+}
+
+pub(crate) fn write(call: &mut Call<'_>, fd: Fd, data: DataPointer, count: usize) -> Result<usize> {
+    transfer(call, Direction::Write, fd, Place::Single(data.0, count), None, 0)
+}
+
+pub(crate) fn pread64(
+    call: &mut Call<'_>,
+    fd: Fd,
+    buffer: Pointer,
+    count: usize,
+    offset: i64,
+) -> Result<usize> {
+    transfer(call, Direction::Read, fd, Place::Single(buffer, count), Some(offset), 0)
+}
+
+pub(crate) fn pwrite64(
+    call: &mut Call<'_>,
+    fd: Fd,
+    data: DataPointer,
+    count: usize,
+    offset: i64,
+) -> Result<usize> {
+    transfer(call, Direction::Write, fd, Place::Single(data.0, count), Some(offset), 0)
+}
+
+pub(crate) fn readv(call: &mut Call<'_>, fd: Fd, vectors: Pointer, count: u32) -> Result<usize> {
+    transfer(call, Direction::Read, fd, Place::Vectored(vectors, count), None, 0)
+}
+
+pub(crate) fn writev(call: &mut Call<'_>, fd: Fd, vectors: Pointer, count: u32) -> Result<usize> {
+    transfer(call, Direction::Write, fd, Place::Vectored(vectors, count), None, 0)
+}
+
+pub(crate) fn preadv(
+    call: &mut Call<'_>,
+    fd: Fd,
+    vectors: Pointer,
+    count: u32,
+    offset: i64,
+) -> Result<usize> {
+    transfer(call, Direction::Read, fd, Place::Vectored(vectors, count), Some(offset), 0)
+}
+
+pub(crate) fn pwritev(
+    call: &mut Call<'_>,
+    fd: Fd,
+    vectors: Pointer,
+    count: u32,
+    offset: i64,
+) -> Result<usize> {
+    transfer(call, Direction::Write, fd, Place::Vectored(vectors, count), Some(offset), 0)
+}
+
+pub(crate) fn preadv2(
+    call: &mut Call<'_>,
+    fd: Fd,
+    vectors: Pointer,
+    count: u32,
+    offset: i64,
+    _offset_high: Pointer,
+    flags: i32,
+) -> Result<usize> {
+    let offset = (offset != -1).then_some(offset);
+    transfer(call, Direction::Read, fd, Place::Vectored(vectors, count), offset, flags)
+}
+
+pub(crate) fn pwritev2(
+    call: &mut Call<'_>,
+    fd: Fd,
+    vectors: Pointer,
+    count: u32,
+    offset: i64,
+    _offset_high: Pointer,
+    flags: i32,
+) -> Result<usize> {
+    let offset = (offset != -1).then_some(offset);
+    transfer(call, Direction::Write, fd, Place::Vectored(vectors, count), offset, flags)
+}
+
+/// `flags` are those of `preadv2`.
+fn transfer(
+    call: &mut Call<'_>,
+    direction: Direction,
+    fd: Fd,
+    place: Place,
+    offset: Option<i64>,
+    flags: i32,
+) -> Result<usize> {
+    let offset = offset.map(u64::try_from).transpose().or(Err(EINVAL))?;
+    let description = call.description(fd)?;
+    ensure(!description.is_path_only(), EBADF)?;
+    ensure(offset.is_none() || description.file.is_seekable(), ESPIPE)?;
+    let is_read = direction == Direction::Read;
+    ensure(if is_read { description.may_read() } else { description.may_write() }, EBADF)?;
+    let buffers = match place {
+        Place::Single(at, length) => Buffers::single(call.memory, at, length),
+        Place::Vectored(array, count) => Buffers::vectored(call.memory, array, count as usize)?,
+    };
+    ensure(
+        offset.is_none_or(|offset| i64::try_from(offset + buffers.len() as u64).is_ok()),
+        EINVAL,
+    )?;
+    let flags = description.flags.get() | status_flags(flags)?;
+    if matches!(place, Place::Vectored(..)) && buffers.len() == 0 {
+        return Ok(0);
+    }
+    let transfer = Transfer { buffers: &buffers, offset, flags };
+    let count = if is_read {
+        description.file.read(call, &transfer)
+    } else {
+        description.file.write(call, &transfer)
+    }?;
+    assert!(count <= buffers.len(), "a file transfers no more than it was asked to");
+    Ok(count)
+}
+
+/// The flags of `open` that have the effect of these flags of `preadv2`.
+fn status_flags(flags: i32) -> Result<i32> {
+    const EQUIVALENTS: [(i32, i32); 5] = [
+        (libc::RWF_HIPRI, 0),
+        (libc::RWF_DSYNC, libc::O_DSYNC),
+        (libc::RWF_SYNC, libc::O_SYNC),
+        (libc::RWF_NOWAIT, libc::O_NONBLOCK),
+        (libc::RWF_APPEND, libc::O_APPEND),
+    ];
+    ensure(EQUIVALENTS.iter().fold(flags, |rest, (flag, _)| rest & !flag) == 0, EOPNOTSUPP)?;
+    let set = EQUIVALENTS.iter().filter(|(flag, _)| flags & flag != 0);
+    Ok(set.fold(0, |all, (_, equivalent)| all | equivalent))
+}
+
+pub(crate) fn lseek(call: &mut Call<'_>, fd: Fd, offset: i64, whence: i32) -> Result<u64> {
+    let description = call.description(fd)?;
+    ensure(!description.is_path_only(), EBADF)?;
+    ensure((libc::SEEK_SET..=libc::SEEK_HOLE).contains(&whence), EINVAL)?;
+    description.file.seek(call, offset, whence)
+}

@@ -1,0 +1,189 @@
+//! `poll` and `select`, which wait for events of several descriptors.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use elara_base::primitives::time::LocalTime;
+use nix::libc;
+
+use crate::arguments::Fd;
+use crate::call::{Call, OnSignal};
+use crate::descriptors::{Description, Events, READABLE, WRITABLE};
+use crate::errno::{BLOCKED, EBADF, EINVAL, Result, ensure};
+use crate::memory::{Pointer, Structure};
+
+/// The events that are reported even if nobody has asked for them.
+pub(crate) const ALWAYS: Events = libc::POLLERR | libc::POLLHUP;
+
+/// The events that make a descriptor ready in each of the three sets of `select`.
+const SELECTED: [Events; 3] = [
+    READABLE | libc::POLLRDBAND | libc::POLLHUP | libc::POLLERR,
+    WRITABLE | libc::POLLWRBAND | libc::POLLERR,
+    libc::POLLPRI,
+];
+
+/// A timeout in milliseconds. A negative one never ends.
+pub(crate) fn milliseconds(timeout: i32) -> Option<Duration> {
+    u64::try_from(timeout).ok().map(Duration::from_millis)
+}
+
+/// The descriptions that a call has found not to be ready.
+#[derive(Debug, Default)]
+struct Watched(Vec<Rc<Description>>);
+
+impl Watched {
+    /// The events of a descriptor; `None` if it is not open.
+    fn events(&mut self, call: &Call<'_>, fd: Fd) -> Option<Events> {
+        let description =
+            call.process().descriptors.get(fd).ok().filter(|it| !it.is_path_only())?;
+        self.0.push(Rc::clone(description));
+        Some(description.file.events(call))
+    }
+
+    /// Returns if the call is over, and blocks otherwise.
+    fn wait(self, call: &mut Call<'_>, ready: usize, deadline: Option<LocalTime>) -> Result {
+        if ready > 0 || deadline.is_some_and(|deadline| deadline <= call.now()) {
+            return Ok(());
+        }
+        let queues: Vec<_> = self.0.iter().filter_map(|it| it.file.queues()).collect();
+        // As in Linux, the files stay open if another thread closes their descriptors.
+        call.progress.state = Some(Box::new(self));
+        Err(call.block(
+            queues.iter().flat_map(|it| [&it.readable, &it.writable]),
+            deadline,
+            OnSignal::Fail,
+        ))
+    }
+}
+
+pub(crate) fn poll(
+    call: &mut Call<'_>,
+    entries: Pointer,
+    count: u32,
+    timeout: i32,
+) -> Result<usize> {
+    let deadline = milliseconds(timeout).map(|timeout| call.deadline(timeout));
+    poll_until(call, entries, count as usize, deadline)
+}
+
+pub(crate) fn ppoll(
+    call: &mut Call<'_>,
+    entries: Pointer,
+    count: u32,
+    timeout: Pointer,
+    mask: Pointer,
+    mask_size: usize,
+) -> Result<usize> {
+    let deadline = call.memory.timeout(timeout)?.map(|timeout| call.deadline(timeout));
+    call.mask_signals_during_call(mask, mask_size)?;
+    let result = poll_until(call, entries, count as usize, deadline);
+    store_remaining(call, result, timeout, deadline, Structure::set_timespec)
+}
+
+fn poll_until(
+    call: &mut Call<'_>,
+    array: Pointer,
+    count: usize,
+    deadline: Option<LocalTime>,
+) -> Result<usize> {
+    const SIZE: usize = size_of::<libc::pollfd>();
+    ensure(count <= call.process().limits.descriptors(), EINVAL)?;
+    let mut entries = call.memory.structure(array, count * SIZE)?;
+    let (mut watched, mut ready, mut has_changed) = (Watched::default(), 0, false);
+    for at in (0..count * SIZE).step_by(SIZE) {
+        let (fd, wanted): (i32, Events) = (entries.get(at), entries.get(at + 4));
+        let events = match fd {
+            ..0 => 0,
+            _ => watched
+                .events(call, Fd(fd))
+                .map_or(libc::POLLNVAL, |events| events & (wanted | ALWAYS)),
+        };
+        has_changed |= entries.get::<Events>(at + 6) != events;
+        entries.set(at + 6, events);
+        ready += usize::from(events != 0);
+    }
+    if has_changed {
+        call.memory.write(array, &entries.0)?;
+    }
+    watched.wait(call, ready, deadline).map(|()| ready)
+}
+
+pub(crate) fn select(
+    call: &mut Call<'_>,
+    count: i32,
+    readable: Pointer,
+    writable: Pointer,
+    exceptional: Pointer,
+    timeout: Pointer,
+) -> Result<usize> {
+    let mut deadline = None;
+    if !timeout.is_null() {
+        // Unlike other calls, this one accepts more than a second's worth of microseconds.
+        let mut time = call.memory.structure(timeout, 16)?;
+        let (seconds, micros): (i64, i64) = (time.get(0), time.get(8));
+        time.set(0, seconds.saturating_add(micros / 1_000_000)).set(8, micros % 1_000_000);
+        deadline = Some(call.deadline(time.timeval(0)?));
+    }
+    let result = select_until(call, count, [readable, writable, exceptional], deadline);
+    store_remaining(call, result, timeout, deadline, Structure::set_timeval)
+}
+
+/// `mask` is the address of two words: the address of a set of signals, and its size.
+pub(crate) fn pselect6(
+    call: &mut Call<'_>,
+    count: i32,
+    readable: Pointer,
+    writable: Pointer,
+    exceptional: Pointer,
+    timeout: Pointer,
+    mask: Pointer,
+) -> Result<usize> {
+    let deadline = call.memory.timeout(timeout)?.map(|timeout| call.deadline(timeout));
+    if !mask.is_null() {
+        let mask = call.memory.structure(mask, 16)?;
+        call.mask_signals_during_call(Pointer(mask.get(0)), mask.get(8))?;
+    }
+    let result = select_until(call, count, [readable, writable, exceptional], deadline);
+    store_remaining(call, result, timeout, deadline, Structure::set_timespec)
+}
+
+fn select_until(
+    call: &mut Call<'_>,
+    count: i32,
+    sets: [Pointer; 3],
+    deadline: Option<LocalTime>,
+) -> Result<usize> {
+    // Like Linux, ignore the descriptors beyond the end of the table, whose size is a power of two.
+    let last = call.process().descriptors.iter().last().map_or(0, |(fd, _)| fd.0 as usize);
+    let table_size = (last + 1).next_power_of_two().max(libc::FD_SETSIZE);
+    let count = usize::try_from(count).or(Err(EINVAL))?.min(table_size);
+    let (mut watched, mut ready, mut results) = (Watched::default(), 0, Vec::new());
+    for (at, wanted) in sets.into_iter().zip(SELECTED).filter(|(at, _)| !at.is_null()) {
+        let set = call.memory.bytes(at, count.div_ceil(64) * 8)?;
+        let mut result = vec![0_u8; set.len()];
+        for fd in (0..count).filter(|fd| set[fd / 8] & (1 << (fd % 8)) != 0) {
+            if watched.events(call, Fd(fd as i32)).ok_or(EBADF)? & wanted != 0 {
+                result[fd / 8] |= 1 << (fd % 8);
+                ready += 1;
+            }
+        }
+        results.push((at, result));
+    }
+    watched.wait(call, ready, deadline)?;
+    results.iter().try_for_each(|(at, result)| call.memory.write(*at, result)).map(|()| ready)
+}
+
+/// Replaces the program's timeout with the rest of it, if the call is over. As in Linux, the timeout may be read-only.
+fn store_remaining(
+    call: &Call<'_>,
+    result: Result<usize>,
+    timeout: Pointer,
+    deadline: Option<LocalTime>,
+    encode: fn(&mut Structure, usize, Duration) -> &mut Structure,
+) -> Result<usize> {
+    if let Some(deadline) = deadline.filter(|_| result != Err(BLOCKED)) {
+        let remaining = deadline.max(call.now()).since(call.now());
+        _ = call.memory.write(timeout, &encode(&mut Structure::zeroed(16), 0, remaining).0);
+    }
+    result
+}

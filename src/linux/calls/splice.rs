@@ -1,0 +1,205 @@
+//! The calls that move bytes from one descriptor to another.
+//!
+//! Each looks at the source's next bytes, writes them, and only then takes from the source as many as the destination has
+//! accepted. So no byte is lost if the destination blocks or fails. Like `write`, each may move fewer bytes than it was asked to.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use nix::libc;
+
+use crate::arguments::Fd;
+use crate::buffers::Buffers;
+use crate::call::{Call, OnSignal};
+use crate::descriptors::{Description, Transfer};
+use crate::errno::{EAGAIN, EBADF, EINVAL, EISDIR, ESPIPE, Result, ensure};
+use crate::memory::Pointer;
+use crate::pipes::{Pipe, PipeEnd};
+
+/// The greatest number of bytes that one call moves to a file, and to a stream, which seldom accepts more.
+const CHUNK_FILE_MAX: usize = 16 << 20;
+const CHUNK_STREAM_MAX: usize = 256 << 10;
+
+const SPLICE_FLAGS: u32 =
+    libc::SPLICE_F_MOVE | libc::SPLICE_F_NONBLOCK | libc::SPLICE_F_MORE | libc::SPLICE_F_GIFT;
+
+/// The source or the destination.
+#[derive(Debug)]
+struct End {
+    description: Rc<Description>,
+    /// The offset that the program has passed, with its address. Without it, a file's own position counts.
+    offset: Option<(u64, Pointer)>,
+}
+
+impl End {
+    fn new(call: &mut Call<'_>, fd: Fd, offset_at: Pointer) -> Result<Self> {
+        let description = call.description(fd)?;
+        let Some(at) = offset_at.optional() else { return Ok(Self { description, offset: None }) };
+        ensure(description.file.is_seekable(), ESPIPE)?;
+        let offset = u64::try_from(call.memory.get::<i64>(at)?).or(Err(EINVAL))?;
+        ensure(i64::try_from(offset + CHUNK_FILE_MAX as u64).is_ok(), EINVAL)?;
+        Ok(Self { description, offset: Some((offset, at)) })
+    }
+
+    fn pipe(&self) -> Option<&Rc<Pipe>> {
+        self.description.downcast::<PipeEnd>().map(|end| &end.pipe)
+    }
+
+    fn is_appending(&self) -> bool {
+        self.description.file.is_seekable() && self.description.flags.get() & libc::O_APPEND != 0
+    }
+
+    fn position(&self, call: &mut Call<'_>) -> Result<u64> {
+        self.offset.map_or_else(
+            || self.description.file.seek(call, 0, libc::SEEK_CUR),
+            |(offset, _)| Ok(offset),
+        )
+    }
+
+    /// The next bytes. Only a pipe and a file with a position keep them.
+    fn peek(&self, call: &mut Call<'_>, count: usize, is_non_blocking: bool) -> Result<Vec<u8>> {
+        if let Some(pipe) = self.pipe() {
+            return pipe.peek(call, count, is_non_blocking);
+        }
+        let file = &self.description.file;
+        let offset = file.is_seekable().then(|| self.position(call)).transpose()?;
+        let buffers = Buffers::Kernel(RefCell::new(vec![0; count]));
+        let transfer = Transfer { buffers: &buffers, offset, flags: self.description.flags.get() };
+        let count = file.read(call, &transfer)?;
+        call.progress.transferred = call.progress.transferred.min(count);
+        buffers.gather(0, count)
+    }
+
+    /// Takes bytes that `peek` has returned.
+    fn consume(&self, call: &mut Call<'_>, count: usize) -> Result {
+        if let Some(pipe) = self.pipe() {
+            pipe.consume(count);
+        } else if self.offset.is_none() && self.description.file.is_seekable() {
+            self.description.file.seek(call, count as i64, libc::SEEK_CUR)?;
+        }
+        self.advance_offset(call, count)
+    }
+
+    /// Writes some of the bytes. It blocks only if a stream has accepted none.
+    fn write(&self, call: &mut Call<'_>, bytes: Vec<u8>, is_non_blocking: bool) -> Result<usize> {
+        let (file, buffers) = (&self.description.file, Buffers::Kernel(RefCell::new(bytes)));
+        let offset = self.offset.map(|(offset, _)| offset);
+        let transfer = Transfer {
+            buffers: &buffers,
+            offset,
+            flags: self.description.flags.get() | libc::O_NONBLOCK,
+        };
+        match (file.write(call, &transfer), file.queues()) {
+            (Ok(count), _) => self.advance_offset(call, count).map(|()| count),
+            (Err(EAGAIN), _) if call.progress.transferred > 0 => Ok(call.progress.transferred),
+            (Err(EAGAIN), Some(queues)) if !is_non_blocking => {
+                Err(call.block([&queues.writable], None, OnSignal::Restart))
+            }
+            (Err(error), _) => Err(error),
+        }
+    }
+
+    fn advance_offset(&self, call: &Call<'_>, count: usize) -> Result {
+        self.offset.map_or(Ok(()), |(offset, at)| call.memory.set(at, offset + count as u64))
+    }
+}
+
+/// Writes the source's next bytes to the destination, and returns their number. They are still in the source.
+fn copy(call: &mut Call<'_>, from: &End, to: &End, count: usize, flags: u32) -> Result<usize> {
+    ensure(from.description.may_read() && to.description.may_write(), EBADF)?;
+    ensure(!to.is_appending(), EINVAL)?;
+    ensure(!from.pipe().zip(to.pipe()).is_some_and(|(from, to)| Rc::ptr_eq(from, to)), EINVAL)?;
+    if count == 0 {
+        return Ok(0);
+    }
+    let is_non_blocking = |end: &End| {
+        end.description.is_non_blocking()
+            || (end.pipe().is_some() && flags & libc::SPLICE_F_NONBLOCK != 0)
+    };
+    let count_max = match to.pipe() {
+        // The source may be a socket, which cannot take bytes back.
+        Some(pipe) => pipe.await_room(call, is_non_blocking(to))?,
+        None if to.description.file.is_seekable() => CHUNK_FILE_MAX,
+        None => CHUNK_STREAM_MAX,
+    };
+    let bytes = from.peek(call, count.min(count_max), is_non_blocking(from))?;
+    if bytes.is_empty() { Ok(0) } else { to.write(call, bytes, is_non_blocking(to)) }
+}
+
+fn transfer(call: &mut Call<'_>, from: &End, to: &End, count: usize, flags: u32) -> Result<usize> {
+    let count = copy(call, from, to, count, flags)?;
+    from.consume(call, count).map(|()| count)
+}
+
+pub(crate) fn sendfile(
+    call: &mut Call<'_>,
+    to: Fd,
+    from: Fd,
+    offset: Pointer,
+    count: usize,
+) -> Result<usize> {
+    let (from, to) = (End::new(call, from, offset)?, End::new(call, to, Pointer::NULL)?);
+    ensure(from.description.may_read() && to.description.may_write(), EBADF)?;
+    ensure(
+        from.description.file.is_seekable() || (from.pipe().is_none() && to.pipe().is_some()),
+        EINVAL,
+    )?;
+    let status = from.description.file.status(call)?;
+    ensure(status.mode & libc::S_IFMT != libc::S_IFDIR, EINVAL)?;
+    // Programs ask for gigabytes to copy a small file. Those of `/proc` have no size.
+    let count =
+        if status.size > 0 { count.min(status.size as usize) } else { count.min(CHUNK_STREAM_MAX) };
+    transfer(call, &from, &to, count, 0)
+}
+
+pub(crate) fn copy_file_range(
+    call: &mut Call<'_>,
+    from: Fd,
+    from_offset: Pointer,
+    to: Fd,
+    to_offset: Pointer,
+    count: usize,
+    flags: u32,
+) -> Result<usize> {
+    let (source, target) = (call.description(from)?, call.description(to)?);
+    ensure(flags == 0, EINVAL)?;
+    let (source, target) = (source.file.status(call)?, target.file.status(call)?);
+    let types = [source.mode & libc::S_IFMT, target.mode & libc::S_IFMT];
+    ensure(!types.contains(&libc::S_IFDIR), EISDIR)?;
+    ensure(types == [libc::S_IFREG; 2], EINVAL)?;
+    let (from, to) = (End::new(call, from, from_offset)?, End::new(call, to, to_offset)?);
+    ensure(from.description.may_read() && to.description.may_write() && !to.is_appending(), EBADF)?;
+    let (start, destination) = (from.position(call)?, to.position(call)?);
+    let count = source.size.saturating_sub(start).min(count as u64);
+    let is_same_file = (source.device, source.inode) == (target.device, target.inode);
+    ensure(!is_same_file || start.abs_diff(destination) >= count, EINVAL)?;
+    transfer(call, &from, &to, count as usize, 0)
+}
+
+pub(crate) fn splice(
+    call: &mut Call<'_>,
+    from: Fd,
+    from_offset: Pointer,
+    to: Fd,
+    to_offset: Pointer,
+    count: usize,
+    flags: u32,
+) -> Result<usize> {
+    ensure(flags & !SPLICE_FLAGS == 0, EINVAL)?;
+    let (from, to) = (End::new(call, from, from_offset)?, End::new(call, to, to_offset)?);
+    ensure(from.pipe().is_some() || to.pipe().is_some(), EINVAL)?;
+    transfer(call, &from, &to, count, flags)
+}
+
+pub(crate) fn tee(
+    call: &mut Call<'_>,
+    from: Fd,
+    to: Fd,
+    count: usize,
+    flags: u32,
+) -> Result<usize> {
+    ensure(flags & !SPLICE_FLAGS == 0, EINVAL)?;
+    let (from, to) = (End::new(call, from, Pointer::NULL)?, End::new(call, to, Pointer::NULL)?);
+    ensure(from.pipe().is_some() && to.pipe().is_some(), EINVAL)?;
+    copy(call, &from, &to, count, flags)
+}

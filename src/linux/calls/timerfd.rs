@@ -1,0 +1,153 @@
+//! A timer behind a descriptor. See `timerfd_create(2)`.
+//!
+//! As in Linux, only the first expiration after a read wakes anybody, and the later ones are counted at the next read. So a timer
+//! that nobody reads does not keep the node busy.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use elara_base::primitives::time::{LocalTime, nanos};
+use nix::libc;
+
+use crate::arguments::Fd;
+use crate::call::{Call, OnSignal};
+use crate::clock::ClockKind;
+use crate::descriptors::{Events, File, Queues, Transfer};
+use crate::errno::{EAGAIN, EINVAL, Result, ensure};
+use crate::memory::{Integer, Pointer, Structure};
+
+/// The size of `struct itimerspec`, and the offsets of its fields.
+const SIZE: usize = 32;
+const INTERVAL: usize = 0;
+const VALUE: usize = 16;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Schedule {
+    /// The first expiration that was not read. `None` if the timer is disarmed.
+    first: Option<LocalTime>,
+    /// Zero if it expires only once.
+    interval: Duration,
+}
+
+impl Schedule {
+    /// The number of expirations until now, and the schedule without them.
+    fn expire(self, now: LocalTime) -> (u64, Self) {
+        let Some(first) = self.first.filter(|first| *first <= now) else { return (0, self) };
+        if self.interval.is_zero() {
+            return (1, Self::default());
+        }
+        let (late, interval) = (nanos(now.since(first)), nanos(self.interval));
+        let next = now + Duration::from_nanos(interval - late % interval);
+        (1 + late / interval, Self { first: Some(next), ..self })
+    }
+
+    fn encode(self, now: LocalTime) -> Structure {
+        let remaining = self.expire(now).1.first.map_or(Duration::ZERO, |next| next.since(now));
+        let mut setting = Structure::zeroed(SIZE);
+        setting.set_timespec(INTERVAL, self.interval).set_timespec(VALUE, remaining);
+        setting
+    }
+}
+
+#[derive(Debug)]
+struct Timer {
+    clock: ClockKind,
+    schedule: Cell<Schedule>,
+    queues: Queues,
+}
+
+impl Timer {
+    fn set(&self, call: &mut Call<'_>, schedule: Schedule) {
+        self.schedule.set(schedule);
+        let ahead = schedule.first.filter(|first| *first > call.now());
+        call.kernel.alarms.set(&self.queues.readable, ahead);
+        if ahead != schedule.first {
+            self.queues.readable.wake();
+        }
+    }
+}
+
+pub(crate) fn timerfd_create(call: &mut Call<'_>, clock: i32, flags: i32) -> Result<Fd> {
+    ensure(
+        matches!(clock, libc::CLOCK_REALTIME | libc::CLOCK_MONOTONIC | libc::CLOCK_BOOTTIME),
+        EINVAL,
+    )?;
+    ensure(flags & !(libc::TFD_CLOEXEC | libc::TFD_NONBLOCK) == 0, EINVAL)?;
+    let timer = Timer {
+        clock: ClockKind::of(clock)?,
+        schedule: Cell::default(),
+        queues: Queues::default(),
+    };
+    call.install(timer, libc::O_RDWR | flags)
+}
+
+/// A later jump of the wall clock neither moves nor cancels the timer.
+pub(crate) fn timerfd_settime(
+    call: &mut Call<'_>,
+    fd: Fd,
+    flags: i32,
+    new: Pointer,
+    old: Pointer,
+) -> Result {
+    let new = call.memory.structure(new, SIZE)?;
+    ensure(flags & !(libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET) == 0, EINVAL)?;
+    let (interval, value) = (new.timespec(INTERVAL)?, new.timespec(VALUE)?);
+    let description = call.description(fd)?;
+    let timer = description.downcast::<Timer>().ok_or(EINVAL)?;
+    let previous = timer.schedule.get().encode(call.now());
+    let first = match flags & libc::TFD_TIMER_ABSTIME {
+        0 => call.now() + value,
+        _ => call.kernel.clock.deadline_at(timer.clock, value),
+    };
+    timer.set(call, Schedule { first: (!value.is_zero()).then_some(first), interval });
+    old.optional().map_or(Ok(()), |old| call.memory.write(old, &previous.0))
+}
+
+pub(crate) fn timerfd_gettime(call: &mut Call<'_>, fd: Fd, setting: Pointer) -> Result {
+    let description = call.description(fd)?;
+    let timer = description.downcast::<Timer>().ok_or(EINVAL)?;
+    call.memory.write(setting, &timer.schedule.get().encode(call.now()).0)
+}
+
+impl File for Timer {
+    fn name(&self, _: &Call<'_>) -> Vec<u8> {
+        b"anon_inode:[timerfd]".to_vec()
+    }
+
+    fn read(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
+        ensure(transfer.buffers.len() >= u64::SIZE, EINVAL)?;
+        let (count, rest) = self.schedule.get().expire(call.now());
+        if count == 0 {
+            ensure(!transfer.is_non_blocking(), EAGAIN)?;
+            return Err(call.block([&self.queues.readable], None, OnSignal::Restart));
+        }
+        self.set(call, rest);
+        transfer.buffers.scatter(0, &count.to_le_bytes()).map(|()| u64::SIZE)
+    }
+
+    fn seek(&self, _: &mut Call<'_>, _: i64, _: i32) -> Result<u64> {
+        Ok(0)
+    }
+
+    fn events(&self, call: &Call<'_>) -> Events {
+        if self.schedule.get().expire(call.now()).0 > 0 { libc::POLLIN } else { 0 }
+    }
+
+    fn queues(&self) -> Option<Queues> {
+        Some(self.queues.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_read_counts_every_expiration_and_keeps_the_rhythm() {
+        let at = |millis| LocalTime::ZERO + Duration::from_millis(millis);
+        let schedule = Schedule { first: Some(at(10)), interval: Duration::from_millis(4) };
+        assert_eq!(schedule.expire(at(9)), (0, schedule));
+        assert_eq!(schedule.expire(at(10)), (1, Schedule { first: Some(at(14)), ..schedule }));
+        assert_eq!(schedule.expire(at(21)), (3, Schedule { first: Some(at(22)), ..schedule }));
+    }
+}
