@@ -1,0 +1,266 @@
+//! The calls that send and receive on sockets, and the layout of their messages.
+//!
+//! Sources: send(2), recv(2), sendmmsg(2), recvmmsg(2), cmsg(3).
+
+use elara_base::primitives::time::LocalTime;
+use nix::libc;
+
+use super::sockets::{ADDRESS_MAX, OpenSocket, read_address, write_address};
+use crate::arguments::{DataPointer, Fd};
+use crate::buffers::Buffers;
+use crate::call::Call;
+use crate::errno::{EINVAL, EMSGSIZE, ENOBUFS, Result, ensure};
+use crate::memory::{Integer, Memory, Pointer, Structure};
+use crate::network::{Control, Outgoing, Received, Socket};
+
+/// The offsets in `struct msghdr`, and its size. `struct mmsghdr` adds the length of the message.
+const NAME: usize = 0;
+const NAME_LENGTH: usize = 8;
+const VECTOR: usize = 16;
+const VECTOR_LENGTH: usize = 24;
+const CONTROL: usize = 32;
+const CONTROL_LENGTH: usize = 40;
+const FLAGS: usize = 48;
+const HEADER_SIZE: usize = 56;
+const ENTRY_SIZE: usize = 64;
+
+/// The size of `struct cmsghdr`. Each one begins at a multiple of 8.
+const ITEM_HEADER_SIZE: usize = 16;
+
+/// `net.core.optmem_max`
+const CONTROL_MAX: usize = 20_480;
+
+pub(crate) fn sendto(
+    call: &mut Call<'_>,
+    fd: Fd,
+    buffer: DataPointer,
+    length: usize,
+    flags: i32,
+    address: Pointer,
+    address_length: u32,
+) -> Result<usize> {
+    let socket = OpenSocket::of(call, fd)?;
+    let buffers = Buffers::single(call.memory, buffer.0, length);
+    let to = destination(call.memory, address, address_length)?;
+    let message =
+        Outgoing { buffers: &buffers, to, control: Vec::new(), flags: socket.flags(flags) };
+    Socket::alone(call, |call, done| socket.send(call, &message, done))
+}
+
+pub(crate) fn recvfrom(
+    call: &mut Call<'_>,
+    fd: Fd,
+    buffer: Pointer,
+    length: usize,
+    flags: i32,
+    address: Pointer,
+    address_length: Pointer,
+) -> Result<usize> {
+    let socket = OpenSocket::of(call, fd)?;
+    let (buffers, flags) = (Buffers::single(call.memory, buffer, length), socket.flags(flags));
+    let received = Socket::alone(call, |call, done| socket.receive(call, &buffers, flags, done))?;
+    if !address.is_null() {
+        write_address(call.memory, &received.envelope.from, address, address_length)?;
+    }
+    Ok(received.count)
+}
+
+pub(crate) fn sendmsg(call: &mut Call<'_>, fd: Fd, message: Pointer, flags: i32) -> Result<usize> {
+    let socket = OpenSocket::of(call, fd)?;
+    Socket::alone(call, |call, done| send_message(call, &socket, message, flags, done))
+}
+
+pub(crate) fn recvmsg(call: &mut Call<'_>, fd: Fd, message: Pointer, flags: i32) -> Result<usize> {
+    let socket = OpenSocket::of(call, fd)?;
+    Socket::alone(call, |call, done| receive_message(call, &socket, message, flags, done))
+}
+
+pub(crate) fn sendmmsg(
+    call: &mut Call<'_>,
+    fd: Fd,
+    entries: Pointer,
+    count: u32,
+    flags: i32,
+) -> Result<usize> {
+    let socket = OpenSocket::of(call, fd)?;
+    for entry in remaining(call, entries, count) {
+        let length = transfer_entry(call, entry, |call, done| {
+            send_message(call, &socket, entry, flags, done)
+        })?;
+        if length < buffers_of(call.memory, &call.memory.structure(entry, HEADER_SIZE)?)?.len() {
+            break;
+        }
+    }
+    Ok(call.progress.transferred)
+}
+
+pub(crate) fn recvmmsg(
+    call: &mut Call<'_>,
+    fd: Fd,
+    entries: Pointer,
+    count: u32,
+    flags: i32,
+    timeout: Pointer,
+) -> Result<usize> {
+    let socket = OpenSocket::of(call, fd)?;
+    let timeout = call.memory.timeout(timeout)?;
+    // The deadline of the call belongs to the socket's own timeout.
+    let now = call.now();
+    let deadline = timeout.map(|timeout| *batch(call).start.get_or_insert(now) + timeout);
+    for entry in remaining(call, entries, count) {
+        let has_enough = flags & libc::MSG_WAITFORONE != 0 && call.progress.transferred > 0;
+        let flags = if has_enough { flags | libc::MSG_DONTWAIT } else { flags };
+        transfer_entry(call, entry, |call, done| {
+            receive_message(call, &socket, entry, flags, done)
+        })?;
+        // As in Linux, the timeout is checked only after a message.
+        if deadline.is_some_and(|deadline| deadline <= now) {
+            break;
+        }
+    }
+    Ok(call.progress.transferred)
+}
+
+/// The progress of a call for several messages. It counts whole messages as transferred, so that an error returns their number.
+#[derive(Default)]
+struct Batch {
+    /// The number of bytes of the present message that are transferred.
+    done: usize,
+    start: Option<LocalTime>,
+}
+
+fn batch<'a>(call: &'a mut Call<'_>) -> &'a mut Batch {
+    let state = call.progress.state.get_or_insert_with(|| Box::new(Batch::default()));
+    state.downcast_mut().expect("the call has no other state")
+}
+
+/// The entries of an array of `mmsghdr` that earlier attempts have not transferred.
+fn remaining(
+    call: &Call<'_>,
+    entries: Pointer,
+    count: u32,
+) -> impl Iterator<Item = Pointer> + use<> {
+    let count = count.min(libc::UIO_MAXIOV as u32) as usize;
+    (call.progress.transferred..count).map(move |index| entries + index * ENTRY_SIZE)
+}
+
+fn transfer_entry(
+    call: &mut Call<'_>,
+    entry: Pointer,
+    transfer: impl FnOnce(&mut Call<'_>, &mut usize) -> Result<usize>,
+) -> Result<usize> {
+    let mut done = batch(call).done;
+    let result = transfer(call, &mut done);
+    batch(call).done = if result.is_ok() { 0 } else { done };
+    call.memory.set(entry + HEADER_SIZE, result? as u32)?;
+    call.progress.transferred += 1;
+    result
+}
+
+fn destination(memory: Memory, address: Pointer, length: u32) -> Result<Option<Vec<u8>>> {
+    address.optional().filter(|_| length > 0).map(|at| read_address(memory, at, length)).transpose()
+}
+
+fn buffers_of(memory: Memory, header: &Structure) -> Result<Buffers> {
+    ensure(header.get::<usize>(VECTOR_LENGTH) <= libc::UIO_MAXIOV as usize, EMSGSIZE)?;
+    Buffers::vectored(memory, Pointer(header.get(VECTOR)), header.get(VECTOR_LENGTH))
+}
+
+fn send_message(
+    call: &mut Call<'_>,
+    socket: &OpenSocket,
+    at: Pointer,
+    flags: i32,
+    done: &mut usize,
+) -> Result<usize> {
+    let (memory, header) = (call.memory, call.memory.structure(at, HEADER_SIZE)?);
+    let name_length = header.get::<u32>(NAME_LENGTH).min(ADDRESS_MAX as u32);
+    let to = destination(memory, Pointer(header.get(NAME)), name_length)?;
+    let buffers = buffers_of(memory, &header)?;
+    ensure(header.get::<usize>(CONTROL_LENGTH) <= CONTROL_MAX, ENOBUFS)?;
+    let control =
+        decode_control(&memory.bytes(Pointer(header.get(CONTROL)), header.get(CONTROL_LENGTH))?)?;
+    socket.send(
+        call,
+        &Outgoing { buffers: &buffers, to, control, flags: socket.flags(flags) },
+        done,
+    )
+}
+
+fn receive_message(
+    call: &mut Call<'_>,
+    socket: &OpenSocket,
+    at: Pointer,
+    flags: i32,
+    done: &mut usize,
+) -> Result<usize> {
+    let (memory, header) = (call.memory, call.memory.structure(at, HEADER_SIZE)?);
+    let buffers = buffers_of(memory, &header)?;
+    let Received { count, is_truncated, envelope } =
+        socket.receive(call, &buffers, socket.flags(flags), done)?;
+    if let Some(name) = Pointer(header.get(NAME)).optional() {
+        write_address(memory, &envelope.from, name, at + NAME_LENGTH)?;
+    }
+    let buffer = Pointer(header.get(CONTROL));
+    let room = if buffer.is_null() { 0 } else { header.get(CONTROL_LENGTH) };
+    let mut control = ControlBuffer { bytes: Vec::new(), room, is_truncated: false };
+    envelope.control.iter().for_each(|item| control.push(item));
+    // The descriptions that get no descriptor are closed.
+    let (offered, close_on_exec) = (envelope.rights.len(), flags & libc::MSG_CMSG_CLOEXEC != 0);
+    let fitting = envelope.rights.into_iter().take(control.data_room() / 4);
+    let installed = fitting.map_while(|it| call.install_description(it, close_on_exec).ok());
+    let data: Vec<u8> = installed.flat_map(|fd| fd.0.to_le_bytes()).collect();
+    control.is_truncated |= data.len() / 4 < offered;
+    if !data.is_empty() {
+        control.push(&Control { level: libc::SOL_SOCKET, kind: libc::SCM_RIGHTS, data });
+    }
+    memory.write(buffer, &control.bytes)?;
+    memory.set(at + CONTROL_LENGTH, control.bytes.len())?;
+    let flag = |condition, flag| if condition { flag } else { 0 };
+    let truncations =
+        flag(is_truncated, libc::MSG_TRUNC) | flag(control.is_truncated, libc::MSG_CTRUNC);
+    memory.set(at + FLAGS, truncations | flags & libc::MSG_CMSG_CLOEXEC)?;
+    Ok(count)
+}
+
+fn decode_control(mut bytes: &[u8]) -> Result<Vec<Control>> {
+    let mut items = Vec::new();
+    while bytes.len() >= ITEM_HEADER_SIZE {
+        let length = usize::decode(bytes);
+        let data = bytes.get(ITEM_HEADER_SIZE..length).ok_or(EINVAL)?.to_vec();
+        items.push(Control {
+            level: i32::decode(&bytes[8..]),
+            kind: i32::decode(&bytes[12..]),
+            data,
+        });
+        bytes = bytes.get(length.next_multiple_of(8)..).unwrap_or_default();
+    }
+    Ok(items)
+}
+
+/// The ancillary data for a program's buffer of `room` bytes.
+struct ControlBuffer {
+    bytes: Vec<u8>,
+    room: usize,
+    is_truncated: bool,
+}
+
+impl ControlBuffer {
+    /// The number of bytes that the next item can have.
+    const fn data_room(&self) -> usize {
+        (self.room - self.bytes.len()).saturating_sub(ITEM_HEADER_SIZE)
+    }
+
+    /// Appends as much of an item as fits.
+    fn push(&mut self, item: &Control) {
+        let data = &item.data[..item.data.len().min(self.data_room())];
+        self.is_truncated |= data.len() < item.data.len();
+        if self.room - self.bytes.len() >= ITEM_HEADER_SIZE {
+            self.bytes.extend((ITEM_HEADER_SIZE + data.len()).to_le_bytes());
+            self.bytes.extend([item.level, item.kind].map(i32::to_le_bytes).concat());
+            self.bytes.extend(data);
+            self.bytes.resize(self.bytes.len().next_multiple_of(8).min(self.room), 0);
+        }
+        assert!(self.bytes.len() <= self.room, "the data stays within the program's buffer");
+    }
+}

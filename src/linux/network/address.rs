@@ -1,0 +1,185 @@
+//! The addresses of the simulated network.
+//!
+//! A node has the loopback addresses and one IPv4 address. An IPv6 socket sees IPv4 addresses in their mapped form
+//! (`::ffff:10.0.0.1`); here they are always IPv4 addresses. Sources: ip(7), ipv6(7), and RFC 4291, section 2.5.5.2.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use elara_base::primitives::ids::NodeId;
+use nix::libc::{self, AF_INET, AF_INET6};
+
+use super::common::Common;
+use crate::errno::{EADDRNOTAVAIL, EAFNOSUPPORT, EINVAL, ENETUNREACH, Result, ensure};
+use crate::memory::{Integer, Structure};
+
+/// The address of a node.
+#[must_use]
+pub const fn address_of(node: NodeId) -> Ipv4Addr {
+    Ipv4Addr::from_bits(u32::from_be_bytes([10, 0, 0, 1]) + node.0)
+}
+
+/// The sender and the receiver of a packet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Route {
+    pub from: SocketAddr,
+    pub to: SocketAddr,
+}
+
+impl Route {
+    pub const fn reversed(self) -> Self {
+        Self { from: self.to, to: self.from }
+    }
+}
+
+/// A node's place in the network.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Host {
+    pub node: NodeId,
+    /// The number of nodes.
+    pub nodes: u32,
+}
+
+impl Host {
+    pub const fn address(self) -> Ipv4Addr {
+        address_of(self.node)
+    }
+
+    pub fn owns(self, ip: IpAddr) -> bool {
+        self.node_at(ip) == Some(self.node)
+    }
+
+    /// The node that gets this node's packets for an address.
+    pub fn node_at(self, ip: IpAddr) -> Option<NodeId> {
+        match ip {
+            _ if ip.is_loopback() => Some(self.node),
+            IpAddr::V4(ip) => {
+                let index = ip.to_bits().checked_sub(address_of(NodeId(0)).to_bits())?;
+                (index < self.nodes).then_some(NodeId(index))
+            }
+            IpAddr::V6(_) => None,
+        }
+    }
+
+    /// Decodes the argument of `bind`.
+    pub fn decode_own(self, common: &Common, bytes: &[u8]) -> Result<SocketAddr> {
+        let address = decode(common.kind.domain, bytes)?;
+        ensure(address.is_ipv6() || !common.is_ipv6_only(), EINVAL)?;
+        ensure(address.ip().is_unspecified() || self.owns(address.ip()), EADDRNOTAVAIL)?;
+        Ok(address)
+    }
+
+    /// The route from a socket that is bound to `local`. `ENETUNREACH` if no node has the address.
+    pub fn route(self, local: SocketAddr, to: SocketAddr) -> Result<Route> {
+        let route = self.complete(local, to);
+        let node = self.node_at(route.to.ip()).ok_or(ENETUNREACH)?;
+        ensure(route.from.is_ipv4() == route.to.is_ipv4(), ENETUNREACH)?;
+        ensure(node == self.node || !route.from.ip().is_loopback(), EINVAL)?;
+        Ok(route)
+    }
+
+    /// Replaces the unspecified addresses of a route: a destination by the loopback address, and a source by the nearest one.
+    pub fn complete(self, mut from: SocketAddr, mut to: SocketAddr) -> Route {
+        let loopback: IpAddr =
+            if to.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
+        if to.ip().is_unspecified() {
+            to.set_ip(loopback);
+        }
+        if from.ip().is_unspecified() {
+            let is_near = to.is_ipv6() || to.ip().is_loopback();
+            from.set_ip(if is_near { loopback } else { self.address().into() });
+        }
+        Route { from, to }
+    }
+}
+
+/// The address of a socket that is not bound.
+pub(super) fn unspecified(domain: i32) -> SocketAddr {
+    if domain == AF_INET {
+        (Ipv4Addr::UNSPECIFIED, 0).into()
+    } else {
+        (Ipv6Addr::UNSPECIFIED, 0).into()
+    }
+}
+
+/// The family of an address of any kind.
+pub(super) fn family(bytes: &[u8]) -> Result<i32> {
+    ensure(bytes.len() >= 2, EINVAL)?;
+    Ok(u16::decode(bytes).into())
+}
+
+/// Decodes a destination.
+pub(super) fn decode_peer(common: &Common, bytes: &[u8]) -> Result<SocketAddr> {
+    // A UDP socket of IPv6 also takes a `sockaddr_in`.
+    let is_plain = common.kind.style == libc::SOCK_DGRAM && family(bytes)? == AF_INET;
+    let address = decode(if is_plain { AF_INET } else { common.kind.domain }, bytes)?;
+    ensure(address.is_ipv6() || !common.is_ipv6_only(), ENETUNREACH)?;
+    Ok(address)
+}
+
+fn decode(domain: i32, bytes: &[u8]) -> Result<SocketAddr> {
+    // The last field of a `sockaddr_in6` is optional.
+    ensure(bytes.len() >= if domain == AF_INET { 16 } else { 24 }, EINVAL)?;
+    ensure(family(bytes)? == domain, EAFNOSUPPORT)?;
+    let ip = if domain == AF_INET {
+        IpAddr::from(*bytes[4..].first_chunk::<4>().expect("the length is checked"))
+    } else {
+        IpAddr::from(*bytes[8..].first_chunk::<16>().expect("the length is checked"))
+    };
+    Ok(SocketAddr::new(ip.to_canonical(), u16::from_be_bytes([bytes[2], bytes[3]])))
+}
+
+/// Encodes an address for a socket of this domain.
+pub(super) fn encode(domain: i32, address: SocketAddr) -> Vec<u8> {
+    let mut bytes = Structure::zeroed(if domain == AF_INET6 { 28 } else { 16 });
+    bytes.set(0, domain as u16).set_bytes(2, &address.port().to_be_bytes());
+    if let (AF_INET, IpAddr::V4(ip)) = (domain, address.ip()) {
+        bytes.set_bytes(4, &ip.octets());
+    } else {
+        assert!(domain == AF_INET6, "an IPv4 socket has only IPv4 addresses");
+        bytes.set_bytes(8, &mapped(address.ip()).octets());
+    }
+    bytes.0
+}
+
+pub(super) const fn mapped(ip: IpAddr) -> Ipv6Addr {
+    match ip {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+        IpAddr::V6(ip) => ip,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND_OF_THREE: Host = Host { node: NodeId(1), nodes: 3 };
+
+    fn source(local: &str, to: &str) -> Result<String> {
+        let route = SECOND_OF_THREE.route(local.parse().unwrap(), to.parse().unwrap())?;
+        Ok(route.from.to_string())
+    }
+
+    #[test]
+    fn the_source_is_the_nearest_address() {
+        assert_eq!(source("0.0.0.0:1", "127.0.0.9:2").unwrap(), "127.0.0.1:1");
+        assert_eq!(source("[::]:1", "10.0.0.3:2").unwrap(), "10.0.0.2:1");
+        assert_eq!(source("[::]:1", "[::]:2").unwrap(), "[::1]:1");
+    }
+
+    #[test]
+    fn only_nodes_are_reachable_and_not_from_a_loopback_address() {
+        assert_eq!(source("0.0.0.0:1", "10.0.0.4:2"), Err(ENETUNREACH));
+        assert_eq!(source("[::]:1", "[2001:db8::1]:2"), Err(ENETUNREACH));
+        assert_eq!(source("127.0.0.1:1", "10.0.0.1:2"), Err(EINVAL));
+    }
+
+    #[test]
+    fn a_socket_gets_addresses_of_its_family() {
+        let address = "10.0.0.2:80".parse().unwrap();
+        assert_eq!(encode(AF_INET, address), [2, 0, 0, 80, 10, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0]);
+        let mapped = encode(AF_INET6, address);
+        assert_eq!(mapped[18..24], [0xff, 0xff, 10, 0, 0, 2]);
+        assert_eq!(decode(AF_INET6, &mapped), Ok(address));
+        assert_eq!(decode(AF_INET, &mapped), Err(EAFNOSUPPORT));
+    }
+}

@@ -1,0 +1,111 @@
+//! What the sockets of all protocols have: options, wait queues, a pending error, and a share of the node's memory.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use nix::libc;
+
+use super::options::Options;
+use crate::descriptors::{Events, Queues, READABLE};
+use crate::errno::{ENOBUFS, Errno, Result, ensure};
+
+/// The number of bytes in all sockets of a node from which sending fails. It bounds elara's memory.
+const BUDGET: usize = 256 << 20;
+
+/// The arguments of socket(2).
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Kind {
+    pub domain: i32,
+    /// The type, such as `SOCK_STREAM`.
+    pub style: i32,
+    pub protocol: i32,
+}
+
+/// The number of bytes that the sockets of a node hold. Clones are the same counter.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Budget(Rc<Cell<usize>>);
+
+#[derive(Debug)]
+pub(crate) struct Common {
+    pub kind: Kind,
+    pub queues: Queues,
+    pub(super) options: RefCell<Options>,
+    pub(super) is_read_shut: Cell<bool>,
+    pub(super) is_write_shut: Cell<bool>,
+    error: Cell<Option<Errno>>,
+    /// The number of bytes that count against this socket.
+    held: Cell<usize>,
+    budget: Budget,
+}
+
+impl Common {
+    pub(super) fn new(kind: Kind, budget: &Budget) -> Rc<Self> {
+        Rc::new(Self {
+            kind,
+            queues: Queues::default(),
+            options: RefCell::default(),
+            is_read_shut: Cell::new(false),
+            is_write_shut: Cell::new(false),
+            error: Cell::new(None),
+            held: Cell::new(0),
+            budget: budget.clone(),
+        })
+    }
+
+    /// That of a connection which this listener accepts. It inherits the options.
+    pub(super) fn child(&self) -> Rc<Self> {
+        let child = Self::new(self.kind, &self.budget);
+        child.options.replace(self.options.borrow().clone());
+        child
+    }
+
+    /// Records an error for the next call, or for `SO_ERROR`.
+    pub(super) fn fail(&self, error: Errno) {
+        self.error.set(Some(error));
+        self.queues.wake_both();
+    }
+
+    /// Fails with the pending error, once.
+    pub(super) fn take_error(&self) -> Result {
+        self.error.take().map_or(Ok(()), Err)
+    }
+
+    /// Ends reading, writing or both.
+    pub(super) fn shut(&self, reading: bool, writing: bool) {
+        self.is_read_shut.set(self.is_read_shut.get() || reading);
+        self.is_write_shut.set(self.is_write_shut.get() || writing);
+        self.queues.wake_both();
+    }
+
+    /// The events that follow from the error and from the directions that have ended.
+    pub(super) fn events(&self) -> Events {
+        events_if(self.error.get().is_some(), libc::POLLERR)
+            | events_if(self.is_read_shut.get(), READABLE | libc::POLLRDHUP)
+            | events_if(self.is_read_shut.get() && self.is_write_shut.get(), libc::POLLHUP)
+    }
+
+    pub(super) fn held(&self) -> usize {
+        self.held.get()
+    }
+
+    pub(super) fn set_held(&self, bytes: usize) {
+        let total = &self.budget.0;
+        assert!(total.get() >= self.held(), "the total includes each socket");
+        total.set(total.get() - self.held.replace(bytes) + bytes);
+    }
+
+    /// `ENOBUFS` if the node's sockets hold too much.
+    pub(super) fn check_budget(&self) -> Result {
+        ensure(self.budget.0.get() < BUDGET, ENOBUFS)
+    }
+}
+
+impl Drop for Common {
+    fn drop(&mut self) {
+        self.set_held(0);
+    }
+}
+
+pub(super) const fn events_if(condition: bool, events: Events) -> Events {
+    if condition { events } else { 0 }
+}

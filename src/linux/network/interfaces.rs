@@ -1,0 +1,122 @@
+//! The two network interfaces of a node, and the requests of `ioctl` that describe them.
+//!
+//! Source: netdevice(7).
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use nix::libc;
+
+use super::address::{self, Host};
+use crate::errno::{ENODEV, ENOTTY, Result};
+use crate::memory::{Memory, Pointer, Structure};
+
+/// The size of `struct ifreq`, and the offset of the value after the name.
+const REQUEST_SIZE: usize = 40;
+const VALUE: usize = libc::IFNAMSIZ;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Interface {
+    pub index: i32,
+    pub name: &'static str,
+    pub flags: i32,
+    pub mtu: i32,
+    pub hardware_type: u16,
+    pub hardware_address: [u8; 6],
+    pub address: Ipv4Addr,
+    pub prefix_length: u8,
+}
+
+impl Interface {
+    pub const fn is_loopback(&self) -> bool {
+        self.flags & libc::IFF_LOOPBACK != 0
+    }
+
+    const fn mask(&self) -> Ipv4Addr {
+        Ipv4Addr::from_bits(!(u32::MAX >> self.prefix_length))
+    }
+
+    pub fn broadcast(&self) -> Ipv4Addr {
+        if self.is_loopback() { Ipv4Addr::UNSPECIFIED } else { self.address | !self.mask() }
+    }
+}
+
+/// The index of the interface with an address of this node.
+pub(super) const fn index_of(ip: IpAddr) -> i32 {
+    if ip.is_loopback() { 1 } else { 2 }
+}
+
+pub(super) fn interfaces(host: Host) -> [Interface; 2] {
+    let up = libc::IFF_UP | libc::IFF_RUNNING | libc::IFF_LOWER_UP;
+    let [first, second, third, fourth] = host.address().octets();
+    let loopback = Interface {
+        index: index_of(Ipv4Addr::LOCALHOST.into()),
+        name: "lo",
+        flags: up | libc::IFF_LOOPBACK,
+        mtu: 65_536,
+        hardware_type: libc::ARPHRD_LOOPBACK,
+        hardware_address: [0; 6],
+        address: Ipv4Addr::LOCALHOST,
+        prefix_length: 8,
+    };
+    let ethernet = Interface {
+        index: index_of(host.address().into()),
+        name: "eth0",
+        flags: up | libc::IFF_BROADCAST | libc::IFF_MULTICAST,
+        mtu: 1_500,
+        hardware_type: libc::ARPHRD_ETHER,
+        // The first byte marks an address that no manufacturer has assigned.
+        hardware_address: [2, 0, first, second, third, fourth],
+        address: host.address(),
+        prefix_length: 16,
+    };
+    [loopback, ethernet]
+}
+
+fn encode(ip: Ipv4Addr) -> Vec<u8> {
+    address::encode(libc::AF_INET, (ip, 0).into())
+}
+
+pub(super) fn ioctl(host: Host, memory: Memory, request: u32, argument: Pointer) -> Result {
+    let request = libc::c_ulong::from(request);
+    if request == libc::SIOCGIFCONF {
+        return list(host, memory, argument);
+    }
+    let value: fn(&Interface) -> Vec<u8> = match request {
+        libc::SIOCGIFNAME | libc::SIOCGIFINDEX => |it| it.index.to_le_bytes().to_vec(),
+        libc::SIOCGIFFLAGS => |it| (it.flags as u16).to_le_bytes().to_vec(),
+        libc::SIOCGIFMTU => |it| it.mtu.to_le_bytes().to_vec(),
+        libc::SIOCGIFMETRIC => |_| 0_i32.to_le_bytes().to_vec(),
+        libc::SIOCGIFTXQLEN => |_| 1_000_i32.to_le_bytes().to_vec(),
+        libc::SIOCGIFADDR | libc::SIOCGIFDSTADDR => |it| encode(it.address),
+        libc::SIOCGIFNETMASK => |it| encode(it.mask()),
+        libc::SIOCGIFBRDADDR => |it| encode(it.broadcast()),
+        libc::SIOCGIFHWADDR => {
+            |it| [&it.hardware_type.to_le_bytes()[..], &it.hardware_address].concat()
+        }
+        _ => return Err(ENOTTY),
+    };
+    let mut fields = memory.structure(argument, REQUEST_SIZE)?;
+    let is_asked = |interface: &Interface| match request {
+        libc::SIOCGIFNAME => interface.index == fields.get::<i32>(VALUE),
+        _ => fields.0.strip_prefix(interface.name.as_bytes()).is_some_and(|rest| rest[0] == 0),
+    };
+    let interface = interfaces(host).into_iter().find(is_asked).ok_or(ENODEV)?;
+    fields.set_bytes(0, &[0; VALUE]).set_bytes(0, interface.name.as_bytes());
+    memory.write(argument, &fields.set_bytes(VALUE, &value(&interface)).0)
+}
+
+/// Fills a `struct ifconf`. Without a buffer, it gets only the length.
+fn list(host: Host, memory: Memory, argument: Pointer) -> Result {
+    let (room, buffer) = (memory.get::<i32>(argument)?, Pointer(memory.get(argument + 8)?));
+    let mut entries = Vec::new();
+    for interface in interfaces(host) {
+        let mut entry = Structure::zeroed(REQUEST_SIZE);
+        entry.set_bytes(0, interface.name.as_bytes()).set_bytes(VALUE, &encode(interface.address));
+        entries.extend(entry.0);
+    }
+    if !buffer.is_null() {
+        entries.truncate(room.max(0) as usize / REQUEST_SIZE * REQUEST_SIZE);
+        memory.write(buffer, &entries)?;
+    }
+    memory.set(argument, entries.len() as i32)
+}

@@ -1,0 +1,205 @@
+//! The options of sockets, with the defaults and the ranges of Linux.
+//!
+//! Those that only tune the performance or the packets of a real network are stored and have no effect.
+//! Sources: socket(7), ip(7), ipv6(7), tcp(7).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nix::libc::{self, AF_INET, AF_INET6, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
+
+use super::common::Common;
+use crate::errno::{EDOM, EINVAL, ENOENT, ENOPROTOOPT, EOPNOTSUPP, Result, ensure};
+use crate::memory::{Integer, Structure};
+
+/// `net.core.rmem_max` and `net.core.wmem_max`, which are also the defaults except for TCP.
+const BUFFER_MAX: i32 = 212_992;
+
+/// The name of the only congestion control, in a field of 16 bytes.
+const CONGESTION: &[u8; 16] = b"cubic\0\0\0\0\0\0\0\0\0\0\0";
+
+/// The values of an option that is an `int`.
+#[derive(Clone, Copy)]
+enum Values {
+    /// Anything but 0 means 1.
+    Flag,
+    /// From the first to the second.
+    Range(i32, i32),
+    /// From 0 to 255, and -1 for the default.
+    Byte,
+    /// A size in bytes. Linux doubles it to allow for its bookkeeping, and it is at least this.
+    Buffer(i32),
+}
+
+/// The values and the default of an option that is an `int`.
+const fn describe(common: &Common, level: i32, name: i32) -> Option<(Values, i32)> {
+    use Values::{Buffer, Byte, Flag, Range};
+    const NATURAL: Values = Range(0, i32::MAX);
+    let is_tcp = common.kind.protocol == IPPROTO_TCP;
+    Some(match level {
+        SOL_SOCKET => match name {
+            libc::SO_REUSEADDR | libc::SO_REUSEPORT | libc::SO_KEEPALIVE => (Flag, 0),
+            libc::SO_BROADCAST | libc::SO_DONTROUTE | libc::SO_OOBINLINE => (Flag, 0),
+            libc::SO_PASSCRED | libc::SO_DEBUG => (Flag, 0),
+            libc::SO_SNDBUF => (Buffer(4_608), if is_tcp { 16_384 } else { BUFFER_MAX }),
+            libc::SO_RCVBUF => (Buffer(2_304), if is_tcp { 131_072 } else { BUFFER_MAX }),
+            libc::SO_RCVLOWAT | libc::SO_SNDLOWAT => (NATURAL, 1),
+            libc::SO_PRIORITY | libc::SO_MARK | libc::SO_BUSY_POLL => (NATURAL, 0),
+            _ => return None,
+        },
+        IPPROTO_IP => match name {
+            libc::IP_PKTINFO | libc::IP_RECVTTL | libc::IP_RECVTOS | libc::IP_RECVERR => (Flag, 0),
+            libc::IP_BIND_ADDRESS_NO_PORT => (Flag, 0),
+            libc::IP_MULTICAST_LOOP | libc::IP_MULTICAST_ALL => (Flag, 1),
+            libc::IP_TOS => (Byte, 0),
+            libc::IP_TTL => (Byte, 64),
+            libc::IP_MULTICAST_TTL => (Byte, 1),
+            libc::IP_MTU_DISCOVER => (Range(0, 5), 1),
+            _ => return None,
+        },
+        IPPROTO_IPV6 => match name {
+            libc::IPV6_V6ONLY | libc::IPV6_RECVERR | libc::IPV6_DONTFRAG => (Flag, 0),
+            libc::IPV6_RECVPKTINFO | libc::IPV6_RECVHOPLIMIT | libc::IPV6_RECVTCLASS => (Flag, 0),
+            libc::IPV6_MULTICAST_LOOP | libc::IPV6_MULTICAST_ALL => (Flag, 1),
+            libc::IPV6_TCLASS => (Byte, 0),
+            libc::IPV6_UNICAST_HOPS => (Byte, 64),
+            libc::IPV6_MULTICAST_HOPS => (Byte, 1),
+            libc::IPV6_MTU_DISCOVER => (Range(0, 5), 1),
+            _ => return None,
+        },
+        IPPROTO_TCP => match name {
+            libc::TCP_NODELAY | libc::TCP_CORK => (Flag, 0),
+            libc::TCP_QUICKACK => (Flag, 1),
+            libc::TCP_KEEPIDLE => (Range(1, 32_767), 7_200),
+            libc::TCP_KEEPINTVL => (Range(1, 32_767), 75),
+            libc::TCP_KEEPCNT => (Range(1, 127), 9),
+            libc::TCP_SYNCNT => (Range(1, 127), 6),
+            libc::TCP_MAXSEG => (Range(0, 32_767), 536),
+            libc::TCP_LINGER2 => (Range(i32::MIN, i32::MAX), 60),
+            libc::TCP_USER_TIMEOUT | libc::TCP_DEFER_ACCEPT | libc::TCP_FASTOPEN => (NATURAL, 0),
+            libc::TCP_NOTSENT_LOWAT | libc::TCP_WINDOW_CLAMP => (NATURAL, 0),
+            _ => return None,
+        },
+        _ => return None,
+    })
+}
+
+/// The options that a program has set.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Options {
+    /// By level and name.
+    numbers: BTreeMap<(i32, i32), i32>,
+    /// `SO_RCVTIMEO` and `SO_SNDTIMEO`, by name.
+    timeouts: BTreeMap<i32, Duration>,
+    /// The seconds of `SO_LINGER`, if it is on.
+    pub linger: Option<i32>,
+}
+
+impl Common {
+    /// The value of an option that the program has set.
+    pub(super) fn chosen(&self, level: i32, name: i32) -> Option<i32> {
+        self.options.borrow().numbers.get(&(level, name)).copied()
+    }
+
+    pub(super) fn number(&self, level: i32, name: i32) -> i32 {
+        let (_, default) = describe(self, level, name).expect("the option is a number");
+        self.chosen(level, name).unwrap_or(default)
+    }
+
+    pub(super) fn is_on(&self, level: i32, name: i32) -> bool {
+        self.number(level, name) != 0
+    }
+
+    pub(super) fn is_ipv6_only(&self) -> bool {
+        self.is_on(IPPROTO_IPV6, libc::IPV6_V6ONLY)
+    }
+
+    /// `SO_RCVTIMEO` or `SO_SNDTIMEO`.
+    pub(super) fn timeout(&self, name: i32) -> Option<Duration> {
+        self.options.borrow().timeouts.get(&name).copied()
+    }
+
+    const fn has_level(&self, level: i32) -> bool {
+        match level {
+            IPPROTO_IP => matches!(self.kind.domain, AF_INET | AF_INET6),
+            IPPROTO_IPV6 => self.kind.domain == AF_INET6,
+            _ => level == SOL_SOCKET || level == self.kind.protocol,
+        }
+    }
+
+    pub(super) fn set_option(&self, level: i32, name: i32, value: &[u8]) -> Result {
+        let error = if self.kind.domain == libc::AF_UNIX { EOPNOTSUPP } else { ENOPROTOOPT };
+        ensure(self.has_level(level), error)?;
+        match (level, name) {
+            (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => self.set_timeout(name, value),
+            (SOL_SOCKET, libc::SO_LINGER) => {
+                ensure(value.len() >= 8, EINVAL)?;
+                let seconds = (i32::decode(value) != 0).then(|| i32::decode(&value[4..]));
+                self.options.borrow_mut().linger = seconds;
+                Ok(())
+            }
+            (SOL_SOCKET, libc::SO_SNDLOWAT) => Err(ENOPROTOOPT),
+            (IPPROTO_TCP, libc::TCP_CONGESTION) => {
+                ensure(value.starts_with(&CONGESTION[..5]), ENOENT)
+            }
+            _ => self.set_number(level, name, value),
+        }
+    }
+
+    fn set_timeout(&self, name: i32, value: &[u8]) -> Result {
+        ensure(value.len() >= 16, EINVAL)?;
+        ensure((0..1_000_000).contains(&i64::decode(&value[8..])), EDOM)?;
+        let timeouts = &mut self.options.borrow_mut().timeouts;
+        match Structure(value.to_vec()).timeval(0) {
+            Ok(Duration::ZERO) => timeouts.remove(&name),
+            // With a negative time, calls do not wait at all.
+            timeout => timeouts.insert(name, timeout.unwrap_or_default()),
+        };
+        Ok(())
+    }
+
+    fn set_number(&self, level: i32, name: i32, value: &[u8]) -> Result {
+        let (values, default) = describe(self, level, name).ok_or(ENOPROTOOPT)?;
+        let number = match value {
+            [_, _, _, _, ..] => i32::decode(value),
+            [byte, ..] if level == IPPROTO_IP => (*byte).into(),
+            _ => return Err(EINVAL),
+        };
+        let number = match values {
+            Values::Flag => (number != 0).into(),
+            Values::Range(least, most) if (least..=most).contains(&number) => number,
+            Values::Byte if number == -1 => default,
+            Values::Byte if (0..=255).contains(&number) => number,
+            Values::Buffer(least) => least.max(2 * (number as u32).min(BUFFER_MAX as u32) as i32),
+            Values::Range(..) | Values::Byte => return Err(EINVAL),
+        };
+        self.options.borrow_mut().numbers.insert((level, name), number);
+        Ok(())
+    }
+
+    pub(super) fn option(&self, level: i32, name: i32) -> Result<Vec<u8>> {
+        ensure(self.has_level(level), EOPNOTSUPP)?;
+        let number = match (level, name) {
+            (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => {
+                let timeout = self.timeout(name).unwrap_or_default();
+                return Ok(Structure::zeroed(16).set_timeval(0, timeout).0.clone());
+            }
+            (SOL_SOCKET, libc::SO_LINGER) => {
+                let seconds = self.options.borrow().linger;
+                let fields = [seconds.is_some().into(), seconds.unwrap_or(0)];
+                return Ok(fields.map(i32::to_le_bytes).concat());
+            }
+            (SOL_SOCKET, libc::SO_BINDTODEVICE) | (IPPROTO_IP, libc::IP_OPTIONS) => {
+                return Ok(Vec::new());
+            }
+            (IPPROTO_TCP, libc::TCP_CONGESTION) => return Ok(CONGESTION.to_vec()),
+            (SOL_SOCKET, libc::SO_DOMAIN) => self.kind.domain,
+            (SOL_SOCKET, libc::SO_TYPE) => self.kind.style,
+            (SOL_SOCKET, libc::SO_PROTOCOL) => self.kind.protocol,
+            (SOL_SOCKET, libc::SO_ERROR) => self.take_error().err().map_or(0, |it| it.number()),
+            _ if describe(self, level, name).is_some() => self.number(level, name),
+            _ => return Err(ENOPROTOOPT),
+        };
+        Ok(number.to_le_bytes().to_vec())
+    }
+}

@@ -1,0 +1,78 @@
+//! What travels between two nodes.
+
+use std::fmt::{self, Write};
+
+use elara_base::node::Message;
+
+use super::address::Route;
+use super::tcp::{Content, Segment};
+use super::udp::Datagram;
+
+/// The size of the headers of IPv4 and TCP, and of IPv4 and UDP, in bytes.
+const TCP_HEADERS: usize = 40;
+const UDP_HEADERS: usize = 28;
+
+/// A segment or a datagram between two nodes.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct Packet(pub(super) Payload);
+
+/// The boxes keep the events of a simulation small.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) enum Payload {
+    Segment(Box<Segment>),
+    Datagram(Box<Datagram>),
+    /// No socket has taken a datagram with this route: "port unreachable" of ICMP.
+    Unreachable(Box<Route>),
+}
+
+impl Message for Packet {
+    fn kind(&self) -> &'static str {
+        match &self.0 {
+            Payload::Datagram(_) | Payload::Unreachable(_) => "udp",
+            Payload::Segment(segment) => match &segment.content {
+                Content::Open => "tcp-open",
+                Content::Reset => "tcp-reset",
+                Content::Data { .. } if segment.length() > 0 => "tcp-data",
+                Content::Accept | Content::Data { .. } => "tcp-ack",
+            },
+        }
+    }
+
+    fn size(&self) -> usize {
+        match &self.0 {
+            Payload::Segment(segment) => TCP_HEADERS + segment.bytes().len(),
+            Payload::Datagram(datagram) => UDP_HEADERS + datagram.bytes.len(),
+            // It quotes the headers of the datagram.
+            Payload::Unreachable(_) => 2 * UDP_HEADERS,
+        }
+    }
+}
+
+impl fmt::Debug for Packet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Payload::Segment(segment) => match &segment.content {
+                Content::Open => write!(f, "connects to port {}", segment.route.to.port()),
+                Content::Reset => f.write_str("resets the connection"),
+                Content::Data { bytes, .. } if !bytes.is_empty() => write_preview(bytes, f),
+                Content::Data { is_last: true, .. } => f.write_str("closes"),
+                Content::Accept | Content::Data { .. } => f.write_str("acknowledges"),
+            },
+            Payload::Datagram(datagram) => {
+                write!(f, "to port {}: ", datagram.route.to.port())?;
+                write_preview(&datagram.bytes, f)
+            }
+            Payload::Unreachable(route) => write!(f, "has no socket at port {}", route.to.port()),
+        }
+    }
+}
+
+/// Writes the readable start of `bytes`, and their number.
+fn write_preview(bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let readable = |byte: &&u8| byte.is_ascii_graphic() || **byte == b' ';
+    f.write_char('"')?;
+    for byte in bytes.iter().take_while(readable).take(60) {
+        f.write_char(char::from(*byte))?;
+    }
+    write!(f, "...\" ({} bytes)", bytes.len())
+}

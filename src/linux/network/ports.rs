@@ -1,0 +1,99 @@
+//! The ports of TCP or of UDP, and the sockets that hold them.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::ops::Range;
+
+use elara_base::primitives::random::Stream;
+use nix::libc;
+
+use super::common::Common;
+
+/// `net.ipv4.ip_local_port_range`
+const EPHEMERAL: Range<u16> = 32_768..61_000;
+
+/// The number of a socket in the table of its protocol. It is never used again.
+pub(super) type SocketId = u64;
+
+#[derive(Debug)]
+pub(super) struct Ports {
+    holders: BTreeSet<(u16, SocketId)>,
+    /// The index of the next ephemeral port. The first is random, so that a node uses others after a restart.
+    next: Cell<u16>,
+}
+
+impl Ports {
+    pub fn new(random: &mut Stream) -> Self {
+        let first = random.below(EPHEMERAL.len() as u64) as u16;
+        Self { holders: BTreeSet::new(), next: Cell::new(first) }
+    }
+
+    pub fn holders(&self, port: u16) -> impl Iterator<Item = SocketId> {
+        self.holders.range((port, 0)..=(port, SocketId::MAX)).map(|&(_, id)| id)
+    }
+
+    pub fn hold(&mut self, port: u16, id: SocketId) {
+        assert!(port != 0, "port 0 means none");
+        self.holders.insert((port, id));
+    }
+
+    /// Does nothing if the socket does not hold the port.
+    pub fn release(&mut self, port: u16, id: SocketId) {
+        self.holders.remove(&(port, id));
+    }
+
+    /// The next ephemeral port that is usable. They take turns.
+    pub fn ephemeral(&self, is_usable: impl Fn(u16) -> bool) -> Option<u16> {
+        let count = EPHEMERAL.len() as u16;
+        let next = |_| EPHEMERAL.start + self.next.replace((self.next.get() + 1) % count);
+        (0..count).map(next).find(|&port| is_usable(port))
+    }
+
+    /// The next ephemeral port that no socket holds.
+    pub fn unused(&self) -> Option<u16> {
+        self.ephemeral(|port| self.holders(port).next().is_none())
+    }
+}
+
+/// A socket at an address, which may be the unspecified one.
+#[derive(Clone, Copy)]
+pub(super) struct Binding<'a> {
+    pub common: &'a Common,
+    pub ip: IpAddr,
+}
+
+impl Binding<'_> {
+    /// Whether it gets the packets for this address.
+    pub fn covers(self, ip: IpAddr) -> bool {
+        let has_family = || self.ip.is_ipv4() == ip.is_ipv4() || self.is_dual();
+        self.ip == ip || self.ip.is_unspecified() && has_family()
+    }
+
+    fn is_dual(self) -> bool {
+        self.ip.is_ipv6() && !self.common.is_ipv6_only()
+    }
+
+    /// Among the sockets that cover an address, one with the highest rank gets the packet.
+    pub fn rank(self) -> (bool, bool) {
+        (!self.ip.is_unspecified(), self.ip.is_ipv4())
+    }
+
+    /// Whether the two cannot have the same port. `SO_REUSEADDR` does not help against a listener.
+    pub fn excludes(self, other: Self, is_other_listening: bool) -> bool {
+        let both = |name| [self, other].iter().all(|it| it.common.is_on(libc::SOL_SOCKET, name));
+        let may_share = both(libc::SO_REUSEPORT) || both(libc::SO_REUSEADDR) && !is_other_listening;
+        (self.covers(other.ip) || other.covers(self.ip)) && !may_share
+    }
+}
+
+/// Chooses among the sockets with the highest rank. The port of the sender spreads the load, as `SO_REUSEPORT` promises.
+pub(super) fn choose<Rank: Ord + Copy>(
+    candidates: impl Iterator<Item = (Rank, SocketId)>,
+    sender: u16,
+) -> Option<SocketId> {
+    let mut candidates: Vec<_> = candidates.collect();
+    let (highest, _) = *candidates.iter().max()?;
+    candidates.retain(|(rank, _)| *rank == highest);
+    Some(candidates[usize::from(sender) % candidates.len()].1)
+}

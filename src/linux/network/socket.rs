@@ -1,0 +1,275 @@
+//! A socket as a file. A [`Protocol`] never blocks: it fails with `EAGAIN`. Here that becomes a wait, with the socket's timeouts.
+//!
+//! Sources: socket(7), send(2), recv(2), and "Interruption of system calls" in signal(7).
+
+use std::fmt::Debug;
+
+use nix::libc::{self, MSG_DONTWAIT, SO_RCVTIMEO, SO_SNDTIMEO, SOL_SOCKET};
+
+use super::common::Common;
+use super::interfaces;
+use super::message::{Outgoing, Received};
+use crate::buffers::Buffers;
+use crate::call::{Call, OnSignal};
+use crate::descriptors::{Events, File, Queues, Status, Transfer};
+use crate::errno::{BLOCKED, EAGAIN, EALREADY, EINPROGRESS, EINVAL, ENOPROTOOPT, EOPNOTSUPP};
+use crate::errno::{EPIPE, Errno, Result, ensure};
+use crate::memory::Pointer;
+
+/// `net.core.somaxconn`
+const BACKLOG_MAX: u32 = 4_096;
+
+/// The operations of one kind of socket. Addresses are encoded, as the program has them. Dropping it closes the socket.
+pub(crate) trait Protocol: Debug {
+    fn common(&self) -> &Common;
+
+    fn bind(&self, call: &mut Call<'_>, address: &[u8]) -> Result;
+
+    /// `EINPROGRESS`, `EALREADY` and `EAGAIN` mean that a blocking call waits until the socket is writable.
+    fn connect(&self, call: &mut Call<'_>, address: &[u8]) -> Result;
+
+    fn listen(&self, _call: &Call<'_>, _backlog: usize) -> Result {
+        Err(EOPNOTSUPP)
+    }
+
+    fn is_listening(&self) -> bool {
+        false
+    }
+
+    /// Returns a connection, and the address of its peer.
+    fn accept(&self) -> Result<(Box<dyn Protocol>, Vec<u8>)> {
+        Err(EOPNOTSUPP)
+    }
+
+    fn shut_down(&self, _reading: bool, _writing: bool) -> Result {
+        Err(EOPNOTSUPP)
+    }
+
+    fn local_address(&self) -> Vec<u8>;
+
+    fn peer_address(&self) -> Result<Vec<u8>>;
+
+    /// Sends a whole datagram, or some bytes of a stream from `start` on. Returns their number.
+    fn send(&self, call: &mut Call<'_>, message: &Outgoing<'_>, start: usize) -> Result<usize>;
+
+    /// Receives a datagram, or some bytes of a stream into the buffers from `start` on. With `MSG_PEEK`, it skips as many.
+    fn receive(&self, buffers: &Buffers, start: usize, flags: i32) -> Result<Received>;
+
+    fn events(&self) -> Events;
+
+    /// The result of `SIOCINQ`.
+    fn unread(&self) -> Result<usize>;
+
+    /// The result of `SIOCOUTQ`.
+    fn unsent(&self) -> usize {
+        0
+    }
+
+    /// The value of an option that depends on the state of the protocol.
+    fn option(&self, _level: i32, _name: i32) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// The program has set an option.
+    fn on_option(&self) {}
+}
+
+#[derive(Debug)]
+pub(crate) struct Socket {
+    pub inode: u64,
+    pub protocol: Box<dyn Protocol>,
+}
+
+impl Socket {
+    fn is_stream(&self) -> bool {
+        self.protocol.common().kind.style == libc::SOCK_STREAM
+    }
+
+    /// Blocks the call, or gives `EAGAIN` if it may wait no longer. `timeout` is the option that limits the wait.
+    fn wait(&self, call: &mut Call<'_>, timeout: i32, flags: i32) -> Errno {
+        let common = self.protocol.common();
+        let deadline = common.timeout(timeout).map(|timeout| call.deadline(timeout));
+        if flags & MSG_DONTWAIT != 0 || deadline.is_some_and(|deadline| deadline <= call.now()) {
+            return EAGAIN;
+        }
+        let Queues { readable, writable } = &common.queues;
+        let on_signal = if deadline.is_some() { OnSignal::Fail } else { OnSignal::Restart };
+        call.block([if timeout == SO_RCVTIMEO { readable } else { writable }], deadline, on_signal)
+    }
+
+    pub fn listen(&self, call: &Call<'_>, backlog: u32) -> Result {
+        self.protocol.listen(call, backlog.min(BACKLOG_MAX) as usize)
+    }
+
+    pub fn accept(&self, call: &mut Call<'_>, flags: i32) -> Result<(Box<dyn Protocol>, Vec<u8>)> {
+        match self.protocol.accept() {
+            Err(EAGAIN) => Err(self.wait(call, SO_RCVTIMEO, flags)),
+            result => result,
+        }
+    }
+
+    pub fn connect(&self, call: &mut Call<'_>, address: &[u8], flags: i32) -> Result {
+        match self.protocol.connect(call, address) {
+            Err(pending @ (EINPROGRESS | EALREADY | EAGAIN)) => {
+                match self.wait(call, SO_SNDTIMEO, flags) {
+                    EAGAIN if pending == EALREADY && call.progress.has_blocked => Err(EINPROGRESS),
+                    EAGAIN => Err(pending),
+                    error => Err(error),
+                }
+            }
+            result => result,
+        }
+    }
+
+    /// Sends a message. `done` is the number of its bytes that are sent, which the caller keeps while the call is blocked.
+    pub fn send(
+        &self,
+        call: &mut Call<'_>,
+        message: &Outgoing<'_>,
+        done: &mut usize,
+    ) -> Result<usize> {
+        if message.flags & (libc::MSG_OOB | libc::MSG_FASTOPEN) != 0 {
+            return Err(call.refuse("`MSG_OOB` or `MSG_FASTOPEN`", EOPNOTSUPP));
+        }
+        self.protocol.common().check_budget()?;
+        // Another thread may have shortened the buffers while this one was blocked.
+        *done = message.buffers.len().min(*done);
+        let error = loop {
+            match self.protocol.send(call, message, *done) {
+                Ok(count) => *done += count,
+                Err(EAGAIN) => break self.wait(call, SO_SNDTIMEO, message.flags),
+                Err(error) => break error,
+            }
+            if *done >= message.buffers.len() {
+                return Ok(*done);
+            }
+            assert!(self.is_stream(), "a datagram is sent as a whole");
+        };
+        if *done > 0 && error != BLOCKED {
+            return Ok(*done);
+        }
+        if error == EPIPE && self.is_stream() && message.flags & libc::MSG_NOSIGNAL == 0 {
+            call.raise(libc::SIGPIPE);
+        }
+        Err(error)
+    }
+
+    /// Receives a message. `done` is the number of bytes in the buffers, which the caller keeps while the call is blocked.
+    pub fn receive(
+        &self,
+        call: &mut Call<'_>,
+        buffers: &Buffers,
+        flags: i32,
+        done: &mut usize,
+    ) -> Result<Received> {
+        // There is never urgent data, and errors are not queued.
+        ensure(flags & libc::MSG_OOB == 0, EINVAL)?;
+        ensure(flags & libc::MSG_ERRQUEUE == 0, EAGAIN)?;
+        let enough = if flags & libc::MSG_WAITALL == 0 {
+            buffers.len().min(self.protocol.common().number(SOL_SOCKET, libc::SO_RCVLOWAT) as usize)
+        } else {
+            buffers.len()
+        };
+        *done = buffers.len().min(*done);
+        let error = loop {
+            match self.protocol.receive(buffers, *done, flags) {
+                Ok(received) => {
+                    *done += received.count;
+                    let is_last = received.count == 0 || !received.envelope.rights.is_empty();
+                    if !self.is_stream() || is_last || *done >= enough {
+                        return Ok(Received { count: *done, ..received });
+                    }
+                }
+                Err(EAGAIN) => break self.wait(call, SO_RCVTIMEO, flags),
+                Err(error) => break error,
+            }
+        };
+        if *done > 0 && error != BLOCKED { Ok(Received::bytes(*done)) } else { Err(error) }
+    }
+
+    /// Runs a transfer that is the only one of its call, and keeps its number of bytes in the call's progress.
+    pub fn alone<T>(
+        call: &mut Call<'_>,
+        transfer: impl FnOnce(&mut Call<'_>, &mut usize) -> Result<T>,
+    ) -> Result<T> {
+        let mut done = call.progress.transferred;
+        let result = transfer(call, &mut done);
+        call.progress.transferred = done;
+        result
+    }
+
+    pub fn option(&self, level: i32, name: i32) -> Result<Vec<u8>> {
+        if (level, name) == (SOL_SOCKET, libc::SO_ACCEPTCONN) {
+            return Ok(i32::from(self.protocol.is_listening()).to_le_bytes().to_vec());
+        }
+        self.protocol
+            .option(level, name)
+            .map_or_else(|| self.protocol.common().option(level, name), Ok)
+    }
+
+    pub fn set_option(&self, call: &mut Call<'_>, level: i32, name: i32, value: &[u8]) -> Result {
+        let common = self.protocol.common();
+        match common.set_option(level, name, value) {
+            Err(ENOPROTOOPT) => {
+                return Err(
+                    call.refuse(format!("the socket option {name} of level {level}"), ENOPROTOOPT)
+                );
+            }
+            result => result?,
+        }
+        if (level, name) == (SOL_SOCKET, libc::SO_SNDBUF) {
+            common.queues.writable.wake();
+        }
+        self.protocol.on_option();
+        Ok(())
+    }
+}
+
+const fn flags_of(transfer: &Transfer<'_>) -> i32 {
+    if transfer.is_non_blocking() { MSG_DONTWAIT } else { 0 }
+}
+
+impl File for Socket {
+    fn name(&self, _call: &Call<'_>) -> Vec<u8> {
+        format!("socket:[{}]", self.inode).into_bytes()
+    }
+
+    fn status(&self, _call: &mut Call<'_>) -> Result<Status> {
+        Ok(Status::anonymous(libc::S_IFSOCK | 0o777, self.inode))
+    }
+
+    fn read(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
+        if transfer.buffers.len() == 0 {
+            return Ok(0);
+        }
+        let (buffers, flags) = (transfer.buffers, flags_of(transfer));
+        Ok(Self::alone(call, |call, done| self.receive(call, buffers, flags, done))?.count)
+    }
+
+    fn write(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
+        let (buffers, flags) = (transfer.buffers, flags_of(transfer));
+        let message = Outgoing { buffers, to: None, control: Vec::new(), flags };
+        Self::alone(call, |call, done| self.send(call, &message, done))
+    }
+
+    fn ioctl(&self, call: &mut Call<'_>, request: u32, argument: Pointer) -> Result<i64> {
+        const SIOCINQ: u32 = libc::FIONREAD as u32;
+        const SIOCOUTQ: u32 = libc::TIOCOUTQ as u32;
+        const SIOCATMARK: u32 = 0x8905;
+        match request {
+            SIOCINQ => call.memory.set(argument, self.protocol.unread()? as i32)?,
+            SIOCOUTQ => call.memory.set(argument, self.protocol.unsent() as i32)?,
+            SIOCATMARK => call.memory.set(argument, 0_i32)?,
+            _ => interfaces::ioctl(call.kernel.network.host, call.memory, request, argument)?,
+        }
+        Ok(0)
+    }
+
+    fn events(&self, _call: &Call<'_>) -> Events {
+        self.protocol.common().events() | self.protocol.events()
+    }
+
+    fn queues(&self) -> Option<Queues> {
+        Some(self.protocol.common().queues.clone())
+    }
+}

@@ -1,0 +1,251 @@
+//! TCP: the table of a node's sockets and connections, and the way of segments to and from them.
+//!
+//! A connection within the node is like any other, but its segments arrive after the system call that caused them. Those for
+//! other nodes are made at the end of the step, so that the writes of a step and the acknowledgement share one segment.
+//!
+//! An [`Endpoint`] outlives its socket until its connection is closed, and exists before it while it waits for `accept`.
+//!
+//! Sources: tcp(7), and RFC 9293.
+
+mod connection;
+mod endpoint;
+mod halves;
+mod opening;
+mod segment;
+mod socket;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::time::LocalTime;
+
+use self::connection::Phase;
+use self::endpoint::{Endpoint, Owner};
+pub(super) use self::segment::{Content, Segment};
+pub(super) use self::socket::TcpSocket;
+use super::address::{Host, Route};
+use super::common::Common;
+use super::packet::{Packet, Payload};
+use super::ports::{Ports, SocketId};
+use crate::errno::ECONNRESET;
+
+#[derive(Debug)]
+pub(super) struct Tcp {
+    host: Host,
+    random: Stream,
+    /// The time of the last event, for the sockets that are closed.
+    now: LocalTime,
+    endpoints: BTreeMap<SocketId, Endpoint>,
+    next_id: SocketId,
+    ports: Ports,
+    /// The listeners by port.
+    listeners: BTreeSet<(u16, SocketId)>,
+    /// The connections that are not closed, by their route from this node.
+    routes: BTreeMap<Route, SocketId>,
+    timers: BTreeSet<(LocalTime, SocketId)>,
+    /// The connections that may have something to send: within the node, and to other nodes.
+    changed_local: BTreeSet<SocketId>,
+    changed_remote: BTreeSet<SocketId>,
+    loopback: VecDeque<Segment>,
+    output: Vec<(NodeId, Packet)>,
+}
+
+impl Tcp {
+    pub fn new(host: Host, mut random: Stream) -> Self {
+        Self {
+            host,
+            ports: Ports::new(&mut random),
+            random,
+            now: LocalTime::ZERO,
+            endpoints: BTreeMap::new(),
+            next_id: 0,
+            listeners: BTreeSet::new(),
+            routes: BTreeMap::new(),
+            timers: BTreeSet::new(),
+            changed_local: BTreeSet::new(),
+            changed_remote: BTreeSet::new(),
+            loopback: VecDeque::new(),
+            output: Vec::new(),
+        }
+    }
+
+    fn add(&mut self, common: Rc<Common>) -> SocketId {
+        self.next_id += 1;
+        self.endpoints.insert(self.next_id, Endpoint::new(common));
+        self.next_id
+    }
+
+    fn endpoint(&mut self, id: SocketId) -> &mut Endpoint {
+        self.endpoints.get_mut(&id).expect("an endpoint is removed with all references to it")
+    }
+
+    /// Follows each change of an endpoint. It wakes the socket, and plans the next segments or releases what has ended.
+    fn settle(&mut self, id: SocketId) {
+        let endpoint = self.endpoints.get_mut(&id).expect("only this function removes it");
+        endpoint.notify();
+        match &endpoint.connection {
+            Some(connection) if connection.phase != Phase::Closed => {
+                let is_local = self.host.owns(connection.route.to.ip());
+                if is_local { &mut self.changed_local } else { &mut self.changed_remote }
+                    .insert(id);
+                return;
+            }
+            Some(connection) => {
+                // A new connection may have the route by now.
+                if self.routes.get(&connection.route) == Some(&id) {
+                    self.routes.remove(&connection.route);
+                }
+                if endpoint.requested.port() == 0 {
+                    self.ports.release(endpoint.local.port(), id);
+                }
+            }
+            None => {}
+        }
+        if let Some(at) = endpoint.timer.take() {
+            self.timers.remove(&(at, id));
+        }
+        self.changed_local.remove(&id);
+        self.changed_remote.remove(&id);
+        if matches!(endpoint.owner, Owner::Nobody | Owner::Handshake(_)) {
+            self.ports.release(endpoint.local.port(), id);
+            self.endpoints.remove(&id);
+        }
+    }
+
+    /// Sends all that a connection can send now, and sets its timer.
+    fn flush(&mut self, id: SocketId) {
+        let now = self.now;
+        while let Some(segment) = self.endpoint(id).connected().next(now) {
+            self.transmit(segment);
+        }
+        let endpoint = self.endpoint(id);
+        let next = endpoint.connected().next_timeout();
+        let before = std::mem::replace(&mut endpoint.timer, next);
+        if before != next {
+            before.map(|at| self.timers.remove(&(at, id)));
+            self.timers.extend(next.map(|at| (at, id)));
+        }
+    }
+
+    fn transmit(&mut self, segment: Segment) {
+        let node = self.host.node_at(segment.route.to.ip()).expect("a route leads to a node");
+        if node == self.host.node {
+            self.loopback.push_back(segment);
+        } else {
+            self.output.push((node, Packet(Payload::Segment(Box::new(segment)))));
+        }
+    }
+
+    /// Ends a connection with a reset. The caller settles the endpoint.
+    fn abort(&mut self, id: SocketId) {
+        let now = self.now;
+        for segment in self.endpoint(id).connected().abort(now) {
+            self.transmit(segment);
+        }
+    }
+
+    /// The program has closed a socket.
+    fn close(&mut self, id: SocketId) {
+        self.stop_listening(id);
+        let endpoint = self.endpoint(id);
+        endpoint.owner = Owner::Nobody;
+        let is_abrupt = endpoint.common.options.borrow().linger == Some(0);
+        if let Some(connection) = endpoint.connection.as_mut().filter(|it| !it.has_ended()) {
+            connection.is_orphan = true;
+            // The peer must learn that data was lost (RFC 2525, section 2.17).
+            if is_abrupt || connection.phase != Phase::Open || connection.receiver.unread() > 0 {
+                self.abort(id);
+            } else {
+                connection.close();
+            }
+        }
+        self.settle(id);
+    }
+
+    pub fn receive(&mut self, segment: Segment, now: LocalTime) {
+        self.now = self.now.max(now);
+        let Some(&id) = self.routes.get(&segment.route.reversed()) else {
+            return self.receive_unknown(&segment);
+        };
+        let connection = self.endpoint(id).connected();
+        match (connection.phase, &segment.content) {
+            _ if connection.owns(&segment) => self.receive_known(id, segment),
+            (Phase::TimeWait, Content::Open) => {
+                self.endpoint(id).connected().forget();
+                self.settle(id);
+                return self.receive_unknown(&segment);
+            }
+            // The peer may have restarted. If so, its reset makes way for its next request.
+            (Phase::HalfOpen | Phase::Open, Content::Open) => connection.challenge(),
+            _ => self.refuse(&segment),
+        }
+        self.settle(id);
+    }
+
+    fn receive_known(&mut self, id: SocketId, segment: Segment) {
+        let is_confirmation = matches!(segment.content, Content::Data { .. });
+        if let Owner::Handshake(listener) = self.endpoint(id).owner
+            && is_confirmation
+            && !self.enqueue(id, listener)
+        {
+            return;
+        }
+        let (now, endpoint) = (self.now, self.endpoint(id));
+        let is_read_shut = endpoint.common.is_read_shut.get();
+        let connection = endpoint.connected();
+        let is_deaf = connection.is_orphan || is_read_shut && connection.sender.is_closed();
+        let end = segment.sequence + segment.bytes().len() as u64;
+        if is_deaf && !segment.bytes().is_empty() && end > connection.receiver.next {
+            self.abort(id);
+            self.endpoint(id).connected().error = Some(ECONNRESET);
+        } else {
+            connection.receive(segment, now);
+        }
+    }
+
+    fn refuse(&mut self, segment: &Segment) {
+        if segment.content != Content::Reset {
+            self.transmit(segment.refusal());
+        }
+    }
+
+    /// Handles the timeouts that have passed, and the segments within the node.
+    pub fn advance(&mut self, now: LocalTime) {
+        self.now = self.now.max(now);
+        while let Some(&(at, id)) = self.timers.first().filter(|(at, _)| *at <= now) {
+            self.timers.remove(&(at, id));
+            let endpoint = self.endpoint(id);
+            endpoint.timer = None;
+            endpoint.connected().on_timeout(now);
+            self.settle(id);
+        }
+        loop {
+            if let Some(segment) = self.loopback.pop_front() {
+                self.receive(segment, now);
+            } else if let Some(id) = self.changed_local.pop_first() {
+                self.flush(id);
+            } else {
+                break;
+            }
+        }
+    }
+
+    pub fn take_output(&mut self, now: LocalTime) -> Vec<(NodeId, Packet)> {
+        self.now = self.now.max(now);
+        while let Some(id) = self.changed_remote.pop_first() {
+            self.flush(id);
+        }
+        std::mem::take(&mut self.output)
+    }
+
+    pub fn next_timeout(&self) -> Option<LocalTime> {
+        assert!(self.changed_remote.is_empty(), "taking the output sets the timers");
+        let is_busy = !self.changed_local.is_empty() || !self.loopback.is_empty();
+        if is_busy { Some(self.now) } else { self.timers.first().map(|&(at, _)| at) }
+    }
+}
+
+#[cfg(test)]
+mod tests;

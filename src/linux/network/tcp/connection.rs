@@ -1,0 +1,393 @@
+//! One end of a TCP connection, as a state machine without sockets.
+//!
+//! The network may lose, duplicate and reorder segments, or be cut for a long time. The sender keeps its data until it is
+//! acknowledged, and the receiver puts the segments in order. So a connection survives a partition, and the program sees only a
+//! delay. If the peer is silent for too long, the connection fails with `ETIMEDOUT`.
+//!
+//! After a timeout, only the first segment is sent again. Its acknowledgement shows by the echoed time whether the original was
+//! lost or only slow, and only in the first case does the rest follow (RFC 3522). So a slow link is not flooded.
+//!
+//! The timeout doubles only up to a second, as with `net.ipv4.tcp_rto_max_ms = 1000`. With the default of two minutes, a cluster
+//! would stay silent long after a partition, and most of a run would be spent on waiting.
+//!
+//! Source: RFC 9293, without congestion control, selective acknowledgements, urgent data and simultaneous opening.
+
+use std::time::Duration;
+
+use elara_base::primitives::time::LocalTime;
+
+use super::halves::{Receiver, Sender};
+use super::segment::{Content, Incarnation, Segment};
+use crate::errno::{ECONNREFUSED, ECONNRESET, EPIPE, ETIMEDOUT, Errno};
+use crate::network::address::Route;
+
+/// The least and the greatest retransmission timeout. The handshake uses the greatest.
+const TIMEOUT_MIN: Duration = Duration::from_millis(200);
+const TIMEOUT_MAX: Duration = Duration::from_secs(1);
+
+/// How long Linux retransmits data (`tcp_retries2`), and the response to a request (`tcp_synack_retries`).
+const DATA_PATIENCE: Duration = Duration::from_millis(924_600);
+const ACCEPT_PATIENCE: Duration = Duration::from_secs(63);
+
+/// How long an acknowledgement waits for data with which it can travel, unless it covers more than a packet of Ethernet.
+const ACKNOWLEDGEMENT_DELAY: Duration = Duration::from_millis(40);
+pub(super) const PACKET_BYTES: u64 = 1_448;
+
+/// The duration of TIME-WAIT, and how long a closed socket waits for the peer to close (`tcp_fin_timeout`).
+const LINGER: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// It has sent a request.
+    Opening,
+    /// It has accepted a request, and the opener has not confirmed that.
+    HalfOpen,
+    /// It lasts until both directions are closed and acknowledged.
+    Open,
+    /// It has closed first, and stays to acknowledge the peer's end again.
+    TimeWait,
+    Closed,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Keepalive {
+    pub idle: Duration,
+    pub interval: Duration,
+    pub probes: u32,
+}
+
+/// What follows from the options of the socket.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Settings {
+    /// The size of the receive buffer, in bytes.
+    pub window: usize,
+    pub connect_timeout: Duration,
+    pub user_timeout: Option<Duration>,
+    pub keepalive: Option<Keepalive>,
+    pub delays_acknowledgements: bool,
+}
+
+/// The wait for a response.
+#[derive(Clone, Copy, Debug)]
+struct Retry {
+    /// When the peer last made progress.
+    since: LocalTime,
+    at: LocalTime,
+    timeout: Duration,
+    /// When the first segment was first sent again.
+    repeated_at: Option<LocalTime>,
+}
+
+#[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
+pub(super) struct Connection {
+    /// From this end to the other.
+    pub route: Route,
+    pub settings: Settings,
+    pub phase: Phase,
+    pub sender: Sender,
+    pub receiver: Receiver,
+    /// Why it was closed, until the socket takes that over.
+    pub error: Option<Errno>,
+    /// The smoothed round-trip time.
+    pub round_trip: Duration,
+    /// Whether the program has closed its socket.
+    pub is_orphan: bool,
+    incarnation: Incarnation,
+    has_closed_first: bool,
+    /// Whether to send a segment even without new data, and whether that repeats the first one and needs a response.
+    must_send: bool,
+    must_probe: bool,
+    /// The last acknowledgement that was sent, and when the next is due.
+    acknowledged: u64,
+    acknowledge_at: Option<LocalTime>,
+    retry: Option<Retry>,
+    expires_at: Option<LocalTime>,
+    heard_at: LocalTime,
+    /// The keepalive probes since then, and the time of the last.
+    probes: Option<(u32, LocalTime)>,
+    echo: LocalTime,
+}
+
+impl Connection {
+    /// The end that opens a connection. `number` is random.
+    pub fn open(route: Route, number: u64, settings: Settings, now: LocalTime) -> Self {
+        Self {
+            route,
+            settings,
+            phase: Phase::Opening,
+            sender: Sender::default(),
+            receiver: Receiver::default(),
+            error: None,
+            round_trip: Duration::ZERO,
+            is_orphan: false,
+            incarnation: Incarnation { opener: number, acceptor: None },
+            has_closed_first: false,
+            must_send: true,
+            must_probe: false,
+            acknowledged: 0,
+            acknowledge_at: None,
+            retry: None,
+            expires_at: None,
+            heard_at: now,
+            probes: None,
+            echo: LocalTime::ZERO,
+        }
+    }
+
+    /// The end that accepts a request. `number` is random.
+    pub fn accept(request: &Segment, number: u64, settings: Settings, now: LocalTime) -> Self {
+        assert!(request.content == Content::Open, "only a request opens a connection");
+        Self {
+            phase: Phase::HalfOpen,
+            incarnation: Incarnation { acceptor: Some(number), ..request.incarnation },
+            echo: request.sent_at,
+            ..Self::open(request.route.reversed(), 0, settings, now)
+        }
+    }
+
+    /// Whether it has ended for the program.
+    pub const fn has_ended(&self) -> bool {
+        matches!(self.phase, Phase::TimeWait | Phase::Closed)
+    }
+
+    pub const fn has_closed_first(&self) -> bool {
+        self.has_closed_first
+    }
+
+    /// Closes this direction.
+    pub fn close(&mut self) {
+        assert!(self.phase == Phase::Open, "only an open connection has a direction to close");
+        self.has_closed_first |= !self.receiver.is_finished();
+        self.sender.close();
+    }
+
+    /// Ends the connection at once. Returns the last segments: what the program has written in this step, and a reset.
+    pub fn abort(&mut self, now: LocalTime) -> Vec<Segment> {
+        let mut last = Vec::new();
+        if matches!(self.phase, Phase::HalfOpen | Phase::Open) {
+            last.extend(std::iter::from_fn(|| self.next(now)));
+            last.push(self.segment(self.sender.next, Content::Reset, now));
+        }
+        self.end(None);
+        last
+    }
+
+    /// Ends the connection without a segment.
+    pub fn forget(&mut self) {
+        self.end(None);
+    }
+
+    fn end(&mut self, error: Option<Errno>) {
+        (self.phase, self.error) = (Phase::Closed, error);
+        self.sender.abandon();
+    }
+
+    /// The program has read bytes.
+    pub fn consume(&mut self, count: usize) {
+        self.receiver.consume(count);
+        self.must_send |= self.phase == Phase::Open
+            && !self.receiver.is_finished()
+            && self.receiver.has_window_update(self.settings.window);
+    }
+
+    /// Makes the next segment an acknowledgement, to which a peer that has lost the connection responds with a reset.
+    pub const fn challenge(&mut self) {
+        self.must_send = true;
+    }
+
+    /// The next segment to send, if there is one.
+    pub fn next(&mut self, now: LocalTime) -> Option<Segment> {
+        let must_probe = std::mem::take(&mut self.must_probe);
+        let must_send = std::mem::take(&mut self.must_send) || must_probe;
+        self.start_timers(now);
+        let sequence = if must_probe { self.sender.acknowledged } else { self.sender.next };
+        let content = match self.phase {
+            Phase::Opening if must_send => Content::Open,
+            Phase::HalfOpen if must_send => Content::Accept,
+            Phase::Opening | Phase::HalfOpen | Phase::Closed => return None,
+            Phase::Open | Phase::TimeWait => match self.sender.piece(sequence) {
+                (bytes, false) if bytes.is_empty() && !must_send => return None,
+                (bytes, is_last) => Content::Data { bytes, is_last },
+            },
+        };
+        let segment = Segment { is_probe: must_probe, ..self.segment(sequence, content, now) };
+        self.sender.next = self.sender.next.max(sequence + segment.length());
+        Some(segment)
+    }
+
+    fn segment(&mut self, sequence: u64, content: Content, now: LocalTime) -> Segment {
+        (self.acknowledged, self.acknowledge_at) = (self.receiver.next, None);
+        Segment {
+            route: self.route,
+            content,
+            incarnation: self.incarnation,
+            sequence,
+            received: self.receiver.next,
+            window_end: self.receiver.advertise(self.settings.window),
+            is_probe: false,
+            sent_at: now,
+            echo: self.echo,
+        }
+    }
+
+    /// Whether a segment with this connection's route belongs to it, and not to an earlier or later one.
+    pub fn owns(&self, segment: &Segment) -> bool {
+        let (own, other) = (self.incarnation, segment.incarnation);
+        own.opener == other.opener
+            && match (self.phase, &segment.content) {
+                (Phase::Opening, content) => matches!(content, Content::Accept | Content::Reset),
+                (_, Content::Open) => true,
+                _ => own.acceptor == other.acceptor,
+            }
+    }
+
+    pub fn receive(&mut self, segment: Segment, now: LocalTime) {
+        assert!(self.owns(&segment), "the caller refuses the segments of other connections");
+        assert!(self.phase != Phase::Closed, "a closed connection has no route");
+        self.echo = self.echo.max(segment.sent_at);
+        match (self.phase, &segment.content) {
+            (_, Content::Reset) => return self.on_reset(segment.sequence),
+            (_, Content::Open) => return self.must_send |= self.phase == Phase::HalfOpen,
+            (Phase::Opening | Phase::HalfOpen, _) => {
+                (self.phase, self.incarnation, self.retry) =
+                    (Phase::Open, segment.incarnation, None);
+                self.round_trip = now.since(segment.echo).min(TIMEOUT_MAX);
+            }
+            _ => {}
+        }
+        (self.heard_at, self.probes) = (now, None);
+        self.must_send |= segment.is_probe || segment.content == Content::Accept;
+        self.on_acknowledgement(&segment, now);
+        if segment.length() > 0 {
+            self.on_data(segment, now);
+        }
+        if self.phase == Phase::Open && self.sender.is_finished() && self.receiver.is_finished() {
+            self.phase = if self.has_closed_first { Phase::TimeWait } else { Phase::Closed };
+            self.expires_at = Some(now + LINGER);
+        }
+    }
+
+    fn on_reset(&mut self, sequence: u64) {
+        match self.phase {
+            Phase::Opening => self.end(Some(ECONNREFUSED)),
+            Phase::TimeWait => self.end(None),
+            // It has overtaken data, which may still arrive (RFC 5961, section 3.2).
+            _ if sequence > self.receiver.next => self.challenge(),
+            _ if self.receiver.is_finished() && !self.sender.is_closed() => self.end(Some(EPIPE)),
+            _ => self.end(Some(ECONNRESET)),
+        }
+    }
+
+    fn on_acknowledgement(&mut self, segment: &Segment, now: LocalTime) {
+        let is_window_closed = !self.sender.has_window();
+        if self.sender.acknowledge(segment.received, segment.window_end) {
+            let sample = now.since(segment.echo).min(TIMEOUT_MAX);
+            self.round_trip = (7 * self.round_trip + sample) / 8;
+            let repeated_at = self.retry.take().and_then(|retry| retry.repeated_at);
+            if repeated_at.is_some_and(|at| at <= segment.echo) {
+                self.sender.next = self.sender.acknowledged;
+            }
+        } else if is_window_closed && self.sender.has_window() {
+            self.retry = None;
+        } else if let Some(retry) = &mut self.retry
+            && is_window_closed
+            && self.settings.user_timeout.is_none()
+            && !self.is_orphan
+        {
+            // A peer that does not read is alive all the same.
+            retry.since = now;
+        }
+    }
+
+    fn on_data(&mut self, segment: Segment, now: LocalTime) {
+        let Content::Data { bytes, is_last } = segment.content else { return };
+        let is_in_order = segment.sequence == self.receiver.next;
+        self.receiver.accept(segment.sequence, bytes, is_last);
+        let may_wait = self.settings.delays_acknowledgements
+            && is_in_order
+            && !self.receiver.is_finished()
+            && self.receiver.next - self.acknowledged <= PACKET_BYTES;
+        if may_wait {
+            self.acknowledge_at.get_or_insert(now + ACKNOWLEDGEMENT_DELAY);
+        } else {
+            self.must_send = true;
+        }
+    }
+
+    fn start_timers(&mut self, now: LocalTime) {
+        let timeout = match self.phase {
+            Phase::Opening | Phase::HalfOpen => Some(TIMEOUT_MAX),
+            // This includes data that waits for the window, whose update may get lost.
+            _ if self.sender.awaits_acknowledgement() => Some(self.timeout()),
+            _ => None,
+        };
+        let start = |timeout| Retry { since: now, at: now + timeout, timeout, repeated_at: None };
+        self.retry = self.retry.or(timeout.map(start));
+        if self.is_orphan && self.sender.is_finished() {
+            self.expires_at.get_or_insert(now + LINGER);
+        }
+    }
+
+    /// The first retransmission timeout.
+    pub fn timeout(&self) -> Duration {
+        (TIMEOUT_MIN + 2 * self.round_trip).min(TIMEOUT_MAX)
+    }
+
+    fn gives_up_at(&self) -> Option<LocalTime> {
+        let patience = match self.phase {
+            Phase::HalfOpen => ACCEPT_PATIENCE,
+            Phase::Opening => self.settings.user_timeout.unwrap_or(self.settings.connect_timeout),
+            _ => self.settings.user_timeout.unwrap_or(DATA_PATIENCE),
+        };
+        self.retry.map(|retry| retry.since + patience)
+    }
+
+    fn keepalive_at(&self) -> Option<LocalTime> {
+        let is_idle = self.phase == Phase::Open && self.retry.is_none();
+        let Keepalive { idle, interval, .. } = self.settings.keepalive.filter(|_| is_idle)?;
+        Some(self.probes.map_or(self.heard_at + idle, |(_, last)| last + interval))
+    }
+
+    /// When to call [`on_timeout`](Self::on_timeout). It is valid when [`next`](Self::next) has returned `None`.
+    pub fn next_timeout(&self) -> Option<LocalTime> {
+        let retry_at = self.retry.map(|retry| retry.at);
+        let all = [
+            self.acknowledge_at,
+            retry_at,
+            self.gives_up_at(),
+            self.keepalive_at(),
+            self.expires_at,
+        ];
+        all.into_iter().flatten().min().filter(|_| self.phase != Phase::Closed)
+    }
+
+    /// Handles the timeouts that have passed.
+    pub fn on_timeout(&mut self, now: LocalTime) {
+        let is_due = |at: Option<LocalTime>| at.is_some_and(|at| at <= now);
+        if is_due(self.expires_at) {
+            return self.end(None);
+        }
+        if is_due(self.gives_up_at()) {
+            return self.end(Some(ETIMEDOUT));
+        }
+        self.must_send |= is_due(self.acknowledge_at);
+        if let Some(retry) = self.retry.as_mut().filter(|retry| retry.at <= now) {
+            retry.timeout = (2 * retry.timeout).min(TIMEOUT_MAX);
+            retry.at = now + retry.timeout;
+            retry.repeated_at.get_or_insert(now);
+            self.must_probe = true;
+        }
+        if let Some(keepalive) = self.settings.keepalive.filter(|_| is_due(self.keepalive_at())) {
+            let count = self.probes.map_or(0, |(count, _)| count);
+            let is_dead = match self.settings.user_timeout {
+                Some(timeout) => count > 0 && now.since(self.heard_at) >= timeout,
+                None => count >= keepalive.probes,
+            };
+            if is_dead {
+                return self.end(Some(ETIMEDOUT));
+            }
+            (self.probes, self.must_probe) = (Some((count + 1, now)), true);
+        }
+    }
+}

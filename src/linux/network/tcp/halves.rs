@@ -1,0 +1,168 @@
+//! The two directions of a connection: the buffers, the sequence numbers and the windows.
+
+use std::collections::{BTreeMap, VecDeque};
+
+/// The greatest number of bytes in a segment. It is that of a network card which does the segmentation, because each packet is an
+/// event of the simulation.
+pub(super) const SEGMENT_MAX: usize = 64 << 10;
+
+/// Copies at most `count` bytes from `start` on.
+fn copy(buffer: &VecDeque<u8>, start: usize, count: usize) -> Vec<u8> {
+    let (front, back) = buffer.as_slices();
+    let end = buffer.len().min(start.saturating_add(count));
+    let (start, middle) = (start.min(end), front.len());
+    [
+        &front[start.min(middle)..end.min(middle)],
+        &back[start.max(middle) - middle..end.max(middle) - middle],
+    ]
+    .concat()
+}
+
+/// Drops the first bytes. An idle connection keeps little memory.
+fn discard(buffer: &mut VecDeque<u8>, count: usize) {
+    buffer.drain(..count);
+    if buffer.capacity() > 4 * buffer.len().max(1_024) {
+        buffer.shrink_to(2 * buffer.len());
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Sender {
+    /// The bytes from `acknowledged` on.
+    buffer: VecDeque<u8>,
+    /// The first sequence number that the peer has not acknowledged.
+    pub acknowledged: u64,
+    /// The next sequence number to send.
+    pub next: u64,
+    /// The sequence number of the end, once the program has closed this direction.
+    end: Option<u64>,
+    window_end: u64,
+}
+
+impl Sender {
+    pub fn buffered(&self) -> usize {
+        self.buffer.len()
+    }
+
+    pub fn write(&mut self, bytes: &[u8]) {
+        assert!(self.end.is_none(), "a closed direction has no more data");
+        self.buffer.extend(bytes);
+    }
+
+    pub fn close(&mut self) {
+        self.end.get_or_insert(self.acknowledged + self.buffer.len() as u64);
+    }
+
+    /// Drops what can no longer be sent.
+    pub fn abandon(&mut self) {
+        self.buffer = VecDeque::new();
+    }
+
+    pub const fn is_closed(&self) -> bool {
+        self.end.is_some()
+    }
+
+    /// Whether the peer has acknowledged the end.
+    pub fn is_finished(&self) -> bool {
+        self.end.is_some_and(|end| self.acknowledged > end)
+    }
+
+    /// Whether the peer has room for the first byte that it has not acknowledged.
+    pub const fn has_window(&self) -> bool {
+        self.window_end > self.acknowledged
+    }
+
+    pub fn awaits_acknowledgement(&self) -> bool {
+        !self.buffer.is_empty() || self.is_closed() && !self.is_finished()
+    }
+
+    /// The bytes of a segment with this sequence number, as far as the window allows, and whether the end follows them.
+    pub fn piece(&self, sequence: u64) -> (Vec<u8>, bool) {
+        assert!(sequence >= self.acknowledged, "acknowledged bytes are gone");
+        let room = SEGMENT_MAX.min(self.window_end.saturating_sub(sequence) as usize);
+        let bytes = copy(&self.buffer, (sequence - self.acknowledged) as usize, room);
+        let is_last = self.end == Some(sequence + bytes.len() as u64);
+        (bytes, is_last)
+    }
+
+    /// Returns whether the acknowledgement is new. Old ones may arrive at any time.
+    pub fn acknowledge(&mut self, received: u64, window_end: u64) -> bool {
+        self.window_end = self.window_end.max(window_end);
+        if received <= self.acknowledged {
+            return false;
+        }
+        let count = received.min(self.end.unwrap_or(u64::MAX)) - self.acknowledged;
+        assert!(count <= self.buffer.len() as u64, "the peer acknowledges only what was sent");
+        discard(&mut self.buffer, count as usize);
+        (self.acknowledged, self.next) = (received, self.next.max(received));
+        true
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Receiver {
+    /// The bytes that have arrived in order, and that the program has not read.
+    buffer: VecDeque<u8>,
+    /// The next sequence number in order.
+    pub next: u64,
+    /// The segments after a gap, by sequence number.
+    out_of_order: BTreeMap<u64, Vec<u8>>,
+    /// The sequence number of the end, once a segment has shown it.
+    end: Option<u64>,
+    /// The end of the window that the peer was last given. It never moves back.
+    window_end: u64,
+}
+
+impl Receiver {
+    pub fn unread(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// Whether the peer has closed its direction, and all its data has arrived.
+    pub fn is_finished(&self) -> bool {
+        self.end.is_some_and(|end| self.next > end)
+    }
+
+    pub fn peek(&self, start: usize, count: usize) -> Vec<u8> {
+        copy(&self.buffer, start, count)
+    }
+
+    pub fn consume(&mut self, count: usize) {
+        discard(&mut self.buffer, count);
+    }
+
+    fn room_end(&self, capacity: usize) -> u64 {
+        self.next + capacity.saturating_sub(self.buffer.len()) as u64
+    }
+
+    /// Whether the window can grow by so much that this is worth a segment.
+    pub fn has_window_update(&self, capacity: usize) -> bool {
+        self.room_end(capacity) >= self.window_end + capacity as u64 / 2
+    }
+
+    /// The end of the window, for a segment to the peer.
+    pub fn advertise(&mut self, capacity: usize) -> u64 {
+        self.window_end = self.window_end.max(self.room_end(capacity));
+        self.window_end
+    }
+
+    pub fn accept(&mut self, sequence: u64, bytes: Vec<u8>, is_last: bool) {
+        let end = sequence + bytes.len() as u64;
+        assert!(bytes.is_empty() || end <= self.window_end, "the peer respects the window");
+        if is_last {
+            self.end = Some(end);
+        }
+        // A retransmitted segment may contain more than the original.
+        if self.out_of_order.get(&sequence).map_or(0, Vec::len) < bytes.len() {
+            self.out_of_order.insert(sequence, bytes);
+        }
+        while let Some(first) = self.out_of_order.first_entry().filter(|it| *it.key() <= self.next)
+        {
+            let (sequence, bytes) = first.remove_entry();
+            let new = bytes.get((self.next - sequence) as usize..).unwrap_or_default();
+            self.buffer.extend(new);
+            self.next += new.len() as u64;
+        }
+        self.next += u64::from(self.end == Some(self.next));
+    }
+}

@@ -1,0 +1,140 @@
+//! How connections begin: ports, listeners and the handshake.
+//!
+//! Sources: bind(2), listen(2), connect(2), and socket(7) for the sharing of ports.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+
+use super::Tcp;
+use super::connection::Connection;
+use super::endpoint::{Backlog, Owner};
+use super::segment::{Content, Segment};
+use crate::errno::{EADDRINUSE, EADDRNOTAVAIL, Result, ensure};
+use crate::network::address::Route;
+use crate::network::ports::{Binding, SocketId, choose};
+
+impl Tcp {
+    /// Gives a socket an address. Port 0 means any.
+    pub(super) fn bind(&mut self, id: SocketId, mut address: SocketAddr) -> Result {
+        if address.port() == 0 {
+            address.set_port(self.ports.unused().ok_or(EADDRINUSE)?);
+        }
+        let own = Binding { common: &self.endpoints[&id].common, ip: address.ip() };
+        let others = self.ports.holders(address.port()).filter(|&other| other != id);
+        let is_taken = others
+            .map(|other| &self.endpoints[&other])
+            .any(|other| own.excludes(other.binding(), other.backlog.is_some()));
+        ensure(!is_taken, EADDRINUSE)?;
+        self.ports.hold(address.port(), id);
+        self.endpoint(id).local = address;
+        Ok(())
+    }
+
+    pub(super) fn listen(&mut self, id: SocketId, limit: usize) -> Result {
+        let endpoint = self.endpoint(id);
+        assert!(endpoint.connection.is_none(), "a listener has no connection");
+        if let Some(backlog) = &mut endpoint.backlog {
+            backlog.limit = limit;
+            return Ok(());
+        }
+        // Two sockets with `SO_REUSEADDR` can have the same address, but only one of them can listen.
+        let local = endpoint.local;
+        self.bind(id, local)?;
+        let endpoint = self.endpoint(id);
+        endpoint.backlog = Some(Backlog { limit, queue: VecDeque::new() });
+        let port = endpoint.local.port();
+        self.listeners.insert((port, id));
+        Ok(())
+    }
+
+    /// Resets the connections that a listener has not accepted. Does nothing for another socket.
+    pub(super) fn stop_listening(&mut self, id: SocketId) {
+        let endpoint = self.endpoint(id);
+        let Some(backlog) = endpoint.backlog.take() else { return };
+        endpoint.common.queues.wake_both();
+        let port = endpoint.local.port();
+        self.listeners.remove(&(port, id));
+        for child in backlog.queue {
+            self.abort(child);
+            self.endpoint(child).owner = Owner::Nobody;
+            self.settle(child);
+        }
+    }
+
+    /// Sends a request.
+    pub(super) fn connect(&mut self, id: SocketId, to: SocketAddr) -> Result {
+        let mut route = self.host.route(self.endpoints[&id].local, to)?;
+        if route.from.port() == 0 {
+            route.from.set_port(self.port_for(route).ok_or(EADDRNOTAVAIL)?);
+        }
+        ensure(!self.routes.contains_key(&route), EADDRNOTAVAIL)?;
+        let settings = self.endpoints[&id].settings(!self.host.owns(route.to.ip()));
+        let connection = Connection::open(route, self.random.word(), settings, self.now);
+        self.attach(id, connection);
+        Ok(())
+    }
+
+    /// An ephemeral port. Connections to different peers can share one.
+    fn port_for(&self, route: Route) -> Option<u16> {
+        self.ports.ephemeral(|port| {
+            let from = SocketAddr::new(route.from.ip(), port);
+            from != route.to
+                && !self.routes.contains_key(&Route { from, ..route })
+                && self.ports.holders(port).all(|other| self.endpoints[&other].connection.is_some())
+        })
+    }
+
+    fn attach(&mut self, id: SocketId, connection: Connection) {
+        let route = connection.route;
+        let earlier = self.routes.insert(route, id);
+        assert!(earlier.is_none(), "a route has one connection");
+        self.ports.hold(route.from.port(), id);
+        let endpoint = self.endpoint(id);
+        (endpoint.local, endpoint.connection) = (route.from, Some(Box::new(connection)));
+        self.settle(id);
+    }
+
+    fn listener_for(&self, Route { from, to }: Route) -> Option<SocketId> {
+        let listeners = self.listeners.range((to.port(), 0)..=(to.port(), SocketId::MAX));
+        let bindings = listeners.map(|&(_, id)| (self.endpoints[&id].binding(), id));
+        let fitting = bindings.filter(|(binding, _)| binding.covers(to.ip()));
+        choose(fitting.map(|(binding, id)| (binding.rank(), id)), from.port())
+    }
+
+    /// Handles a segment whose route has no connection.
+    pub(super) fn receive_unknown(&mut self, segment: &Segment) {
+        let listener =
+            self.listener_for(segment.route).filter(|_| segment.content == Content::Open);
+        let Some(listener) = listener else { return self.refuse(segment) };
+        let endpoint = &self.endpoints[&listener];
+        // The request is dropped, and the client sends it again.
+        if endpoint.backlog.as_ref().is_some_and(Backlog::is_full)
+            || endpoint.common.check_budget().is_err()
+        {
+            return;
+        }
+        let settings = endpoint.settings(!self.host.owns(segment.route.from.ip()));
+        let id = self.add(endpoint.common.child());
+        self.endpoint(id).owner = Owner::Handshake(listener);
+        let connection = Connection::accept(segment, self.random.word(), settings, self.now);
+        self.attach(id, connection);
+    }
+
+    /// Completes a handshake, and returns whether that was possible. If the queue is full, the handshake is repeated later.
+    pub(super) fn enqueue(&mut self, id: SocketId, listener: SocketId) -> bool {
+        let listener = self.endpoints.get_mut(&listener);
+        let Some((backlog, common)) =
+            listener.and_then(|it| Some((it.backlog.as_mut()?, &it.common)))
+        else {
+            self.abort(id);
+            return false;
+        };
+        if backlog.is_full() {
+            return false;
+        }
+        backlog.queue.push_back(id);
+        common.queues.readable.wake();
+        self.endpoint(id).owner = Owner::Listener;
+        true
+    }
+}

@@ -1,0 +1,78 @@
+//! The segments of TCP.
+
+use elara_base::primitives::time::LocalTime;
+
+use crate::network::address::Route;
+
+/// Distinguishes a connection from others with the same route, as the initial sequence numbers of TCP do. Each end chooses a
+/// random number. So a machine does not recognise connections from before its restart, and a late duplicate of a request opens
+/// another connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Incarnation {
+    pub opener: u64,
+    /// `None` until the opener has the response to its request.
+    pub acceptor: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(in crate::network) enum Content {
+    /// A request to connect (SYN).
+    Open,
+    /// The response to it (SYN and ACK).
+    Accept,
+    /// Data; empty in a pure acknowledgement.
+    Data {
+        bytes: Vec<u8>,
+        /// Whether the stream ends after these bytes (FIN).
+        is_last: bool,
+    },
+    /// The connection does not exist (RST).
+    Reset,
+}
+
+/// Sequence numbers count the bytes of one direction from 0, and its end counts as one more.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(in crate::network) struct Segment {
+    pub route: Route,
+    pub content: Content,
+    pub(super) incarnation: Incarnation,
+    /// The sequence number of the content.
+    pub(super) sequence: u64,
+    /// The next sequence number that the sender expects: the acknowledgement.
+    pub(super) received: u64,
+    /// The first sequence number for which the sender has no room.
+    pub(super) window_end: u64,
+    /// Whether the receiver must acknowledge it at once, even if it is empty.
+    pub(super) is_probe: bool,
+    /// The sender's clock, and the latest reading of the receiver's clock that the sender has seen (RFC 7323).
+    pub(super) sent_at: LocalTime,
+    pub(super) echo: LocalTime,
+}
+
+impl Segment {
+    pub fn bytes(&self) -> &[u8] {
+        if let Content::Data { bytes, .. } = &self.content { bytes } else { &[] }
+    }
+
+    /// How many sequence numbers it takes.
+    pub fn length(&self) -> u64 {
+        self.bytes().len() as u64
+            + u64::from(matches!(self.content, Content::Data { is_last: true, .. }))
+    }
+
+    /// The response to a segment of an unknown connection.
+    pub(super) fn refusal(&self) -> Self {
+        assert!(self.content != Content::Reset, "a reset has no response");
+        Self {
+            route: self.route.reversed(),
+            content: Content::Reset,
+            incarnation: self.incarnation,
+            sequence: self.received,
+            received: 0,
+            window_end: 0,
+            is_probe: false,
+            sent_at: LocalTime::ZERO,
+            echo: self.sent_at,
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! The operations of a TCP socket, with the errors of Linux in each state.
+
+use std::cell::{RefCell, RefMut};
+use std::rc::Rc;
+
+use nix::libc;
+
+use super::Tcp;
+use super::connection::Phase;
+use super::endpoint::{Endpoint, Owner};
+use crate::buffers::Buffers;
+use crate::call::Call;
+use crate::descriptors::Events;
+use crate::errno::{EAGAIN, EALREADY, ECONNABORTED, ECONNRESET, EINPROGRESS, EINVAL, EISCONN};
+use crate::errno::{ENOTCONN, EPIPE, Result, ensure};
+use crate::network::address;
+use crate::network::common::Common;
+use crate::network::message::{Outgoing, Received};
+use crate::network::ports::SocketId;
+use crate::network::socket::Protocol;
+
+#[derive(Debug)]
+pub(in crate::network) struct TcpSocket {
+    tcp: Rc<RefCell<Tcp>>,
+    id: SocketId,
+    common: Rc<Common>,
+}
+
+impl TcpSocket {
+    pub fn new(tcp: &Rc<RefCell<Tcp>>, common: Rc<Common>) -> Self {
+        let id = tcp.borrow_mut().add(Rc::clone(&common));
+        Self { tcp: Rc::clone(tcp), id, common }
+    }
+
+    fn endpoint(&self) -> RefMut<'_, Endpoint> {
+        RefMut::map(self.tcp.borrow_mut(), |tcp| tcp.endpoint(self.id))
+    }
+
+    fn settle(&self) {
+        self.tcp.borrow_mut().settle(self.id);
+    }
+
+    /// Ends its connection or its listening, so that it is like a new socket.
+    fn disconnect(&self) {
+        let mut tcp = self.tcp.borrow_mut();
+        tcp.stop_listening(self.id);
+        if tcp.endpoint(self.id).connection.is_some() {
+            tcp.abort(self.id);
+            tcp.settle(self.id);
+        }
+        let Endpoint { local, requested, .. } = *tcp.endpoint(self.id);
+        if requested.port() == 0 {
+            tcp.ports.release(local.port(), self.id);
+        }
+        tcp.endpoint(self.id).reset();
+    }
+
+    /// The result of a `connect` after the first.
+    fn finish_connecting(&self) -> Result {
+        let phase = self.endpoint().phase();
+        ensure(phase != Phase::Opening, EALREADY)?;
+        self.endpoint().is_connecting = false;
+        if phase == Phase::Open {
+            return Ok(());
+        }
+        self.disconnect();
+        self.common.take_error().and(Err(ECONNABORTED))
+    }
+}
+
+impl Protocol for TcpSocket {
+    fn common(&self) -> &Common {
+        &self.common
+    }
+
+    fn bind(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
+        let mut tcp = self.tcp.borrow_mut();
+        let address = tcp.host.decode_own(&self.common, address)?;
+        ensure(tcp.endpoint(self.id).local.port() == 0, EINVAL)?;
+        tcp.bind(self.id, address)?;
+        tcp.endpoint(self.id).requested = address;
+        Ok(())
+    }
+
+    fn connect(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
+        if address::family(address)? == libc::AF_UNSPEC {
+            self.disconnect();
+            return Ok(());
+        }
+        if self.endpoint().is_connecting {
+            return self.finish_connecting();
+        }
+        ensure(!self.is_listening(), EISCONN)?;
+        ensure(self.endpoint().connection.is_none(), EISCONN)?;
+        let to = address::decode_peer(&self.common, address)?;
+        self.common.check_budget()?;
+        // An error of an earlier attempt must not fail this one.
+        _ = self.common.take_error();
+        self.tcp.borrow_mut().connect(self.id, to)?;
+        self.endpoint().is_connecting = true;
+        Err(EINPROGRESS)
+    }
+
+    fn listen(&self, _call: &Call<'_>, backlog: usize) -> Result {
+        ensure(self.endpoint().connection.is_none(), EINVAL)?;
+        self.tcp.borrow_mut().listen(self.id, backlog)
+    }
+
+    fn is_listening(&self) -> bool {
+        self.endpoint().backlog.is_some()
+    }
+
+    fn accept(&self) -> Result<(Box<dyn Protocol>, Vec<u8>)> {
+        let id = self.endpoint().backlog.as_mut().ok_or(EINVAL)?.queue.pop_front().ok_or(EAGAIN)?;
+        let mut tcp = self.tcp.borrow_mut();
+        let child = tcp.endpoint(id);
+        assert!(child.owner == Owner::Listener, "a connection is accepted once");
+        child.owner = Owner::Socket;
+        let peer = address::encode(self.common.kind.domain, child.connected().route.to);
+        Ok((
+            Box::new(Self { tcp: Rc::clone(&self.tcp), id, common: Rc::clone(&child.common) }),
+            peer,
+        ))
+    }
+
+    fn shut_down(&self, reading: bool, writing: bool) -> Result {
+        let phase = self.endpoint().phase();
+        match phase {
+            Phase::Open => {
+                self.common.shut(reading, writing);
+                if writing {
+                    self.endpoint().connected().close();
+                    self.settle();
+                }
+                self.endpoint().is_connecting = false;
+            }
+            Phase::Opening => {
+                self.disconnect();
+                self.common.fail(ECONNRESET);
+            }
+            _ if !self.is_listening() => return Err(ENOTCONN),
+            _ if reading => self.disconnect(),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn local_address(&self) -> Vec<u8> {
+        address::encode(self.common.kind.domain, self.endpoint().local)
+    }
+
+    fn peer_address(&self) -> Result<Vec<u8>> {
+        let mut endpoint = self.endpoint();
+        ensure(endpoint.phase() == Phase::Open, ENOTCONN)?;
+        Ok(address::encode(self.common.kind.domain, endpoint.connected().route.to))
+    }
+
+    fn send(&self, _call: &mut Call<'_>, message: &Outgoing<'_>, start: usize) -> Result<usize> {
+        // After a partial write, the error is left for the next call.
+        if start == 0 {
+            self.common.take_error()?;
+        }
+        let mut endpoint = self.endpoint();
+        ensure(endpoint.phase() != Phase::Opening, EAGAIN)?;
+        ensure(endpoint.phase() == Phase::Open && !self.common.is_write_shut.get(), EPIPE)?;
+        ensure(endpoint.room() > 0 || message.buffers.len() == 0, EAGAIN)?;
+        let bytes = message.buffers.gather(start, endpoint.room())?;
+        endpoint.connected().sender.write(&bytes);
+        drop(endpoint);
+        self.settle();
+        Ok(bytes.len())
+    }
+
+    fn receive(&self, buffers: &Buffers, start: usize, flags: i32) -> Result<Received> {
+        let is_peek = flags & libc::MSG_PEEK != 0;
+        let skipped = if is_peek { start } else { 0 };
+        let mut endpoint = self.endpoint();
+        if endpoint.unread() <= skipped {
+            let is_finished =
+                endpoint.connection.as_ref().is_some_and(|it| it.receiver.is_finished());
+            if start == 0 && !is_finished {
+                self.common.take_error()?;
+            }
+            ensure(endpoint.connection.is_some(), ENOTCONN)?;
+            ensure(self.common.is_read_shut.get(), EAGAIN)?;
+            return Ok(Received::bytes(0));
+        }
+        let connection = endpoint.connected();
+        let bytes = connection.receiver.peek(skipped, buffers.len() - start);
+        // With TCP, this flag discards the bytes.
+        if flags & libc::MSG_TRUNC == 0 {
+            buffers.scatter(start, &bytes)?;
+        }
+        if !is_peek {
+            connection.consume(bytes.len());
+            drop(endpoint);
+            self.settle();
+        }
+        Ok(Received::bytes(bytes.len()))
+    }
+
+    fn events(&self) -> Events {
+        self.endpoint().events()
+    }
+
+    fn unread(&self) -> Result<usize> {
+        ensure(!self.is_listening(), EINVAL)?;
+        Ok(self.endpoint().unread())
+    }
+
+    fn unsent(&self) -> usize {
+        self.endpoint().unsent()
+    }
+
+    fn option(&self, level: i32, name: i32) -> Option<Vec<u8>> {
+        ((level, name) == (libc::IPPROTO_TCP, libc::TCP_INFO))
+            .then(|| self.endpoint().information())
+    }
+
+    fn on_option(&self) {
+        let mut tcp = self.tcp.borrow_mut();
+        let (host, endpoint) = (tcp.host, tcp.endpoint(self.id));
+        if let Some(peer) = endpoint.connection.as_ref().map(|connection| connection.route.to) {
+            endpoint.connected().settings = endpoint.settings(!host.owns(peer.ip()));
+            tcp.settle(self.id);
+        }
+    }
+}
+
+impl Drop for TcpSocket {
+    fn drop(&mut self) {
+        self.tcp.borrow_mut().close(self.id);
+    }
+}

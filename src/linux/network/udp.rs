@@ -1,0 +1,164 @@
+//! UDP: the table of a node's sockets, and the delivery of datagrams. Within a node, a datagram arrives during its `send`.
+//!
+//! Source: udp(7).
+
+mod ancillary;
+mod socket;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::net::SocketAddr;
+use std::rc::Rc;
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Stream;
+use nix::libc;
+
+use self::ancillary::Header;
+pub(super) use self::socket::UdpSocket;
+use super::address::{self, Host, Route};
+use super::common::Common;
+use super::dns;
+use super::message::{Envelope, Queued};
+use super::packet::{Packet, Payload};
+use super::ports::{Binding, Ports, SocketId, choose};
+use crate::errno::{EADDRINUSE, ECONNREFUSED, Result, ensure};
+
+/// The number of datagrams that a node sends to others in one step. More are lost, as in the queue of an interface.
+const OUTPUT_MAX: usize = 1_000;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Datagram {
+    pub route: Route,
+    pub bytes: Vec<u8>,
+    header: Header,
+}
+
+#[derive(Debug)]
+struct Endpoint {
+    common: Rc<Common>,
+    local: SocketAddr,
+    /// What the program has asked of `bind`. A socket returns to it when it is disconnected.
+    requested: SocketAddr,
+    peer: Option<SocketAddr>,
+    queue: VecDeque<Queued>,
+}
+
+impl Endpoint {
+    fn binding(&self) -> Binding<'_> {
+        Binding { common: &self.common, ip: self.local.ip() }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Udp {
+    host: Host,
+    names: Rc<[String]>,
+    endpoints: BTreeMap<SocketId, Endpoint>,
+    next_id: SocketId,
+    ports: Ports,
+    output: Vec<(NodeId, Packet)>,
+}
+
+impl Udp {
+    pub fn new(host: Host, names: Rc<[String]>, random: &mut Stream) -> Self {
+        let ports = Ports::new(random);
+        Self { host, names, endpoints: BTreeMap::new(), next_id: 0, ports, output: Vec::new() }
+    }
+
+    fn endpoint(&mut self, id: SocketId) -> &mut Endpoint {
+        self.endpoints.get_mut(&id).expect("a socket has its endpoint until it is closed")
+    }
+
+    /// Port 0 means any.
+    fn bind(&mut self, id: SocketId, mut address: SocketAddr) -> Result {
+        assert!(self.endpoints[&id].local.port() == 0, "a socket has one port");
+        if address.port() == 0 {
+            address.set_port(self.ports.unused().ok_or(EADDRINUSE)?);
+        }
+        let own = Binding { common: &self.endpoints[&id].common, ip: address.ip() };
+        let excludes = |other| own.excludes(self.endpoints[&other].binding(), false);
+        ensure(!self.ports.holders(address.port()).any(excludes), EADDRINUSE)?;
+        self.ports.hold(address.port(), id);
+        self.endpoint(id).local = address;
+        Ok(())
+    }
+
+    /// The route of a socket's datagrams to an address. The socket gets a port if it has none.
+    fn route(&mut self, id: SocketId, to: SocketAddr) -> Result<Route> {
+        let local = self.endpoint(id).local;
+        if local.port() == 0 {
+            self.bind(id, local)?;
+        }
+        let local = self.endpoint(id).local;
+        let route = self.host.complete(local, to);
+        let is_query = to.port() == dns::PORT && route.from.is_ipv4() == to.is_ipv4();
+        if is_query { Ok(route) } else { self.host.route(local, to) }
+    }
+
+    fn send(&mut self, datagram: Datagram) {
+        let Datagram { route, header, .. } = datagram;
+        if route.to.port() == dns::PORT {
+            if let Some(bytes) = dns::answer(&datagram.bytes, &self.names) {
+                self.deliver(Datagram { route: route.reversed(), bytes, header });
+            }
+        } else if self.host.owns(route.to.ip()) {
+            self.receive(datagram);
+        } else {
+            self.transmit(route.to, Payload::Datagram(Box::new(datagram)));
+        }
+    }
+
+    fn transmit(&mut self, to: SocketAddr, payload: Payload) {
+        let node = self.host.node_at(to.ip()).expect("a route leads to a node");
+        if self.output.len() < OUTPUT_MAX {
+            self.output.push((node, Packet(payload)));
+        }
+    }
+
+    pub fn receive(&mut self, datagram: Datagram) {
+        let route = datagram.route;
+        if self.deliver(datagram) {
+            return;
+        }
+        if self.host.owns(route.from.ip()) {
+            self.on_unreachable(route);
+        } else {
+            self.transmit(route.from, Payload::Unreachable(Box::new(route)));
+        }
+    }
+
+    /// Returns whether there is a socket for the datagram. If that is full, the datagram is lost without notice.
+    fn deliver(&mut self, datagram: Datagram) -> bool {
+        let Some(id) = self.receiver(datagram.route) else { return false };
+        let Endpoint { common, queue, .. } = self.endpoint(id);
+        if common.has_room(libc::SO_RCVBUF) && common.check_budget().is_ok() {
+            let from = address::encode(common.kind.domain, datagram.route.from);
+            let envelope = Envelope { from, control: datagram.control(common), rights: Vec::new() };
+            queue.push_back(Queued::new(datagram.bytes, envelope, common));
+            common.queues.readable.wake();
+        }
+        true
+    }
+
+    fn receiver(&self, Route { from, to }: Route) -> Option<SocketId> {
+        let candidate = |id| {
+            let endpoint = &self.endpoints[&id];
+            let fits =
+                endpoint.binding().covers(to.ip()) && endpoint.peer.is_none_or(|it| it == from);
+            fits.then(|| ((endpoint.peer.is_some(), endpoint.binding().rank()), id))
+        };
+        choose(self.ports.holders(to.port()).filter_map(candidate), from.port())
+    }
+
+    /// No socket has taken a datagram of this node. Only a connected sender gets the error.
+    pub fn on_unreachable(&self, route: Route) {
+        let sender = self.receiver(route.reversed()).map(|id| &self.endpoints[&id]);
+        if let Some(sender) = sender.filter(|sender| sender.peer.is_some()) {
+            sender.common.fail(ECONNREFUSED);
+        }
+    }
+
+    pub fn take_output(&mut self) -> Vec<(NodeId, Packet)> {
+        std::mem::take(&mut self.output)
+    }
+}

@@ -1,0 +1,132 @@
+//! The operations of a UDP socket.
+
+use std::cell::{RefCell, RefMut};
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use nix::libc;
+
+use super::{Datagram, Endpoint, Header, Udp};
+use crate::buffers::Buffers;
+use crate::call::Call;
+use crate::descriptors::{Events, READABLE, WRITABLE};
+use crate::errno::{EDESTADDRREQ, EINVAL, EMSGSIZE, ENOTCONN, EPIPE, Result, ensure};
+use crate::network::address;
+use crate::network::common::{Common, events_if};
+use crate::network::message::{Outgoing, Received, receive_datagram};
+use crate::network::ports::SocketId;
+use crate::network::socket::Protocol;
+
+/// The greatest length of a datagram with IPv4, and with IPv6.
+const LENGTH_MAX: (usize, usize) = (65_507, 65_527);
+
+#[derive(Debug)]
+pub(in crate::network) struct UdpSocket {
+    udp: Rc<RefCell<Udp>>,
+    id: SocketId,
+    common: Rc<Common>,
+}
+
+impl UdpSocket {
+    pub fn new(udp: &Rc<RefCell<Udp>>, common: Rc<Common>) -> Self {
+        let (mut table, local) = (udp.borrow_mut(), address::unspecified(common.kind.domain));
+        table.next_id += 1;
+        let (id, queue) = (table.next_id, VecDeque::new());
+        let endpoint =
+            Endpoint { common: Rc::clone(&common), local, requested: local, peer: None, queue };
+        table.endpoints.insert(id, endpoint);
+        Self { udp: Rc::clone(udp), id, common }
+    }
+
+    fn endpoint(&self) -> RefMut<'_, Endpoint> {
+        RefMut::map(self.udp.borrow_mut(), |udp| udp.endpoint(self.id))
+    }
+
+    fn disconnect(&self) {
+        let mut udp = self.udp.borrow_mut();
+        let endpoint = udp.endpoint(self.id);
+        endpoint.peer = None;
+        let before = std::mem::replace(&mut endpoint.local, endpoint.requested);
+        if endpoint.local.port() == 0 {
+            udp.ports.release(before.port(), self.id);
+        }
+    }
+}
+
+impl Protocol for UdpSocket {
+    fn common(&self) -> &Common {
+        &self.common
+    }
+
+    fn bind(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
+        let mut udp = self.udp.borrow_mut();
+        let address = udp.host.decode_own(&self.common, address)?;
+        ensure(udp.endpoint(self.id).local.port() == 0, EINVAL)?;
+        udp.bind(self.id, address)?;
+        udp.endpoint(self.id).requested = address;
+        Ok(())
+    }
+
+    fn connect(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
+        if address::family(address)? == libc::AF_UNSPEC {
+            self.disconnect();
+            return Ok(());
+        }
+        let to = address::decode_peer(&self.common, address)?;
+        let route = self.udp.borrow_mut().route(self.id, to)?;
+        let mut endpoint = self.endpoint();
+        (endpoint.local, endpoint.peer) = (route.from, Some(route.to));
+        Ok(())
+    }
+
+    fn shut_down(&self, reading: bool, writing: bool) -> Result {
+        // It takes effect in spite of the error, which programs use to wake a reader.
+        self.common.shut(reading, writing);
+        ensure(self.endpoint().peer.is_some(), ENOTCONN)
+    }
+
+    fn local_address(&self) -> Vec<u8> {
+        address::encode(self.common.kind.domain, self.endpoint().local)
+    }
+
+    fn peer_address(&self) -> Result<Vec<u8>> {
+        Ok(address::encode(self.common.kind.domain, self.endpoint().peer.ok_or(ENOTCONN)?))
+    }
+
+    fn send(&self, _call: &mut Call<'_>, message: &Outgoing<'_>, _start: usize) -> Result<usize> {
+        let to = match &message.to {
+            Some(address) => address::decode_peer(&self.common, address)?,
+            None => self.endpoint().peer.ok_or(EDESTADDRREQ)?,
+        };
+        ensure(to.port() != 0, EINVAL)?;
+        let header = Header::new(&self.common, to.is_ipv4(), &message.control)?;
+        let route = self.udp.borrow_mut().route(self.id, to)?;
+        let length = message.buffers.len();
+        ensure(length <= if to.is_ipv4() { LENGTH_MAX.0 } else { LENGTH_MAX.1 }, EMSGSIZE)?;
+        self.common.take_error()?;
+        ensure(!self.common.is_write_shut.get(), EPIPE)?;
+        let bytes = message.buffers.gather(0, length)?;
+        self.udp.borrow_mut().send(Datagram { route, bytes, header });
+        Ok(length)
+    }
+
+    fn receive(&self, buffers: &Buffers, _start: usize, flags: i32) -> Result<Received> {
+        receive_datagram(&self.common, &mut self.endpoint().queue, buffers, flags)
+    }
+
+    fn events(&self) -> Events {
+        WRITABLE | libc::POLLWRBAND | events_if(!self.endpoint().queue.is_empty(), READABLE)
+    }
+
+    fn unread(&self) -> Result<usize> {
+        Ok(self.endpoint().queue.front().map_or(0, |first| first.bytes.len()))
+    }
+}
+
+impl Drop for UdpSocket {
+    fn drop(&mut self) {
+        let mut udp = self.udp.borrow_mut();
+        let endpoint = udp.endpoints.remove(&self.id).expect("a socket is closed once");
+        udp.ports.release(endpoint.local.port(), self.id);
+    }
+}
