@@ -147,7 +147,8 @@ fn describe_volume(call: &mut Call<'_>, inode: &Inode, buffer: Pointer) -> Resul
         Volume::Memory => (libc::TMPFS_MAGIC, MEMORY_VOLUME_BYTES, call.kernel.files.memory_used()),
         Volume::System => (libc::PROC_SUPER_MAGIC, 0, 0),
     };
-    let (blocks, free) = (size / BLOCK_SIZE, size.saturating_sub(used) / BLOCK_SIZE);
+    // The top directory takes a block.
+    let (blocks, free) = (size / BLOCK_SIZE, size.saturating_sub(used.max(1)) / BLOCK_SIZE);
     let (id, flags) = (inode.volume as u64, HAS_FLAGS | libc::ST_NOATIME);
     let words = [
         magic as u64,
