@@ -10,7 +10,7 @@ use crate::identity::{GROUP, USER};
 /// The column at which the name of a mapping begins.
 const NAME_COLUMN: usize = 73;
 
-/// Rewrites the real `maps`. Files are numbered in the order of their first mapping, and the real kernel's own pages are left out.
+/// Rewrites the real `maps`. Files are numbered in the order of their first mapping. The real kernel's pages are left out.
 pub(super) fn maps(real: &[u8]) -> Vec<u8> {
     let mut files = Vec::new();
     let mut text = Vec::new();
