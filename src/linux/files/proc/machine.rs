@@ -165,9 +165,9 @@ fn boot_id(call: &Call<'_>) -> String {
     uuid(Digest::of(&(boot, 0_u8)), Digest::of(&(boot, 1_u8)))
 }
 
-/// Each system call takes some time, so each gets another one. A mere lookup must not use up the program's random numbers.
+/// Each opening of the file gets another one. A mere lookup must not use up the program's random numbers.
 fn random_id(call: &Call<'_>) -> String {
-    let moment = (call.kernel.entropy.clone().word(), call.now().as_nanos());
+    let moment = (call.kernel.entropy.clone().word(), call.kernel.files.last_open_id);
     uuid(Digest::of(&(moment, 0_u8)), Digest::of(&(moment, 1_u8)))
 }
 
