@@ -1,0 +1,189 @@
+//! The file tree of a node.
+//!
+//! A program sees one tree. It can read the real machine's files, where its interpreter and its libraries are. But whatever it
+//! writes, at any path, is the node's own: a real file is copied before its first change, and a removed one is only hidden.
+//!
+//! ```text
+//!   /node                                the first working directory: the simulated disk
+//!   /tmp  /var/tmp  /run  /dev/shm       the node's memory, which a power failure loses
+//!   /dev  /proc  /sys, some of /etc      generated
+//!   all else                             the real machine's, below the simulated disk
+//! ```
+//!
+//! Names and attributes are in elara's memory, and each change of them is also made on the disk, from which the next start builds
+//! the tree again. Content is only on the disk, so reads and writes take its time and suffer its faults.
+
+mod attributes;
+mod cache;
+mod change;
+mod content;
+mod devices;
+mod disk;
+mod generated;
+mod inode;
+mod locks;
+mod map;
+mod mount;
+pub(crate) mod names;
+mod notify;
+mod open_file;
+mod page_cache;
+mod pages;
+mod proc;
+mod real;
+mod resolve;
+mod sync;
+
+use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
+
+use elara_base::node::context::Machine;
+use elara_base::node::disk::{DiskResult, DiskTicket};
+use elara_base::primitives::time::LocalTime;
+use nix::libc;
+
+use crate::arguments::Fd;
+use crate::call::Call;
+use crate::descriptors::Description;
+use crate::errno::{EADDRINUSE, EBADF, ECONNREFUSED, Result, ensure};
+pub(crate) use crate::files::devices::Device;
+pub(crate) use crate::files::generated::Generated;
+pub(crate) use crate::files::inode::{BLOCK_SIZE, Body, Inode, Volume};
+pub(crate) use crate::files::locks::{FileLock, LockOwner, LockWait};
+pub(crate) use crate::files::map::{Executable, map_file, map_zeros, mapped_file, open_executable};
+pub(crate) use crate::files::notify::Inotify;
+pub(crate) use crate::files::open_file::{OpenFile, check_size_limit};
+pub use crate::files::page_cache::PageCache;
+pub(crate) use crate::files::resolve::{Follow, NAME_MAX, Place, find, place};
+pub(crate) use crate::files::sync::{resume_sync, sync_all, sync_directory, sync_file};
+use crate::pipes::Pipe;
+
+/// The first working directory.
+pub(crate) const HOME: &str = "/node";
+
+/// The size of the memory volume.
+pub(crate) const MEMORY_VOLUME_BYTES: u64 = 1 << 30;
+
+#[derive(Debug)]
+pub(crate) struct Files {
+    root: Rc<Inode>,
+    home: Rc<Inode>,
+    page_cache: PageCache,
+    /// It decides the order in which directories are listed.
+    listing_order: u64,
+    last_open_id: locks::OpenId,
+    /// The number that pairs the events of the last rename.
+    last_cookie: u32,
+    /// The socket that was bound to each inode. Those of an earlier start have none.
+    sockets: BTreeMap<(Volume, u64), u64>,
+    /// The pipe behind each FIFO that is open.
+    pipes: BTreeMap<(Volume, u64), Weak<Pipe>>,
+    pub lock_waits: Vec<Weak<LockWait>>,
+    /// The background syncs, by the numbers of their tickets.
+    syncs: BTreeMap<u64, Rc<sync::RunningSync>>,
+    closed: disk::Closed,
+    /// Whether this step has used the disk. Its operations lie in the future, and a crash may still undo them.
+    is_ahead: bool,
+    /// When the disk last failed a call, unless the program has recovered from that.
+    failed_at: Option<LocalTime>,
+}
+
+/// The working directory and the umask of a process. A child gets a clone.
+#[derive(Clone, Debug)]
+pub(crate) struct Directories {
+    pub working: Rc<Inode>,
+    pub umask: u32,
+}
+
+impl Files {
+    /// Reads the tree from the node's disk.
+    pub fn mount(machine: &mut Machine<'_>, page_cache: PageCache) -> DiskResult<Self> {
+        let [root, home] = mount::mount(machine, &page_cache)?;
+        Ok(Self {
+            root,
+            home,
+            page_cache,
+            listing_order: machine.random().word(),
+            last_open_id: 0,
+            last_cookie: 0,
+            sockets: BTreeMap::new(),
+            pipes: BTreeMap::new(),
+            lock_waits: Vec::new(),
+            syncs: BTreeMap::new(),
+            closed: disk::Closed::default(),
+            is_ahead: false,
+            failed_at: None,
+        })
+    }
+
+    /// Those of the first process.
+    pub fn first_directories(&self) -> Directories {
+        Directories { working: Rc::clone(&self.home), umask: 0o022 }
+    }
+
+    /// A background sync has ended.
+    pub fn on_synced(&mut self, ticket: DiskTicket, result: DiskResult) {
+        if let Some(sync) = self.syncs.remove(&ticket.number) {
+            sync.result.set(Some(result));
+            sync.ended.wake();
+        }
+    }
+
+    /// Whether the disk has failed a call, and the program has not recovered from that.
+    pub const fn has_disk_error(&self) -> bool {
+        self.failed_at.is_some()
+    }
+
+    /// The step is over.
+    pub fn after_step(&mut self, machine: &mut Machine<'_>) {
+        self.is_ahead = false;
+        self.closed.take().into_iter().for_each(|file| machine.disk().close(file));
+    }
+
+    /// The pipe behind a FIFO. What is in it is lost when its last end is closed.
+    pub fn pipe_of(&mut self, inode: &Inode) -> Rc<Pipe> {
+        assert!(inode.kind() == libc::S_IFIFO, "only a FIFO has a pipe");
+        self.pipes.retain(|_, pipe| pipe.strong_count() > 0);
+        let pipe = self.pipes.get(&inode.key()).and_then(Weak::upgrade).unwrap_or_default();
+        self.pipes.insert(inode.key(), Rc::downgrade(&pipe));
+        pipe
+    }
+
+    /// The number of bytes in the files of the memory volume.
+    pub fn memory_used(&self) -> u64 {
+        self.page_cache.used()
+    }
+}
+
+/// The inode behind a description. An object outside the tree, such as a pipe, gets a generated one.
+pub(crate) fn inode_of(description: &Rc<Description>) -> Rc<Inode> {
+    match description.downcast::<OpenFile>() {
+        Some(file) => Rc::clone(&file.inode),
+        None => Rc::new(generated::inode(Generated::Object(Rc::clone(description)), 0)),
+    }
+}
+
+/// The description of a descriptor that was not opened with `O_PATH`.
+pub(crate) fn opened(call: &mut Call<'_>, fd: Fd) -> Result<Rc<Description>> {
+    let description = call.description(fd)?;
+    ensure(description.flags.get() & libc::O_PATH == 0, EBADF)?;
+    Ok(description)
+}
+
+/// Creates the file through which the socket with this id can be found. See unix(7).
+pub(crate) fn bind_socket(call: &mut Call<'_>, path: &[u8], id: u64) -> Result {
+    let place = place(call, Fd::WORKING_DIRECTORY, path, Follow::Never)?;
+    ensure(place.inode.is_none(), EADDRINUSE)?;
+    let mode = libc::S_IFSOCK | 0o777 & !call.process().directories.umask;
+    let inode = names::create(call, &place, mode, &[])?;
+    call.kernel.files.sockets.insert(inode.key(), id);
+    Ok(())
+}
+
+/// The id of the socket that was bound to a path. It may be closed by now.
+pub(crate) fn find_socket(call: &Call<'_>, path: &[u8]) -> Result<u64> {
+    let inode = find(call, Fd::WORKING_DIRECTORY, path, 0)?;
+    inode.permit(libc::W_OK)?;
+    ensure(inode.kind() == libc::S_IFSOCK, ECONNREFUSED)?;
+    call.kernel.files.sockets.get(&inode.key()).copied().ok_or(ECONNREFUSED)
+}
