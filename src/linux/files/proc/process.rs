@@ -1,4 +1,4 @@
-//! The files in the directory of a process or a thread in `/proc`. See proc_pid_stat(5), proc_pid_status(5) and their neighbours.
+//! The files in the directory of a process or a thread in `/proc`. See proc(5).
 //!
 //! The sizes of memory are the same for every process, because the real ones differ between runs.
 

@@ -1,5 +1,5 @@
 //! The files in `/proc` that describe a process's memory, which only the real kernel has: `maps` and `auxv`. What they contain
-//! of the real machine is replaced. See proc_pid_maps(5) and getauxval(3).
+//! of the real machine is replaced. See proc(5) and getauxval(3).
 
 use std::io::Write as _;
 
