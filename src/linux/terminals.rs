@@ -1,7 +1,7 @@
 //! Pseudo-terminals. See pty(7) and termios(3).
 //!
-//! The line discipline is a small one: raw input, or lines with erase, kill and end of file; echo; the keys that send signals; and
-//! the translations `ICRNL` and `ONLCR`. There is no flow control, no timer (`VTIME`), no `SIGHUP` and no job control.
+//! The line discipline is a small one: raw input, or lines with erase, kill and end of file; echo; the keys that send signals;
+//! and the translations `ICRNL` and `ONLCR`. There is no flow control, no timer (`VTIME`), no `SIGHUP` and no job control.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
