@@ -9,7 +9,7 @@ use std::time::Duration;
 use nix::libc::{self, AF_INET, AF_INET6, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
 
 use super::common::Common;
-use crate::errno::{EDOM, EINVAL, ENOENT, ENOPROTOOPT, EOPNOTSUPP, Result, ensure};
+use crate::errno::{EDOM, EINVAL, ENOENT, ENOPROTOOPT, EOPNOTSUPP, Errno, Result, ensure};
 use crate::memory::{Integer, Structure};
 
 /// `net.core.rmem_max` and `net.core.wmem_max`, which are also the defaults except for TCP.
@@ -32,6 +32,7 @@ enum Values {
 }
 
 /// The values and the default of an option that is an `int`.
+#[allow(clippy::match_same_arms, reason = "it is a table, by subject")]
 const fn describe(common: &Common, level: i32, name: i32) -> Option<(Values, i32)> {
     use Values::{Buffer, Byte, Flag, Range};
     const NATURAL: Values = Range(0, i32::MAX);
@@ -196,7 +197,7 @@ impl Common {
             (SOL_SOCKET, libc::SO_DOMAIN) => self.kind.domain,
             (SOL_SOCKET, libc::SO_TYPE) => self.kind.style,
             (SOL_SOCKET, libc::SO_PROTOCOL) => self.kind.protocol,
-            (SOL_SOCKET, libc::SO_ERROR) => self.take_error().err().map_or(0, |it| it.number()),
+            (SOL_SOCKET, libc::SO_ERROR) => self.take_error().err().map_or(0, Errno::number),
             _ if describe(self, level, name).is_some() => self.number(level, name),
             _ => return Err(ENOPROTOOPT),
         };

@@ -182,7 +182,9 @@ static void probe_recvmmsg(void) {
     put(ends[0], "ab");
     put(ends[0], "abcdef");
     say_result("recvmmsg", recvmmsg(ends[1], messages, 3, MSG_WAITFORONE, NULL));
-    for (int index = 0; index < 2; index++) say("%u bytes, flags %#x", messages[index].msg_len, messages[index].msg_hdr.msg_flags);
+    for (int index = 0; index < 2; index++) {
+        say("%u bytes, flags %#x", messages[index].msg_len, messages[index].msg_hdr.msg_flags);
+    }
 }
 
 // The loopback interface has a name, an index and flags. netdevice(7)

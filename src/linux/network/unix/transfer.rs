@@ -30,7 +30,7 @@ impl UnixSocket {
                     }
                 }
                 libc::SCM_CREDENTIALS if item.data.len() == own.len() => {
-                    ensure(item.data == own, EPERM)?
+                    ensure(item.data == own, EPERM)?;
                 }
                 _ => return Err(EINVAL),
             }
