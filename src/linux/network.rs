@@ -1,0 +1,152 @@
+//! The sockets of a node: buffers in elara, with the errors and the limits of Linux.
+//!
+//! ```text
+//!   calls/socket*.rs --> Socket --> Protocol: TCP, UDP ------> Packet --> the simulated network
+//!   (arguments)          (blocking,           Unix, netlink        |
+//!                         timeouts)           (never block)        +----> this node, at once
+//! ```
+//!
+//! A socket is closed by dropping it, without access to the kernel. So each protocol has a table that its sockets share with the
+//! [`Network`].
+
+mod address;
+mod common;
+mod dns;
+mod interfaces;
+mod message;
+mod netlink;
+mod options;
+mod packet;
+mod ports;
+mod socket;
+mod tcp;
+mod udp;
+mod unix;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::time::LocalTime;
+use nix::libc::{self, AF_INET, AF_INET6, AF_NETLINK, AF_UNIX};
+use nix::libc::{SOCK_DGRAM, SOCK_RAW, SOCK_SEQPACKET, SOCK_STREAM};
+
+use self::address::Host;
+pub use self::address::address_of;
+use self::common::{Budget, Common, Kind};
+pub(crate) use self::message::{Control, Outgoing, Received};
+use self::netlink::NetlinkSocket;
+pub use self::packet::Packet;
+use self::packet::Payload;
+pub(crate) use self::socket::{Protocol, Socket};
+use self::tcp::{Tcp, TcpSocket};
+use self::udp::{Udp, UdpSocket};
+use self::unix::{Unix, UnixSocket};
+use crate::errno::{EAFNOSUPPORT, EOPNOTSUPP, EPERM, EPROTONOSUPPORT, ESOCKTNOSUPPORT, Result};
+use crate::errno::{EINVAL, ensure};
+use crate::identity::Identity;
+use crate::processes::Pid;
+
+#[derive(Debug)]
+pub(crate) struct Network {
+    host: Host,
+    budget: Budget,
+    tcp: Rc<RefCell<Tcp>>,
+    udp: Rc<RefCell<Udp>>,
+    unix: Rc<Unix>,
+}
+
+impl Network {
+    pub fn new(identity: Identity, mut random: Stream) -> Self {
+        let host = Host { node: identity.node, nodes: identity.names.len() as u32 };
+        Self {
+            host,
+            budget: Budget::default(),
+            udp: Rc::new(RefCell::new(Udp::new(host, identity.names, &mut random))),
+            unix: Rc::new(Unix::new(&mut random)),
+            tcp: Rc::new(RefCell::new(Tcp::new(host, random))),
+        }
+    }
+
+    /// Makes a socket for the arguments of socket(2), without the flags.
+    pub fn open(&self, domain: i32, style: i32, protocol: i32) -> Result<Box<dyn Protocol>> {
+        let common = |protocol| Common::new(Kind { domain, style, protocol }, &self.budget);
+        ensure((0..=10).contains(&style), EINVAL)?;
+        match (domain, style, protocol) {
+            (AF_INET | AF_INET6, SOCK_STREAM, 0 | libc::IPPROTO_TCP) => {
+                Ok(Box::new(TcpSocket::new(&self.tcp, common(libc::IPPROTO_TCP))))
+            }
+            (AF_INET | AF_INET6, SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => {
+                Ok(Box::new(UdpSocket::new(&self.udp, common(libc::IPPROTO_UDP))))
+            }
+            (AF_INET | AF_INET6, SOCK_RAW, _) => Err(EPERM),
+            (AF_UNIX, ..) => Ok(Box::new(self.open_unix(style, protocol)?)),
+            (AF_NETLINK, SOCK_RAW | SOCK_DGRAM, libc::NETLINK_ROUTE) => {
+                Ok(Box::new(NetlinkSocket::new(self.host, common(protocol))))
+            }
+            (AF_INET | AF_INET6, SOCK_STREAM | SOCK_DGRAM, _)
+            | (AF_NETLINK, SOCK_RAW | SOCK_DGRAM, _) => Err(EPROTONOSUPPORT),
+            (AF_INET | AF_INET6 | AF_NETLINK, ..) => Err(ESOCKTNOSUPPORT),
+            _ => Err(EAFNOSUPPORT),
+        }
+    }
+
+    /// Makes two connected sockets for the arguments of socketpair(2).
+    pub fn open_pair(
+        &self,
+        (domain, style, protocol): (i32, i32, i32),
+        owner: Pid,
+    ) -> Result<[Box<dyn Protocol>; 2]> {
+        if domain != AF_UNIX {
+            return self.open(domain, style, protocol).and(Err(EOPNOTSUPP));
+        }
+        let (first, second) = (self.open_unix(style, protocol)?, self.open_unix(style, protocol)?);
+        first.pair_with(&second, owner);
+        Ok([Box::new(first), Box::new(second)])
+    }
+
+    fn open_unix(&self, style: i32, protocol: i32) -> Result<UnixSocket> {
+        ensure(matches!(protocol, 0 | AF_UNIX), EPROTONOSUPPORT)?;
+        let style = if style == SOCK_RAW { SOCK_DGRAM } else { style };
+        ensure(matches!(style, SOCK_STREAM | SOCK_DGRAM | SOCK_SEQPACKET), ESOCKTNOSUPPORT)?;
+        let kind = Kind { domain: AF_UNIX, style, protocol: 0 };
+        Ok(UnixSocket::new(&self.unix, Common::new(kind, &self.budget)))
+    }
+
+    /// Handles a packet from another node.
+    pub fn receive(&mut self, from: NodeId, packet: Packet, now: LocalTime) {
+        assert!(from != self.host.node, "packets within a node do not use the network");
+        match packet.0 {
+            Payload::Segment(segment) => self.tcp.borrow_mut().receive(*segment, now),
+            Payload::Datagram(datagram) => self.udp.borrow_mut().receive(*datagram),
+            Payload::Unreachable(route) => self.udp.borrow().on_unreachable(*route),
+        }
+    }
+
+    /// Handles the timeouts that have passed, and the packets within the node. It is called after each system call, so it must be
+    /// cheap if there is nothing to do.
+    pub fn advance(&mut self, now: LocalTime) {
+        // The messages may hold the last reference to a TCP socket.
+        self.unix.drop_discarded();
+        self.tcp.borrow_mut().advance(now);
+    }
+
+    /// Takes the packets for other nodes, at the end of a step.
+    pub fn take_output(&mut self, now: LocalTime) -> Vec<(NodeId, Packet)> {
+        let mut output = self.udp.borrow_mut().take_output();
+        output.extend(self.tcp.borrow_mut().take_output(now));
+        output
+    }
+
+    /// When the next step must begin at the latest. It is called after `take_output`.
+    pub fn next_timeout(&self) -> Option<LocalTime> {
+        self.tcp.borrow().next_timeout()
+    }
+}
+
+impl Drop for Network {
+    fn drop(&mut self) {
+        self.unix.discard_all();
+    }
+}
