@@ -21,9 +21,7 @@ use super::address;
 use super::common::Common;
 use super::message::Queued;
 use crate::call::Call;
-use crate::errno::{
-    EADDRINUSE, ECONNREFUSED, ECONNRESET, EEXIST, EINVAL, EPROTOTYPE, Result, ensure,
-};
+use crate::errno::{EADDRINUSE, ECONNREFUSED, ECONNRESET, EINVAL, EPROTOTYPE, Result, ensure};
 use crate::files;
 use crate::identity::{GROUP, USER};
 use crate::processes::Pid;
@@ -94,8 +92,7 @@ impl Unix {
     fn bind(&self, call: &mut Call<'_>, end: &End, mut name: Vec<u8>) -> Result {
         assert!(end.state.borrow().name.is_empty(), "a socket has one name");
         if name.first().is_some_and(|&first| first != 0) {
-            let result = files::bind_socket(call, &name, end.id);
-            result.map_err(|error| if error == EEXIST { EADDRINUSE } else { error })?;
+            files::bind_socket(call, &name, end.id)?;
         } else {
             let mut names = self.abstract_names.borrow_mut();
             if name.is_empty() {

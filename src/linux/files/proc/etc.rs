@@ -25,7 +25,7 @@ pub(super) const FILES: &[(&str, Source)] = &[
     (
         "/etc/nsswitch.conf",
         Text(
-            "passwd: files\ngroup: files\nhosts: files\nnetworks: files\nprotocols: files\nservices: files\n",
+            "passwd: files\ngroup: files\nhosts: files dns\nnetworks: files\nprotocols: files\nservices: files\n",
         ),
     ),
     ("/etc/passwd", Computed(users)),
