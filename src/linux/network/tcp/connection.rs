@@ -34,7 +34,7 @@ const ACKNOWLEDGEMENT_DELAY: Duration = Duration::from_millis(40);
 pub(super) const PACKET_BYTES: u64 = 1_448;
 
 /// The duration of TIME-WAIT, and how long a closed socket waits for the peer to close (`tcp_fin_timeout`).
-const LINGER: Duration = Duration::from_mins(1);
+const LINGER: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
