@@ -264,6 +264,11 @@ impl<'a> Machine<'a> {
         Self { node, nodes, group, clock, random, disk, effects, first_start, fault_points }
     }
 
+    /// The same machine, for a shorter time.
+    pub fn reborrow(&mut self) -> Machine<'_> {
+        self.for_group(self.group)
+    }
+
     /// The same machine, for one part of the node.
     pub(super) fn for_group(&mut self, group: GroupId) -> Machine<'_> {
         Machine {

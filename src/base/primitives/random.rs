@@ -41,6 +41,8 @@ pub enum Purpose {
     Fault = 8,
     /// For library users, who choose `a` and `b`.
     User = 9,
+    /// One part of the kernel that runs a node's program, such as its scheduler; `a` names the part.
+    Kernel = 10,
 }
 
 /// A probability, as a number of parts in 2^32.

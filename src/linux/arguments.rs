@@ -1,0 +1,172 @@
+//! The typed arguments of handlers. A type says how to decode a register, and how to show the argument in a trace of calls.
+
+use std::fmt::Write;
+
+use crate::call::Call;
+use crate::errno::Result;
+use crate::memory::{Memory, PATH_MAX, Pointer};
+
+/// The number of bytes of a buffer that a trace shows.
+const PREVIEW_MAX: usize = 60;
+
+pub(crate) trait Argument: Sized {
+    fn decode(register: u64) -> Self;
+
+    /// Appends it to a trace. `next` is the following register, in which most calls have the length of a buffer.
+    fn show(self, memory: Memory, next: u64, text: &mut String);
+}
+
+macro_rules! numbers {
+    ($($type:ty)*) => { $(
+        impl Argument for $type {
+            fn decode(register: u64) -> Self {
+                register as Self
+            }
+
+            fn show(self, _: Memory, _: u64, text: &mut String) {
+                *text += &self.to_string();
+            }
+        }
+
+        impl Returned for $type {
+            fn register(self) -> i64 {
+                self as i64
+            }
+        }
+    )* };
+}
+
+numbers!(i32 u32 i64 u64 usize);
+
+/// The number of a descriptor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Fd(pub i32);
+
+impl Fd {
+    /// `AT_FDCWD`: a relative path begins at the working directory.
+    pub const WORKING_DIRECTORY: Self = Self(nix::libc::AT_FDCWD);
+}
+
+impl Argument for Fd {
+    fn decode(register: u64) -> Self {
+        Self(register as i32)
+    }
+
+    fn show(self, _: Memory, _: u64, text: &mut String) {
+        *text += &if self == Self::WORKING_DIRECTORY { "AT_FDCWD".into() } else { self.0.to_string() };
+    }
+}
+
+/// A trace leaves addresses out: they differ between runs if the machine insists on random ones.
+impl Argument for Pointer {
+    fn decode(register: u64) -> Self {
+        Self(register)
+    }
+
+    fn show(self, _: Memory, _: u64, text: &mut String) {
+        *text += if self.is_null() { "NULL" } else { "_" };
+    }
+}
+
+/// The address of a path, or of another name that ends with a zero.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PathPointer(pub Pointer);
+
+impl PathPointer {
+    pub fn read(self, memory: Memory) -> Result<Vec<u8>> {
+        memory.string(self.0, PATH_MAX)
+    }
+}
+
+impl Argument for PathPointer {
+    fn decode(register: u64) -> Self {
+        Self(Pointer(register))
+    }
+
+    fn show(self, memory: Memory, next: u64, text: &mut String) {
+        match self.read(memory) {
+            Ok(path) => _ = write!(text, "\"{}\"", path.escape_ascii()),
+            Err(_) => self.0.show(memory, next, text),
+        }
+    }
+}
+
+/// The address of bytes that the program writes or sends. The next argument is their number.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DataPointer(pub Pointer);
+
+impl Argument for DataPointer {
+    fn decode(register: u64) -> Self {
+        Self(Pointer(register))
+    }
+
+    fn show(self, memory: Memory, length: u64, text: &mut String) {
+        let length = length as usize;
+        let Ok(bytes) = memory.bytes(self.0, length.min(1 << 16)) else { return *text += "_" };
+        _ = write!(text, "\"{}\"", bytes[..length.min(PREVIEW_MAX)].escape_ascii());
+        if length > PREVIEW_MAX {
+            // Two runs may differ only in the rest.
+            _ = write!(text, "...#{:08x}", elara_base::primitives::digest::Digest::of(&bytes) as u32);
+        }
+    }
+}
+
+/// The result of a handler that has succeeded.
+pub(crate) trait Returned {
+    fn register(self) -> i64;
+}
+
+impl Returned for () {
+    fn register(self) -> i64 {
+        0
+    }
+}
+
+impl Returned for Fd {
+    fn register(self) -> i64 {
+        self.0.into()
+    }
+}
+
+impl Returned for Pointer {
+    fn register(self) -> i64 {
+        self.0 as i64
+    }
+}
+
+/// A function with a [`Call`] and up to six [`Argument`]s.
+pub(crate) trait Handler<Arguments> {
+    fn run(&self, call: &mut Call<'_>, registers: [u64; 6]) -> Result<i64>;
+    fn show(&self, memory: Memory, registers: [u64; 6]) -> String;
+}
+
+macro_rules! handler {
+    ($($type:ident $index:literal)*) => {
+        #[allow(unused_variables, unused_mut, reason = "a call may have no arguments")]
+        impl<Function, Output: Returned, $($type: Argument),*> Handler<($($type,)*)> for Function
+        where
+            Function: Fn(&mut Call<'_>, $($type),*) -> Result<Output>,
+        {
+            fn run(&self, call: &mut Call<'_>, registers: [u64; 6]) -> Result<i64> {
+                self(call, $($type::decode(registers[$index])),*).map(Output::register)
+            }
+
+            fn show(&self, memory: Memory, registers: [u64; 6]) -> String {
+                let mut text = String::new();
+                $(
+                    text += if $index > 0 { ", " } else { "" };
+                    $type::decode(registers[$index]).show(memory, registers[($index + 1) % 6], &mut text);
+                )*
+                text
+            }
+        }
+    };
+}
+
+handler!();
+handler!(A 0);
+handler!(A 0 B 1);
+handler!(A 0 B 1 C 2);
+handler!(A 0 B 1 C 2 D 3);
+handler!(A 0 B 1 C 2 D 3 E 4);
+handler!(A 0 B 1 C 2 D 3 E 4 F 5);

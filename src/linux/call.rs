@@ -1,0 +1,200 @@
+//! A system call in progress: all that its handler can reach, and the way to block.
+//!
+//! A handler that cannot finish returns the error of [`Call::block`]. It is called again, from its start and with the same
+//! arguments, when one of its queues was woken, its deadline has passed, or a signal has arrived; and sometimes for no reason. So
+//! it always checks its condition first, then its deadline, and then blocks. What it must remember is in [`Progress`].
+
+use std::any::Any;
+use std::os::fd::BorrowedFd;
+use std::rc::Rc;
+use std::time::Duration;
+
+use elara_base::node::context::Machine;
+use elara_base::primitives::time::LocalTime;
+
+use crate::arguments::Fd;
+use crate::descriptors::{Description, File};
+use crate::errno::{BLOCKED, EINTR, ERESTARTSYS, Errno, Result};
+use crate::kernel::Kernel;
+use crate::memory::{Memory, Pointer};
+use crate::processes::{Pid, Process, Thread};
+use crate::transport::{Mapping, Tracee, Tracer};
+use crate::wait_queue::WaitQueue;
+
+/// A system call of a thread. No thread or process appears or vanishes during it, unless its own handler sees to that.
+pub(crate) struct Call<'a> {
+    pub kernel: &'a mut Kernel,
+    pub machine: Machine<'a>,
+    /// The id of the calling thread.
+    pub tid: Pid,
+    /// The id of its process.
+    pub pid: Pid,
+    pub memory: Memory,
+    pub progress: Progress,
+    /// What it waits for, after [`block`](Self::block).
+    pub wait: Option<Wait>,
+}
+
+/// What a call keeps while it is blocked.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// Whether the handler has blocked before.
+    pub has_blocked: bool,
+    /// The number of bytes that it has transferred. If it is not 0 and the call then fails, the call returns it instead.
+    pub transferred: usize,
+    /// Anything else. It is dropped when the call ends, also if the thread is killed.
+    pub state: Option<Box<dyn Any>>,
+    deadline: Option<LocalTime>,
+    /// The first description that the call has looked up. As in Linux, it stays open if another thread closes its descriptor.
+    description: Option<(Fd, Rc<Description>)>,
+}
+
+/// What a signal with a handler does to a blocked call. See "Interruption of system calls" in signal(7).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnSignal {
+    /// The call begins again if the action has `SA_RESTART`, and fails with `EINTR` otherwise.
+    Restart,
+    /// The call fails with `EINTR`.
+    Fail,
+    /// The signal waits for the end of the call, as during a sync.
+    Wait,
+}
+
+/// What a blocked thread waits for.
+#[derive(Debug)]
+pub(crate) struct Wait {
+    /// Each queue with the number of its wake-ups so far.
+    queues: Vec<(WaitQueue, u64)>,
+    pub deadline: Option<LocalTime>,
+    pub on_signal: OnSignal,
+}
+
+impl Wait {
+    pub fn is_over(&self, now: LocalTime) -> bool {
+        self.deadline.is_some_and(|deadline| deadline <= now)
+            || self.queues.iter().any(|(queue, seen)| queue.wake_ups() != *seen)
+    }
+}
+
+impl Call<'_> {
+    /// The node's monotonic clock, as the program sees it.
+    pub fn now(&self) -> LocalTime {
+        self.kernel.clock.now()
+    }
+
+    /// The time at which a timeout ends that began with the call. Each attempt of a call gets the same result.
+    pub fn deadline(&mut self, timeout: Duration) -> LocalTime {
+        let now = self.now();
+        *self.progress.deadline.get_or_insert(now + timeout)
+    }
+
+    /// Blocks the thread until one of the queues is woken, or until the deadline. The handler must return the result: `BLOCKED`,
+    /// or `EINTR` or `ERESTARTSYS` if a signal interrupts the call.
+    #[must_use]
+    pub fn block<'q>(
+        &mut self,
+        queues: impl IntoIterator<Item = &'q WaitQueue>,
+        deadline: Option<LocalTime>,
+        on_signal: OnSignal,
+    ) -> Errno {
+        assert!(self.wait.is_none(), "a handler returns as soon as it has blocked");
+        if on_signal != OnSignal::Wait && self.kernel.is_interrupted(self.tid) {
+            return if on_signal == OnSignal::Restart { ERESTARTSYS } else { EINTR };
+        }
+        let queues = queues.into_iter().map(|queue| (queue.clone(), queue.wake_ups())).collect();
+        self.wait = Some(Wait { queues, deadline, on_signal });
+        BLOCKED
+    }
+
+    /// Blocks until the present step is over, so that the program's output so far is sent and the node's time has caught up. Call
+    /// it before an operation during which the whole node waits.
+    pub fn end_step_first(&mut self) -> Result {
+        if self.progress.has_blocked {
+            return Ok(());
+        }
+        Err(self.end_step())
+    }
+
+    /// Ends the present step now. The handler runs again in the next one.
+    #[must_use]
+    pub fn end_step(&mut self) -> Errno {
+        self.kernel.must_end_step = true;
+        let next_step = self.kernel.next_step.clone();
+        self.block([&next_step], None, OnSignal::Wait)
+    }
+
+    /// Fails the call for something that elara does not have. If the program then ends, the report names `what`: a noun phrase,
+    /// with advice if there is any, such as "`O_DIRECT` (use `fsync`)".
+    #[must_use]
+    pub fn refuse(&mut self, what: impl Into<String>, error: Errno) -> Errno {
+        self.kernel.refused = Some(what.into());
+        error
+    }
+
+    pub fn process(&self) -> &Process {
+        self.kernel.process(self.pid)
+    }
+
+    pub fn process_mut(&mut self) -> &mut Process {
+        self.kernel.process_mut(self.pid)
+    }
+
+    pub fn thread(&self) -> &Thread {
+        self.kernel.thread(self.tid)
+    }
+
+    pub fn thread_mut(&mut self) -> &mut Thread {
+        self.kernel.thread_mut(self.tid)
+    }
+
+    /// Has the calling process map a real file. The errors are those of `mmap`.
+    pub fn map(&mut self, file: BorrowedFd<'_>, mapping: Mapping) -> Result<Pointer> {
+        let (tracer, tracee) = self.transport();
+        tracer.map(tracee, file, mapping)
+    }
+
+    pub fn unmap(&mut self, address: Pointer, length: usize) -> Result {
+        let (tracer, tracee) = self.transport();
+        tracer.unmap(tracee, address, length)
+    }
+
+    /// The way to the real thread.
+    pub fn transport(&mut self) -> (&mut Tracer, &mut Tracee) {
+        let thread = self.kernel.threads.get_mut(&self.tid).expect("it makes the call");
+        (&mut self.kernel.tracer, &mut thread.tracee)
+    }
+
+    /// Draws bytes that the program will see.
+    pub fn random_bytes(&mut self, count: usize) -> Vec<u8> {
+        self.kernel.random_bytes(count)
+    }
+
+    /// The open file description of a descriptor. `EBADF` if there is none.
+    pub fn description(&mut self, fd: Fd) -> Result<Rc<Description>> {
+        match &self.progress.description {
+            Some((held, description)) if *held == fd => Ok(Rc::clone(description)),
+            _ => {
+                let description = Rc::clone(self.process().descriptors.get(fd)?);
+                self.progress.description.get_or_insert_with(|| (fd, Rc::clone(&description)));
+                Ok(description)
+            }
+        }
+    }
+
+    /// Opens a file under the lowest free descriptor. `flags` are those of `open`, with the access mode and `O_CLOEXEC`.
+    pub fn install(&mut self, file: impl File, flags: i32) -> Result<Fd> {
+        self.install_description(Description::new(file, flags), flags & nix::libc::O_CLOEXEC != 0)
+    }
+
+    /// Gives a description the lowest free descriptor. `EMFILE` if the process has reached its limit.
+    pub fn install_description(
+        &mut self,
+        description: Rc<Description>,
+        close_on_exec: bool,
+    ) -> Result<Fd> {
+        let process = self.process_mut();
+        let fd = process.descriptors.lowest_free(0, process.limits.descriptors())?;
+        process.descriptors.insert(fd, description, close_on_exec);
+        Ok(fd)
+    }
+}

@@ -1,0 +1,155 @@
+//! Loads a program. The real kernel maps an ELF file; the interpreter of a script is found here, in the node's tree.
+
+use std::os::fd::AsFd;
+use std::os::unix::fs::FileExt;
+use std::rc::Rc;
+
+use nix::libc;
+
+use crate::arguments::{Fd, PathPointer};
+use crate::call::Call;
+use crate::errno::{E2BIG, EINVAL, ELOOP, ENAMETOOLONG, ENOEXEC, Result, ensure};
+use crate::files::{self, Executable};
+use crate::memory::{Pointer, Structure};
+use crate::processes::ProgramImage;
+use crate::timers::TimerId;
+use crate::transport::{ARGUMENTS_MAX, ELF_MACHINE};
+
+/// The greatest size of one argument, with its zero.
+const ARGUMENT_MAX: usize = 128 << 10;
+
+/// The number of bytes of a file that decide its format.
+const HEADER_SIZE: usize = 256;
+
+/// The interpreter of a script may be a script, this often.
+const INTERPRETERS_MAX: usize = 5;
+
+/// The greatest length of a thread's name.
+pub(crate) const NAME_MAX: usize = 15;
+
+type Strings = Vec<Vec<u8>>;
+
+pub(crate) fn execve(call: &mut Call<'_>, path: PathPointer, arguments: Pointer, environment: Pointer) -> Result {
+    execveat(call, Fd::WORKING_DIRECTORY, path, arguments, environment, 0)
+}
+
+pub(crate) fn execveat(
+    call: &mut Call<'_>,
+    directory: Fd,
+    path: PathPointer,
+    arguments: Pointer,
+    environment: Pointer,
+    flags: i32,
+) -> Result {
+    ensure(flags & !(libc::AT_EMPTY_PATH | libc::AT_SYMLINK_NOFOLLOW) == 0, EINVAL)?;
+    let mut path = path.read(call.memory)?;
+    let file = files::open_executable(call, directory, &path, flags)?;
+    if directory != Fd::WORKING_DIRECTORY && !path.starts_with(b"/") {
+        let separator = if path.is_empty() { "" } else { "/" };
+        path.splice(..0, format!("/dev/fd/{}{separator}", directory.0).bytes());
+    }
+    let (arguments, environment) = (read_strings(call, arguments)?, read_strings(call, environment)?);
+    load(call, file, path, arguments, environment)
+}
+
+/// Loads the first program of a node. Its first argument is its path.
+pub(crate) fn first_program(call: &mut Call<'_>, arguments: Strings, environment: Strings) -> Result {
+    let path = arguments.first().cloned().unwrap_or_default();
+    let file = files::open_executable(call, Fd::WORKING_DIRECTORY, &path, 0)?;
+    load(call, file, path, arguments, environment)
+}
+
+fn read_strings(call: &Call<'_>, vector: Pointer) -> Result<Strings> {
+    let (mut strings, mut size) = (Strings::new(), 0);
+    while !vector.is_null()
+        && let Some(at) = Pointer(call.memory.get(vector + 8 * strings.len())?).optional()
+    {
+        let string = call.memory.string(at, ARGUMENT_MAX).map_err(|it| if it == ENAMETOOLONG { E2BIG } else { it })?;
+        size += size_of_string(&string);
+        ensure(size <= ARGUMENTS_MAX, E2BIG)?;
+        strings.push(string);
+    }
+    Ok(strings)
+}
+
+/// With its zero and its pointer.
+const fn size_of_string(string: &[u8]) -> usize {
+    string.len() + 9
+}
+
+fn load(call: &mut Call<'_>, mut file: Executable, mut path: Vec<u8>, mut arguments: Strings, environment: Strings) -> Result {
+    let name = path.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
+    let name = name[..name.len().min(NAME_MAX)].to_vec();
+    if arguments.is_empty() {
+        arguments.push(Vec::new());
+    }
+    for _ in 0..=INTERPRETERS_MAX {
+        let mut header = Structure::zeroed(HEADER_SIZE);
+        file.content.read_at(&mut header.0, 0)?;
+        if let Some(line) = header.0.strip_prefix(b"#!") {
+            let words = interpreter(line)?;
+            let script = std::mem::replace(&mut path, words[0].clone());
+            arguments.splice(..1, words.into_iter().chain([script]));
+            file = files::open_executable(call, Fd::WORKING_DIRECTORY, &path, 0)?;
+            continue;
+        }
+        ensure(header.0.starts_with(b"\x7fELF"), ENOEXEC)?;
+        if header.0[libc::EI_CLASS] != libc::ELFCLASS64 || header.get::<u16>(18) != ELF_MACHINE {
+            return Err(call.refuse("a program for another processor, or one with 32 bits", ENOEXEC));
+        }
+        let size: usize = arguments.iter().chain(&environment).map(|it| size_of_string(it)).sum();
+        ensure(size <= ARGUMENTS_MAX, E2BIG)?;
+        let random = call.random_bytes(16);
+        let (tracer, tracee) = call.transport();
+        tracer.exec(tracee, file.content.as_fd(), [&arguments, &environment], &random)?;
+        begin_program(call, name, ProgramImage { executable: file.path, arguments, environment });
+        return Ok(());
+    }
+    Err(ELOOP)
+}
+
+/// The path of a script's interpreter, and the one argument that may follow it.
+fn interpreter(header: &[u8]) -> Result<Strings> {
+    let line = header.split(|byte| b"\n\0".contains(byte)).next().unwrap_or_default();
+    let is_blank = |byte: &u8| b" \t".contains(byte);
+    let trimmed = |text: &[u8]| {
+        let start = text.iter().position(|byte| !is_blank(byte))?;
+        Some(text[start..=text.iter().rposition(|byte| !is_blank(byte))?].to_vec())
+    };
+    Ok(trimmed(line).ok_or(ENOEXEC)?.splitn(2, is_blank).filter_map(trimmed).collect())
+}
+
+/// Resets all that a process does not keep for its new program.
+fn begin_program(call: &mut Call<'_>, name: Vec<u8>, program: ProgramImage) {
+    let (kernel, pid) = (&mut *call.kernel, call.pid);
+    let mut caller = None;
+    for tid in kernel.threads_of(pid).map(|thread| thread.id).collect::<Vec<_>>() {
+        // These addresses are those of the old program.
+        let thread = kernel.thread_mut(tid);
+        (thread.exit_futex, thread.robust_list) = (Pointer::NULL, Pointer::NULL);
+        caller = Some(kernel.remove_thread(tid)).filter(|thread| thread.id == call.tid).or(caller);
+    }
+    let mut thread = caller.expect("it belongs to its process");
+    (thread.id, thread.name, call.tid) = (pid, name, pid);
+    kernel.add_thread(thread);
+
+    let process = kernel.process_mut(pid);
+    (process.program, process.has_executed) = (Rc::new(program), true);
+    process.descriptors.close_where(|_, descriptor| descriptor.close_on_exec);
+    process.timers.retain(|id, _| matches!(id, TimerId::Interval(_)));
+    process.actions.on_exec();
+    kernel.act_on_signals(pid);
+    kernel.process_changes.wake();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_after_the_interpreter_is_one_argument() {
+        assert_eq!(interpreter(b" /usr/bin/env  -S a b \t\nmore"), Ok(vec![b"/usr/bin/env".to_vec(), b"-S a b".to_vec()]));
+        assert_eq!(interpreter(b"/bin/sh\0\0"), Ok(vec![b"/bin/sh".to_vec()]));
+        assert_eq!(interpreter(b" \n/bin/sh"), Err(ENOEXEC));
+    }
+}

@@ -1,0 +1,212 @@
+//! Sending signals, and choosing what they do.
+
+use std::cell::Cell;
+
+use nix::libc;
+
+use crate::arguments::Fd;
+use crate::call::{Call, OnSignal};
+use crate::calls::{process, wait};
+use crate::descriptors::{Events, File, Queues, READABLE, Transfer};
+use crate::errno::{EAGAIN, EINVAL, EPERM, ESRCH, Result, ensure};
+use crate::memory::{Pointer, Structure};
+use crate::processes::{End, INIT, Pid};
+use crate::signals::{Action, INFORMATION_SIZE, SIGNAL_MAX, SignalInformation, SignalSet, UNCATCHABLE};
+use crate::wait_queue::WaitQueue;
+
+pub(crate) fn rt_sigaction(call: &mut Call<'_>, signal: i32, new: Pointer, old: Pointer, set_size: usize) -> Result {
+    ensure(set_size == size_of::<SignalSet>(), EINVAL)?;
+    ensure((1..=SIGNAL_MAX).contains(&signal), EINVAL)?;
+    let previous = call.process().actions.get(signal);
+    if !new.is_null() {
+        let new = call.memory.structure(new, 32)?;
+        ensure(!UNCATCHABLE.contains(signal), EINVAL)?;
+        let (handler, restorer) = (Pointer(new.get(0)), Pointer(new.get(16)));
+        let action = Action { handler, flags: new.get::<u32>(8).into(), restorer, mask: SignalSet(new.get(24)).blockable() };
+        call.kernel.set_action(call.pid, signal, action);
+    }
+    let mut fields = Structure::zeroed(32);
+    fields.set(0, previous.handler.0).set(8, previous.flags).set(16, previous.restorer.0).set(24, previous.mask.0);
+    old.optional().map_or(Ok(()), |at| call.memory.write(at, &fields.0))
+}
+
+pub(crate) fn rt_sigprocmask(call: &mut Call<'_>, how: i32, set: Pointer, old: Pointer, set_size: usize) -> Result {
+    ensure(set_size == size_of::<SignalSet>(), EINVAL)?;
+    let previous = call.thread().mask.0;
+    if !set.is_null() {
+        let set = call.signal_set(set, set_size)?.0;
+        let mask = match how {
+            libc::SIG_BLOCK => previous | set,
+            libc::SIG_UNBLOCK => previous & !set,
+            libc::SIG_SETMASK => set,
+            _ => return Err(EINVAL),
+        };
+        call.kernel.set_mask(call.tid, SignalSet(mask));
+    }
+    old.optional().map_or(Ok(()), |at| call.memory.set(at, previous))
+}
+
+pub(crate) fn rt_sigreturn(call: &mut Call<'_>) -> Result<i64> {
+    let (tracer, tracee) = call.transport();
+    let (mask, register) = tracer.leave_handler(tracee).inspect_err(|_| call.kernel.kill(call.pid, End::Signal(libc::SIGSEGV)))?;
+    call.kernel.set_mask(call.tid, SignalSet(mask));
+    Ok(register)
+}
+
+pub(crate) fn rt_sigpending(call: &mut Call<'_>, set: Pointer, set_size: usize) -> Result {
+    ensure(set_size == size_of::<SignalSet>(), EINVAL)?;
+    call.memory.set(set, pending(call).0 & call.thread().mask.0)
+}
+
+fn pending(call: &Call<'_>) -> SignalSet {
+    SignalSet(call.thread().pending.set().0 | call.process().pending.set().0)
+}
+
+pub(crate) fn pause(call: &mut Call<'_>) -> Result {
+    Err(call.block([], None, OnSignal::Fail))
+}
+
+pub(crate) fn rt_sigsuspend(call: &mut Call<'_>, mask: Pointer, set_size: usize) -> Result {
+    call.signal_set(mask, set_size)?;
+    call.mask_signals_during_call(mask, set_size)?;
+    pause(call)
+}
+
+pub(crate) fn rt_sigtimedwait(call: &mut Call<'_>, set: Pointer, information: Pointer, timeout: Pointer, set_size: usize) -> Result<i32> {
+    let set = call.signal_set(set, set_size)?.blockable();
+    let deadline = call.memory.timeout(timeout)?.map(|timeout| call.deadline(timeout));
+    if let Some(taken) = call.kernel.take_signal(call.tid, set) {
+        information.optional().map_or(Ok(()), |at| call.memory.write(at, &taken.0.0))?;
+        return Ok(taken.signal());
+    }
+    ensure(deadline.is_none_or(|deadline| call.now() < deadline), EAGAIN)?;
+    let arrivals = call.kernel.signal_arrivals.clone();
+    Err(call.block([&arrivals], deadline, OnSignal::Fail))
+}
+
+pub(crate) fn kill(call: &mut Call<'_>, pid: Pid, signal: i32) -> Result {
+    ensure(pid != INIT, EPERM)?;
+    let (caller, own_group) = (call.pid, call.process().group);
+    let receivers = match pid {
+        1.. => vec![process::find(call, pid)?.id],
+        0 => call.kernel.processes_where(|process| process.group == own_group),
+        -1 => call.kernel.processes_where(|process| process.id != caller),
+        _ => call.kernel.processes_where(|process| -process.group == pid),
+    };
+    ensure(!receivers.is_empty(), ESRCH)?;
+    if let Some(information) = describe(call, signal, libc::SI_USER, Pointer::NULL)? {
+        receivers.into_iter().for_each(|pid| call.kernel.signal_process(pid, information.clone()));
+    }
+    Ok(())
+}
+
+pub(crate) fn rt_sigqueueinfo(call: &mut Call<'_>, pid: Pid, signal: i32, information: Pointer) -> Result {
+    ensure(pid > 0, ESRCH)?;
+    let pid = process::find(call, pid)?.id;
+    if let Some(information) = describe(call, signal, libc::SI_USER, information)? {
+        call.kernel.signal_process(pid, information);
+    }
+    Ok(())
+}
+
+pub(crate) fn pidfd_send_signal(call: &mut Call<'_>, fd: Fd, signal: i32, information: Pointer, flags: u32) -> Result {
+    ensure(flags == 0, EINVAL)?;
+    let pid = wait::process_of(call, fd)?;
+    rt_sigqueueinfo(call, pid, signal, information)
+}
+
+pub(crate) fn tkill(call: &mut Call<'_>, tid: Pid, signal: i32) -> Result {
+    ensure(tid > 0, EINVAL)?;
+    let pid = call.kernel.threads.get(&tid).ok_or(ESRCH)?.process;
+    tgkill(call, pid, tid, signal)
+}
+
+pub(crate) fn tgkill(call: &mut Call<'_>, pid: Pid, tid: Pid, signal: i32) -> Result {
+    rt_tgsigqueueinfo(call, pid, tid, signal, Pointer::NULL)
+}
+
+pub(crate) fn rt_tgsigqueueinfo(call: &mut Call<'_>, pid: Pid, tid: Pid, signal: i32, information: Pointer) -> Result {
+    ensure(pid > 0 && tid > 0, EINVAL)?;
+    ensure(call.kernel.threads.get(&tid).is_some_and(|thread| thread.process == pid), ESRCH)?;
+    if let Some(information) = describe(call, signal, libc::SI_TKILL, information)? {
+        call.kernel.signal_thread(tid, information);
+    }
+    Ok(())
+}
+
+/// The information of a signal from the caller: its own, or else that for `code`. `None` for signal 0, which is not sent.
+fn describe(call: &Call<'_>, signal: i32, code: i32, own: Pointer) -> Result<Option<SignalInformation>> {
+    ensure((0..=SIGNAL_MAX).contains(&signal), EINVAL)?;
+    if signal == 0 || own.is_null() {
+        return Ok((signal != 0).then(|| SignalInformation::from_process(signal, code, call.pid)));
+    }
+    let mut fields = call.memory.structure(own, INFORMATION_SIZE)?;
+    fields.set(0, signal);
+    Ok(Some(SignalInformation(fields)))
+}
+
+/// A descriptor from which a thread reads its pending signals.
+#[derive(Debug)]
+struct SignalFile {
+    signals: Cell<SignalSet>,
+    arrivals: WaitQueue,
+}
+
+pub(crate) fn signalfd(call: &mut Call<'_>, fd: Fd, set: Pointer, set_size: usize) -> Result<Fd> {
+    signalfd4(call, fd, set, set_size, 0)
+}
+
+pub(crate) fn signalfd4(call: &mut Call<'_>, fd: Fd, set: Pointer, set_size: usize, flags: i32) -> Result<Fd> {
+    let signals = call.signal_set(set, set_size)?.blockable();
+    ensure(flags & !(libc::SFD_CLOEXEC | libc::SFD_NONBLOCK) == 0, EINVAL)?;
+    if fd == Fd(-1) {
+        let file = SignalFile { signals: Cell::new(signals), arrivals: call.kernel.signal_arrivals.clone() };
+        return call.install(file, flags | libc::O_RDWR);
+    }
+    call.description(fd)?.downcast::<SignalFile>().ok_or(EINVAL)?.signals.set(signals);
+    call.kernel.signal_arrivals.wake();
+    Ok(fd)
+}
+
+impl File for SignalFile {
+    fn name(&self, _: &Call<'_>) -> Vec<u8> {
+        b"anon_inode:[signalfd]".to_vec()
+    }
+
+    fn read(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
+        let room = transfer.buffers.len() / INFORMATION_SIZE;
+        ensure(room > 0, EINVAL)?;
+        let taken = std::iter::from_fn(|| call.kernel.take_signal(call.tid, self.signals.get()));
+        let records: Vec<u8> = taken.take(room).flat_map(|it| record(&it.0).0).collect();
+        if records.is_empty() {
+            ensure(!transfer.is_non_blocking(), EAGAIN)?;
+            return Err(call.block([&self.arrivals], None, OnSignal::Restart));
+        }
+        transfer.buffers.scatter(0, &records).map(|()| records.len())
+    }
+
+    fn events(&self, call: &Call<'_>) -> Events {
+        if pending(call).0 & self.signals.get().0 == 0 { 0 } else { READABLE }
+    }
+
+    fn queues(&self) -> Option<Queues> {
+        Some(Queues { readable: self.arrivals.clone(), writable: self.arrivals.clone() })
+    }
+}
+
+/// Converts a `siginfo_t` to a `signalfd_siginfo`.
+fn record(information: &Structure) -> Structure {
+    let mut record = Structure::zeroed(INFORMATION_SIZE);
+    record.set_bytes(0, &information.0[..12]);
+    let (signal, code): (i32, i32) = (information.get(0), information.get(8));
+    let (first, second, value): (u32, u32, u64) = (information.get(16), information.get(20), information.get(24));
+    match code {
+        libc::SI_TIMER => record.set(24, first).set(32, second),
+        _ => record.set(12, first).set(16, second),
+    };
+    match code {
+        1.. if signal == libc::SIGCHLD => record.set(40, value as u32),
+        _ => record.set(44, value as u32).set(48, value),
+    };
+    record
+}

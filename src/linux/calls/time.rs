@@ -1,0 +1,186 @@
+//! Clocks, sleeps, and the timers that send signals.
+
+use std::time::Duration;
+
+use nix::libc;
+
+use crate::call::{Call, OnSignal};
+use crate::calls::process;
+use crate::clock::ClockKind;
+use crate::errno::{EAGAIN, EINTR, EINVAL, Result, ensure};
+use crate::memory::{Pointer, Structure};
+use crate::signals::{PENDING_MAX, SIGNAL_MAX, SignalInformation};
+use crate::timers::{SignalTimer, TimerId};
+
+/// The time that a read of a clock takes if it is a system call. Mostly, the program has just made a thousand other reads.
+const READ_TIME: Duration = Duration::from_micros(10);
+
+/// A sleep lasts at least this long, as with Linux's default timer slack.
+const SLEEP_MIN: Duration = Duration::from_micros(50);
+
+/// Reads any clock, also one of processor time.
+fn read(call: &Call<'_>, clock: i32) -> Result<Duration> {
+    // A negative id names a process or a thread: see `clock_getcpuclockid`.
+    let (id, is_thread) = match clock {
+        libc::CLOCK_PROCESS_CPUTIME_ID => (0, false),
+        libc::CLOCK_THREAD_CPUTIME_ID => (0, true),
+        ..0 if clock & 3 != 3 => (!(clock >> 3), clock & 4 != 0),
+        _ => return Ok(call.kernel.clock.read(ClockKind::of(clock)?)),
+    };
+    if is_thread {
+        let thread = call.kernel.threads.get(if id == 0 { &call.tid } else { &id });
+        return Ok(thread.filter(|thread| thread.process == call.pid).ok_or(EINVAL)?.processor_time);
+    }
+    Ok(process::find(call, id).or(Err(EINVAL))?.processor_time)
+}
+
+pub(crate) fn clock_gettime(call: &mut Call<'_>, clock: i32, time: Pointer) -> Result {
+    call.kernel.compute(call.tid, READ_TIME);
+    call.memory.set_timespec(time, read(call, clock)?)
+}
+
+pub(crate) fn clock_getres(call: &mut Call<'_>, clock: i32, resolution: Pointer) -> Result {
+    read(call, clock)?;
+    resolution.optional().map_or(Ok(()), |at| call.memory.set_timespec(at, Duration::from_nanos(1)))
+}
+
+pub(crate) fn gettimeofday(call: &mut Call<'_>, time: Pointer, zone: Pointer) -> Result {
+    call.kernel.compute(call.tid, READ_TIME);
+    let now = call.kernel.clock.read(ClockKind::Wall);
+    time.optional().map_or(Ok(()), |at| call.memory.write(at, &Structure::zeroed(16).set_timeval(0, now).0))?;
+    zone.optional().map_or(Ok(()), |at| call.memory.set(at, 0_u64))
+}
+
+pub(crate) fn time(call: &mut Call<'_>, seconds_at: Pointer) -> Result<u64> {
+    call.kernel.compute(call.tid, READ_TIME);
+    let seconds = call.kernel.clock.read(ClockKind::Wall).as_secs();
+    seconds_at.optional().map_or(Ok(()), |at| call.memory.set(at, seconds))?;
+    Ok(seconds)
+}
+
+pub(crate) fn nanosleep(call: &mut Call<'_>, duration: Pointer, remaining: Pointer) -> Result {
+    clock_nanosleep(call, libc::CLOCK_MONOTONIC, 0, duration, remaining)
+}
+
+pub(crate) fn clock_nanosleep(call: &mut Call<'_>, clock: i32, flags: i32, time: Pointer, remaining: Pointer) -> Result {
+    let (clock, time) = (ClockKind::of(clock)?, call.memory.timespec(time)?);
+    let is_absolute = flags & libc::TIMER_ABSTIME != 0;
+    let deadline = if is_absolute { call.kernel.clock.deadline_at(clock, time) } else { call.deadline(time.max(SLEEP_MIN)) };
+    if deadline <= call.now() {
+        return Ok(());
+    }
+    let error = call.block([], Some(deadline), OnSignal::Fail);
+    if error == EINTR && !is_absolute && !remaining.is_null() {
+        call.memory.set_timespec(remaining, deadline.since(call.now()).min(time))?;
+    }
+    Err(error)
+}
+
+/// The setting of a timer: the time until it expires, or zero if it is disarmed, and its interval.
+#[derive(Clone, Copy, Default)]
+struct Setting {
+    value: Duration,
+    interval: Duration,
+}
+
+fn setting(call: &Call<'_>, id: TimerId) -> Option<Setting> {
+    let timer = call.process().timers.get(&id)?;
+    let now = call.kernel.timer_time(call.pid, timer.clock);
+    // A timer that is about to expire must not look disarmed.
+    let value = timer.at.map_or(Duration::ZERO, |at| at.saturating_sub(now).max(Duration::from_micros(1)));
+    Some(Setting { value, interval: timer.interval })
+}
+
+fn arm(call: &mut Call<'_>, id: TimerId, Setting { value, interval }: Setting) {
+    let now = call.kernel.timer_time(call.pid, call.process().timers[&id].clock);
+    let timer = call.process_mut().timers.get_mut(&id).expect("the caller has found it");
+    (timer.at, timer.interval) = if value.is_zero() { (None, Duration::ZERO) } else { (Some(now + value), interval) };
+}
+
+/// Sets a timer of `setitimer`, and returns its old setting.
+fn set_interval_timer(call: &mut Call<'_>, which: i32, new: Option<Setting>) -> Result<Setting> {
+    let (clock, signal) = match which {
+        libc::ITIMER_REAL => (Some(ClockKind::Monotonic), libc::SIGALRM),
+        libc::ITIMER_VIRTUAL => (None, libc::SIGVTALRM),
+        libc::ITIMER_PROF => (None, libc::SIGPROF),
+        _ => return Err(EINVAL),
+    };
+    let id = TimerId::Interval(which);
+    let old = setting(call, id).unwrap_or_default();
+    if let Some(new) = new {
+        let signal = Some(SignalInformation::new(signal, libc::SI_KERNEL));
+        let timer = SignalTimer { clock, at: None, interval: Duration::ZERO, signal, thread: None, overrun: 0 };
+        call.process_mut().timers.insert(id, timer);
+        arm(call, id, new);
+    }
+    Ok(old)
+}
+
+pub(crate) fn alarm(call: &mut Call<'_>, seconds: u32) -> Result<u64> {
+    let new = Setting { value: Duration::from_secs(seconds.into()), interval: Duration::ZERO };
+    let old = set_interval_timer(call, libc::ITIMER_REAL, Some(new))?.value;
+    Ok((old + Duration::from_millis(500)).as_secs().max(u64::from(!old.is_zero())))
+}
+
+pub(crate) fn getitimer(call: &mut Call<'_>, which: i32, current: Pointer) -> Result {
+    let Setting { value, interval } = set_interval_timer(call, which, None)?;
+    call.memory.write(current, &Structure::zeroed(32).set_timeval(0, interval).set_timeval(16, value).0)
+}
+
+pub(crate) fn setitimer(call: &mut Call<'_>, which: i32, new: Pointer, old: Pointer) -> Result {
+    let new = new.optional().map_or(Ok(Structure::zeroed(32)), |at| call.memory.structure(at, 32))?;
+    let new = Setting { interval: new.timeval(0)?, value: new.timeval(16)? };
+    old.optional().map_or(Ok(()), |at| getitimer(call, which, at))?;
+    set_interval_timer(call, which, Some(new)).map(drop)
+}
+
+pub(crate) fn timer_create(call: &mut Call<'_>, clock: i32, event: Pointer, id_at: Pointer) -> Result {
+    read(call, clock)?;
+    let is_free = |id: &i32| !call.process().timers.contains_key(&TimerId::Posix(*id));
+    let id = (0..PENDING_MAX as i32).find(is_free).ok_or(EAGAIN)?;
+    let mut default = Structure::zeroed(20);
+    default.set(0, id).set(8, libc::SIGALRM).set(12, libc::SIGEV_SIGNAL);
+    let event = event.optional().map_or(Ok(default), |at| call.memory.structure(at, 20))?;
+    let (value, signal, kind, tid): (u64, i32, i32, i32) = (event.get(0), event.get(8), event.get(12), event.get(16));
+    let thread = match kind {
+        libc::SIGEV_NONE | libc::SIGEV_SIGNAL | libc::SIGEV_THREAD => None,
+        libc::SIGEV_THREAD_ID if call.kernel.threads_of(call.pid).any(|thread| thread.id == tid) => Some(tid),
+        _ => return Err(EINVAL),
+    };
+    ensure(kind == libc::SIGEV_NONE || (1..=SIGNAL_MAX).contains(&signal), EINVAL)?;
+    let signal = (kind != libc::SIGEV_NONE).then(|| {
+        let mut information = SignalInformation::new(signal, libc::SI_TIMER);
+        information.0.set(16, id).set(24, value);
+        information
+    });
+    call.memory.set(id_at, id)?;
+    let timer = SignalTimer { clock: ClockKind::of(clock).ok(), at: None, interval: Duration::ZERO, signal, thread, overrun: 0 };
+    call.process_mut().timers.insert(TimerId::Posix(id), timer);
+    Ok(())
+}
+
+pub(crate) fn timer_settime(call: &mut Call<'_>, id: i32, flags: i32, new: Pointer, old: Pointer) -> Result {
+    let clock = call.process().timers.get(&TimerId::Posix(id)).ok_or(EINVAL)?.clock;
+    let new = call.memory.structure(new, 32)?;
+    let (interval, mut value) = (new.timespec(0)?, new.timespec(16)?);
+    old.optional().map_or(Ok(()), |at| timer_gettime(call, id, at))?;
+    if flags & libc::TIMER_ABSTIME != 0 && !value.is_zero() {
+        let now = clock.map_or(call.process().processor_time, |clock| call.kernel.clock.read(clock));
+        value = value.saturating_sub(now).max(Duration::from_nanos(1));
+    }
+    arm(call, TimerId::Posix(id), Setting { value, interval });
+    Ok(())
+}
+
+pub(crate) fn timer_gettime(call: &mut Call<'_>, id: i32, current: Pointer) -> Result {
+    let Setting { value, interval } = setting(call, TimerId::Posix(id)).ok_or(EINVAL)?;
+    call.memory.write(current, &Structure::zeroed(32).set_timespec(0, interval).set_timespec(16, value).0)
+}
+
+pub(crate) fn timer_getoverrun(call: &mut Call<'_>, id: i32) -> Result<i32> {
+    Ok(call.process().timers.get(&TimerId::Posix(id)).ok_or(EINVAL)?.overrun)
+}
+
+pub(crate) fn timer_delete(call: &mut Call<'_>, id: i32) -> Result {
+    call.process_mut().timers.remove(&TimerId::Posix(id)).map(drop).ok_or(EINVAL)
+}

@@ -1,0 +1,103 @@
+//! The clocks of a node, as its programs see them.
+//!
+//! A program takes no time to compute. But each read of a clock and each system call takes a little, or a program that waits for
+//! a deadline in a loop would never end. So these clocks run ahead of the node's during a step, and the step ends when they are
+//! too far ahead.
+//!
+//! The clocks differ a little between the nodes, like real ones. Some languages derive their first random number from a clock, and
+//! nodes with the same random numbers may never elect a leader.
+
+use std::time::Duration;
+
+use elara_base::node::context::Machine;
+use elara_base::primitives::random::Stream;
+use elara_base::primitives::time::{LocalTime, nanos};
+use nix::libc;
+
+use crate::errno::{EINVAL, Result};
+
+/// The wall clock at the start of each run, in nanoseconds since 1970: a day in November 2023.
+const EPOCH: i64 = 1_700_000_000_000_000_000;
+
+/// The range of the monotonic clock at the start of a program. It excludes 0, which some programs take for "never".
+const UPTIME: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
+
+/// The maximum error of the wall clock at the start of a program, in addition to the one that the scenario sets.
+const ERROR_MAX: Duration = Duration::from_millis(1);
+
+/// A clock that timers and sleeps can use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClockKind {
+    Wall,
+    Monotonic,
+}
+
+impl ClockKind {
+    /// The clock with this id, such as `CLOCK_REALTIME`. `EINVAL` for others, such as those of processor time.
+    pub const fn of(id: i32) -> Result<Self> {
+        match id {
+            libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => Ok(Self::Wall),
+            libc::CLOCK_MONOTONIC
+            | libc::CLOCK_MONOTONIC_RAW
+            | libc::CLOCK_MONOTONIC_COARSE
+            | libc::CLOCK_BOOTTIME => Ok(Self::Monotonic),
+            _ => Err(EINVAL),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Clock {
+    now: LocalTime,
+    /// The monotonic clock that programs read, minus `now`.
+    uptime_offset: Duration,
+    /// The wall clock in nanoseconds since 1970, minus `now`.
+    wall_offset: i64,
+    /// The error of the wall clock, in nanoseconds.
+    error: i64,
+}
+
+impl Clock {
+    pub fn new(machine: &Machine<'_>, random: &mut Stream) -> Self {
+        let mut clock = Self {
+            now: LocalTime::ZERO,
+            uptime_offset: random.duration(UPTIME.0, UPTIME.1),
+            wall_offset: 0,
+            error: nanos(random.duration(Duration::ZERO, ERROR_MAX)) as i64,
+        };
+        clock.update(machine);
+        clock
+    }
+
+    /// The time on the scale of the node's monotonic clock. All deadlines use it.
+    pub const fn now(&self) -> LocalTime {
+        self.now
+    }
+
+    /// What a program reads.
+    pub fn read(&self, kind: ClockKind) -> Duration {
+        match kind {
+            ClockKind::Monotonic => self.now.since(LocalTime::ZERO) + self.uptime_offset,
+            ClockKind::Wall => {
+                Duration::from_nanos(self.now.as_nanos().saturating_add_signed(self.wall_offset))
+            }
+        }
+    }
+
+    /// The deadline at which a clock will show `reading`, unless it is set before.
+    pub fn deadline_at(&self, kind: ClockKind, reading: Duration) -> LocalTime {
+        self.now + reading.saturating_sub(self.read(kind))
+    }
+
+    /// Catches up with the node's clocks, and takes over a jump of its wall clock. The monotonic clock never goes back.
+    pub fn update(&mut self, machine: &Machine<'_>) {
+        let now = machine.now();
+        self.now = self.now.max(now);
+        self.wall_offset =
+            EPOCH + machine.wall_clock().time.as_nanos() + self.error - now.as_nanos() as i64;
+    }
+
+    pub fn advance(&mut self, duration: Duration) {
+        self.now = self.now + duration;
+    }
+}

@@ -1,0 +1,266 @@
+//! The kernel of one node, and its interface to the simulation.
+
+mod turn;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use elara_base::node::context::Machine;
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::LocalTime;
+
+use crate::call::{Call, Progress};
+use crate::calls::exec;
+use crate::calls::futex::Futexes;
+use crate::clock::Clock;
+use crate::files::{Files, HOME, PageCache};
+use crate::identity::{Identity, USER_NAME};
+use crate::network::{Network, Packet};
+use crate::pipes::StandardStreams;
+use crate::processes::{Pid, Process, Thread};
+use crate::scheduler::Scheduler;
+use crate::timers::Alarms;
+use crate::transport::Tracer;
+use crate::wait_queue::WaitQueue;
+
+/// The environment of every program. It makes language runtimes deterministic.
+const ENVIRONMENT: [(&str, &str); 7] = [
+    ("HOME", HOME),
+    ("USER", USER_NAME),
+    ("LANG", "C.UTF-8"),
+    ("GOMAXPROCS", "1"),
+    ("GODEBUG", "asyncpreemptoff=1"),
+    ("PYTHONHASHSEED", "0"),
+    ("PYTHONDONTWRITEBYTECODE", "1"),
+];
+
+/// How far the program's clocks may run ahead of the node's before a step ends.
+const LEAD_MAX: Duration = Duration::from_millis(1);
+
+/// The number of bytes that a program may write to its standard streams without ever being idle.
+const OUTPUT_MAX: usize = 64 << 20;
+
+/// What a node runs.
+#[derive(Clone, Debug)]
+pub struct Launch {
+    /// The path of the program, and its arguments.
+    pub arguments: Vec<String>,
+    /// Variables, as `NAME=value`. The kernel adds those that make language runtimes deterministic.
+    pub environment: Vec<String>,
+    /// The host names of all nodes, by id.
+    pub host_names: Rc<[String]>,
+    /// What the node has in its memory from its earlier starts.
+    pub page_cache: PageCache,
+    /// Whether the trace gets a note about each system call.
+    pub notes_calls: bool,
+}
+
+/// Why a program did not start.
+#[derive(Debug)]
+pub enum StartError {
+    /// Its files cannot be read. This is a failure of the disk, not of the program.
+    Disk(DiskError),
+    /// Any other reason, as a clause.
+    Program(String),
+}
+
+/// What a program has done until all its threads were blocked, or until the node's time had to catch up.
+#[derive(Debug)]
+pub struct Step {
+    /// What it has written to its standard output.
+    pub output: Vec<u8>,
+    /// What it has written to its standard error.
+    pub errors: Vec<u8>,
+    /// What it sends to other nodes.
+    pub packets: Vec<(NodeId, Packet)>,
+    /// The time after which the next step is due, unless some input comes first.
+    pub next_after: Option<Duration>,
+    /// Why the program has ended, if it has, as a clause.
+    pub end: Option<String>,
+    /// The last thing that it has asked for and that elara does not have, with advice. It may be the reason why the program ends.
+    pub refused: Option<String>,
+}
+
+/// The operating system of a running node. Dropping it kills the node's processes.
+#[derive(Debug)]
+pub struct Kernel {
+    pub(crate) identity: Identity,
+    pub(crate) clock: Clock,
+    pub(crate) alarms: Alarms,
+    /// The source of all random bytes that programs see.
+    pub(crate) entropy: Stream,
+    pub(crate) files: Files,
+    pub(crate) network: Network,
+    pub(crate) futexes: Futexes,
+    /// Also the zombies.
+    pub(crate) processes: BTreeMap<Pid, Process>,
+    pub(crate) threads: BTreeMap<Pid, Thread>,
+    /// The process with which the program ends.
+    pub(crate) first_process: Pid,
+    pub(crate) last_pid: Pid,
+    /// Woken when a process ends, stops, continues or loads a program.
+    pub(crate) process_changes: WaitQueue,
+    /// Woken when a signal becomes pending.
+    pub(crate) signal_arrivals: WaitQueue,
+    /// Woken at the start of each step.
+    pub(crate) next_step: WaitQueue,
+    pub(crate) must_end_step: bool,
+    /// Whether a process is about to end.
+    pub(crate) has_dying_process: bool,
+    pub(crate) refused: Option<String>,
+    pub(crate) end: Option<String>,
+    pub(crate) tracer: Tracer,
+    pub(crate) scheduler: Scheduler,
+    streams: StandardStreams,
+    last_inode: u64,
+    /// The system calls and the bytes of output since the program was last idle.
+    busy_calls: u64,
+    busy_output: usize,
+    notes_calls: bool,
+}
+
+impl Kernel {
+    /// Loads a program. It runs at the first [`step`](Self::step).
+    ///
+    /// # Errors
+    /// If the disk cannot be read, the program cannot be executed, or the machine forbids tracing.
+    pub fn start(launch: Launch, machine: &mut Machine<'_>) -> Result<Self, StartError> {
+        assert_eq!(launch.host_names.len(), machine.cluster_size(), "each node has a name");
+        // Each part has its own stream, so that another choice of the scheduler changes no random number of the program.
+        let seed = machine.random().word();
+        let [mut boot, entropy, scheduling, networking] = [0, 1, 2, 3].map(|part| Stream::new(seed, Purpose::Kernel, part, 0));
+        let identity = Identity { node: machine.id(), names: launch.host_names };
+        let files = Files::mount(machine, launch.page_cache).map_err(StartError::Disk)?;
+        let (tracer, tracee) = Tracer::start().map_err(StartError::Program)?;
+        let (streams, descriptions) = StandardStreams::new([2, 3, 4]);
+        let (clock, pid) = (Clock::new(machine, &mut boot), 300 + boot.below(30_000) as Pid);
+        let process = Process::first(pid, tracee.memory(), descriptions, files.first_directories());
+        let mut kernel = Self {
+            network: Network::new(identity.clone(), networking),
+            identity,
+            clock,
+            alarms: Alarms::default(),
+            entropy,
+            files,
+            futexes: Futexes::default(),
+            processes: BTreeMap::from([(pid, process)]),
+            threads: BTreeMap::new(),
+            first_process: pid,
+            last_pid: pid,
+            process_changes: WaitQueue::default(),
+            signal_arrivals: WaitQueue::default(),
+            next_step: WaitQueue::default(),
+            must_end_step: false,
+            has_dying_process: false,
+            refused: None,
+            end: None,
+            tracer,
+            scheduler: Scheduler::new(scheduling),
+            streams,
+            last_inode: 4,
+            busy_calls: 0,
+            busy_output: 0,
+            notes_calls: launch.notes_calls,
+        };
+        kernel.add_thread(Thread::new(pid, pid, tracee));
+        let fixed = ENVIRONMENT.map(|(name, value)| format!("{name}={value}"));
+        let environment = launch.environment.into_iter().chain(fixed).map(String::into_bytes).collect();
+        let arguments = launch.arguments.iter().map(|word| word.as_bytes().to_vec()).collect();
+        exec::first_program(&mut kernel.call(pid, Progress::default(), machine), arguments, environment)
+            .map_err(|error| StartError::Program(format!("`{}` did not start: {error}", launch.arguments.join(" "))))?;
+        Ok(kernel)
+    }
+
+    /// Writes to the program's standard input.
+    pub fn write_input(&mut self, bytes: &[u8]) {
+        self.streams.write_input(bytes);
+    }
+
+    /// Takes a packet from another node. A [`step`](Self::step) must follow.
+    pub fn receive(&mut self, from: NodeId, packet: Packet, machine: &Machine<'_>) {
+        self.clock.update(machine);
+        self.network.receive(from, packet, self.clock.now());
+    }
+
+    /// Takes the result of a background sync. A [`step`](Self::step) must follow.
+    pub fn on_synced(&mut self, ticket: DiskTicket, result: DiskResult) {
+        self.files.on_synced(ticket, result);
+    }
+
+    /// Whether the disk has failed a call, and the program has not recovered from that.
+    #[must_use]
+    pub fn has_disk_error(&self) -> bool {
+        self.files.has_disk_error()
+    }
+
+    /// Runs the program until all its threads are blocked, or until the node's time must catch up.
+    ///
+    /// # Panics
+    /// If the program has ended in an earlier step.
+    pub fn step(&mut self, machine: &mut Machine<'_>) -> Step {
+        assert!(self.end.is_none(), "a program that has ended takes no more steps");
+        self.clock.update(machine);
+        self.must_end_step = false;
+        self.next_step.wake();
+        self.settle();
+        while self.may_go_on(machine)
+            && let Some(tid) = self.scheduler.pick(&self.runnable_threads().collect::<Vec<_>>())
+        {
+            self.run_turn(tid, machine);
+        }
+        self.files.after_step(machine);
+        let packets = self.network.take_output(self.clock.now());
+        let [output, errors] = self.streams.take_output();
+        self.busy_output += output.len() + errors.len();
+        if self.busy_output > OUTPUT_MAX {
+            self.end.get_or_insert_with(|| format!("it wrote more than {} MB without a pause", OUTPUT_MAX >> 20));
+        }
+        let next_after = self.next_step_at().map(|at| at.since(machine.now()));
+        Step { output, errors, packets, next_after, end: self.end.clone(), refused: self.refused.take() }
+    }
+
+    fn may_go_on(&self, machine: &Machine<'_>) -> bool {
+        self.end.is_none() && !self.must_end_step && self.clock.now().since(machine.now()) <= LEAD_MAX
+    }
+
+    fn next_step_at(&mut self) -> Option<LocalTime> {
+        if self.must_end_step || self.runnable_threads().next().is_some() {
+            return Some(self.clock.now());
+        }
+        (self.busy_calls, self.busy_output) = (0, 0);
+        let threads = self.threads.values().filter(|thread| !self.process(thread.process).is_stopped);
+        let deadlines = threads.filter_map(Thread::deadline);
+        deadlines.chain(self.alarms.next()).chain(self.next_timer()).chain(self.network.next_timeout()).min()
+    }
+
+    /// Does what has become due by a system call, or by the passing of time.
+    fn settle(&mut self) {
+        let now = self.clock.now();
+        self.alarms.ring(now);
+        self.expire_timers();
+        while std::mem::take(&mut self.has_dying_process) {
+            self.end_dying_processes();
+        }
+        self.network.advance(now);
+    }
+
+    fn call<'a>(&'a mut self, tid: Pid, progress: Progress, machine: &'a mut Machine<'_>) -> Call<'a> {
+        let thread = self.thread(tid);
+        let (pid, memory) = (thread.process, thread.tracee.memory());
+        Call { kernel: self, machine: machine.reborrow(), tid, pid, memory, progress, wait: None }
+    }
+
+    /// The inode number of a new object without a name, such as a pipe.
+    pub(crate) const fn new_inode(&mut self) -> u64 {
+        self.last_inode += 1;
+        self.last_inode
+    }
+
+    pub(crate) fn random_bytes(&mut self, count: usize) -> Vec<u8> {
+        let words = std::iter::repeat_with(|| self.entropy.word().to_le_bytes());
+        words.flatten().take(count).collect()
+    }
+}

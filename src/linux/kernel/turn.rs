@@ -1,0 +1,184 @@
+//! The turn of a thread: it runs, makes a call, gets the result and its signals, and runs again.
+//!
+//! # Why time passes
+//!
+//! On a real machine, a loop that polls is ended by what happens meanwhile. Here nothing happens unless virtual time passes. So:
+//!
+//! - each call takes [`CALL_TIME`], and more if the program has not been idle for very long;
+//! - a thread that repeats calls without a result takes a nap now and then;
+//! - a thread that spins without any call is parked until another one has run.
+
+use std::time::Duration;
+
+use elara_base::node::context::Machine;
+use elara_base::node::note::{Note, NoteKind};
+use nix::libc::siginfo_t;
+
+use crate::call::{OnSignal, Progress};
+use crate::clock::ClockKind;
+use crate::errno::{BLOCKED, EINTR, ERESTARTSYS, Result};
+use crate::kernel::Kernel;
+use crate::processes::{End, Pid, Thread, ThreadState};
+use crate::table;
+use crate::transport::{Halt, Request};
+
+/// The time that a system call takes.
+const CALL_TIME: Duration = Duration::from_micros(1);
+
+/// The time of this many calls passes at once, which saves writing the clock page after each.
+const CALLS_PER_TICK: u64 = 32;
+
+/// After each this many calls without being idle, a program's calls take ten times as long, up to a thousand times.
+const BUSY_CALLS: u64 = 100_000;
+
+/// The number of calls after which the memory of the processes is measured again.
+const CALLS_PER_MEMORY_CHECK: u64 = 4_096;
+
+impl Kernel {
+    /// The threads that can run, in the order of their ids.
+    pub(super) fn runnable_threads(&self) -> impl Iterator<Item = Pid> {
+        self.threads.values().filter(|thread| self.is_runnable(thread)).map(|thread| thread.id)
+    }
+
+    fn is_runnable(&self, thread: &Thread) -> bool {
+        let is_due = match &thread.state {
+            ThreadState::Running => true,
+            ThreadState::Blocked { wait, .. } => {
+                wait.is_over(self.clock.now()) || wait.on_signal != OnSignal::Wait && self.is_interrupted(thread.id)
+            }
+            ThreadState::Napping(until) => *until <= self.clock.now(),
+            ThreadState::Spinning { after } => *after != self.scheduler.progress || self.is_interrupted(thread.id),
+        };
+        is_due && !self.process(thread.process).is_stopped
+    }
+
+    /// Runs a thread until it blocks or ends, or until the scheduler ends its turn.
+    pub(super) fn run_turn(&mut self, mut tid: Pid, machine: &mut Machine<'_>) {
+        loop {
+            match std::mem::replace(&mut self.thread_mut(tid).state, ThreadState::Running) {
+                ThreadState::Blocked { request, progress, .. } => tid = self.system_call(tid, request, progress, machine),
+                state => tid = self.resume(tid, matches!(state, ThreadState::Spinning { .. }), machine),
+            }
+            self.settle();
+            let is_running = |thread: &&Thread| matches!(thread.state, ThreadState::Running) && self.is_runnable(thread);
+            if self.threads.get(&tid).filter(is_running).is_none() || !self.may_go_on(machine) || !self.scheduler.goes_on(tid) {
+                return;
+            }
+        }
+    }
+
+    /// Lets a thread execute instructions until it needs the kernel. Returns its id afterwards.
+    fn resume(&mut self, tid: Pid, has_spun: bool, machine: &mut Machine<'_>) -> Pid {
+        self.deliver_signals(tid, None);
+        let pid = self.thread(tid).process;
+        if self.has_dying_process || self.process(pid).is_stopped {
+            return tid;
+        }
+        let (monotonic, wall) = (self.clock.read(ClockKind::Monotonic), self.clock.read(ClockKind::Wall));
+        self.tracer.clock_page().show(monotonic, wall);
+        let thread = self.threads.get_mut(&tid).expect("it runs");
+        let halt = self.tracer.resume(&mut thread.tracee);
+        // Two threads that spin must not wake each other for ever.
+        self.scheduler.progress += u64::from(!(has_spun && matches!(halt, Halt::Spins)));
+        let elapsed = self.tracer.clock_page().take_elapsed();
+        self.compute(tid, elapsed);
+        match halt {
+            Halt::Call(request) => {
+                self.count_call(tid);
+                return self.system_call(tid, request, Progress::default(), machine);
+            }
+            Halt::Fault(fault) => self.on_fault(tid, &fault),
+            Halt::Spins => self.thread_mut(tid).state = ThreadState::Spinning { after: self.scheduler.progress },
+            Halt::Exceeds(limit) => self.end = Some(limit),
+            Halt::Gone => self.kill(pid, End::Signal(nix::libc::SIGKILL)),
+        }
+        tid
+    }
+
+    /// Lets time pass in which a thread uses the processor.
+    pub(crate) fn compute(&mut self, tid: Pid, time: Duration) {
+        if !time.is_zero() {
+            self.clock.advance(time);
+            let thread = self.thread_mut(tid);
+            thread.processor_time += time;
+            let pid = thread.process;
+            self.process_mut(pid).processor_time += time;
+        }
+    }
+
+    fn count_call(&mut self, tid: Pid) {
+        self.busy_calls += 1;
+        self.scheduler.calls += 1;
+        if self.scheduler.calls.is_multiple_of(CALLS_PER_TICK) {
+            let slowdown = 10_u32.pow((self.busy_calls / BUSY_CALLS).min(3) as u32);
+            self.compute(tid, CALL_TIME * CALLS_PER_TICK as u32 * slowdown);
+        }
+        if self.scheduler.calls.is_multiple_of(CALLS_PER_MEMORY_CHECK) {
+            self.end = self.tracer.check_memory();
+        }
+    }
+
+    fn on_fault(&mut self, tid: Pid, fault: &siginfo_t) {
+        let counter = self.clock.read(ClockKind::Monotonic).as_nanos() as u64;
+        self.count_call(tid);
+        if self.thread_mut(tid).tracee.emulate_counter(counter) {
+            self.compute(tid, CALL_TIME);
+        } else {
+            self.deliver_fault(tid, fault);
+        }
+    }
+
+    /// Makes one attempt at a call. Returns the id of the thread afterwards: `execve` may change it.
+    fn system_call(&mut self, tid: Pid, request: Request, progress: Progress, machine: &mut Machine<'_>) -> Pid {
+        let shown = self.notes_calls.then(|| table::show(&request, self.thread(tid).tracee.memory()));
+        let had_blocked = progress.has_blocked;
+        let mut call = self.call(tid, progress, machine);
+        let result = table::run(&mut call, &request);
+        let (tid, mut progress, wait) = (call.tid, call.progress, call.wait);
+        assert_eq!(wait.is_some(), result == Err(BLOCKED), "a handler returns the error of `block`");
+        let result = match result {
+            Err(error) if error != BLOCKED && progress.transferred > 0 => Ok(progress.transferred as i64),
+            result => result,
+        };
+        if let Some(shown) = shown.filter(|_| !(had_blocked && wait.is_some())) {
+            machine.note(|| call_note(&shown, tid, result, had_blocked));
+        }
+        if let Some(wait) = wait {
+            progress.has_blocked = true;
+            self.thread_mut(tid).state = ThreadState::Blocked { request, progress, wait };
+        } else if self.thread(tid).exit_code.is_some() {
+            self.end_thread(tid);
+        } else {
+            self.finish(tid, &request, result, had_blocked);
+        }
+        tid
+    }
+
+    /// Gives a thread the result of its call.
+    fn finish(&mut self, tid: Pid, request: &Request, result: Result<i64>, has_blocked: bool) {
+        let is_interrupted = result == Err(EINTR) || result == Err(ERESTARTSYS);
+        let register = result.unwrap_or_else(|error| -i64::from(if is_interrupted { EINTR } else { error }.number()));
+        self.thread_mut(tid).tracee.set_result(register);
+        if is_interrupted {
+            self.deliver_signals(tid, (result == Err(ERESTARTSYS)).then_some(request));
+        }
+        self.restore_mask(tid);
+        let thread = self.threads.get_mut(&tid).expect("it runs");
+        let nap = self.scheduler.nap_after(tid, &mut thread.polling, request, has_blocked || register > 0);
+        if let Some(nap) = nap {
+            thread.state = ThreadState::Napping(self.clock.now() + nap);
+        }
+    }
+}
+
+fn call_note(call: &str, tid: Pid, result: Result<i64>, has_blocked: bool) -> Note {
+    let outcome = match result {
+        Err(BLOCKED) => "blocks".to_owned(),
+        Err(error) => format!("= {error:?}"),
+        // An address may differ between runs.
+        Ok(_) if call.starts_with("mmap(") || call.starts_with("shmat(") || call.starts_with("rt_sigreturn(") => "= _".to_owned(),
+        Ok(value) => format!("= {value}"),
+    };
+    let verb = if has_blocked { "resumes" } else { "calls" };
+    Note::from(format!("{verb} {call} {outcome} in thread {tid}")).kind(NoteKind::Routine)
+}

@@ -1,0 +1,47 @@
+//! The kernel on which elara runs real programs: Linux's system calls, on the clocks, the network and the disk of a node.
+//!
+//! The real kernel gives a program only memory and a processor. Everything else exists here: processes and signals, descriptors,
+//! files and sockets. So a run depends on nothing but its seed, and a program cannot reach the real machine.
+//!
+//! ```text
+//!   program --system call--> transport --> table --> calls/ --> processes, signals, descriptors,
+//!      ^                     (ptrace)                  |        files, pipes, network, clock
+//!      |                                               |
+//!      +------ a result, a signal <-- scheduler <-- a value, an error, or "blocks until ..."
+//! ```
+//!
+//! One thread runs at a time, until its next system call. A handler that cannot finish names what it waits for, and runs again
+//! from its start when that has changed. When all threads are blocked, the [`Step`] is over, and virtual time may pass.
+//!
+//! To add a system call, change its row in `table.rs`, write its handler in `calls/`, and a probe in `tests/linux/probes`.
+
+#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#![allow(clippy::too_many_arguments, reason = "a handler has those of its system call")]
+#![allow(clippy::unnecessary_wraps, reason = "all handlers have the same form")]
+
+mod arguments;
+mod buffers;
+mod call;
+mod calls;
+mod clock;
+mod descriptors;
+mod errno;
+mod files;
+mod identity;
+mod kernel;
+mod memory;
+mod network;
+mod pipes;
+mod processes;
+mod scheduler;
+mod signals;
+mod table;
+mod timers;
+mod transport;
+mod wait_queue;
+
+pub use crate::files::PageCache;
+pub use crate::kernel::{Kernel, Launch, StartError, Step};
+pub use crate::network::{Packet, address_of};
+pub use crate::table::system_calls_page;
+pub use crate::transport::check_machine;

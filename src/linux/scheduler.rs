@@ -1,0 +1,179 @@
+//! Decides which thread runs, and for how long.
+//!
+//! Threads change only at system calls. No single way to choose finds all races, so each start of a node draws a [`Strategy`].
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use elara_base::primitives::random::Stream;
+
+use crate::processes::Pid;
+use crate::transport::Request;
+
+/// The mean number of calls between two points at which priorities change, and between two choices of the starving thread.
+const CALLS_PER_CHANGE: u64 = 200;
+
+/// The starving thread is held up after one call in this many, for at most this long.
+const STARVING: (u64, Duration) = (16, Duration::from_millis(1));
+
+/// A thread that polls takes a nap after each this many calls without a result.
+const POLLS_PER_NAP: u32 = 30;
+
+/// Its first nap. Each next one is longer by as much, up to the second duration.
+const NAP: (Duration, Duration) = (Duration::from_micros(100), Duration::from_millis(10));
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Strategy {
+    /// Any thread runs next, for at most this many calls. Short turns interleave finely; long ones let a thread get far ahead.
+    Turns(u64),
+    /// The thread with the highest priority runs. At a few points it falls to the lowest. Source: Burckhardt et al., "A
+    /// Randomized Scheduler with Probabilistic Guarantees of Finding Bugs" (PCT, ASPLOS 2010).
+    Priorities,
+    /// As with long turns. But one thread runs only when no other can, and even then it is sometimes held up.
+    Starvation,
+}
+
+const STRATEGIES: [Strategy; 4] = [Strategy::Turns(3), Strategy::Turns(200), Strategy::Priorities, Strategy::Starvation];
+
+#[derive(Debug)]
+pub(crate) struct Scheduler {
+    random: Stream,
+    strategy: Strategy,
+    /// The number of calls that remain in the present turn.
+    turn: u64,
+    /// Those of all threads. A new one gets a positive priority; `lowest` is negative.
+    priorities: BTreeMap<Pid, i64>,
+    lowest: i64,
+    starving: Option<Pid>,
+    /// The number of system calls so far.
+    pub calls: u64,
+    /// It grows whenever a thread has done more than spin.
+    pub progress: u64,
+}
+
+/// A thread's latest calls, as long as none has had a result.
+#[derive(Debug, Default)]
+pub(crate) struct Polling {
+    /// Their numbers and first arguments.
+    recent: [(i64, u64); 4],
+    repetitions: u32,
+}
+
+impl Scheduler {
+    pub fn new(mut random: Stream) -> Self {
+        let strategy = *random.pick(&STRATEGIES).expect("there are some");
+        Self { random, strategy, turn: 0, priorities: BTreeMap::new(), lowest: 0, starving: None, calls: 0, progress: 0 }
+    }
+
+    pub fn add(&mut self, thread: Pid) {
+        let known = self.priorities.insert(thread, 1 + (self.random.word() >> 2) as i64);
+        assert!(known.is_none(), "a thread is added once");
+    }
+
+    pub fn remove(&mut self, thread: Pid) {
+        assert!(self.priorities.remove(&thread).is_some(), "a thread is removed once");
+    }
+
+    /// Begins the turn of one of these threads.
+    pub fn pick(&mut self, runnable: &[Pid]) -> Option<Pid> {
+        let others: Vec<Pid> = runnable.iter().copied().filter(|&it| Some(it) != self.starving).collect();
+        let (thread, turn_max) = match self.strategy {
+            _ if runnable.is_empty() => return None,
+            Strategy::Turns(turn_max) => (self.random.pick(runnable), turn_max),
+            Strategy::Priorities => (runnable.iter().max_by_key(|it| self.priorities[it]), 1),
+            Strategy::Starvation => (self.random.pick(&others).or(runnable.first()), CALLS_PER_CHANGE),
+        };
+        self.turn = 1 + self.random.below(turn_max);
+        thread.copied()
+    }
+
+    /// Whether the turn of a thread goes on after a call.
+    pub fn goes_on(&mut self, thread: Pid) -> bool {
+        match self.strategy {
+            Strategy::Priorities if self.random.below(CALLS_PER_CHANGE) == 0 => self.give_way(thread),
+            Strategy::Starvation if self.random.below(CALLS_PER_CHANGE) == 0 => self.starving = Some(thread),
+            _ => {}
+        }
+        self.turn = self.turn.saturating_sub(1);
+        self.turn > 0 && self.starving != Some(thread)
+    }
+
+    /// Ends a thread's turn, and puts it behind all others.
+    pub fn give_way(&mut self, thread: Pid) {
+        self.lowest -= 1;
+        *self.priorities.get_mut(&thread).expect("it runs") = self.lowest;
+        self.turn = 0;
+    }
+
+    /// For how long a thread is held up after a call. `has_result` means that it has blocked or returned more than 0.
+    pub fn nap_after(&mut self, thread: Pid, polling: &mut Polling, request: &Request, has_result: bool) -> Option<Duration> {
+        let call = (request.number, request.arguments[0]);
+        if has_result {
+            *polling = Polling::default();
+        } else if polling.recent.contains(&call) {
+            polling.repetitions = polling.repetitions.wrapping_add(1);
+            if polling.repetitions.is_multiple_of(POLLS_PER_NAP) {
+                return Some(NAP.1.min(NAP.0 * (polling.repetitions / POLLS_PER_NAP)));
+            }
+        } else {
+            polling.recent.rotate_right(1);
+            polling.recent[0] = call;
+        }
+        let is_held_up = self.starving == Some(thread) && self.priorities.len() > 1 && self.random.below(STARVING.0) == 0;
+        is_held_up.then(|| self.random.duration(Duration::ZERO, STARVING.1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use elara_base::primitives::random::Purpose;
+
+    use super::*;
+
+    fn scheduler(strategy: Strategy) -> Scheduler {
+        let mut scheduler = Scheduler { strategy, ..Scheduler::new(Stream::new(1, Purpose::Kernel, 0, 0)) };
+        [1, 2, 3].into_iter().for_each(|thread| scheduler.add(thread));
+        scheduler
+    }
+
+    /// The thread of each of 20,000 calls, if all three can always run.
+    fn schedule(strategy: Strategy) -> Vec<Pid> {
+        let (mut scheduler, mut calls) = (scheduler(strategy), Vec::new());
+        while calls.len() < 20_000 {
+            let thread = scheduler.pick(&[1, 2, 3]).expect("they can run");
+            calls.push(thread);
+            while scheduler.goes_on(thread) {
+                calls.push(thread);
+            }
+        }
+        calls
+    }
+
+    #[test]
+    fn every_strategy_lets_every_busy_thread_run() {
+        for strategy in STRATEGIES {
+            let calls = schedule(strategy);
+            assert!((1..=3).all(|thread| calls[10_000..].contains(&thread)), "{strategy:?}");
+        }
+    }
+
+    #[test]
+    fn short_turns_interleave_and_priorities_do_not() {
+        let switches = |strategy| schedule(strategy).windows(2).filter(|it| it[0] != it[1]).count();
+        // A turn has 2 calls on average, and the next thread is another one in 2 of 3 cases: 6,667.
+        assert!((6_000..7_400).contains(&switches(Strategy::Turns(3))));
+        // One change point in 200 calls: 100.
+        assert!((60..140).contains(&switches(Strategy::Priorities)));
+    }
+
+    #[test]
+    fn only_a_thread_that_repeats_its_calls_takes_naps() {
+        let naps = |argument: fn(u64) -> u64| {
+            let (mut scheduler, mut polling) = (scheduler(Strategy::Turns(3)), Polling::default());
+            let requests = (0..100).map(|index| Request { number: 7, arguments: [argument(index); 6] });
+            requests.filter_map(|it| scheduler.nap_after(1, &mut polling, &it, false)).collect::<Vec<_>>()
+        };
+        assert_eq!(naps(|index| index % 2), [NAP.0, 2 * NAP.0, 3 * NAP.0]);
+        assert_eq!(naps(|index| index), []);
+    }
+}

@@ -1,0 +1,351 @@
+//! Signals: their actions, the pending ones, and their delivery.
+//!
+//! A signal without a handler takes effect as soon as a thread does not block it. So a pending signal that is not blocked always
+//! has a handler. It interrupts its thread's call, and the handler runs before the thread's next instruction.
+//!
+//! Source: signal(7).
+
+use nix::libc::{self, siginfo_t};
+
+use crate::call::Call;
+use crate::errno::{EINVAL, Result, ensure};
+use crate::identity::USER;
+use crate::kernel::Kernel;
+use crate::memory::{Pointer, Structure};
+use crate::processes::{ChildEvent, End, Pid};
+use crate::transport::{Request, SignalFrame};
+
+/// The greatest signal, and the first of those that are queued instead of merged.
+pub(crate) const SIGNAL_MAX: i32 = 64;
+const REAL_TIME_MIN: i32 = 32;
+
+/// The number of signals that may be pending for one thread or process. Further ones are merged.
+pub(crate) const PENDING_MAX: usize = 4_096;
+
+/// The size of a `siginfo_t`.
+pub(crate) const INFORMATION_SIZE: usize = 128;
+
+const STOPPING: SignalSet = SignalSet::of(&[libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU]);
+const HARMLESS: SignalSet = SignalSet::of(&[libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH]);
+pub(crate) const UNCATCHABLE: SignalSet = SignalSet::of(&[libc::SIGKILL, libc::SIGSTOP]);
+
+/// A `sigset_t` of the kernel.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SignalSet(pub u64);
+
+impl SignalSet {
+    pub const EMPTY: Self = Self(0);
+
+    pub const fn of(signals: &[i32]) -> Self {
+        match signals {
+            [] => Self::EMPTY,
+            [signal, others @ ..] => Self(1 << (*signal - 1) | Self::of(others).0),
+        }
+    }
+
+    pub const fn contains(self, signal: i32) -> bool {
+        self.0 >> (signal - 1) & 1 == 1
+    }
+
+    /// Those of them that can be blocked.
+    pub const fn blockable(self) -> Self {
+        Self(self.0 & !UNCATCHABLE.0)
+    }
+}
+
+/// A `struct sigaction` of the kernel.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Action {
+    pub handler: Pointer,
+    pub flags: u64,
+    pub restorer: Pointer,
+    pub mask: SignalSet,
+}
+
+/// What a signal does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Disposition {
+    Handle,
+    Ignore,
+    Stop,
+    Terminate,
+}
+
+/// The actions of a process, for all signals.
+#[derive(Clone, Debug)]
+pub(crate) struct Actions(Vec<Action>);
+
+impl Default for Actions {
+    fn default() -> Self {
+        Self(vec![Action::default(); SIGNAL_MAX as usize])
+    }
+}
+
+impl Actions {
+    pub fn get(&self, signal: i32) -> Action {
+        self.0[signal as usize - 1]
+    }
+
+    /// A new program has no handlers, but ignores what the old one has ignored.
+    pub fn on_exec(&mut self) {
+        for action in &mut self.0 {
+            let is_ignored = action.handler.0 == libc::SIG_IGN as u64;
+            *action = Action { handler: if is_ignored { action.handler } else { Pointer::NULL }, ..Action::default() };
+        }
+    }
+
+    fn disposition(&self, signal: i32) -> Disposition {
+        match self.get(signal).handler.0 as usize {
+            libc::SIG_IGN => Disposition::Ignore,
+            libc::SIG_DFL if HARMLESS.contains(signal) => Disposition::Ignore,
+            libc::SIG_DFL if STOPPING.contains(signal) => Disposition::Stop,
+            libc::SIG_DFL => Disposition::Terminate,
+            _ => Disposition::Handle,
+        }
+    }
+}
+
+/// A `siginfo_t`.
+#[derive(Clone, Debug)]
+pub(crate) struct SignalInformation(pub Structure);
+
+impl SignalInformation {
+    pub fn new(signal: i32, code: i32) -> Self {
+        assert!((1..=SIGNAL_MAX).contains(&signal), "the caller has checked the signal");
+        let mut fields = Structure::zeroed(INFORMATION_SIZE);
+        fields.set(0, signal).set(8, code);
+        Self(fields)
+    }
+
+    pub fn from_process(signal: i32, code: i32, sender: Pid) -> Self {
+        let mut information = Self::new(signal, code);
+        information.0.set(16, sender).set(20, USER);
+        information
+    }
+
+    pub fn about_child(signal: i32, child: Pid, event: ChildEvent) -> Self {
+        let (code, status) = match event {
+            ChildEvent::Ended(End::Exit(code)) => (libc::CLD_EXITED, code.into()),
+            ChildEvent::Ended(End::Signal(signal)) => (libc::CLD_KILLED, signal),
+            ChildEvent::Stopped(signal) => (libc::CLD_STOPPED, signal),
+            ChildEvent::Continued => (libc::CLD_CONTINUED, libc::SIGCONT),
+        };
+        let mut information = Self::from_process(signal, code, child);
+        information.0.set(24, status);
+        information
+    }
+
+    pub fn signal(&self) -> i32 {
+        self.0.get(0)
+    }
+}
+
+/// The pending signals of a thread or a process, in the order of their arrival.
+#[derive(Debug, Default)]
+pub(crate) struct PendingSignals(Vec<SignalInformation>);
+
+impl PendingSignals {
+    pub fn set(&self) -> SignalSet {
+        SignalSet(self.0.iter().fold(0, |set, it| set | SignalSet::of(&[it.signal()]).0))
+    }
+
+    fn add(&mut self, information: SignalInformation) {
+        let is_queued = information.signal() >= REAL_TIME_MIN && self.0.len() < PENDING_MAX;
+        if is_queued || !self.set().contains(information.signal()) {
+            self.0.push(information);
+        }
+    }
+
+    /// Takes the lowest signal of a set.
+    fn take(&mut self, wanted: SignalSet) -> Option<SignalInformation> {
+        let signals = self.0.iter().map(SignalInformation::signal).enumerate();
+        let (index, _) = signals.filter(|(_, signal)| wanted.contains(*signal)).min_by_key(|(_, signal)| *signal)?;
+        Some(self.0.remove(index))
+    }
+
+    fn discard(&mut self, unwanted: SignalSet) {
+        self.0.retain(|it| !unwanted.contains(it.signal()));
+    }
+}
+
+pub(crate) fn signal_name(signal: i32) -> String {
+    nix::sys::signal::Signal::try_from(signal).map_or_else(|_| format!("signal {signal}"), |it| it.to_string())
+}
+
+impl Kernel {
+    /// Sends a signal that any thread of the process may take. A zombie ignores it.
+    pub(crate) fn signal_process(&mut self, pid: Pid, information: SignalInformation) {
+        if self.process(pid).end.is_none() {
+            self.before_signal(pid, information.signal());
+            self.process_mut(pid).pending.add(information);
+            self.act_on_signals(pid);
+        }
+    }
+
+    pub(crate) fn signal_thread(&mut self, tid: Pid, information: SignalInformation) {
+        let pid = self.thread(tid).process;
+        self.before_signal(pid, information.signal());
+        self.thread_mut(tid).pending.add(information);
+        self.act_on_signals(pid);
+    }
+
+    /// Sends a signal in the kernel's name to all processes of a group.
+    pub(crate) fn signal_group(&mut self, group: Pid, signal: i32) {
+        for pid in self.processes_where(|process| process.group == group) {
+            self.signal_process(pid, SignalInformation::new(signal, libc::SI_KERNEL));
+        }
+    }
+
+    /// Stopping and continuing cancel each other, whatever the actions and the masks.
+    fn before_signal(&mut self, pid: Pid, signal: i32) {
+        self.signal_arrivals.wake();
+        if STOPPING.contains(signal) {
+            self.discard_signals(pid, SignalSet::of(&[libc::SIGCONT]));
+        } else if signal == libc::SIGCONT {
+            self.discard_signals(pid, STOPPING);
+            if std::mem::take(&mut self.process_mut(pid).is_stopped) {
+                self.notify_parent(pid, ChildEvent::Continued);
+            }
+        }
+    }
+
+    fn discard_signals(&mut self, pid: Pid, signals: SignalSet) {
+        self.process_mut(pid).pending.discard(signals);
+        let threads = self.threads.values_mut().filter(|thread| thread.process == pid);
+        threads.for_each(|thread| thread.pending.discard(signals));
+    }
+
+    pub(crate) fn set_action(&mut self, pid: Pid, signal: i32, action: Action) {
+        assert!(!UNCATCHABLE.contains(signal), "the caller has checked the signal");
+        let actions = &mut self.process_mut(pid).actions;
+        actions.0[signal as usize - 1] = action;
+        if actions.disposition(signal) == Disposition::Ignore {
+            self.discard_signals(pid, SignalSet::of(&[signal]));
+        }
+        self.act_on_signals(pid);
+    }
+
+    pub(crate) fn set_mask(&mut self, tid: Pid, mask: SignalSet) {
+        let thread = self.thread_mut(tid);
+        thread.mask = mask.blockable();
+        let pid = thread.process;
+        self.act_on_signals(pid);
+    }
+
+    /// Ends the temporary mask of a call, unless a handler's frame has taken over the thread's own.
+    pub(crate) fn restore_mask(&mut self, tid: Pid) {
+        if let Some(mask) = self.thread_mut(tid).saved_mask.take() {
+            self.set_mask(tid, mask);
+        }
+    }
+
+    /// Lets the pending signals take effect that are not blocked and have no handler.
+    pub(crate) fn act_on_signals(&mut self, pid: Pid) {
+        let process = self.process(pid);
+        let shared = process.pending.set().0;
+        let due = self.threads_of(pid).fold(0, |due, thread| due | (shared | thread.pending.set().0) & !thread.mask.0);
+        for signal in (1..=SIGNAL_MAX).take_while(|_| due != 0).filter(|&signal| SignalSet(due).contains(signal)) {
+            let process = self.process_mut(pid);
+            match process.actions.disposition(signal) {
+                Disposition::Handle => continue,
+                // It takes effect when the process continues.
+                Disposition::Terminate if process.is_stopped && signal != libc::SIGKILL => continue,
+                Disposition::Terminate => self.kill(pid, End::Signal(signal)),
+                Disposition::Stop if !process.is_stopped => {
+                    process.is_stopped = true;
+                    self.notify_parent(pid, ChildEvent::Stopped(signal));
+                }
+                Disposition::Stop | Disposition::Ignore => {}
+            }
+            self.discard_signals(pid, SignalSet::of(&[signal]));
+        }
+    }
+
+    /// The signals whose handlers a thread must run. One for its process goes to the first thread that does not block it.
+    fn deliverable(&self, tid: Pid) -> SignalSet {
+        let thread = self.thread(tid);
+        let mut shared = self.process(thread.process).pending.set().0;
+        if shared != 0 {
+            let earlier = self.threads_of(thread.process).take_while(|other| other.id < tid);
+            shared = earlier.fold(shared, |shared, other| shared & other.mask.0);
+        }
+        SignalSet((shared | thread.pending.set().0) & !thread.mask.0)
+    }
+
+    pub(crate) fn is_interrupted(&self, tid: Pid) -> bool {
+        self.deliverable(tid) != SignalSet::EMPTY
+    }
+
+    /// Takes one of these signals, if it is pending for a thread or its process.
+    pub(crate) fn take_signal(&mut self, tid: Pid, wanted: SignalSet) -> Option<SignalInformation> {
+        let thread = self.thread_mut(tid);
+        let pid = thread.process;
+        thread.pending.take(wanted).or_else(|| self.process_mut(pid).pending.take(wanted))
+    }
+
+    /// Makes a thread continue in the handlers of its signals. The first decides whether an `interrupted` call is repeated.
+    pub(crate) fn deliver_signals(&mut self, tid: Pid, mut interrupted: Option<&Request>) {
+        let pid = self.thread(tid).process;
+        while self.is_interrupted(tid) && self.process(pid).dying.is_none() && !self.process(pid).is_stopped {
+            let information = self.take_signal(tid, self.deliverable(tid)).expect("it is pending");
+            let restarts = self.process(pid).actions.get(information.signal()).flags & libc::SA_RESTART as u64 != 0;
+            if let Some(request) = interrupted.take().filter(|_| restarts) {
+                self.thread_mut(tid).tracee.restart(request);
+            }
+            self.enter_handler(tid, information.signal(), &information.0.0, None);
+        }
+    }
+
+    /// Delivers the signal for an instruction that has failed. It cannot be blocked or ignored.
+    pub(crate) fn deliver_fault(&mut self, tid: Pid, fault: &siginfo_t) {
+        let (thread, signal) = (self.thread(tid), fault.si_signo);
+        let pid = thread.process;
+        if thread.mask.contains(signal) || self.process(pid).actions.disposition(signal) != Disposition::Handle {
+            return self.kill(pid, End::Signal(signal));
+        }
+        self.enter_handler(tid, signal, &signal.to_le_bytes(), Some(fault));
+    }
+
+    fn enter_handler(&mut self, tid: Pid, signal: i32, information: &[u8], fault: Option<&siginfo_t>) {
+        let pid = self.thread(tid).process;
+        let actions = &mut self.process_mut(pid).actions;
+        assert_eq!(actions.disposition(signal), Disposition::Handle, "other signals take effect at once");
+        let Action { handler, flags, restorer, mask } = actions.get(signal);
+        if flags & u64::from(libc::SA_RESETHAND as u32) != 0 {
+            actions.0[signal as usize - 1].handler = Pointer::NULL;
+        }
+        let thread = self.threads.get_mut(&tid).expect("it runs");
+        let own_mask = thread.saved_mask.take().unwrap_or(thread.mask).0;
+        let frame = SignalFrame { signal, handler, flags, restorer, mask: own_mask, information, fault };
+        if self.tracer.enter_handler(&mut thread.tracee, &frame).is_err() {
+            return self.kill(pid, End::Signal(libc::SIGSEGV));
+        }
+        let itself = if flags & libc::SA_NODEFER as u64 == 0 { SignalSet::of(&[signal]) } else { SignalSet::EMPTY };
+        let during = SignalSet(thread.mask.0 | mask.0 | itself.0);
+        self.set_mask(tid, during);
+    }
+}
+
+impl Call<'_> {
+    /// Sends a signal to the calling thread, as the consequence of its call.
+    pub fn raise(&mut self, signal: i32) {
+        self.kernel.signal_thread(self.tid, SignalInformation::from_process(signal, libc::SI_USER, self.pid));
+    }
+
+    /// Reads a `sigset_t` of this size.
+    pub fn signal_set(&self, at: Pointer, size: usize) -> Result<SignalSet> {
+        ensure(size == size_of::<SignalSet>(), EINVAL)?;
+        self.memory.get(at).map(SignalSet)
+    }
+
+    /// Replaces the thread's mask until its call ends, unless `set` is null.
+    pub fn mask_signals_during_call(&mut self, set: Pointer, size: usize) -> Result {
+        if !set.is_null() && self.thread().saved_mask.is_none() {
+            let mask = self.signal_set(set, size)?;
+            let thread = self.thread_mut();
+            thread.saved_mask = Some(thread.mask);
+            self.kernel.set_mask(self.tid, mask);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,106 @@
+//! Timers in virtual time: those that wake a queue, and those that send a process a signal.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use elara_base::primitives::time::LocalTime;
+use nix::libc;
+
+use crate::clock::ClockKind;
+use crate::kernel::Kernel;
+use crate::processes::Pid;
+use crate::signals::SignalInformation;
+use crate::wait_queue::WaitQueue;
+
+/// Queues that are woken at a time.
+#[derive(Debug, Default)]
+pub(crate) struct Alarms(Vec<(LocalTime, WaitQueue)>);
+
+impl Alarms {
+    /// Replaces the alarm of a queue.
+    pub fn set(&mut self, queue: &WaitQueue, at: Option<LocalTime>) {
+        self.0.retain(|(_, other)| !other.is(queue));
+        self.0.extend(at.map(|at| (at, queue.clone())));
+    }
+
+    pub fn ring(&mut self, now: LocalTime) {
+        self.0.retain(|(at, queue)| {
+            if *at <= now {
+                queue.wake();
+            }
+            now < *at && !queue.is_abandoned()
+        });
+    }
+
+    pub fn next(&self) -> Option<LocalTime> {
+        self.0.iter().map(|(at, _)| *at).min()
+    }
+}
+
+/// Names a timer of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum TimerId {
+    /// One of `setitimer`, such as `ITIMER_REAL`.
+    Interval(i32),
+    /// One of `timer_create`.
+    Posix(i32),
+}
+
+/// A timer that sends a signal.
+#[derive(Debug)]
+pub(crate) struct SignalTimer {
+    /// `None` for the processor time of its process.
+    pub clock: Option<ClockKind>,
+    /// The next expiry, on the scale of [`Kernel::timer_time`].
+    pub at: Option<Duration>,
+    pub interval: Duration,
+    /// `None` if it only counts.
+    pub signal: Option<SignalInformation>,
+    /// The thread that gets the signal, if it is not for the process.
+    pub thread: Option<Pid>,
+    /// The number of expiries that the last signal stands for, besides its own.
+    pub overrun: i32,
+}
+
+pub(crate) type ProcessTimers = BTreeMap<TimerId, SignalTimer>;
+
+impl Kernel {
+    /// The present time for a timer with this clock.
+    pub(crate) fn timer_time(&self, pid: Pid, clock: Option<ClockKind>) -> Duration {
+        clock.map_or(self.process(pid).processor_time, |_| self.clock.now().since(LocalTime::ZERO))
+    }
+
+    pub(crate) fn next_timer(&self) -> Option<LocalTime> {
+        let timers = self.processes.values().flat_map(|process| process.timers.values());
+        let sending = timers.filter(|timer| timer.clock.is_some() && timer.signal.is_some());
+        sending.filter_map(|timer| timer.at).min().map(|at| LocalTime::ZERO + at)
+    }
+
+    pub(crate) fn expire_timers(&mut self) {
+        let timers = self.processes.values().flat_map(|process| process.timers.iter().map(|it| (process.id, it)));
+        let due = timers.filter(|(pid, (_, timer))| timer.at.is_some_and(|at| at <= self.timer_time(*pid, timer.clock)));
+        for (pid, id) in due.map(|(pid, (id, _))| (pid, *id)).collect::<Vec<_>>() {
+            self.expire(pid, id);
+        }
+    }
+
+    fn expire(&mut self, pid: Pid, id: TimerId) {
+        let now = self.timer_time(pid, self.process(pid).timers[&id].clock);
+        let timer = self.process_mut(pid).timers.get_mut(&id).expect("it is due");
+        let at = timer.at.expect("it is due");
+        let missed = (now.saturating_sub(at)).as_nanos().checked_div(timer.interval.as_nanos());
+        timer.at = missed.map(|missed| at + Duration::from_nanos(((missed + 1) * timer.interval.as_nanos()) as u64));
+        assert!(timer.at.is_none_or(|at| at > now), "a timer expires once at a time");
+        timer.overrun = missed.unwrap_or(0).min(i32::MAX as u128) as i32;
+        let Some(mut information) = timer.signal.clone() else { return };
+        if information.0.get::<i32>(8) == libc::SI_TIMER {
+            information.0.set(20, timer.overrun);
+        }
+        let thread = timer.thread;
+        match thread {
+            None => self.signal_process(pid, information),
+            Some(tid) if self.threads.contains_key(&tid) => self.signal_thread(tid, information),
+            Some(_) => {}
+        }
+    }
+}

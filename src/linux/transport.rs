@@ -1,0 +1,433 @@
+//! The way to a program's real threads, with `ptrace`: resume one until it stops, and have it make a system call.
+//!
+//! A seccomp filter stops a thread at each call that is not [native](crate::table). The real kernel then skips the call. Only
+//! elara decides which real calls a thread makes: `mmap` of a file, `clone`, `execveat`, `exit` and those for a signal's frame.
+//! It makes them in the [stub](stub), a few pages that every process has.
+//!
+//! A real process has two descriptors: a socket over which elara lends it a file for one call, and the stub's memory. Its real
+//! parent is elara, it blocks no real signal, and all processes of a node are in one real process group.
+
+mod arch;
+mod filter;
+mod signal_frame;
+mod spinning;
+mod start;
+mod stub;
+mod watchdog;
+
+use std::collections::BTreeSet;
+use std::io::IoSlice;
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::net::UnixDatagram;
+
+use nix::libc::{self, siginfo_t, user_regs_struct as Registers};
+use nix::sys::ptrace::{self, AddressType};
+use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid as RealPid;
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
+
+pub(crate) use self::arch::{ELF_MACHINE, MACHINE_NAME};
+pub(crate) use self::signal_frame::SignalFrame;
+pub use self::start::check_machine;
+pub(crate) use self::start::{STACK_BYTES, set_limit};
+pub(crate) use self::stub::{ARGUMENTS_MAX, ClockPage};
+use self::stub::Stub;
+use self::watchdog::Watch;
+use crate::errno::{EFAULT, ESRCH, Errno, Result};
+use crate::identity::{GROUP, USER};
+use crate::memory::{Memory, Pointer, Structure};
+
+/// The real descriptors of every process: the socket, the stub's memory, and a file while it is lent.
+const CONTROL_FD: u64 = 0;
+const STUB_FD: u64 = 1;
+const LENT_FD: u64 = 2;
+
+/// The signals with which the processor reports an instruction that it cannot execute.
+const FAULTS: [Signal; 5] =
+    [Signal::SIGSEGV, Signal::SIGBUS, Signal::SIGILL, Signal::SIGFPE, Signal::SIGTRAP];
+
+/// A system call as a thread has made it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Request {
+    pub number: i64,
+    pub arguments: [u64; 6],
+}
+
+/// Why a thread has stopped.
+#[derive(Debug)]
+pub(crate) enum Halt {
+    Call(Request),
+    /// It cannot execute an instruction.
+    Fault(Box<siginfo_t>),
+    /// It is in a loop that changes nothing, so only another thread or a signal can end that.
+    Spins,
+    /// It has exceeded a limit. Contains a clause about that.
+    Exceeds(String),
+    /// Somebody outside the simulation has killed it.
+    Gone,
+}
+
+/// The arguments of `mmap`, without the descriptor.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Mapping {
+    pub address: Pointer,
+    pub length: usize,
+    pub protection: i32,
+    pub flags: i32,
+    pub offset: u64,
+}
+
+/// A real thread. It is always stopped, except within a method of [`Tracer`].
+#[derive(Debug)]
+pub(crate) struct Tracee {
+    id: RealPid,
+    /// The id of its process. That thread stays until the process ends, so that the memory can be reached.
+    leader: RealPid,
+    /// The address of the stub.
+    stub: Pointer,
+    /// The registers with which it will continue.
+    registers: Registers,
+    /// Whether it is stopped at the entry of a system call.
+    is_in_call: bool,
+    /// The number of instructions of the loop in which it was last seen to spin.
+    spin_period: Option<usize>,
+}
+
+impl Tracee {
+    pub const fn memory(&self) -> Memory {
+        Memory(self.leader)
+    }
+
+    /// Makes its system call return this.
+    pub const fn set_result(&mut self, result: i64) {
+        arch::set_result(&mut self.registers, result);
+    }
+
+    /// Makes it repeat its system call.
+    pub const fn restart(&mut self, request: &Request) {
+        arch::restart(&mut self.registers, request);
+    }
+
+    /// Executes the instruction at which it has faulted, if that reads the processor's time counter. The counter has nanoseconds.
+    pub fn emulate_counter(&mut self, counter: u64) -> bool {
+        let memory = self.memory();
+        arch::emulate_counter(&mut self.registers, memory, counter).is_some()
+    }
+}
+
+/// The real processes of a node. Dropping it kills them.
+#[derive(Debug)]
+pub(crate) struct Tracer {
+    group: RealPid,
+    /// The processes that have not been reaped. Only their ids are sure not to be somebody else's.
+    living: BTreeSet<RealPid>,
+    /// A new thread whose first stop came before its parent's report.
+    newborn: Option<RealPid>,
+    control: UnixDatagram,
+    stub: Stub,
+    watch: Watch,
+}
+
+impl Tracer {
+    pub const fn clock_page(&mut self) -> &mut ClockPage {
+        &mut self.stub.clock
+    }
+
+    /// Runs a thread until it needs the kernel.
+    pub fn resume(&mut self, tracee: &mut Tracee) -> Halt {
+        self.try_resume(tracee).unwrap_or(Halt::Gone)
+    }
+
+    fn try_resume(&mut self, tracee: &mut Tracee) -> Result<Halt> {
+        self.leave_call(tracee)?;
+        ptrace::setregs(tracee.id, tracee.registers)?;
+        if let Some(period) = tracee.spin_period.take()
+            && let Some(halt) = self.check_known_loop(tracee, period)?
+        {
+            return Ok(halt);
+        }
+        let mut computation = None;
+        self.watch.begin(tracee.leader);
+        let halt = loop {
+            ptrace::cont(tracee.id, None)?;
+            let status = self.wait(tracee.id)?;
+            if let Some(halt) = tracee.halt_at(status)? {
+                break halt;
+            }
+            if let Some(halt) = self.check_computation(tracee, &mut computation)? {
+                break halt;
+            }
+        };
+        self.watch.end();
+        Ok(halt)
+    }
+
+    /// Waits for the next stop of a thread, or for its end.
+    fn wait(&mut self, id: RealPid) -> Result<WaitStatus> {
+        loop {
+            // The end of a leader is reported only after those of its other threads, so this must take them too.
+            let status = self.wait_for_any()?;
+            // After `execve`, a thread has the id of its leader.
+            let is_exec = matches!(status, WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_EXEC));
+            if status.pid() == Some(id) || is_exec {
+                return Ok(status);
+            }
+        }
+    }
+
+    fn wait_for_any(&mut self) -> Result<WaitStatus> {
+        let group = RealPid::from_raw(-self.group.as_raw());
+        loop {
+            match waitpid(group, Some(WaitPidFlag::__WALL | WaitPidFlag::__WNOTHREAD)) {
+                Err(nix::Error::EINTR) => {}
+                Err(error) => return Err(error.into()),
+                Ok(status) => {
+                    match status {
+                        WaitStatus::Exited(id, _) | WaitStatus::Signaled(id, ..) => {
+                            self.living.remove(&id);
+                        }
+                        WaitStatus::Stopped(id, Signal::SIGSTOP) => self.newborn = Some(id),
+                        _ => {}
+                    }
+                    return Ok(status);
+                }
+            }
+        }
+    }
+
+    /// Makes sure that the real kernel will not execute the call at which a thread has stopped.
+    fn leave_call(&mut self, tracee: &mut Tracee) -> Result {
+        let trap = tracee.trap();
+        if std::mem::take(&mut tracee.is_in_call)
+            && let Some(marked) = arch::skip_call(&mut tracee.registers, trap)
+        {
+            ptrace::setregs(tracee.id, marked)?;
+            self.run_to_trap(tracee, None, None)?;
+        }
+        Ok(())
+    }
+
+    /// Has a thread make a real system call. Its registers stay as they were.
+    fn execute(&mut self, tracee: &mut Tracee, number: i64, arguments: &[u64]) -> Result<u64> {
+        let gadget = tracee.stub + stub::CODE;
+        self.execute_at(tracee, gadget, number, arguments)
+    }
+
+    /// `gadget` is the address of a system call instruction and a trap.
+    fn execute_at(
+        &mut self,
+        tracee: &mut Tracee,
+        gadget: Pointer,
+        number: i64,
+        arguments: &[u64],
+    ) -> Result<u64> {
+        let mut request = Request { number, arguments: [0; 6] };
+        request.arguments[..arguments.len()].copy_from_slice(arguments);
+        self.leave_call(tracee)?;
+        ptrace::setregs(tracee.id, arch::with_request(tracee.registers, gadget, &request))?;
+        let registers = self.run_to_trap(tracee, Some(&request), None)?;
+        match arch::result(&registers) {
+            error @ -4_095..0 => Err(Errno::from_number(-error as i32)),
+            result => Ok(result as u64),
+        }
+    }
+
+    /// Runs a thread in the stub until it traps or has loaded a program, and returns its real registers. It may make no call but
+    /// `request`: a program can overwrite its stub. It first gets `signal`.
+    fn run_to_trap(
+        &mut self,
+        tracee: &mut Tracee,
+        request: Option<&Request>,
+        mut signal: Option<Signal>,
+    ) -> Result<Registers> {
+        loop {
+            ptrace::cont(tracee.id, signal.take())?;
+            match self.wait(tracee.id)? {
+                WaitStatus::Stopped(_, Signal::SIGTRAP) => return Ok(ptrace::getregs(tracee.id)?),
+                WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_EXEC) => {
+                    assert_eq!(id, tracee.leader, "only the running thread loads a program");
+                    (tracee.id, tracee.stub) = (id, Pointer::NULL);
+                    return Ok(arch::with_result(ptrace::getregs(id)?, 0));
+                }
+                WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_SECCOMP)
+                    if request != Some(&arch::request(&ptrace::getregs(tracee.id)?)) =>
+                {
+                    break;
+                }
+                WaitStatus::Stopped(_, signal) if FAULTS.contains(&signal) => break,
+                WaitStatus::PtraceEvent(..) | WaitStatus::Stopped(..) => {}
+                _ => return Err(ESRCH),
+            }
+        }
+        self.kill(tracee.memory());
+        Err(ESRCH)
+    }
+
+    /// Gives a thread's process a file as [`LENT_FD`], for one call.
+    fn lend<T>(
+        &mut self,
+        tracee: &mut Tracee,
+        file: BorrowedFd<'_>,
+        using: impl FnOnce(&mut Self, &mut Tracee) -> Result<T>,
+    ) -> Result<T> {
+        let (files, mut space) = ([file], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
+        let mut rights = SendAncillaryBuffer::new(&mut space);
+        assert!(rights.push(SendAncillaryMessage::ScmRights(&files)), "there is room for one");
+        rustix::net::sendmsg(self.control.as_fd(), &[IoSlice::new(&[])], &mut rights, SendFlags::DONTWAIT)
+            .map_err(|error| Errno::from_number(error.raw_os_error()))?;
+        // A `msghdr` with only a control buffer, which follows it.
+        let header = tracee.stub + stub::SCRATCH;
+        self.stub.write_scratch(&Structure::zeroed(56).set(32, (header + 56).0).set(40, 24_u64).0)?;
+        let flags = (libc::MSG_CMSG_CLOEXEC | libc::MSG_DONTWAIT) as u64;
+        self.execute(tracee, libc::SYS_recvmsg, &[CONTROL_FD, header.0, flags])?;
+        let result = using(self, tracee);
+        if !tracee.stub.is_null() {
+            self.execute(tracee, libc::SYS_close, &[LENT_FD])?;
+        }
+        result
+    }
+
+    pub fn map(&mut self, tracee: &mut Tracee, file: BorrowedFd<'_>, mapping: Mapping) -> Result<Pointer> {
+        let Mapping { address, length, protection, flags, offset } = mapping;
+        let arguments = [address.0, length as u64, protection as u64, flags as u64, LENT_FD, offset];
+        self.lend(tracee, file, |tracer, tracee| tracer.execute(tracee, libc::SYS_mmap, &arguments)).map(Pointer)
+    }
+
+    pub fn unmap(&mut self, tracee: &mut Tracee, address: Pointer, length: usize) -> Result {
+        self.execute(tracee, libc::SYS_munmap, &[address.0, length as u64]).map(drop)
+    }
+
+    /// Creates a thread or a process, whose call returns 0. Of `flags`, only those about memory and threads count.
+    pub fn clone(&mut self, parent: &mut Tracee, flags: i32, stack: Pointer, tls: u64) -> Result<Tracee> {
+        let is_thread = flags & libc::CLONE_THREAD != 0;
+        let kind = if is_thread {
+            libc::CLONE_THREAD | libc::CLONE_SIGHAND | libc::CLONE_FILES
+        } else {
+            libc::CLONE_PARENT | libc::SIGCHLD
+        };
+        let flags = flags & (libc::CLONE_VM | libc::CLONE_SETTLS) | kind;
+        self.newborn = None;
+        // The processors differ in whether the thread pointer is the fourth or the fifth argument.
+        let id = self.execute(parent, libc::SYS_clone, &[flags as u64, stack.0, 0, tls, tls])?;
+        let id = RealPid::from_raw(id as i32);
+        if !is_thread {
+            self.living.insert(id);
+        }
+        if self.newborn != Some(id) {
+            self.wait(id)?;
+        }
+        Ok(Tracee {
+            id,
+            leader: if is_thread { parent.leader } else { id },
+            registers: arch::in_child(parent.registers, &ptrace::getregs(id)?),
+            is_in_call: false,
+            spin_period: None,
+            stub: parent.stub,
+        })
+    }
+
+    /// Replaces the program of a thread's process. Its other threads end. `random` seeds the C library.
+    pub fn exec(
+        &mut self,
+        tracee: &mut Tracee,
+        file: BorrowedFd<'_>,
+        [arguments, environment]: [&[Vec<u8>]; 2],
+        random: &[u8],
+    ) -> Result {
+        self.lend(tracee, file, |tracer, tracee| {
+            let vectors = tracee.stub + stub::SCRATCH;
+            tracer.stub.write_scratch(&stub::string_vectors(vectors, arguments, environment))?;
+            // The zero that ends the first vector is also the empty path.
+            let path = vectors + 8 * arguments.len();
+            let call = [LENT_FD, path.0, vectors.0, (path + 8).0, libc::AT_EMPTY_PATH as u64];
+            tracer.execute(tracee, libc::SYS_execveat, &call)
+        })?;
+        tracee.registers = arch::with_result(ptrace::getregs(tracee.id)?, 0);
+        self.map_stub(tracee)?;
+        // The stack has the number of arguments, the two vectors with their zeros, and then the auxiliary vector.
+        let mut at = arch::stack_pointer(&tracee.registers) + 8 * (arguments.len() + environment.len() + 3);
+        let memory = tracee.memory();
+        loop {
+            let entry = memory.structure(at, 16)?;
+            match entry.get(0) {
+                libc::AT_NULL => return Ok(()),
+                libc::AT_SYSINFO_EHDR => memory.set(at + 8, tracee.stub.0)?,
+                libc::AT_RANDOM => memory.write(Pointer(entry.get(8)), random)?,
+                libc::AT_UID | libc::AT_EUID => memory.set(at + 8, u64::from(USER))?,
+                libc::AT_GID | libc::AT_EGID => memory.set(at + 8, u64::from(GROUP))?,
+                _ => {}
+            }
+            at = at + 16;
+        }
+    }
+
+    /// Maps the stub into a process that has none. Meanwhile, a gadget replaces its next instructions.
+    fn map_stub(&mut self, tracee: &mut Tracee) -> Result {
+        assert!(tracee.stub.is_null(), "a process has one stub");
+        let at = arch::program_counter(&tracee.registers);
+        let instructions = ptrace::read(tracee.id, at.0 as AddressType)?;
+        let gadget = i64::from_le_bytes(*arch::CODE.first_chunk().expect("it begins with the gadget"));
+        ptrace::write(tracee.id, at.0 as AddressType, gadget)?;
+        // The thread may still be within `execve`, whose result would replace a register.
+        let trapping = arch::with_program_counter(tracee.registers, at + arch::CALL_LENGTH);
+        ptrace::setregs(tracee.id, trapping)?;
+        self.run_to_trap(tracee, None, None)?;
+        let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
+        let map = [0, stub::SIZE as u64, protection, libc::MAP_SHARED as u64, STUB_FD, 0];
+        tracee.stub = Pointer(self.execute_at(tracee, at, libc::SYS_mmap, &map)?);
+        ptrace::write(tracee.id, at.0 as AddressType, instructions).or(Err(EFAULT))
+    }
+
+    /// Ends a thread whose process goes on.
+    pub fn end_thread(&mut self, mut tracee: Tracee) {
+        if tracee.id != tracee.leader {
+            let ended = self.execute(&mut tracee, libc::SYS_exit, &[0]);
+            assert!(ended.is_err(), "`exit` does not return");
+        }
+    }
+
+    /// Ends the process that has this memory.
+    pub fn kill(&mut self, Memory(leader): Memory) {
+        if self.living.contains(&leader) {
+            // It fails only if the process is already dying.
+            let _ = kill(leader, Signal::SIGKILL);
+            while self.living.contains(&leader) && self.wait_for_any().is_ok() {}
+        }
+    }
+}
+
+impl Tracee {
+    /// The address of the stub's trap instruction.
+    fn trap(&self) -> Pointer {
+        self.stub + stub::CODE + arch::CALL_LENGTH
+    }
+
+    /// Takes over the registers after a stop. `None` if the program has not caused the stop.
+    fn halt_at(&mut self, status: WaitStatus) -> Result<Option<Halt>> {
+        self.registers = ptrace::getregs(self.id)?;
+        Ok(match status {
+            WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_SECCOMP) => {
+                self.is_in_call = true;
+                Some(Halt::Call(arch::request(&self.registers)))
+            }
+            WaitStatus::Stopped(_, signal) if FAULTS.contains(&signal) => {
+                let fault = ptrace::getsiginfo(self.id)?;
+                let is_step = signal == Signal::SIGTRAP && arch::STEP_CODES.contains(&fault.si_code);
+                // A signal from another process has no positive code.
+                (fault.si_code > 0 && !is_step).then(|| Halt::Fault(Box::new(fault)))
+            }
+            _ => None,
+        })
+    }
+}
+
+impl Drop for Tracer {
+    fn drop(&mut self) {
+        for &process in &self.living {
+            let _ = kill(process, Signal::SIGKILL);
+        }
+        while !self.living.is_empty() && self.wait_for_any().is_ok() {}
+    }
+}

@@ -1,0 +1,136 @@
+//! Linux on x86-64.
+//!
+//! A system call has its number and its result in `rax`, and its arguments in `rdi`, `rsi`, `rdx`, `r10`, `r8` and `r9`.
+
+use nix::libc::{self, user_regs_struct as Registers};
+
+use crate::memory::{Memory, Pointer};
+use crate::transport::Request;
+
+pub(crate) const MACHINE_NAME: &str = "x86_64";
+pub(crate) const ELF_MACHINE: u16 = libc::EM_X86_64;
+
+/// The architecture as a seccomp filter sees it (`AUDIT_ARCH_X86_64`).
+pub(crate) const AUDIT_ARCH: u32 = 0xc000_003e;
+
+/// The length of the instruction `syscall`.
+pub(crate) const CALL_LENGTH: usize = 2;
+
+/// The filter need not skip calls: a register does that.
+pub(crate) const SKIP_MARK: Option<u32> = None;
+
+/// The codes of the `SIGTRAP` after a single step: an ordinary one, and one over a system call.
+pub(crate) const STEP_CODES: &[i32] = &[libc::TRAP_TRACE, libc::TRAP_BRKPT];
+
+/// The offsets of the saved program counter and signal mask in a `ucontext_t`.
+pub(crate) const CONTEXT_PROGRAM_COUNTER: usize = 168;
+pub(crate) const CONTEXT_MASK: usize = 296;
+
+/// The distance from the stack pointer to the `ucontext_t` at `rt_sigreturn`.
+pub(crate) const CONTEXT_AT_RETURN: usize = 0;
+
+/// The functions of the vDSO, with their offsets in [`CODE`].
+pub(crate) const FUNCTIONS: &[(&str, usize)] =
+    &[("__vdso_clock_gettime", 0x34), ("__vdso_gettimeofday", 0x70), ("__vdso_time", 0xa4)];
+
+/// The machine code of the stub. The clock page is 3,072 bytes after its start.
+///
+/// ```text
+/// 00 gadget:         syscall ; int3
+/// 10 read:           lea r8, [page] ; inc qword [r8] ; imul rax, [r8], 50 ; add rax, [r8 + r9]
+///                    xor edx, edx ; mov ecx, 1000000000 ; div rcx        ; seconds and nanoseconds
+///                    cmp qword [r8], 1000 ; ret
+/// 34 clock_gettime:  cmp edi, 7 ; ja slow ; lea eax, [rdi - 2] ; cmp eax, 1 ; jbe slow
+///                    mov r9d, 8 ; mov eax, 0x21 ; bt eax, edi ; jnc on   ; 0 and 5 are wall clocks
+///                    mov r9d, 16
+///    on:             call read ; ja slow ; mov [rsi], rax ; mov [rsi + 8], rdx ; xor eax, eax ; ret
+///    slow:           mov eax, 228 ; syscall ; ret
+/// 70 gettimeofday:   test rdi, rdi ; jz slow ; test rsi, rsi ; jnz slow ; mov r9d, 16 ; call read ; ja slow
+///                    mov [rdi], rax ; mov eax, edx ; xor edx, edx ; mov ecx, 1000 ; div ecx
+///                    mov [rdi + 8], rax ; xor eax, eax ; ret
+///    slow:           mov eax, 96 ; syscall ; ret
+/// a4 time:           mov r9d, 16 ; call read ; ja slow ; test rdi, rdi ; jz done ; mov [rdi], rax
+///    done:           ret
+///    slow:           mov eax, 201 ; syscall ; ret
+/// ```
+pub(crate) const CODE: &[u8] = &[0x0f, 0x05, 0xcc, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x4c, 0x8d, 0x05, 0xe9, 0x0b, 0x00, 0x00, 0x49, 0xff, 0x00, 0x49, 0x6b, 0x00, 0x32, 0x4b, 0x03, 0x04, 0x08, 0x31, 0xd2, 0xb9, 0x00, 0xca, 0x9a, 0x3b, 0x48, 0xf7, 0xf1, 0x49, 0x81, 0x38, 0xe8, 0x03, 0x00, 0x00, 0xc3, 0x83, 0xff, 0x07, 0x77, 0x2f, 0x8d, 0x47, 0xfe, 0x83, 0xf8, 0x01, 0x76, 0x27, 0x41, 0xb9, 0x08, 0x00, 0x00, 0x00, 0xb8, 0x21, 0x00, 0x00, 0x00, 0x0f, 0xa3, 0xf8, 0x73, 0x06, 0x41, 0xb9, 0x10, 0x00, 0x00, 0x00, 0xe8, 0xb4, 0xff, 0xff, 0xff, 0x77, 0x0a, 0x48, 0x89, 0x06, 0x48, 0x89, 0x56, 0x08, 0x31, 0xc0, 0xc3, 0xb8, 0xe4, 0x00, 0x00, 0x00, 0x0f, 0x05, 0xc3, 0x48, 0x85, 0xff, 0x74, 0x27, 0x48, 0x85, 0xf6, 0x75, 0x22, 0x41, 0xb9, 0x10, 0x00, 0x00, 0x00, 0xe8, 0x8b, 0xff, 0xff, 0xff, 0x77, 0x15, 0x48, 0x89, 0x07, 0x89, 0xd0, 0x31, 0xd2, 0xb9, 0xe8, 0x03, 0x00, 0x00, 0xf7, 0xf1, 0x48, 0x89, 0x47, 0x08, 0x31, 0xc0, 0xc3, 0xb8, 0x60, 0x00, 0x00, 0x00, 0x0f, 0x05, 0xc3, 0x41, 0xb9, 0x10, 0x00, 0x00, 0x00, 0xe8, 0x61, 0xff, 0xff, 0xff, 0x77, 0x09, 0x48, 0x85, 0xff, 0x74, 0x03, 0x48, 0x89, 0x07, 0xc3, 0xb8, 0xc9, 0x00, 0x00, 0x00, 0x0f, 0x05, 0xc3];
+
+pub(crate) const fn request(registers: &Registers) -> Request {
+    let &Registers { orig_rax, rdi, rsi, rdx, r10, r8, r9, .. } = registers;
+    Request { number: orig_rax as i64, arguments: [rdi, rsi, rdx, r10, r8, r9] }
+}
+
+/// The registers with which the instruction at `gadget` makes this call.
+pub(crate) const fn with_request(registers: Registers, gadget: Pointer, request: &Request) -> Registers {
+    let [rdi, rsi, rdx, r10, r8, r9] = request.arguments;
+    let rax = request.number as u64;
+    with_program_counter(Registers { rax, rdi, rsi, rdx, r10, r8, r9, ..registers }, gadget)
+}
+
+/// Cancels the call at whose entry a thread has stopped. Returns the registers with which it must first run to `trap`, if any.
+pub(crate) const fn skip_call(registers: &mut Registers, _trap: Pointer) -> Option<Registers> {
+    registers.orig_rax = u64::MAX;
+    None
+}
+
+pub(crate) const fn result(registers: &Registers) -> i64 {
+    registers.rax as i64
+}
+
+pub(crate) const fn set_result(registers: &mut Registers, result: i64) {
+    registers.rax = result as u64;
+}
+
+pub(crate) const fn restart(registers: &mut Registers, request: &Request) {
+    registers.rax = request.number as u64;
+    registers.rip -= CALL_LENGTH as u64;
+}
+
+pub(crate) const fn program_counter(registers: &Registers) -> Pointer {
+    Pointer(registers.rip)
+}
+
+pub(crate) const fn with_program_counter(registers: Registers, at: Pointer) -> Registers {
+    Registers { rip: at.0, orig_rax: u64::MAX, ..registers }
+}
+
+pub(crate) const fn stack_pointer(registers: &Registers) -> Pointer {
+    Pointer(registers.rsp)
+}
+
+/// The registers with which a new thread returns from `clone`. Its `real` ones have its stack and its thread pointer.
+pub(crate) const fn in_child(parent: Registers, real: &Registers) -> Registers {
+    Registers { rax: 0, rsp: real.rsp, fs_base: real.fs_base, ..parent }
+}
+
+/// Turns the entry of one signal's handler into that of another. Returns the addresses of the `siginfo_t` and the `ucontext_t`.
+pub(crate) const fn call_handler(registers: &mut Registers, handler: Pointer, signal: i32) -> (Pointer, Pointer) {
+    (registers.rip, registers.rdi) = (handler.0, signal as u64);
+    (Pointer(registers.rsi), Pointer(registers.rdx))
+}
+
+/// The registers that a program can change, with the program counter first.
+pub(crate) const fn state(registers: &Registers) -> [u64; 18] {
+    /// Carry, parity, adjust, zero, sign, direction and overflow.
+    const FLAGS: u64 = 0xcd5;
+    let &Registers { rip, rsp, rbp, rax, rbx, rcx, rdx, rsi, rdi, .. } = registers;
+    let &Registers { r8, r9, r10, r11, r12, r13, r14, r15, eflags, .. } = registers;
+    [rip, rsp, rbp, rax, rbx, rcx, rdx, rsi, rdi, r8, r9, r10, r11, r12, r13, r14, r15, eflags & FLAGS]
+}
+
+/// Whether the next instruction behaves differently when it is a single step.
+pub(crate) const fn fails_as_step(_: &Registers, _: Memory) -> bool {
+    false
+}
+
+/// Executes `rdtsc` or `rdtscp`; `None` if the thread is at another instruction.
+pub(crate) fn emulate_counter(registers: &mut Registers, memory: Memory, counter: u64) -> Option<()> {
+    match memory.bytes(program_counter(registers), 3).ok()?[..] {
+        [0x0f, 0x31, _] => registers.rip += 2,
+        // It also returns the number of the processor.
+        [0x0f, 0x01, 0xf9] => (registers.rip, registers.rcx) = (registers.rip + 3, 0),
+        _ => return None,
+    }
+    (registers.rax, registers.rdx) = (counter & u64::from(u32::MAX), counter >> 32);
+    Some(())
+}

@@ -1,0 +1,161 @@
+//! Starts the first real process of a node.
+//!
+//! Safe Rust can run no code between `fork` and `exec`. So the process is a shell that stops itself. elara attaches to it, and has
+//! it make the calls that confine it. It never executes another instruction of its own.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixDatagram;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use nix::libc;
+use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use nix::sys::ptrace::{self, Options};
+use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitPidFlag, waitpid};
+use nix::unistd::Pid as RealPid;
+use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
+
+use crate::errno::{Errno, Result};
+use crate::memory::{Memory, Pointer, Structure};
+use crate::transport::filter::filter;
+use crate::transport::stub::{self, Stub};
+use crate::transport::watchdog::Watch;
+use crate::transport::{LENT_FD, Tracee, Tracer, arch};
+
+/// The real limit of the first thread's stack. The layout of memory depends on it, so it must not be that of elara's user.
+pub(crate) const STACK_BYTES: u64 = 8 << 20;
+
+/// Checks that this machine lets elara run programs. If it does not, every program would fail, and none is to blame. Returns a
+/// notice if programs run, but with a restriction.
+///
+/// # Errors
+/// What is forbidden, and how to allow it.
+pub fn check_machine() -> std::result::Result<Option<&'static str>, String> {
+    static RESULT: OnceLock<std::result::Result<bool, String>> = OnceLock::new();
+    let try_once = || {
+        let (mut tracer, mut tracee) = Tracer::attach()?;
+        tracer.confine(&mut tracee)
+    };
+    let has_fixed_addresses = RESULT.get_or_init(try_once).clone().map_err(|problem| {
+        format!("elara cannot trace programs here, because {problem}; in a container, add `--cap-add SYS_PTRACE`")
+    })?;
+    Ok((!has_fixed_addresses).then_some(
+        "this machine forbids `personality`, so the addresses of a program differ from run to run, and a run that depends \
+         on them may not repeat; in Docker, add `--security-opt seccomp=unconfined`",
+    ))
+}
+
+/// Names the step of the start that has failed.
+fn failed<E: Into<Errno>>(step: &str) -> impl Fn(E) -> String {
+    move |error| format!("{step} failed: {}", error.into())
+}
+
+impl Tracer {
+    /// Starts a process that is ready for [`exec`](Self::exec). An error is a clause.
+    pub fn start() -> std::result::Result<(Self, Tracee), String> {
+        let (mut tracer, mut tracee) = Self::attach()?;
+        tracer.confine(&mut tracee)?;
+        Ok((tracer, tracee))
+    }
+
+    fn attach() -> std::result::Result<(Self, Tracee), String> {
+        pin_to_one_processor();
+        let stub = Stub::new().map_err(failed("`memfd_create`"))?;
+        let (control, other_end) = UnixDatagram::pair().map_err(failed("`socketpair`"))?;
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", "kill -STOP $$"]).env_clear().current_dir("/").process_group(0);
+        shell.stdin(OwnedFd::from(other_end)).stderr(Stdio::null());
+        shell.stdout(stub.file().try_clone().map_err(failed("`dup`"))?);
+        let id = RealPid::from_raw(shell.spawn().map_err(failed("the start of /bin/sh"))?.id() as i32);
+        let living = BTreeSet::from([id]);
+        let mut tracer = Self { group: id, living, newborn: None, control, stub, watch: Watch::new() };
+        let tracee = tracer.trace(id).map_err(failed("`ptrace`"))?;
+        Ok((tracer, tracee))
+    }
+
+    fn trace(&mut self, id: RealPid) -> Result<Tracee> {
+        waitpid(id, Some(WaitPidFlag::WUNTRACED))?;
+        ptrace::attach(id)?;
+        self.wait(id)?;
+        let events = Options::PTRACE_O_TRACESECCOMP | Options::PTRACE_O_TRACEEXEC | Options::PTRACE_O_EXITKILL;
+        let children = Options::PTRACE_O_TRACECLONE | Options::PTRACE_O_TRACEFORK;
+        ptrace::setoptions(id, events | children)?;
+        kill(id, Signal::SIGCONT)?;
+        let registers = ptrace::getregs(id)?;
+        let registers = arch::with_program_counter(registers, arch::program_counter(&registers));
+        let mut tracee = Tracee { id, leader: id, stub: Pointer::NULL, registers, is_in_call: false, spin_period: None };
+        self.map_stub(&mut tracee)?;
+        Ok(tracee)
+    }
+
+    /// Sets all that the processes of the node inherit. Returns whether their addresses are the same in each run.
+    fn confine(&mut self, tracee: &mut Tracee) -> std::result::Result<bool, String> {
+        let scratch = tracee.stub + stub::SCRATCH;
+        tracee.memory().set(scratch, 0_u64).map_err(failed("`process_vm_writev`"))?;
+        set_limit(tracee.memory(), Resource::Stack, STACK_BYTES);
+        set_limit(tracee.memory(), Resource::Core, 0);
+        let mut call = |number, arguments: &[u64]| self.execute(tracee, number, arguments);
+        call(libc::SYS_close, &[LENT_FD]).map_err(failed("`close`"))?;
+        call(libc::SYS_rt_sigprocmask, &[libc::SIG_SETMASK as u64, scratch.0, 0, 8]).map_err(failed("`sigprocmask`"))?;
+        call(libc::SYS_prctl, &[libc::PR_SET_NO_NEW_PRIVS as u64, 1]).map_err(failed("`prctl`"))?;
+        // A read of the processor's time counter then faults, and is emulated. arm64 needs Linux 6.12 for this.
+        let _ = call(libc::SYS_prctl, &[libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64]);
+        let has_fixed_addresses = call(libc::SYS_personality, &[libc::ADDR_NO_RANDOMIZE as u64]).is_ok();
+        // Not every kernel has this second wall.
+        let _ = self.forbid_changes_of_files(tracee);
+
+        let filter = filter();
+        let mut program = Structure::zeroed(16);
+        program.set(0, filter.len() / 8).set(8, (scratch + 16).0);
+        self.stub.write_scratch(&[program.0, filter].concat()).map_err(failed("`pwrite`"))?;
+        // Without this flag, older kernels turn on slow defences against speculation.
+        let install = [libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW, scratch.0];
+        self.execute(tracee, libc::SYS_seccomp, &install).map_err(failed("`seccomp`"))?;
+        Ok(has_fixed_addresses)
+    }
+
+    /// Takes away the rights to write, create and remove real files. Source: landlock(7).
+    fn forbid_changes_of_files(&mut self, tracee: &mut Tracee) -> Result {
+        const CHANGES: u64 = 0x1ff2;
+        self.stub.write_scratch(&CHANGES.to_le_bytes())?;
+        let rights = tracee.stub + stub::SCRATCH;
+        let rules = self.execute(tracee, libc::SYS_landlock_create_ruleset, &[rights.0, 8])?;
+        let restricted = self.execute(tracee, libc::SYS_landlock_restrict_self, &[rules]);
+        self.execute(tracee, libc::SYS_close, &[rules]).and(restricted).map(drop)
+    }
+}
+
+/// Sets a real soft limit of a process, as far as the hard limit of elara's user allows.
+pub(crate) fn set_limit(Memory(process): Memory, resource: Resource, limit: u64) {
+    let maximum = getrlimit(resource).maximum;
+    let current = Some(limit.min(maximum.unwrap_or(u64::MAX)));
+    // It fails only if the process is gone, which its next resumption shows.
+    let _ = prlimit(rustix::process::Pid::from_raw(process.as_raw()), resource, Rlimit { current, maximum });
+}
+
+/// Pins this thread, and the programs that it starts, to one processor. They run one at a time, and context switches are faster
+/// there.
+fn pin_to_one_processor() {
+    static FIRST: OnceLock<usize> = OnceLock::new();
+    static THREADS: AtomicUsize = AtomicUsize::new(0);
+    thread_local!(static IS_PINNED: Cell<bool> = const { Cell::new(false) });
+    if IS_PINNED.replace(true) {
+        return;
+    }
+    // If this fails, runs are slower but have the same results.
+    let Ok(allowed) = sched_getaffinity(RealPid::from_raw(0)) else { return };
+    let allowed: Vec<usize> =
+        (0..CpuSet::count()).filter(|&it| allowed.is_set(it) == Ok(true)).collect();
+    let mut only = CpuSet::new();
+    // The first thread stays where the kernel has put it. Otherwise all processes of elara would share one processor.
+    let current = || allowed.iter().position(|&it| Ok(it) == sched_getcpu()).unwrap_or(0);
+    let turn = FIRST.get_or_init(current) + THREADS.fetch_add(1, Ordering::Relaxed);
+    if allowed.get(turn % allowed.len().max(1)).is_some_and(|&it| only.set(it).is_ok()) {
+        let _ = sched_setaffinity(RealPid::from_raw(0), &only);
+    }
+}

@@ -1,0 +1,76 @@
+//! Interrupts a thread that has run for long without a system call, so that elara can [look at it](super::spinning).
+//!
+//! The moment depends on the real time. So nothing that follows may depend on it, except the end of a run at a limit.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Once, PoisonError, Weak};
+use std::thread;
+use std::time::Duration;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid as RealPid;
+
+const TICK: Duration = Duration::from_millis(5);
+
+/// The interruptions of one computation come after 1, 2, 4 ... ticks, and at least this often.
+const TICKS_MAX: u32 = 128;
+
+/// A node's [`Watch`], as the watchdog last saw it.
+struct Watched {
+    running: Weak<AtomicU64>,
+    seen: u64,
+    ticks: u32,
+}
+
+static WATCHED: Mutex<Vec<Watched>> = Mutex::new(Vec::new());
+
+/// Shows the watchdog which process of a node runs.
+#[derive(Debug)]
+pub(super) struct Watch {
+    /// The number of the resumption in the upper half, and the process in the lower one; 0 if none runs.
+    running: Arc<AtomicU64>,
+    resumptions: u32,
+}
+
+impl Watch {
+    #[allow(clippy::disallowed_methods, reason = "the thread only watches")]
+    pub fn new() -> Self {
+        static START: Once = Once::new();
+        START.call_once(|| {
+            thread::spawn(|| {
+                loop {
+                    thread::sleep(TICK);
+                    WATCHED.lock().unwrap_or_else(PoisonError::into_inner).retain_mut(Watched::tick);
+                }
+            });
+        });
+        let running = Arc::default();
+        let watched = Watched { running: Arc::downgrade(&running), seen: 0, ticks: 0 };
+        WATCHED.lock().unwrap_or_else(PoisonError::into_inner).push(watched);
+        Self { running, resumptions: 0 }
+    }
+
+    pub fn begin(&mut self, process: RealPid) {
+        assert!(process.as_raw() > 0, "a signal to another id would reach many processes");
+        self.resumptions = self.resumptions.wrapping_add(1);
+        self.running.store(u64::from(self.resumptions) << 32 | process.as_raw() as u64, Ordering::Relaxed);
+    }
+
+    pub fn end(&self) {
+        self.running.store(0, Ordering::Relaxed);
+    }
+}
+
+impl Watched {
+    /// Returns whether the node still exists.
+    fn tick(&mut self) -> bool {
+        let Some(running) = self.running.upgrade().map(|it| it.load(Ordering::Relaxed)) else { return false };
+        self.ticks = if running != 0 && running == self.seen { self.ticks + 1 } else { 0 };
+        self.seen = running;
+        if self.ticks.is_power_of_two() || self.ticks % TICKS_MAX == TICKS_MAX - 1 {
+            // All other threads are stopped, so the running one gets it. An untraced process would ignore it.
+            let _ = kill(RealPid::from_raw(running as i32), Signal::SIGURG);
+        }
+        true
+    }
+}
