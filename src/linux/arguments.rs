@@ -53,7 +53,8 @@ impl Argument for Fd {
     }
 
     fn show(self, _: Memory, _: u64, text: &mut String) {
-        *text += &if self == Self::WORKING_DIRECTORY { "AT_FDCWD".into() } else { self.0.to_string() };
+        *text +=
+            &if self == Self::WORKING_DIRECTORY { "AT_FDCWD".into() } else { self.0.to_string() };
     }
 }
 
@@ -106,7 +107,11 @@ impl Argument for DataPointer {
         _ = write!(text, "\"{}\"", bytes[..length.min(PREVIEW_MAX)].escape_ascii());
         if length > PREVIEW_MAX {
             // Two runs may differ only in the rest.
-            _ = write!(text, "...#{:08x}", elara_base::primitives::digest::Digest::of(&bytes) as u32);
+            _ = write!(
+                text,
+                "...#{:08x}",
+                elara_base::primitives::digest::Digest::of(&bytes) as u32
+            );
         }
     }
 }

@@ -138,13 +138,20 @@ pub(crate) struct Description {
     pub file: Box<dyn File>,
     /// The access mode and the status flags, as `F_GETFL` returns them.
     pub flags: Cell<i32>,
+    /// The argument of `F_SETOWN`.
+    pub owner: Cell<Pid>,
 }
 
 impl Description {
     /// `flags` are those of `open`. Those that only concern the opening are dropped.
     pub fn new(file: impl File, flags: i32) -> Rc<Self> {
-        let opening = libc::O_CLOEXEC | libc::O_CREAT | libc::O_EXCL | libc::O_NOCTTY | libc::O_TRUNC;
-        Rc::new(Self { file: Box::new(file), flags: Cell::new(flags & !opening) })
+        let opening =
+            libc::O_CLOEXEC | libc::O_CREAT | libc::O_EXCL | libc::O_NOCTTY | libc::O_TRUNC;
+        Rc::new(Self {
+            file: Box::new(file),
+            flags: Cell::new(flags & !opening),
+            owner: Cell::new(0),
+        })
     }
 
     /// Its file, if that has this type.
@@ -154,6 +161,11 @@ impl Description {
 
     pub fn is_non_blocking(&self) -> bool {
         self.flags.get() & libc::O_NONBLOCK != 0
+    }
+
+    /// Whether it only stands for a place in the file tree, after `O_PATH`.
+    pub fn is_path_only(&self) -> bool {
+        self.flags.get() & libc::O_PATH != 0
     }
 
     pub fn may_read(&self) -> bool {

@@ -15,6 +15,7 @@ use elara_base::primitives::time::LocalTime;
 use crate::call::{Call, Progress};
 use crate::calls::exec;
 use crate::calls::futex::Futexes;
+use crate::calls::shared_memory::Segments;
 use crate::clock::Clock;
 use crate::files::{Files, HOME, PageCache};
 use crate::identity::{Identity, USER_NAME};
@@ -22,6 +23,7 @@ use crate::network::{Network, Packet};
 use crate::pipes::StandardStreams;
 use crate::processes::{Pid, Process, Thread};
 use crate::scheduler::Scheduler;
+use crate::terminals::Terminals;
 use crate::timers::Alarms;
 use crate::transport::Tracer;
 use crate::wait_queue::WaitQueue;
@@ -95,6 +97,8 @@ pub struct Kernel {
     pub(crate) files: Files,
     pub(crate) network: Network,
     pub(crate) futexes: Futexes,
+    pub(crate) terminals: Terminals,
+    pub(crate) segments: Segments,
     /// Also the zombies.
     pub(crate) processes: BTreeMap<Pid, Process>,
     pub(crate) threads: BTreeMap<Pid, Thread>,
@@ -131,7 +135,8 @@ impl Kernel {
         assert_eq!(launch.host_names.len(), machine.cluster_size(), "each node has a name");
         // Each part has its own stream, so that another choice of the scheduler changes no random number of the program.
         let seed = machine.random().word();
-        let [mut boot, entropy, scheduling, networking] = [0, 1, 2, 3].map(|part| Stream::new(seed, Purpose::Kernel, part, 0));
+        let [mut boot, entropy, scheduling, networking] =
+            [0, 1, 2, 3].map(|part| Stream::new(seed, Purpose::Kernel, part, 0));
         let identity = Identity { node: machine.id(), names: launch.host_names };
         let files = Files::mount(machine, launch.page_cache).map_err(StartError::Disk)?;
         let (tracer, tracee) = Tracer::start().map_err(StartError::Program)?;
@@ -146,6 +151,8 @@ impl Kernel {
             entropy,
             files,
             futexes: Futexes::default(),
+            terminals: Terminals::default(),
+            segments: Segments::default(),
             processes: BTreeMap::from([(pid, process)]),
             threads: BTreeMap::new(),
             first_process: pid,
@@ -167,10 +174,17 @@ impl Kernel {
         };
         kernel.add_thread(Thread::new(pid, pid, tracee));
         let fixed = ENVIRONMENT.map(|(name, value)| format!("{name}={value}"));
-        let environment = launch.environment.into_iter().chain(fixed).map(String::into_bytes).collect();
+        let environment =
+            launch.environment.into_iter().chain(fixed).map(String::into_bytes).collect();
         let arguments = launch.arguments.iter().map(|word| word.as_bytes().to_vec()).collect();
-        exec::first_program(&mut kernel.call(pid, Progress::default(), machine), arguments, environment)
-            .map_err(|error| StartError::Program(format!("`{}` did not start: {error}", launch.arguments.join(" "))))?;
+        exec::first_program(
+            &mut kernel.call(pid, Progress::default(), machine),
+            arguments,
+            environment,
+        )
+        .map_err(|error| {
+            StartError::Program(format!("`{}` did not start: {error}", launch.arguments.join(" ")))
+        })?;
         Ok(kernel)
     }
 
@@ -216,14 +230,25 @@ impl Kernel {
         let [output, errors] = self.streams.take_output();
         self.busy_output += output.len() + errors.len();
         if self.busy_output > OUTPUT_MAX {
-            self.end.get_or_insert_with(|| format!("it wrote more than {} MB without a pause", OUTPUT_MAX >> 20));
+            self.end.get_or_insert_with(|| {
+                format!("it wrote more than {} MB without a pause", OUTPUT_MAX >> 20)
+            });
         }
         let next_after = self.next_step_at().map(|at| at.since(machine.now()));
-        Step { output, errors, packets, next_after, end: self.end.clone(), refused: self.refused.take() }
+        Step {
+            output,
+            errors,
+            packets,
+            next_after,
+            end: self.end.clone(),
+            refused: self.refused.take(),
+        }
     }
 
     fn may_go_on(&self, machine: &Machine<'_>) -> bool {
-        self.end.is_none() && !self.must_end_step && self.clock.now().since(machine.now()) <= LEAD_MAX
+        self.end.is_none()
+            && !self.must_end_step
+            && self.clock.now().since(machine.now()) <= LEAD_MAX
     }
 
     fn next_step_at(&mut self) -> Option<LocalTime> {
@@ -231,9 +256,14 @@ impl Kernel {
             return Some(self.clock.now());
         }
         (self.busy_calls, self.busy_output) = (0, 0);
-        let threads = self.threads.values().filter(|thread| !self.process(thread.process).is_stopped);
+        let threads =
+            self.threads.values().filter(|thread| !self.process(thread.process).is_stopped);
         let deadlines = threads.filter_map(Thread::deadline);
-        deadlines.chain(self.alarms.next()).chain(self.next_timer()).chain(self.network.next_timeout()).min()
+        deadlines
+            .chain(self.alarms.next())
+            .chain(self.next_timer())
+            .chain(self.network.next_timeout())
+            .min()
     }
 
     /// Does what has become due by a system call, or by the passing of time.
@@ -247,7 +277,12 @@ impl Kernel {
         self.network.advance(now);
     }
 
-    fn call<'a>(&'a mut self, tid: Pid, progress: Progress, machine: &'a mut Machine<'_>) -> Call<'a> {
+    fn call<'a>(
+        &'a mut self,
+        tid: Pid,
+        progress: Progress,
+        machine: &'a mut Machine<'_>,
+    ) -> Call<'a> {
         let thread = self.thread(tid);
         let (pid, memory) = (thread.process, thread.tracee.memory());
         Call { kernel: self, machine: machine.reborrow(), tid, pid, memory, progress, wait: None }

@@ -108,16 +108,27 @@ pub(crate) struct Thread {
 pub(crate) enum ThreadState {
     /// It continues with its own instructions.
     Running,
-    Blocked { request: Request, progress: Progress, wait: Wait },
+    Blocked {
+        request: Request,
+        progress: Progress,
+        wait: Wait,
+    },
     /// The scheduler holds it up until this time.
     Napping(LocalTime),
     /// It waits for a change of memory. It was parked at this [progress](crate::scheduler::Scheduler::progress).
-    Spinning { after: u64 },
+    Spinning {
+        after: u64,
+    },
 }
 
 impl Process {
     /// The first process of a node, with its standard streams.
-    pub fn first(id: Pid, memory: Memory, streams: [Rc<Description>; 3], directories: Directories) -> Self {
+    pub fn first(
+        id: Pid,
+        memory: Memory,
+        streams: [Rc<Description>; 3],
+        directories: Directories,
+    ) -> Self {
         let mut descriptors = Descriptors::new(id);
         for (fd, stream) in (0..).map(Fd).zip(streams) {
             descriptors.insert(fd, stream, false);
@@ -218,12 +229,19 @@ impl Kernel {
 
     /// The living threads of a process, in the order of their creation.
     pub(crate) fn threads_of(&self, process: Pid) -> impl Iterator<Item = &Thread> {
-        self.threads.range(process..).map(|(_, thread)| thread).filter(move |thread| thread.process == process)
+        self.threads
+            .range(process..)
+            .map(|(_, thread)| thread)
+            .filter(move |thread| thread.process == process)
     }
 
     /// The ids of the processes for which the condition holds, with zombies.
     pub(crate) fn processes_where(&self, condition: impl Fn(&Process) -> bool) -> Vec<Pid> {
-        self.processes.values().filter(|process| condition(process)).map(|process| process.id).collect()
+        self.processes
+            .values()
+            .filter(|process| condition(process))
+            .map(|process| process.id)
+            .collect()
     }
 
     pub(crate) fn add_thread(&mut self, thread: Thread) {
@@ -273,7 +291,8 @@ impl Kernel {
         let process = self.processes.get_mut(&pid).expect("it is dying");
         self.tracer.kill(process.memory);
         process.descriptors.close_where(|_, _| true);
-        (process.end, process.is_stopped, process.timers) = (Some(end), false, ProcessTimers::default());
+        (process.end, process.is_stopped, process.timers) =
+            (Some(end), false, ProcessTimers::default());
         if pid == self.first_process {
             self.end.get_or_insert_with(|| match end {
                 End::Exit(code) => format!("it exited with code {code}"),
@@ -286,7 +305,10 @@ impl Kernel {
             match (orphan.end, orphan.parent_death_signal) {
                 (Some(_), _) => _ = self.processes.remove(&child),
                 (None, 0) => {}
-                (None, signal) => self.signal_process(child, SignalInformation::from_process(signal, libc::SI_USER, pid)),
+                (None, signal) => self.signal_process(
+                    child,
+                    SignalInformation::from_process(signal, libc::SI_USER, pid),
+                ),
             }
         }
         self.notify_parent(pid, ChildEvent::Ended(end));
@@ -302,7 +324,9 @@ impl Kernel {
         let action = self.processes.get(&parent).map(|parent| parent.actions.get(libc::SIGCHLD));
         let is_ignored = action.is_none_or(|action| action.handler.0 == libc::SIG_IGN as u64);
         let has_flag = |flag: i32| action.is_some_and(|action| action.flags & flag as u64 != 0);
-        if !is_ignored && signal != 0 && (has_ended || !has_flag(libc::SA_NOCLDSTOP)) || action.is_some() && signal > 0 && signal != libc::SIGCHLD {
+        if !is_ignored && signal != 0 && (has_ended || !has_flag(libc::SA_NOCLDSTOP))
+            || action.is_some() && signal > 0 && signal != libc::SIGCHLD
+        {
             self.signal_process(parent, SignalInformation::about_child(signal, pid, event));
         }
         if has_ended && (is_ignored || has_flag(libc::SA_NOCLDWAIT)) {

@@ -33,7 +33,8 @@ enum Strategy {
     Starvation,
 }
 
-const STRATEGIES: [Strategy; 4] = [Strategy::Turns(3), Strategy::Turns(200), Strategy::Priorities, Strategy::Starvation];
+const STRATEGIES: [Strategy; 4] =
+    [Strategy::Turns(3), Strategy::Turns(200), Strategy::Priorities, Strategy::Starvation];
 
 #[derive(Debug)]
 pub(crate) struct Scheduler {
@@ -62,7 +63,16 @@ pub(crate) struct Polling {
 impl Scheduler {
     pub fn new(mut random: Stream) -> Self {
         let strategy = *random.pick(&STRATEGIES).expect("there are some");
-        Self { random, strategy, turn: 0, priorities: BTreeMap::new(), lowest: 0, starving: None, calls: 0, progress: 0 }
+        Self {
+            random,
+            strategy,
+            turn: 0,
+            priorities: BTreeMap::new(),
+            lowest: 0,
+            starving: None,
+            calls: 0,
+            progress: 0,
+        }
     }
 
     pub fn add(&mut self, thread: Pid) {
@@ -76,12 +86,15 @@ impl Scheduler {
 
     /// Begins the turn of one of these threads.
     pub fn pick(&mut self, runnable: &[Pid]) -> Option<Pid> {
-        let others: Vec<Pid> = runnable.iter().copied().filter(|&it| Some(it) != self.starving).collect();
+        let others: Vec<Pid> =
+            runnable.iter().copied().filter(|&it| Some(it) != self.starving).collect();
         let (thread, turn_max) = match self.strategy {
             _ if runnable.is_empty() => return None,
             Strategy::Turns(turn_max) => (self.random.pick(runnable), turn_max),
             Strategy::Priorities => (runnable.iter().max_by_key(|it| self.priorities[it]), 1),
-            Strategy::Starvation => (self.random.pick(&others).or(runnable.first()), CALLS_PER_CHANGE),
+            Strategy::Starvation => {
+                (self.random.pick(&others).or(runnable.first()), CALLS_PER_CHANGE)
+            }
         };
         self.turn = 1 + self.random.below(turn_max);
         thread.copied()
@@ -90,8 +103,12 @@ impl Scheduler {
     /// Whether the turn of a thread goes on after a call.
     pub fn goes_on(&mut self, thread: Pid) -> bool {
         match self.strategy {
-            Strategy::Priorities if self.random.below(CALLS_PER_CHANGE) == 0 => self.give_way(thread),
-            Strategy::Starvation if self.random.below(CALLS_PER_CHANGE) == 0 => self.starving = Some(thread),
+            Strategy::Priorities if self.random.below(CALLS_PER_CHANGE) == 0 => {
+                self.give_way(thread)
+            }
+            Strategy::Starvation if self.random.below(CALLS_PER_CHANGE) == 0 => {
+                self.starving = Some(thread)
+            }
             _ => {}
         }
         self.turn = self.turn.saturating_sub(1);
@@ -106,7 +123,13 @@ impl Scheduler {
     }
 
     /// For how long a thread is held up after a call. `has_result` means that it has blocked or returned more than 0.
-    pub fn nap_after(&mut self, thread: Pid, polling: &mut Polling, request: &Request, has_result: bool) -> Option<Duration> {
+    pub fn nap_after(
+        &mut self,
+        thread: Pid,
+        polling: &mut Polling,
+        request: &Request,
+        has_result: bool,
+    ) -> Option<Duration> {
         let call = (request.number, request.arguments[0]);
         if has_result {
             *polling = Polling::default();
@@ -119,7 +142,9 @@ impl Scheduler {
             polling.recent.rotate_right(1);
             polling.recent[0] = call;
         }
-        let is_held_up = self.starving == Some(thread) && self.priorities.len() > 1 && self.random.below(STARVING.0) == 0;
+        let is_held_up = self.starving == Some(thread)
+            && self.priorities.len() > 1
+            && self.random.below(STARVING.0) == 0;
         is_held_up.then(|| self.random.duration(Duration::ZERO, STARVING.1))
     }
 }
@@ -131,7 +156,8 @@ mod tests {
     use super::*;
 
     fn scheduler(strategy: Strategy) -> Scheduler {
-        let mut scheduler = Scheduler { strategy, ..Scheduler::new(Stream::new(1, Purpose::Kernel, 0, 0)) };
+        let mut scheduler =
+            Scheduler { strategy, ..Scheduler::new(Stream::new(1, Purpose::Kernel, 0, 0)) };
         [1, 2, 3].into_iter().for_each(|thread| scheduler.add(thread));
         scheduler
     }
@@ -170,8 +196,11 @@ mod tests {
     fn only_a_thread_that_repeats_its_calls_takes_naps() {
         let naps = |argument: fn(u64) -> u64| {
             let (mut scheduler, mut polling) = (scheduler(Strategy::Turns(3)), Polling::default());
-            let requests = (0..100).map(|index| Request { number: 7, arguments: [argument(index); 6] });
-            requests.filter_map(|it| scheduler.nap_after(1, &mut polling, &it, false)).collect::<Vec<_>>()
+            let requests =
+                (0..100).map(|index| Request { number: 7, arguments: [argument(index); 6] });
+            requests
+                .filter_map(|it| scheduler.nap_after(1, &mut polling, &it, false))
+                .collect::<Vec<_>>()
         };
         assert_eq!(naps(|index| index % 2), [NAP.0, 2 * NAP.0, 3 * NAP.0]);
         assert_eq!(naps(|index| index), []);

@@ -25,8 +25,10 @@ pub(crate) const PENDING_MAX: usize = 4_096;
 /// The size of a `siginfo_t`.
 pub(crate) const INFORMATION_SIZE: usize = 128;
 
-const STOPPING: SignalSet = SignalSet::of(&[libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU]);
-const HARMLESS: SignalSet = SignalSet::of(&[libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH]);
+const STOPPING: SignalSet =
+    SignalSet::of(&[libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU]);
+const HARMLESS: SignalSet =
+    SignalSet::of(&[libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH]);
 pub(crate) const UNCATCHABLE: SignalSet = SignalSet::of(&[libc::SIGKILL, libc::SIGSTOP]);
 
 /// A `sigset_t` of the kernel.
@@ -90,7 +92,10 @@ impl Actions {
     pub fn on_exec(&mut self) {
         for action in &mut self.0 {
             let is_ignored = action.handler.0 == libc::SIG_IGN as u64;
-            *action = Action { handler: if is_ignored { action.handler } else { Pointer::NULL }, ..Action::default() };
+            *action = Action {
+                handler: if is_ignored { action.handler } else { Pointer::NULL },
+                ..Action::default()
+            };
         }
     }
 
@@ -159,7 +164,9 @@ impl PendingSignals {
     /// Takes the lowest signal of a set.
     fn take(&mut self, wanted: SignalSet) -> Option<SignalInformation> {
         let signals = self.0.iter().map(SignalInformation::signal).enumerate();
-        let (index, _) = signals.filter(|(_, signal)| wanted.contains(*signal)).min_by_key(|(_, signal)| *signal)?;
+        let (index, _) = signals
+            .filter(|(_, signal)| wanted.contains(*signal))
+            .min_by_key(|(_, signal)| *signal)?;
         Some(self.0.remove(index))
     }
 
@@ -169,7 +176,8 @@ impl PendingSignals {
 }
 
 pub(crate) fn signal_name(signal: i32) -> String {
-    nix::sys::signal::Signal::try_from(signal).map_or_else(|_| format!("signal {signal}"), |it| it.to_string())
+    nix::sys::signal::Signal::try_from(signal)
+        .map_or_else(|_| format!("signal {signal}"), |it| it.to_string())
 }
 
 impl Kernel {
@@ -243,8 +251,13 @@ impl Kernel {
     pub(crate) fn act_on_signals(&mut self, pid: Pid) {
         let process = self.process(pid);
         let shared = process.pending.set().0;
-        let due = self.threads_of(pid).fold(0, |due, thread| due | (shared | thread.pending.set().0) & !thread.mask.0);
-        for signal in (1..=SIGNAL_MAX).take_while(|_| due != 0).filter(|&signal| SignalSet(due).contains(signal)) {
+        let due = self
+            .threads_of(pid)
+            .fold(0, |due, thread| due | (shared | thread.pending.set().0) & !thread.mask.0);
+        for signal in (1..=SIGNAL_MAX)
+            .take_while(|_| due != 0)
+            .filter(|&signal| SignalSet(due).contains(signal))
+        {
             let process = self.process_mut(pid);
             match process.actions.disposition(signal) {
                 Disposition::Handle => continue,
@@ -286,9 +299,14 @@ impl Kernel {
     /// Makes a thread continue in the handlers of its signals. The first decides whether an `interrupted` call is repeated.
     pub(crate) fn deliver_signals(&mut self, tid: Pid, mut interrupted: Option<&Request>) {
         let pid = self.thread(tid).process;
-        while self.is_interrupted(tid) && self.process(pid).dying.is_none() && !self.process(pid).is_stopped {
+        while self.is_interrupted(tid)
+            && self.process(pid).dying.is_none()
+            && !self.process(pid).is_stopped
+        {
             let information = self.take_signal(tid, self.deliverable(tid)).expect("it is pending");
-            let restarts = self.process(pid).actions.get(information.signal()).flags & libc::SA_RESTART as u64 != 0;
+            let restarts = self.process(pid).actions.get(information.signal()).flags
+                & libc::SA_RESTART as u64
+                != 0;
             if let Some(request) = interrupted.take().filter(|_| restarts) {
                 self.thread_mut(tid).tracee.restart(request);
             }
@@ -300,27 +318,44 @@ impl Kernel {
     pub(crate) fn deliver_fault(&mut self, tid: Pid, fault: &siginfo_t) {
         let (thread, signal) = (self.thread(tid), fault.si_signo);
         let pid = thread.process;
-        if thread.mask.contains(signal) || self.process(pid).actions.disposition(signal) != Disposition::Handle {
+        if thread.mask.contains(signal)
+            || self.process(pid).actions.disposition(signal) != Disposition::Handle
+        {
             return self.kill(pid, End::Signal(signal));
         }
         self.enter_handler(tid, signal, &signal.to_le_bytes(), Some(fault));
     }
 
-    fn enter_handler(&mut self, tid: Pid, signal: i32, information: &[u8], fault: Option<&siginfo_t>) {
+    fn enter_handler(
+        &mut self,
+        tid: Pid,
+        signal: i32,
+        information: &[u8],
+        fault: Option<&siginfo_t>,
+    ) {
         let pid = self.thread(tid).process;
         let actions = &mut self.process_mut(pid).actions;
-        assert_eq!(actions.disposition(signal), Disposition::Handle, "other signals take effect at once");
+        assert_eq!(
+            actions.disposition(signal),
+            Disposition::Handle,
+            "other signals take effect at once"
+        );
         let Action { handler, flags, restorer, mask } = actions.get(signal);
         if flags & u64::from(libc::SA_RESETHAND as u32) != 0 {
             actions.0[signal as usize - 1].handler = Pointer::NULL;
         }
         let thread = self.threads.get_mut(&tid).expect("it runs");
         let own_mask = thread.saved_mask.take().unwrap_or(thread.mask).0;
-        let frame = SignalFrame { signal, handler, flags, restorer, mask: own_mask, information, fault };
+        let frame =
+            SignalFrame { signal, handler, flags, restorer, mask: own_mask, information, fault };
         if self.tracer.enter_handler(&mut thread.tracee, &frame).is_err() {
             return self.kill(pid, End::Signal(libc::SIGSEGV));
         }
-        let itself = if flags & libc::SA_NODEFER as u64 == 0 { SignalSet::of(&[signal]) } else { SignalSet::EMPTY };
+        let itself = if flags & libc::SA_NODEFER as u64 == 0 {
+            SignalSet::of(&[signal])
+        } else {
+            SignalSet::EMPTY
+        };
         let during = SignalSet(thread.mask.0 | mask.0 | itself.0);
         self.set_mask(tid, during);
     }
@@ -329,7 +364,10 @@ impl Kernel {
 impl Call<'_> {
     /// Sends a signal to the calling thread, as the consequence of its call.
     pub fn raise(&mut self, signal: i32) {
-        self.kernel.signal_thread(self.tid, SignalInformation::from_process(signal, libc::SI_USER, self.pid));
+        self.kernel.signal_thread(
+            self.tid,
+            SignalInformation::from_process(signal, libc::SI_USER, self.pid),
+        );
     }
 
     /// Reads a `sigset_t` of this size.

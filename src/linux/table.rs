@@ -24,7 +24,10 @@ struct Row {
 #[derive(Debug)]
 enum Treatment {
     /// A handler answers it.
-    Emulated { run: fn(&mut Call<'_>, [u64; 6]) -> Result<i64>, show: fn(Memory, [u64; 6]) -> String },
+    Emulated {
+        run: fn(&mut Call<'_>, [u64; 6]) -> Result<i64>,
+        show: fn(Memory, [u64; 6]) -> String,
+    },
     /// The real kernel executes it, without a stop. Contains the reason why that is safe and repeatable.
     Native(&'static str),
     /// It fails. Contains advice, which the report shows if the program then ends.
@@ -61,7 +64,9 @@ pub(crate) fn run(call: &mut Call<'_>, request: &Request) -> Result<i64> {
     };
     match treatment {
         Treatment::Emulated { run, .. } => run(call, request.arguments),
-        Treatment::Refused(error, advice) => Err(call.refuse(format!("`{name}` ({advice})"), *error)),
+        Treatment::Refused(error, advice) => {
+            Err(call.refuse(format!("`{name}` ({advice})"), *error))
+        }
         Treatment::Absent(_) => Err(ENOSYS),
         Treatment::Native(_) => unreachable!("the filter lets `{name}` pass"),
     }
@@ -70,7 +75,9 @@ pub(crate) fn run(call: &mut Call<'_>, request: &Request) -> Result<i64> {
 /// A call with its arguments, as in `strace`.
 pub(crate) fn show(request: &Request, memory: Memory) -> String {
     match row(request.number) {
-        Some(Row { name, treatment: Treatment::Emulated { show, .. } }) => format!("{name}({})", show(memory, request.arguments)),
+        Some(Row { name, treatment: Treatment::Emulated { show, .. } }) => {
+            format!("{name}({})", show(memory, request.arguments))
+        }
         Some(Row { name, .. }) => format!("{name}(...)"),
         None => format!("syscall({}, ...)", request.number),
     }
@@ -78,7 +85,9 @@ pub(crate) fn show(request: &Request, memory: Memory) -> String {
 
 /// The numbers of the calls that the filter lets pass.
 pub(crate) fn native_calls() -> impl Iterator<Item = u32> {
-    let is_native = |number: &u32| matches!(row((*number).into()), Some(Row { treatment: Treatment::Native(_), .. }));
+    let is_native = |number: &u32| {
+        matches!(row((*number).into()), Some(Row { treatment: Treatment::Native(_), .. }))
+    };
     (0..ROWS.len() as u32).filter(is_native)
 }
 
@@ -116,7 +125,8 @@ mod tests {
     #[test]
     #[cfg(target_arch = "x86_64")]
     fn the_rows_are_the_calls_of_linux() {
-        let missing: Vec<Sysno> = Sysno::iter().filter(|call| row(call.id().into()).is_none()).collect();
+        let missing: Vec<Sysno> =
+            Sysno::iter().filter(|call| row(call.id().into()).is_none()).collect();
         assert_eq!(missing, []);
         assert_eq!(rows().count(), Sysno::iter().count(), "a row has a name that Linux lacks");
     }

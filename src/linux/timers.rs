@@ -77,8 +77,13 @@ impl Kernel {
     }
 
     pub(crate) fn expire_timers(&mut self) {
-        let timers = self.processes.values().flat_map(|process| process.timers.iter().map(|it| (process.id, it)));
-        let due = timers.filter(|(pid, (_, timer))| timer.at.is_some_and(|at| at <= self.timer_time(*pid, timer.clock)));
+        let timers = self
+            .processes
+            .values()
+            .flat_map(|process| process.timers.iter().map(|it| (process.id, it)));
+        let due = timers.filter(|(pid, (_, timer))| {
+            timer.at.is_some_and(|at| at <= self.timer_time(*pid, timer.clock))
+        });
         for (pid, id) in due.map(|(pid, (id, _))| (pid, *id)).collect::<Vec<_>>() {
             self.expire(pid, id);
         }
@@ -89,7 +94,9 @@ impl Kernel {
         let timer = self.process_mut(pid).timers.get_mut(&id).expect("it is due");
         let at = timer.at.expect("it is due");
         let missed = (now.saturating_sub(at)).as_nanos().checked_div(timer.interval.as_nanos());
-        timer.at = missed.map(|missed| at + Duration::from_nanos(((missed + 1) * timer.interval.as_nanos()) as u64));
+        timer.at = missed.map(|missed| {
+            at + Duration::from_nanos(((missed + 1) * timer.interval.as_nanos()) as u64)
+        });
         assert!(timer.at.is_none_or(|at| at > now), "a timer expires once at a time");
         timer.overrun = missed.unwrap_or(0).min(i32::MAX as u128) as i32;
         let Some(mut information) = timer.signal.clone() else { return };

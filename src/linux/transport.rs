@@ -32,8 +32,8 @@ pub(crate) use self::arch::{ELF_MACHINE, MACHINE_NAME};
 pub(crate) use self::signal_frame::SignalFrame;
 pub use self::start::check_machine;
 pub(crate) use self::start::{STACK_BYTES, set_limit};
-pub(crate) use self::stub::{ARGUMENTS_MAX, ClockPage};
 use self::stub::Stub;
+pub(crate) use self::stub::{ARGUMENTS_MAX, ClockPage};
 use self::watchdog::Watch;
 use crate::errno::{EFAULT, ESRCH, Errno, Result};
 use crate::identity::{GROUP, USER};
@@ -272,14 +272,21 @@ impl Tracer {
         file: BorrowedFd<'_>,
         using: impl FnOnce(&mut Self, &mut Tracee) -> Result<T>,
     ) -> Result<T> {
-        let (files, mut space) = ([file], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
+        let (files, mut space) =
+            ([file], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
         let mut rights = SendAncillaryBuffer::new(&mut space);
         assert!(rights.push(SendAncillaryMessage::ScmRights(&files)), "there is room for one");
-        rustix::net::sendmsg(self.control.as_fd(), &[IoSlice::new(&[])], &mut rights, SendFlags::DONTWAIT)
-            .map_err(|error| Errno::from_number(error.raw_os_error()))?;
+        rustix::net::sendmsg(
+            self.control.as_fd(),
+            &[IoSlice::new(&[])],
+            &mut rights,
+            SendFlags::DONTWAIT,
+        )
+        .map_err(|error| Errno::from_number(error.raw_os_error()))?;
         // A `msghdr` with only a control buffer, which follows it.
         let header = tracee.stub + stub::SCRATCH;
-        self.stub.write_scratch(&Structure::zeroed(56).set(32, (header + 56).0).set(40, 24_u64).0)?;
+        self.stub
+            .write_scratch(&Structure::zeroed(56).set(32, (header + 56).0).set(40, 24_u64).0)?;
         let flags = (libc::MSG_CMSG_CLOEXEC | libc::MSG_DONTWAIT) as u64;
         self.execute(tracee, libc::SYS_recvmsg, &[CONTROL_FD, header.0, flags])?;
         let result = using(self, tracee);
@@ -289,10 +296,17 @@ impl Tracer {
         result
     }
 
-    pub fn map(&mut self, tracee: &mut Tracee, file: BorrowedFd<'_>, mapping: Mapping) -> Result<Pointer> {
+    pub fn map(
+        &mut self,
+        tracee: &mut Tracee,
+        file: BorrowedFd<'_>,
+        mapping: Mapping,
+    ) -> Result<Pointer> {
         let Mapping { address, length, protection, flags, offset } = mapping;
-        let arguments = [address.0, length as u64, protection as u64, flags as u64, LENT_FD, offset];
-        self.lend(tracee, file, |tracer, tracee| tracer.execute(tracee, libc::SYS_mmap, &arguments)).map(Pointer)
+        let arguments =
+            [address.0, length as u64, protection as u64, flags as u64, LENT_FD, offset];
+        self.lend(tracee, file, |tracer, tracee| tracer.execute(tracee, libc::SYS_mmap, &arguments))
+            .map(Pointer)
     }
 
     pub fn unmap(&mut self, tracee: &mut Tracee, address: Pointer, length: usize) -> Result {
@@ -300,7 +314,13 @@ impl Tracer {
     }
 
     /// Creates a thread or a process, whose call returns 0. Of `flags`, only those about memory and threads count.
-    pub fn clone(&mut self, parent: &mut Tracee, flags: i32, stack: Pointer, tls: u64) -> Result<Tracee> {
+    pub fn clone(
+        &mut self,
+        parent: &mut Tracee,
+        flags: i32,
+        stack: Pointer,
+        tls: u64,
+    ) -> Result<Tracee> {
         let is_thread = flags & libc::CLONE_THREAD != 0;
         let kind = if is_thread {
             libc::CLONE_THREAD | libc::CLONE_SIGHAND | libc::CLONE_FILES
@@ -347,7 +367,8 @@ impl Tracer {
         tracee.registers = arch::with_result(ptrace::getregs(tracee.id)?, 0);
         self.map_stub(tracee)?;
         // The stack has the number of arguments, the two vectors with their zeros, and then the auxiliary vector.
-        let mut at = arch::stack_pointer(&tracee.registers) + 8 * (arguments.len() + environment.len() + 3);
+        let mut at =
+            arch::stack_pointer(&tracee.registers) + 8 * (arguments.len() + environment.len() + 3);
         let memory = tracee.memory();
         loop {
             let entry = memory.structure(at, 16)?;
@@ -368,7 +389,8 @@ impl Tracer {
         assert!(tracee.stub.is_null(), "a process has one stub");
         let at = arch::program_counter(&tracee.registers);
         let instructions = ptrace::read(tracee.id, at.0 as AddressType)?;
-        let gadget = i64::from_le_bytes(*arch::CODE.first_chunk().expect("it begins with the gadget"));
+        let gadget =
+            i64::from_le_bytes(*arch::CODE.first_chunk().expect("it begins with the gadget"));
         ptrace::write(tracee.id, at.0 as AddressType, gadget)?;
         // The thread may still be within `execve`, whose result would replace a register.
         let trapping = arch::with_program_counter(tracee.registers, at + arch::CALL_LENGTH);
@@ -414,7 +436,8 @@ impl Tracee {
             }
             WaitStatus::Stopped(_, signal) if FAULTS.contains(&signal) => {
                 let fault = ptrace::getsiginfo(self.id)?;
-                let is_step = signal == Signal::SIGTRAP && arch::STEP_CODES.contains(&fault.si_code);
+                let is_step =
+                    signal == Signal::SIGTRAP && arch::STEP_CODES.contains(&fault.si_code);
                 // A signal from another process has no positive code.
                 (fault.si_code > 0 && !is_step).then(|| Halt::Fault(Box::new(fault)))
             }

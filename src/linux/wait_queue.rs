@@ -14,16 +14,20 @@ pub(crate) struct WaitQueue(Rc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     wake_ups: Cell<u64>,
-    /// The queues that are woken with this one. They must not form a cycle.
-    followers: RefCell<Vec<Weak<Self>>>,
+    observers: RefCell<Vec<Weak<dyn Observer>>>,
+}
+
+/// Something that acts at once when a queue is woken. It may wake other queues, but not in a cycle.
+pub(crate) trait Observer {
+    fn on_wake(self: Rc<Self>, queue: &WaitQueue);
 }
 
 impl WaitQueue {
     pub fn wake(&self) {
         self.0.wake_ups.set(self.wake_ups() + 1);
-        self.0.followers.borrow_mut().retain(|follower| {
-            follower.upgrade().map(Self).inspect(Self::wake).is_some()
-        });
+        for observer in self.0.observers.borrow().iter().filter_map(Weak::upgrade) {
+            observer.on_wake(self);
+        }
     }
 
     /// How often it was woken.
@@ -31,12 +35,11 @@ impl WaitQueue {
         self.0.wake_ups.get()
     }
 
-    /// From now on, each wake-up also wakes `follower`, as long as that exists.
-    pub fn forward_to(&self, follower: &Self) {
-        assert!(!self.is(follower), "a queue does not follow itself");
-        let mut followers = self.0.followers.borrow_mut();
-        followers.retain(|it| it.strong_count() > 0);
-        followers.push(Rc::downgrade(&follower.0));
+    /// From now on, each wake-up calls the observer, as long as that exists.
+    pub fn add_observer(&self, observer: &Rc<impl Observer + 'static>) {
+        let mut observers = self.0.observers.borrow_mut();
+        observers.retain(|it| it.strong_count() > 0);
+        observers.push(Rc::downgrade(observer) as Weak<dyn Observer>);
     }
 
     pub fn is(&self, other: &Self) -> bool {

@@ -1,4 +1,4 @@
-//! Checks before a run that the command of a program can be started.
+//! The command of a program: how it is started, and a check before the run that it can be.
 //!
 //! A command that does not exist is a mistake in the input. Without this check it would look like a program that ends at once,
 //! which is a violation. The command is never executed here: its first words are read as a shell reads them. If only a shell can
@@ -17,6 +17,42 @@ use crate::protocol::excerpt;
 
 /// The number of bytes in which Linux looks for the line `#!interpreter`; see execve(2).
 const FIRST_LINE_MAX: u64 = 255;
+
+/// The arguments that run a command in a shell, and the variables that the program gets from elara's user.
+pub(crate) fn in_shell(command: &str) -> (Vec<String>, Vec<String>) {
+    let command = with_absolute_paths(command, &env::current_dir().unwrap_or_default());
+    let arguments = vec!["/bin/sh".to_owned(), "-c".to_owned(), format!("exec env {command}")];
+    let search_path = env::var_os("PATH").map(|path| format!("PATH={}", path.to_string_lossy()));
+    // `elara-claims` does nothing without this variable, and `elara-tokio` sets it to the name of a service.
+    (arguments, search_path.into_iter().chain(["ELARA_NODE=".to_owned()]).collect())
+}
+
+/// Converts file names in a command to absolute paths, because the program runs in another folder. A name within quotes is taken
+/// for a word of an inner command, as in `sh -c '...'`, so its path is quoted for both shells.
+fn with_absolute_paths(command: &str, folder: &Path) -> String {
+    let mut open_quote = None;
+    let full = |word: &str| {
+        let path = folder.join(word);
+        let is_file = word.contains(['/', '.']) && quoted(word) == word && path.exists();
+        let path = quoted(&path.to_string_lossy());
+        let full = match open_quote {
+            _ if !is_file => word.to_owned(),
+            None => path,
+            Some(quote) => format!("{quote}{}{quote}", quoted(&path)),
+        };
+        let mut characters = word.chars();
+        while let Some(character) = characters.next() {
+            match (open_quote, character) {
+                (None | Some('"'), '\\') => _ = characters.next(),
+                (None, '"' | '\'') => open_quote = Some(character),
+                (Some(quote), _) if quote == character => open_quote = None,
+                _ => {}
+            }
+        }
+        full
+    };
+    command.split(' ').map(full).collect::<Vec<_>>().join(" ")
+}
 
 /// Checks that the first word of a command, after its variables, is a file that can be executed.
 ///

@@ -18,27 +18,25 @@ use elara_base::node::{self, Node, ReplyToken, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::sorted::SortedMap;
-use elara_base::primitives::time::LocalTime;
 use elara_base::words::count_of;
+use elara_linux::{Kernel, Launch, Packet, PageCache, StartError, Step};
 
-use crate::connection::{Segment, SegmentContent};
-use crate::datagrams::Datagram;
 use crate::names::NodeNames;
 use crate::program::output::{Output, error_message};
 use crate::program::setup::{FirstStages, Stage};
 use crate::protocol::checker::REJECTED;
 use crate::protocol::{Message, Protocol, excerpt};
-use crate::sandbox::{Pause, Sandbox, StartError, Starter, Step};
 use crate::services::Services;
 use crate::topology::TOPOLOGIES;
+use crate::{call_notes, command};
 
 /// The prefix of the stop reason if a program has ended. [`Exit`](crate::exit::Exit) checks it.
 pub(crate) const ENDED: &str = "the program ended: ";
 
 /// The program of a run, and its surroundings.
 pub struct ProgramSettings {
-    /// Starts the program.
-    pub start: Starter,
+    /// The command for a shell that starts the program.
+    pub command: String,
     /// The form of its requests and replies.
     pub protocol: Protocol,
     /// The names of the nodes.
@@ -52,9 +50,15 @@ pub struct ProgramSettings {
 impl ProgramSettings {
     /// The settings of a service on tokio: it may write log lines to its output, and gets the operations of clients unchanged.
     #[must_use]
-    pub fn of_service(start: Starter) -> Self {
+    pub fn of_service(command: String) -> Self {
         let (protocol, names) = (Protocol::Service, NodeNames::Numbered);
-        Self { start, protocol, names, topology: TOPOLOGIES[0], service_delay: Default::default() }
+        Self {
+            command,
+            protocol,
+            names,
+            topology: TOPOLOGIES[0],
+            service_delay: Default::default(),
+        }
     }
 
     /// The nodes of a run, each of which runs the program.
@@ -77,6 +81,8 @@ struct SharedState {
     /// For each node, the number of its requests since one of them was answered.
     unanswered: SortedMap<NodeId, u64>,
     has_answered: bool,
+    /// What each node has in its memory when its program is killed.
+    page_caches: SortedMap<NodeId, PageCache>,
 }
 
 impl SharedState {
@@ -104,10 +110,8 @@ struct Program {
     id: NodeId,
     settings: Rc<ProgramSettings>,
     shared: Rc<RefCell<SharedState>>,
-    guest: Option<Box<dyn Sandbox>>,
+    kernel: Option<Kernel>,
     output: Output,
-    /// The deadline of [`Timer::Retransmit`].
-    retransmit_at: Option<LocalTime>,
     stage: Rc<Cell<Stage>>,
     /// The requests that arrived during the setup.
     early_requests: Vec<Request>,
@@ -123,20 +127,17 @@ struct Program {
 /// A message between two programs.
 #[derive(Clone, PartialEq, Hash)]
 pub enum ProgramMessage {
-    /// A line of the program's output. It is boxed, because segments are much smaller.
+    /// A line of the program's output. It is boxed, because packets are much smaller.
     Line(Box<Message>),
-    /// A TCP segment.
-    Segment(Segment),
-    /// A UDP datagram.
-    Datagram(Datagram),
+    /// A segment of TCP or a datagram.
+    Packet(Packet),
 }
 
 impl fmt::Debug for ProgramMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line(message) => message.fmt(f),
-            Self::Segment(segment) => segment.fmt(f),
-            Self::Datagram(datagram) => datagram.fmt(f),
+            Self::Packet(packet) => packet.fmt(f),
         }
     }
 }
@@ -145,37 +146,23 @@ impl node::Message for ProgramMessage {
     fn kind(&self) -> &'static str {
         match self {
             Self::Line(message) => message.kind(),
-            Self::Datagram(_) => "udp",
-            Self::Segment(Segment { content, .. }) => match content {
-                SegmentContent::Open(_) => "tcp-open",
-                SegmentContent::Reset => "tcp-reset",
-                SegmentContent::Data { bytes, is_last: false, .. } if bytes.is_empty() => "tcp-ack",
-                SegmentContent::Data { .. } => "tcp-data",
-            },
+            Self::Packet(packet) => packet.kind(),
         }
     }
 
     fn size(&self) -> usize {
         match self {
             Self::Line(message) => message.size(),
-            Self::Datagram(datagram) => datagram.size(),
-            Self::Segment(Segment { content: SegmentContent::Data { bytes, .. }, .. }) => {
-                HEADER + bytes.len()
-            }
-            Self::Segment(_) => HEADER,
+            Self::Packet(packet) => packet.size(),
         }
     }
 }
 
-const HEADER: usize = 40;
-
 /// A timer of a program's node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
-    /// The earliest deadline of a thread.
+    /// The next step of the kernel.
     Wake,
-    /// The retransmission timeout of a connection.
-    Retransmit,
     /// The arrival of a message at a service, or of its response.
     Arrival(u64),
     /// The next look at the setup of the other nodes, after this time.
@@ -192,9 +179,8 @@ impl Program {
             id,
             settings,
             shared,
-            guest: None,
+            kernel: None,
             output: Output::default(),
-            retransmit_at: None,
             stage: Rc::default(),
             early_requests: Vec::new(),
             stray_reply: None,
@@ -206,67 +192,58 @@ impl Program {
 
     /// Delivers a line, if there is one, runs the program, and handles its output.
     fn step(&mut self, line: Option<&str>, ctx: &mut Context<'_, Self>) {
-        if let (Some(guest), Some(line)) = (&mut self.guest, line) {
-            guest.write(line);
+        let Some(kernel) = &mut self.kernel else { return };
+        if let Some(line) = line {
+            kernel.write_input(format!("{line}\n").as_bytes());
         }
-        while let Some(guest) = &mut self.guest {
-            let Step { pause, output, errors, end, refused_call } = guest.run(ctx.machine());
-            let may_continue = self.send_network_output(ctx);
-            for line in errors.lines() {
-                ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine));
-            }
-            if let Some(call) = refused_call {
-                ctx.note(|| Note::from(format!("cannot call {call}")).kind(NoteKind::Routine));
-            }
-            self.output.add_errors(&errors);
-            let lines = self.output.complete_lines(&output);
-            // `elara-claims` and `elara-tokio` write an empty line before each of their own.
-            let mut lines = lines.split('\n').filter(|line| !line.trim().is_empty());
-            if let Err(offence) = lines.try_for_each(|line| self.handle_line(line, ctx)) {
-                return self.reject(&offence, ctx);
-            }
-            if let Some(end) = end {
-                let mut reason = match error_message(&errors) {
-                    Some(line) => format!("{end} ({})", excerpt(line)),
-                    None => end,
-                };
-                if let Some(call) = refused_call {
-                    reason = format!("{reason}; elara had refused {call}");
-                }
-                // To exit is a correct reaction to a failed write or sync.
-                if self.guest.take().is_some_and(|guest| guest.has_disk_error()) {
-                    return ctx.stop(interned(&format!("after a disk error, {reason}")));
-                }
-                return self.fail(&reason, ctx);
-            }
-            match pause {
-                Pause::Sync => {}
-                Pause::Idle(_) if may_continue => {}
-                Pause::Idle(Some(after)) => {
-                    return ctx.set_timer(Timer::Wake, after.max(DELAY_MIN));
-                }
-                Pause::Idle(None) => return ctx.cancel_timer(Timer::Wake),
-            }
+        let Step { output, errors, packets, next_after, end, refused } = kernel.step(ctx.machine());
+        for (to, packet) in packets {
+            ctx.send(to, ProgramMessage::Packet(packet));
+        }
+        let errors = String::from_utf8_lossy(&errors);
+        for line in errors.lines() {
+            ctx.note(|| Note::from(format!("writes: {line}")).kind(NoteKind::Routine));
+        }
+        if let Some(what) = &refused {
+            ctx.note(|| Note::from(format!("is refused {what}")).kind(NoteKind::Routine));
+        }
+        self.output.add_errors(&errors);
+        let lines = self.output.complete_lines(&String::from_utf8_lossy(&output));
+        // `elara-claims` and `elara-tokio` write an empty line before each of their own.
+        let mut lines = lines.split('\n').filter(|line| !line.trim().is_empty());
+        if let Err(offence) = lines.try_for_each(|line| self.handle_line(line, ctx)) {
+            return self.reject(&offence, ctx);
+        }
+        match (end, next_after) {
+            (Some(end), _) => self.on_end(end, &errors, refused, ctx),
+            (None, Some(after)) => ctx.set_timer(Timer::Wake, after.max(DELAY_MIN)),
+            (None, None) => ctx.cancel_timer(Timer::Wake),
         }
     }
 
-    /// Sends the program's TCP and UDP output. Returns whether this may have unblocked the program.
-    fn send_network_output(&mut self, ctx: &mut Context<'_, Self>) -> bool {
-        let Some(guest) = &mut self.guest else { return false };
-        let now = ctx.now();
-        let may_continue = guest.send(now, &mut |to, message| ctx.send(to, message));
-        let at = guest.retransmit_at();
-        if std::mem::replace(&mut self.retransmit_at, at) != at {
-            match at {
-                Some(at) => ctx.set_timer(Timer::Retransmit, at.since(now).max(DELAY_MIN)),
-                None => ctx.cancel_timer(Timer::Retransmit),
-            }
+    /// Stops the node after its program has ended. The arguments are those of its last [`Step`].
+    fn on_end(
+        &mut self,
+        mut reason: String,
+        errors: &str,
+        refused: Option<String>,
+        ctx: &mut Context<'_, Self>,
+    ) {
+        if let Some(line) = error_message(errors) {
+            reason = format!("{reason} ({})", excerpt(line));
         }
-        may_continue
+        if let Some(what) = refused {
+            reason = format!("{reason}; elara had refused {what}");
+        }
+        // To exit is a correct reaction to a failed write or sync.
+        if self.kernel.take().is_some_and(|kernel| kernel.has_disk_error()) {
+            return ctx.stop(interned(&format!("after a disk error, {reason}")));
+        }
+        self.fail(&reason, ctx);
     }
 
     fn fail(&mut self, reason: &str, ctx: &mut Context<'_, Self>) {
-        (self.guest, self.failure) = (None, Some("has ended"));
+        (self.kernel, self.failure) = (None, Some("has ended"));
         ctx.stop(interned(&format!("{ENDED}{reason}")));
     }
 
@@ -276,7 +253,7 @@ impl Program {
             // It has no checker of the protocol.
             return self.fail(&format!("it {offence}"), ctx);
         }
-        (self.guest, self.failure) = (None, Some("was stopped"));
+        (self.kernel, self.failure) = (None, Some("was stopped"));
         ctx.stop(interned(&format!("{REJECTED}{offence}")));
     }
 
@@ -310,9 +287,14 @@ impl Node for Program {
         let mut shared = self.shared.borrow_mut();
         shared.unanswered.remove(&self.id);
         shared.first_stages.add(self.id, &self.stage);
+        let page_cache = shared.page_caches.entry(self.id).or_default().clone();
         drop(shared);
-        match (self.settings.start)(ctx.machine()) {
-            Ok(guest) => self.guest = Some(guest),
+        let (arguments, environment) = command::in_shell(&self.settings.command);
+        let host_names = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
+        let notes_calls = call_notes::are_enabled();
+        let launch = Launch { arguments, environment, host_names, page_cache, notes_calls };
+        match Kernel::start(launch, ctx.machine()) {
+            Ok(kernel) => self.kernel = Some(kernel),
             Err(StartError::Disk(error)) => {
                 return ctx.stop(interned(&format!("its files cannot be read: {error}")));
             }
@@ -322,31 +304,27 @@ impl Node for Program {
     }
 
     fn on_message(&mut self, from: NodeId, message: ProgramMessage, ctx: &mut Context<'_, Self>) {
-        let is_visible = match (message, &mut self.guest) {
-            (ProgramMessage::Line(message), _) => return self.deliver(&message, ctx),
-            (message, Some(guest)) => guest.receive(from, message, ctx.now()),
-            (_, None) => return,
-        };
-        if is_visible || self.send_network_output(ctx) {
-            self.step(None, ctx);
+        match (message, &mut self.kernel) {
+            (ProgramMessage::Line(message), _) => self.deliver(&message, ctx),
+            (ProgramMessage::Packet(packet), Some(kernel)) => {
+                kernel.receive(from, packet, ctx.machine());
+                self.step(None, ctx);
+            }
+            (ProgramMessage::Packet(_), None) => {}
         }
     }
 
     fn on_timer(&mut self, timer: Timer, ctx: &mut Context<'_, Self>) {
         match timer {
             Timer::Wake => self.step(None, ctx),
-            Timer::Retransmit => {
-                self.retransmit_at = None;
-                self.send_network_output(ctx);
-            }
             Timer::Arrival(number) => self.on_arrival(number, ctx),
             Timer::Setup(waited) => self.continue_setup(waited, ctx),
         }
     }
 
     fn on_disk(&mut self, ticket: DiskTicket, result: DiskResult, ctx: &mut Context<'_, Self>) {
-        if let Some(guest) = &mut self.guest {
-            guest.on_synced(ticket, result);
+        if let Some(kernel) = &mut self.kernel {
+            kernel.on_synced(ticket, result);
         }
         self.step(None, ctx);
     }
@@ -374,7 +352,7 @@ impl Node for Program {
         let (state, hint) = match (self.failure, self.stage.get().unanswered()) {
             (Some(failure), _) => (failure.to_owned(), String::new()),
             // It has stopped because of its disk.
-            _ if self.guest.is_none() => return None,
+            _ if self.kernel.is_none() => return None,
             (None, Some(kind)) => (format!("has not answered `{kind}`"), self.hint()),
             (None, None) if unanswered.is_none() => (self.output.error_replies()?, String::new()),
             (None, None) if unanswered? == 1 => {

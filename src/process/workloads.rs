@@ -16,7 +16,6 @@ use crate::names::NodeNames;
 use crate::program::ProgramSettings;
 use crate::protocol::Protocol;
 use crate::protocol::checker::WellFormed;
-use crate::sandbox;
 use crate::topology::TOPOLOGIES;
 
 /// A workload: the requests of clients, and the checkers of the responses.
@@ -37,7 +36,7 @@ impl Workload {
         let names = NodeNames::Listed(config.node_names().into());
         let has_topology = self.protocol == Protocol::Broadcast;
         let settings = ProgramSettings {
-            start: sandbox::traced(config.text(PROGRAM), names.clone()),
+            command: config.text(PROGRAM),
             protocol: self.protocol,
             names,
             topology: if has_topology { config.word("topology") } else { TOPOLOGIES[0] },

@@ -4,7 +4,6 @@ use elara_base::node::host::Host;
 use elara_base::system::{Description, SystemConfig};
 use elara_base::trace::{Event, Fact};
 use elara_checkers::Checker;
-use elara_process::call_notes::why_it_differs;
 pub(crate) use elara_process::call_notes::with_call_notes;
 use elara_process::workloads::{PROGRAM, WORKLOADS, Workload};
 use serde_json::Value;
@@ -29,7 +28,11 @@ impl System for Workload {
     }
 
     fn check_machine(&self) -> Result<(), String> {
-        elara_process::check_permissions()
+        elara_process::check_machine().map(drop)
+    }
+
+    fn machine_notice(&self) -> Option<&'static str> {
+        elara_process::check_machine().ok()?
     }
 }
 
@@ -47,18 +50,11 @@ pub fn operations_of(name: &str) -> Option<Value> {
 }
 
 /// Explains why two runs of a program differ. `runs` has the trace of each run, and the first event that differs. The
-/// explanation shows the system calls just before these events, and an earlier call whose result elara does not control.
+/// explanation shows the system calls just before these events.
 pub(crate) fn explain_divergence(runs: [(&[Event], &Event); 2]) -> Option<String> {
     let [one, other] = runs.map(|(trace, event)| calls_before(trace, event));
     let (one, other) = one.iter().zip(&other).find(|(one, other)| text(one) != text(other))?;
-    let earlier = runs[0].0.iter().rev().skip_while(|event| event.number >= one.number);
-    let mut earlier = earlier.filter(|event| event.node == one.node);
-    let cause = earlier.find_map(|event| {
-        let reason = why_it_differs(text(event)?)?;
-        Some(format!("\na possible cause:\n  {event}, and {reason}"))
-    });
-    let cause = cause.unwrap_or_default();
-    Some(format!("\nbecause of these system calls:\n  {one}\n  {other}{cause}"))
+    Some(format!("\nbecause of these system calls:\n  {one}\n  {other}"))
 }
 
 /// The system calls of the event's node since its previous input, from the notes in the trace.

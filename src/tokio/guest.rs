@@ -11,7 +11,6 @@ use elara::history::{Operation, Value};
 use elara::node::Reply;
 use elara::primitives::ids::NodeId;
 use elara::primitives::names::interned;
-use elara::process::address::Address;
 use elara::process::operations;
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
@@ -41,7 +40,7 @@ impl Node {
     }
 
     fn address_of(index: u32) -> IpAddr {
-        Address::of(NodeId(index), 0).ip.to_canonical()
+        elara::process::address_of(NodeId(index)).into()
     }
 }
 

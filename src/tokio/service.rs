@@ -11,9 +11,7 @@ use elara::explore::testing::expect_ok_on;
 use elara::history::Operation;
 use elara::node::host::Host;
 use elara::process::exit::Exit;
-use elara::process::names::NodeNames;
 use elara::process::program::ProgramSettings;
-use elara::process::sandbox::{self, Starter};
 use elara::run::systems::System;
 use elara::scenario::Scenario;
 use elara::system::{Assumption, Description, SystemConfig};
@@ -104,10 +102,10 @@ impl Cluster {
         Self { nodes, ..self }
     }
 
-    fn starter(&self) -> Starter {
+    fn command(&self) -> String {
         let name = self.description.name;
         let words: Vec<String> = self.arguments.iter().map(|word| quoted(word)).collect();
-        sandbox::traced(format!("{NODE}={} {}", quoted(name), words.join(" ")), NodeNames::Numbered)
+        format!("{NODE}={} {}", quoted(name), words.join(" "))
     }
 
     /// Changes the scenario, as `--set` does on the command line: `duration=20s`, or `nemesis="swarm"`.
@@ -177,7 +175,7 @@ impl System for Cluster {
     }
 
     fn host(&self, _: SystemConfig) -> Box<dyn Host> {
-        ProgramSettings::of_service(self.starter()).host()
+        ProgramSettings::of_service(self.command()).host()
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
@@ -185,6 +183,10 @@ impl System for Cluster {
     }
 
     fn check_machine(&self) -> Result<(), String> {
-        elara::process::check_permissions()
+        elara::process::check_machine().map(drop)
+    }
+
+    fn machine_notice(&self) -> Option<&'static str> {
+        elara::process::check_machine().ok()?
     }
 }

@@ -29,7 +29,12 @@ pub(crate) const NAME_MAX: usize = 15;
 
 type Strings = Vec<Vec<u8>>;
 
-pub(crate) fn execve(call: &mut Call<'_>, path: PathPointer, arguments: Pointer, environment: Pointer) -> Result {
+pub(crate) fn execve(
+    call: &mut Call<'_>,
+    path: PathPointer,
+    arguments: Pointer,
+    environment: Pointer,
+) -> Result {
     execveat(call, Fd::WORKING_DIRECTORY, path, arguments, environment, 0)
 }
 
@@ -48,12 +53,17 @@ pub(crate) fn execveat(
         let separator = if path.is_empty() { "" } else { "/" };
         path.splice(..0, format!("/dev/fd/{}{separator}", directory.0).bytes());
     }
-    let (arguments, environment) = (read_strings(call, arguments)?, read_strings(call, environment)?);
+    let (arguments, environment) =
+        (read_strings(call, arguments)?, read_strings(call, environment)?);
     load(call, file, path, arguments, environment)
 }
 
 /// Loads the first program of a node. Its first argument is its path.
-pub(crate) fn first_program(call: &mut Call<'_>, arguments: Strings, environment: Strings) -> Result {
+pub(crate) fn first_program(
+    call: &mut Call<'_>,
+    arguments: Strings,
+    environment: Strings,
+) -> Result {
     let path = arguments.first().cloned().unwrap_or_default();
     let file = files::open_executable(call, Fd::WORKING_DIRECTORY, &path, 0)?;
     load(call, file, path, arguments, environment)
@@ -64,7 +74,10 @@ fn read_strings(call: &Call<'_>, vector: Pointer) -> Result<Strings> {
     while !vector.is_null()
         && let Some(at) = Pointer(call.memory.get(vector + 8 * strings.len())?).optional()
     {
-        let string = call.memory.string(at, ARGUMENT_MAX).map_err(|it| if it == ENAMETOOLONG { E2BIG } else { it })?;
+        let string = call
+            .memory
+            .string(at, ARGUMENT_MAX)
+            .map_err(|it| if it == ENAMETOOLONG { E2BIG } else { it })?;
         size += size_of_string(&string);
         ensure(size <= ARGUMENTS_MAX, E2BIG)?;
         strings.push(string);
@@ -77,7 +90,13 @@ const fn size_of_string(string: &[u8]) -> usize {
     string.len() + 9
 }
 
-fn load(call: &mut Call<'_>, mut file: Executable, mut path: Vec<u8>, mut arguments: Strings, environment: Strings) -> Result {
+fn load(
+    call: &mut Call<'_>,
+    mut file: Executable,
+    mut path: Vec<u8>,
+    mut arguments: Strings,
+    environment: Strings,
+) -> Result {
     let name = path.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
     let name = name[..name.len().min(NAME_MAX)].to_vec();
     if arguments.is_empty() {
@@ -95,7 +114,9 @@ fn load(call: &mut Call<'_>, mut file: Executable, mut path: Vec<u8>, mut argume
         }
         ensure(header.0.starts_with(b"\x7fELF"), ENOEXEC)?;
         if header.0[libc::EI_CLASS] != libc::ELFCLASS64 || header.get::<u16>(18) != ELF_MACHINE {
-            return Err(call.refuse("a program for another processor, or one with 32 bits", ENOEXEC));
+            return Err(
+                call.refuse("a program for another processor, or one with 32 bits", ENOEXEC)
+            );
         }
         let size: usize = arguments.iter().chain(&environment).map(|it| size_of_string(it)).sum();
         ensure(size <= ARGUMENTS_MAX, E2BIG)?;
@@ -148,7 +169,10 @@ mod tests {
 
     #[test]
     fn all_after_the_interpreter_is_one_argument() {
-        assert_eq!(interpreter(b" /usr/bin/env  -S a b \t\nmore"), Ok(vec![b"/usr/bin/env".to_vec(), b"-S a b".to_vec()]));
+        assert_eq!(
+            interpreter(b" /usr/bin/env  -S a b \t\nmore"),
+            Ok(vec![b"/usr/bin/env".to_vec(), b"-S a b".to_vec()])
+        );
         assert_eq!(interpreter(b"/bin/sh\0\0"), Ok(vec![b"/bin/sh".to_vec()]));
         assert_eq!(interpreter(b" \n/bin/sh"), Err(ENOEXEC));
     }

@@ -57,7 +57,10 @@ impl Word {
             let has_changed = other.memory.get(other.at) == Ok(!value);
             self.memory.set(self.at, value).map(|()| has_changed)
         };
-        !self.is_private && !other.is_private && self.at.0 % PAGE == other.at.0 % PAGE && probe() == Ok(true)
+        !self.is_private
+            && !other.is_private
+            && self.at.0 % PAGE == other.at.0 % PAGE
+            && probe() == Ok(true)
     }
 }
 
@@ -66,7 +69,10 @@ impl Futexes {
     fn waiters(&mut self, word: Word, bits: u32, count: usize) -> Vec<Rc<Waiter>> {
         self.0.retain(|waiter| waiter.upgrade().is_some_and(|waiter| waiter.queue.wake_ups() == 0));
         let waiters = self.0.iter().filter_map(Weak::upgrade);
-        waiters.filter(|waiter| waiter.bits & bits != 0 && word.is(waiter.word.get())).take(count).collect()
+        waiters
+            .filter(|waiter| waiter.bits & bits != 0 && word.is(waiter.word.get()))
+            .take(count)
+            .collect()
     }
 
     fn wake(&mut self, word: Word, bits: u32, count: usize) -> usize {
@@ -87,9 +93,17 @@ pub(crate) fn futex(
     third_value: u32,
 ) -> Result<usize> {
     ensure(address.0.is_multiple_of(4), EINVAL)?;
-    let word = Word { memory: call.memory, at: address, is_private: operation & libc::FUTEX_PRIVATE_FLAG != 0 };
+    let word = Word {
+        memory: call.memory,
+        at: address,
+        is_private: operation & libc::FUTEX_PRIVATE_FLAG != 0,
+    };
     let second = Word { at: second_address, ..word };
-    let clock = if operation & libc::FUTEX_CLOCK_REALTIME == 0 { ClockKind::Monotonic } else { ClockKind::Wall };
+    let clock = if operation & libc::FUTEX_CLOCK_REALTIME == 0 {
+        ClockKind::Monotonic
+    } else {
+        ClockKind::Wall
+    };
     let (count, second_count) = ((value as i32).max(1) as usize, timeout.0 as u32 as usize);
     match operation & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAIT => {
@@ -97,7 +111,9 @@ pub(crate) fn futex(
             wait(call, word, value, ANY_BITS, deadline)
         }
         libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET if third_value == 0 => Err(EINVAL),
-        libc::FUTEX_WAIT_BITSET => wait(call, word, value, third_value, absolute(call, clock, timeout)?),
+        libc::FUTEX_WAIT_BITSET => {
+            wait(call, word, value, third_value, absolute(call, clock, timeout)?)
+        }
         libc::FUTEX_WAKE => Ok(call.kernel.futexes.wake(word, ANY_BITS, count)),
         libc::FUTEX_WAKE_BITSET => Ok(call.kernel.futexes.wake(word, third_value, count)),
         libc::FUTEX_CMP_REQUEUE if call.memory.get::<u32>(address)? != third_value => Err(EAGAIN),
@@ -110,11 +126,17 @@ pub(crate) fn futex(
         libc::FUTEX_WAKE_OP => {
             let wakes_second = modify(second, third_value)?;
             let futexes = &mut call.kernel.futexes;
-            Ok(futexes.wake(word, ANY_BITS, count) + if wakes_second { futexes.wake(second, ANY_BITS, second_count.max(1)) } else { 0 })
+            Ok(futexes.wake(word, ANY_BITS, count)
+                + if wakes_second {
+                    futexes.wake(second, ANY_BITS, second_count.max(1))
+                } else {
+                    0
+                })
         }
         libc::FUTEX_LOCK_PI => lock(call, word, absolute(call, ClockKind::Wall, timeout)?),
         libc::FUTEX_LOCK_PI2 => lock(call, word, absolute(call, clock, timeout)?),
-        libc::FUTEX_TRYLOCK_PI => lock(call, word, Some(LocalTime::ZERO)).map_err(|it| if it == ETIMEDOUT { EAGAIN } else { it }),
+        libc::FUTEX_TRYLOCK_PI => lock(call, word, Some(LocalTime::ZERO))
+            .map_err(|it| if it == ETIMEDOUT { EAGAIN } else { it }),
         libc::FUTEX_UNLOCK_PI => unlock(call, word),
         other => Err(call.refuse(format!("operation {other} of `futex`"), ENOSYS)),
     }
@@ -125,18 +147,29 @@ fn absolute(call: &Call<'_>, clock: ClockKind, timeout: Pointer) -> Result<Optio
     Ok(call.memory.timeout(timeout)?.map(|reading| call.kernel.clock.deadline_at(clock, reading)))
 }
 
-fn wait(call: &mut Call<'_>, word: Word, expected: u32, bits: u32, deadline: Option<LocalTime>) -> Result<usize> {
+fn wait(
+    call: &mut Call<'_>,
+    word: Word,
+    expected: u32,
+    bits: u32,
+    deadline: Option<LocalTime>,
+) -> Result<usize> {
     if call.progress.state.is_none() {
         ensure(call.memory.get::<u32>(word.at)? == expected, EAGAIN)?;
         enqueue(call, word, bits);
     }
-    let waiter: &Rc<Waiter> = call.progress.state.as_ref().and_then(|it| it.downcast_ref()).expect("it is enqueued");
+    let waiter: &Rc<Waiter> =
+        call.progress.state.as_ref().and_then(|it| it.downcast_ref()).expect("it is enqueued");
     let queue = waiter.queue.clone();
     if queue.wake_ups() > 0 {
         return Ok(0);
     }
     ensure(deadline.is_none_or(|deadline| call.now() < deadline), ETIMEDOUT)?;
-    Err(call.block([&queue], deadline, if deadline.is_some() { OnSignal::Fail } else { OnSignal::Restart }))
+    Err(call.block(
+        [&queue],
+        deadline,
+        if deadline.is_some() { OnSignal::Fail } else { OnSignal::Restart },
+    ))
 }
 
 fn enqueue(call: &mut Call<'_>, word: Word, bits: u32) -> WaitQueue {
@@ -154,9 +187,11 @@ fn modify(word: Word, encoded: u32) -> Result<bool> {
     let signed = |shift: u32| (encoded << (20 - shift)) as i32 >> 20;
     let operand = if encoded >> 31 == 1 { 1 << (signed(12) & 31) } else { signed(12) };
     let old: i32 = word.memory.get(word.at)?;
-    let changes = [operand, old.wrapping_add(operand), old | operand, old & !operand, old ^ operand];
+    let changes =
+        [operand, old.wrapping_add(operand), old | operand, old & !operand, old ^ operand];
     let order = old.cmp(&signed(0));
-    let conditions = [order.is_eq(), order.is_ne(), order.is_lt(), order.is_le(), order.is_gt(), order.is_ge()];
+    let conditions =
+        [order.is_eq(), order.is_ne(), order.is_lt(), order.is_le(), order.is_gt(), order.is_ge()];
     word.memory.set(word.at, *changes.get(encoded as usize >> 28 & 7).ok_or(ENOSYS)?)?;
     conditions.get(encoded as usize >> 24 & 15).copied().ok_or(ENOSYS)
 }
@@ -207,7 +242,8 @@ impl Kernel {
         let head = memory.structure(list, 24)?;
         // The lowest bit of an entry marks a lock with priority inheritance.
         let next = |entry: &u64| memory.get(Pointer(entry & !1)).ok();
-        let entries = std::iter::successors(Some(head.get(0)), next).take_while(|entry| entry & !1 != list.0);
+        let entries =
+            std::iter::successors(Some(head.get(0)), next).take_while(|entry| entry & !1 != list.0);
         for entry in entries.take(ROBUST_MAX).chain([head.get(16)]).filter(|&entry| entry != 0) {
             let at = Pointer(entry & !1) + head.get(8);
             let value: u32 = memory.get(at)?;

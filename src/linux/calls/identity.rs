@@ -25,11 +25,21 @@ pub(crate) fn getgid(_: &mut Call<'_>) -> Result<u32> {
     Ok(GROUP)
 }
 
-pub(crate) fn getresuid(call: &mut Call<'_>, real: Pointer, effective: Pointer, saved: Pointer) -> Result {
+pub(crate) fn getresuid(
+    call: &mut Call<'_>,
+    real: Pointer,
+    effective: Pointer,
+    saved: Pointer,
+) -> Result {
     [real, effective, saved].into_iter().try_for_each(|at| call.memory.set(at, USER))
 }
 
-pub(crate) fn getresgid(call: &mut Call<'_>, real: Pointer, effective: Pointer, saved: Pointer) -> Result {
+pub(crate) fn getresgid(
+    call: &mut Call<'_>,
+    real: Pointer,
+    effective: Pointer,
+    saved: Pointer,
+) -> Result {
     [real, effective, saved].into_iter().try_for_each(|at| call.memory.set(at, GROUP))
 }
 
@@ -89,7 +99,8 @@ pub(crate) fn capget(call: &mut Call<'_>, header: Pointer, sets: Pointer) -> Res
 pub(crate) fn uname(call: &mut Call<'_>, names: Pointer) -> Result {
     const FIELD: usize = 65;
     let mut fields = Structure::zeroed(6 * FIELD);
-    let texts = ["Linux", call.kernel.identity.host_name(), RELEASE, VERSION, MACHINE_NAME, "(none)"];
+    let texts =
+        ["Linux", call.kernel.identity.host_name(), RELEASE, VERSION, MACHINE_NAME, "(none)"];
     for (index, text) in texts.into_iter().enumerate() {
         fields.set_bytes(index * FIELD, &text.as_bytes()[..text.len().min(FIELD - 1)]);
     }
@@ -99,13 +110,25 @@ pub(crate) fn uname(call: &mut Call<'_>, names: Pointer) -> Result {
 pub(crate) fn sysinfo(call: &mut Call<'_>, information: Pointer) -> Result {
     use std::mem::offset_of;
     let mut fields = Structure::zeroed(112);
-    fields.set(offset_of!(libc::sysinfo, uptime), call.kernel.clock.read(ClockKind::Monotonic).as_secs());
-    fields.set(offset_of!(libc::sysinfo, totalram), MEMORY_BYTES).set(offset_of!(libc::sysinfo, freeram), MEMORY_BYTES / 4 * 3);
-    fields.set(offset_of!(libc::sysinfo, procs), call.kernel.threads.len() as u16).set(offset_of!(libc::sysinfo, mem_unit), 1_u32);
+    fields.set(
+        offset_of!(libc::sysinfo, uptime),
+        call.kernel.clock.read(ClockKind::Monotonic).as_secs(),
+    );
+    fields
+        .set(offset_of!(libc::sysinfo, totalram), MEMORY_BYTES)
+        .set(offset_of!(libc::sysinfo, freeram), MEMORY_BYTES / 4 * 3);
+    fields
+        .set(offset_of!(libc::sysinfo, procs), call.kernel.threads.len() as u16)
+        .set(offset_of!(libc::sysinfo, mem_unit), 1_u32);
     call.memory.write(information, &fields.0)
 }
 
-pub(crate) fn getrandom(call: &mut Call<'_>, buffer: Pointer, count: usize, flags: u32) -> Result<usize> {
+pub(crate) fn getrandom(
+    call: &mut Call<'_>,
+    buffer: Pointer,
+    count: usize,
+    flags: u32,
+) -> Result<usize> {
     ensure(flags & !(libc::GRND_NONBLOCK | libc::GRND_RANDOM | libc::GRND_INSECURE) == 0, EINVAL)?;
     let bytes = call.random_bytes(count.min(RANDOM_MAX));
     call.memory.write(buffer, &bytes).map(|()| bytes.len())
@@ -121,16 +144,24 @@ pub(crate) fn personality(call: &mut Call<'_>, persona: u32) -> Result<i32> {
 pub(crate) fn prctl(call: &mut Call<'_>, option: i32, argument: Pointer) -> Result<i32> {
     match option {
         libc::PR_SET_NAME => {
-            let name = call.memory.string(argument, NAME_MAX).or_else(|_| call.memory.bytes(argument, NAME_MAX))?;
+            let name = call
+                .memory
+                .string(argument, NAME_MAX)
+                .or_else(|_| call.memory.bytes(argument, NAME_MAX))?;
             call.thread_mut().name = name;
         }
-        libc::PR_GET_NAME => call.memory.write(argument, &Structure::zeroed(NAME_MAX + 1).set_bytes(0, &call.thread().name).0)?,
+        libc::PR_GET_NAME => call.memory.write(
+            argument,
+            &Structure::zeroed(NAME_MAX + 1).set_bytes(0, &call.thread().name).0,
+        )?,
         libc::PR_SET_PDEATHSIG => {
             ensure(argument.0 <= SIGNAL_MAX as u64, EINVAL)?;
             call.process_mut().parent_death_signal = argument.0 as i32;
         }
         libc::PR_GET_PDEATHSIG => call.memory.set(argument, call.process().parent_death_signal)?,
-        libc::PR_GET_DUMPABLE | libc::PR_GET_NO_NEW_PRIVS | libc::PR_GET_THP_DISABLE => return Ok(1),
+        libc::PR_GET_DUMPABLE | libc::PR_GET_NO_NEW_PRIVS | libc::PR_GET_THP_DISABLE => {
+            return Ok(1);
+        }
         libc::PR_GET_TIMERSLACK => return Ok(50_000),
         libc::PR_CAPBSET_READ => ensure(argument.0 <= 40, EINVAL)?,
         // These have no effect that a program without privileges could see.

@@ -12,7 +12,8 @@ use crate::signals::SIGNAL_MAX;
 pub(crate) const TASKS_MAX: usize = 1_024;
 
 /// What the threads of a process share. Two processes can share only their memory.
-const SHARED_BY_THREADS: i32 = libc::CLONE_THREAD | libc::CLONE_SIGHAND | libc::CLONE_FILES | libc::CLONE_FS;
+const SHARED_BY_THREADS: i32 =
+    libc::CLONE_THREAD | libc::CLONE_SIGHAND | libc::CLONE_FILES | libc::CLONE_FS;
 
 const OTHER_FLAGS: i32 = libc::CSIGNAL
     | libc::CLONE_VM
@@ -47,7 +48,8 @@ pub(crate) fn clone(
     if let Some(&child) = call.progress.state.as_ref().and_then(|state| state.downcast_ref()) {
         return wait_for_exec(call, child);
     }
-    let (child_tid, tls) = if cfg!(target_arch = "x86_64") { (fourth, fifth) } else { (fifth, fourth) };
+    let (child_tid, tls) =
+        if cfg!(target_arch = "x86_64") { (fourth, fifth) } else { (fifth, fourth) };
     let has = |flag: i32| flags & flag != 0;
     if has(!(SHARED_BY_THREADS | OTHER_FLAGS)) {
         return Err(call.refuse("`clone` with namespaces or tracing", EPERM));
@@ -97,7 +99,12 @@ pub(crate) fn clone(
 
 /// Blocks the parent of a `vfork` while the child uses its memory.
 fn wait_for_exec(call: &mut Call<'_>, child: Pid) -> Result<Pid> {
-    if call.kernel.processes.get(&child).is_none_or(|child| child.has_executed || child.end.is_some()) {
+    if call
+        .kernel
+        .processes
+        .get(&child)
+        .is_none_or(|child| child.has_executed || child.end.is_some())
+    {
         return Ok(child);
     }
     call.progress.state = Some(Box::new(child));
@@ -150,7 +157,8 @@ pub(crate) fn setpgid(call: &mut Call<'_>, pid: Pid, group: Pid) -> Result {
         ensure(!process.has_executed, EACCES)?;
     }
     ensure(process.session != pid, EPERM)?;
-    let members = call.kernel.processes_where(|other| other.group == group && other.session == session);
+    let members =
+        call.kernel.processes_where(|other| other.group == group && other.session == session);
     ensure(group == pid || !members.is_empty(), EPERM)?;
     call.kernel.process_mut(pid).group = group;
     Ok(())
@@ -170,6 +178,10 @@ pub(crate) fn setsid(call: &mut Call<'_>) -> Result<Pid> {
 
 /// The process with this id or this thread; the caller's for 0.
 pub(crate) fn find<'a>(call: &'a Call<'_>, id: Pid) -> Result<&'a Process> {
-    let id = if id == 0 { call.pid } else { call.kernel.threads.get(&id).map_or(id, |thread| thread.process) };
+    let id = if id == 0 {
+        call.pid
+    } else {
+        call.kernel.threads.get(&id).map_or(id, |thread| thread.process)
+    };
     call.kernel.processes.get(&id).ok_or(ESRCH)
 }

@@ -71,9 +71,16 @@ pub(crate) fn setrlimit(call: &mut Call<'_>, resource: u32, limit: Pointer) -> R
     prlimit64(call, 0, resource, limit, Pointer::NULL)
 }
 
-pub(crate) fn prlimit64(call: &mut Call<'_>, pid: Pid, resource: u32, new: Pointer, old: Pointer) -> Result {
+pub(crate) fn prlimit64(
+    call: &mut Call<'_>,
+    pid: Pid,
+    resource: u32,
+    new: Pointer,
+    old: Pointer,
+) -> Result {
     let process = find(call, pid)?;
-    let (pid, &(old_soft, old_hard)) = (process.id, process.limits.0.get(resource as usize).ok_or(EINVAL)?);
+    let (pid, &(old_soft, old_hard)) =
+        (process.id, process.limits.0.get(resource as usize).ok_or(EINVAL)?);
     if !new.is_null() {
         let new = call.memory.structure(new, 16)?;
         let (soft, hard) = (new.get(0), new.get(8));
@@ -82,12 +89,16 @@ pub(crate) fn prlimit64(call: &mut Call<'_>, pid: Pid, resource: u32, new: Point
         let process = call.kernel.process_mut(pid);
         process.limits.0[resource as usize] = (soft, hard);
         // The real kernel manages the memory, so it must know these.
-        let real = [Resource::Stack, Resource::Data, Resource::As].into_iter().find(|it| *it as u32 == resource);
+        let real = [Resource::Stack, Resource::Data, Resource::As]
+            .into_iter()
+            .find(|it| *it as u32 == resource);
         if let Some(real) = real.filter(|_| process.end.is_none()) {
             set_limit(process.memory, real, soft);
         }
     }
-    old.optional().map_or(Ok(()), |at| call.memory.write(at, &Structure::zeroed(16).set(0, old_soft).set(8, old_hard).0))
+    old.optional().map_or(Ok(()), |at| {
+        call.memory.write(at, &Structure::zeroed(16).set(0, old_soft).set(8, old_hard).0)
+    })
 }
 
 /// A `struct rusage` with this processor time.
@@ -133,7 +144,8 @@ fn prioritised(call: &Call<'_>, which: u32, who: i32) -> Result<Vec<Pid>> {
 }
 
 pub(crate) fn getpriority(call: &mut Call<'_>, which: u32, who: i32) -> Result<i32> {
-    let values = prioritised(call, which, who)?.into_iter().map(|pid| call.kernel.process(pid).nice);
+    let values =
+        prioritised(call, which, who)?.into_iter().map(|pid| call.kernel.process(pid).nice);
     Ok(20 - values.min().expect("there is one"))
 }
 
@@ -153,7 +165,12 @@ fn check_thread(call: &Call<'_>, tid: Pid) -> Result {
     find(call, tid).map(drop)
 }
 
-pub(crate) fn sched_getaffinity(call: &mut Call<'_>, tid: Pid, size: u32, set: Pointer) -> Result<usize> {
+pub(crate) fn sched_getaffinity(
+    call: &mut Call<'_>,
+    tid: Pid,
+    size: u32,
+    set: Pointer,
+) -> Result<usize> {
     ensure(size >= 8 && size.is_multiple_of(8), EINVAL)?;
     find(call, tid)?;
     call.memory.set(set, 1_u64).map(|()| 8)
@@ -165,7 +182,10 @@ pub(crate) fn sched_setaffinity(call: &mut Call<'_>, tid: Pid, size: u32, set: P
 }
 
 pub(crate) fn getcpu(call: &mut Call<'_>, processor: Pointer, node: Pointer) -> Result {
-    [processor, node].into_iter().filter_map(Pointer::optional).try_for_each(|at| call.memory.set(at, 0_u32))
+    [processor, node]
+        .into_iter()
+        .filter_map(Pointer::optional)
+        .try_for_each(|at| call.memory.set(at, 0_u32))
 }
 
 pub(crate) fn sched_getscheduler(call: &mut Call<'_>, tid: Pid) -> Result<i32> {
@@ -173,7 +193,12 @@ pub(crate) fn sched_getscheduler(call: &mut Call<'_>, tid: Pid) -> Result<i32> {
 }
 
 /// The policies that need no privileges are accepted, and change nothing.
-pub(crate) fn sched_setscheduler(call: &mut Call<'_>, tid: Pid, policy: i32, parameters: Pointer) -> Result {
+pub(crate) fn sched_setscheduler(
+    call: &mut Call<'_>,
+    tid: Pid,
+    policy: i32,
+    parameters: Pointer,
+) -> Result {
     check_thread(call, tid)?;
     let policy = policy & !libc::SCHED_RESET_ON_FORK;
     let priorities = sched_get_priority_min(call, policy)?..=sched_get_priority_max(call, policy)?;
@@ -213,7 +238,12 @@ pub(crate) fn keep_in_memory(_: &mut Call<'_>) -> Result {
 }
 
 /// All pages count as resident. The real answer depends on the machine's page cache.
-pub(crate) fn mincore(call: &mut Call<'_>, address: Pointer, length: usize, vector: Pointer) -> Result {
+pub(crate) fn mincore(
+    call: &mut Call<'_>,
+    address: Pointer,
+    length: usize,
+    vector: Pointer,
+) -> Result {
     use crate::errno::ENOMEM;
     use crate::memory::PAGE;
     ensure(address.0.is_multiple_of(PAGE), EINVAL)?;

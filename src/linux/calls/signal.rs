@@ -11,10 +11,18 @@ use crate::descriptors::{Events, File, Queues, READABLE, Transfer};
 use crate::errno::{EAGAIN, EINVAL, EPERM, ESRCH, Result, ensure};
 use crate::memory::{Pointer, Structure};
 use crate::processes::{End, INIT, Pid};
-use crate::signals::{Action, INFORMATION_SIZE, SIGNAL_MAX, SignalInformation, SignalSet, UNCATCHABLE};
+use crate::signals::{
+    Action, INFORMATION_SIZE, SIGNAL_MAX, SignalInformation, SignalSet, UNCATCHABLE,
+};
 use crate::wait_queue::WaitQueue;
 
-pub(crate) fn rt_sigaction(call: &mut Call<'_>, signal: i32, new: Pointer, old: Pointer, set_size: usize) -> Result {
+pub(crate) fn rt_sigaction(
+    call: &mut Call<'_>,
+    signal: i32,
+    new: Pointer,
+    old: Pointer,
+    set_size: usize,
+) -> Result {
     ensure(set_size == size_of::<SignalSet>(), EINVAL)?;
     ensure((1..=SIGNAL_MAX).contains(&signal), EINVAL)?;
     let previous = call.process().actions.get(signal);
@@ -22,15 +30,30 @@ pub(crate) fn rt_sigaction(call: &mut Call<'_>, signal: i32, new: Pointer, old: 
         let new = call.memory.structure(new, 32)?;
         ensure(!UNCATCHABLE.contains(signal), EINVAL)?;
         let (handler, restorer) = (Pointer(new.get(0)), Pointer(new.get(16)));
-        let action = Action { handler, flags: new.get::<u32>(8).into(), restorer, mask: SignalSet(new.get(24)).blockable() };
+        let action = Action {
+            handler,
+            flags: new.get::<u32>(8).into(),
+            restorer,
+            mask: SignalSet(new.get(24)).blockable(),
+        };
         call.kernel.set_action(call.pid, signal, action);
     }
     let mut fields = Structure::zeroed(32);
-    fields.set(0, previous.handler.0).set(8, previous.flags).set(16, previous.restorer.0).set(24, previous.mask.0);
+    fields
+        .set(0, previous.handler.0)
+        .set(8, previous.flags)
+        .set(16, previous.restorer.0)
+        .set(24, previous.mask.0);
     old.optional().map_or(Ok(()), |at| call.memory.write(at, &fields.0))
 }
 
-pub(crate) fn rt_sigprocmask(call: &mut Call<'_>, how: i32, set: Pointer, old: Pointer, set_size: usize) -> Result {
+pub(crate) fn rt_sigprocmask(
+    call: &mut Call<'_>,
+    how: i32,
+    set: Pointer,
+    old: Pointer,
+    set_size: usize,
+) -> Result {
     ensure(set_size == size_of::<SignalSet>(), EINVAL)?;
     let previous = call.thread().mask.0;
     if !set.is_null() {
@@ -48,7 +71,9 @@ pub(crate) fn rt_sigprocmask(call: &mut Call<'_>, how: i32, set: Pointer, old: P
 
 pub(crate) fn rt_sigreturn(call: &mut Call<'_>) -> Result<i64> {
     let (tracer, tracee) = call.transport();
-    let (mask, register) = tracer.leave_handler(tracee).inspect_err(|_| call.kernel.kill(call.pid, End::Signal(libc::SIGSEGV)))?;
+    let (mask, register) = tracer
+        .leave_handler(tracee)
+        .inspect_err(|_| call.kernel.kill(call.pid, End::Signal(libc::SIGSEGV)))?;
     call.kernel.set_mask(call.tid, SignalSet(mask));
     Ok(register)
 }
@@ -72,7 +97,13 @@ pub(crate) fn rt_sigsuspend(call: &mut Call<'_>, mask: Pointer, set_size: usize)
     pause(call)
 }
 
-pub(crate) fn rt_sigtimedwait(call: &mut Call<'_>, set: Pointer, information: Pointer, timeout: Pointer, set_size: usize) -> Result<i32> {
+pub(crate) fn rt_sigtimedwait(
+    call: &mut Call<'_>,
+    set: Pointer,
+    information: Pointer,
+    timeout: Pointer,
+    set_size: usize,
+) -> Result<i32> {
     let set = call.signal_set(set, set_size)?.blockable();
     let deadline = call.memory.timeout(timeout)?.map(|timeout| call.deadline(timeout));
     if let Some(taken) = call.kernel.take_signal(call.tid, set) {
@@ -100,7 +131,12 @@ pub(crate) fn kill(call: &mut Call<'_>, pid: Pid, signal: i32) -> Result {
     Ok(())
 }
 
-pub(crate) fn rt_sigqueueinfo(call: &mut Call<'_>, pid: Pid, signal: i32, information: Pointer) -> Result {
+pub(crate) fn rt_sigqueueinfo(
+    call: &mut Call<'_>,
+    pid: Pid,
+    signal: i32,
+    information: Pointer,
+) -> Result {
     ensure(pid > 0, ESRCH)?;
     let pid = process::find(call, pid)?.id;
     if let Some(information) = describe(call, signal, libc::SI_USER, information)? {
@@ -109,7 +145,13 @@ pub(crate) fn rt_sigqueueinfo(call: &mut Call<'_>, pid: Pid, signal: i32, inform
     Ok(())
 }
 
-pub(crate) fn pidfd_send_signal(call: &mut Call<'_>, fd: Fd, signal: i32, information: Pointer, flags: u32) -> Result {
+pub(crate) fn pidfd_send_signal(
+    call: &mut Call<'_>,
+    fd: Fd,
+    signal: i32,
+    information: Pointer,
+    flags: u32,
+) -> Result {
     ensure(flags == 0, EINVAL)?;
     let pid = wait::process_of(call, fd)?;
     rt_sigqueueinfo(call, pid, signal, information)
@@ -125,7 +167,13 @@ pub(crate) fn tgkill(call: &mut Call<'_>, pid: Pid, tid: Pid, signal: i32) -> Re
     rt_tgsigqueueinfo(call, pid, tid, signal, Pointer::NULL)
 }
 
-pub(crate) fn rt_tgsigqueueinfo(call: &mut Call<'_>, pid: Pid, tid: Pid, signal: i32, information: Pointer) -> Result {
+pub(crate) fn rt_tgsigqueueinfo(
+    call: &mut Call<'_>,
+    pid: Pid,
+    tid: Pid,
+    signal: i32,
+    information: Pointer,
+) -> Result {
     ensure(pid > 0 && tid > 0, EINVAL)?;
     ensure(call.kernel.threads.get(&tid).is_some_and(|thread| thread.process == pid), ESRCH)?;
     if let Some(information) = describe(call, signal, libc::SI_TKILL, information)? {
@@ -135,7 +183,12 @@ pub(crate) fn rt_tgsigqueueinfo(call: &mut Call<'_>, pid: Pid, tid: Pid, signal:
 }
 
 /// The information of a signal from the caller: its own, or else that for `code`. `None` for signal 0, which is not sent.
-fn describe(call: &Call<'_>, signal: i32, code: i32, own: Pointer) -> Result<Option<SignalInformation>> {
+fn describe(
+    call: &Call<'_>,
+    signal: i32,
+    code: i32,
+    own: Pointer,
+) -> Result<Option<SignalInformation>> {
     ensure((0..=SIGNAL_MAX).contains(&signal), EINVAL)?;
     if signal == 0 || own.is_null() {
         return Ok((signal != 0).then(|| SignalInformation::from_process(signal, code, call.pid)));
@@ -156,11 +209,20 @@ pub(crate) fn signalfd(call: &mut Call<'_>, fd: Fd, set: Pointer, set_size: usiz
     signalfd4(call, fd, set, set_size, 0)
 }
 
-pub(crate) fn signalfd4(call: &mut Call<'_>, fd: Fd, set: Pointer, set_size: usize, flags: i32) -> Result<Fd> {
+pub(crate) fn signalfd4(
+    call: &mut Call<'_>,
+    fd: Fd,
+    set: Pointer,
+    set_size: usize,
+    flags: i32,
+) -> Result<Fd> {
     let signals = call.signal_set(set, set_size)?.blockable();
     ensure(flags & !(libc::SFD_CLOEXEC | libc::SFD_NONBLOCK) == 0, EINVAL)?;
     if fd == Fd(-1) {
-        let file = SignalFile { signals: Cell::new(signals), arrivals: call.kernel.signal_arrivals.clone() };
+        let file = SignalFile {
+            signals: Cell::new(signals),
+            arrivals: call.kernel.signal_arrivals.clone(),
+        };
         return call.install(file, flags | libc::O_RDWR);
     }
     call.description(fd)?.downcast::<SignalFile>().ok_or(EINVAL)?.signals.set(signals);
@@ -199,7 +261,8 @@ fn record(information: &Structure) -> Structure {
     let mut record = Structure::zeroed(INFORMATION_SIZE);
     record.set_bytes(0, &information.0[..12]);
     let (signal, code): (i32, i32) = (information.get(0), information.get(8));
-    let (first, second, value): (u32, u32, u64) = (information.get(16), information.get(20), information.get(24));
+    let (first, second, value): (u32, u32, u64) =
+        (information.get(16), information.get(20), information.get(24));
     match code {
         libc::SI_TIMER => record.set(24, first).set(32, second),
         _ => record.set(12, first).set(16, second),

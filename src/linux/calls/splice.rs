@@ -66,6 +66,7 @@ impl End {
         let buffers = Buffers::Kernel(RefCell::new(vec![0; count]));
         let transfer = Transfer { buffers: &buffers, offset, flags: self.description.flags.get() };
         let count = file.read(call, &transfer)?;
+        call.progress.transferred = call.progress.transferred.min(count);
         buffers.gather(0, count)
     }
 
@@ -122,13 +123,7 @@ fn copy(call: &mut Call<'_>, from: &End, to: &End, count: usize, flags: u32) -> 
         None => CHUNK_STREAM_MAX,
     };
     let bytes = from.peek(call, count.min(count_max), is_non_blocking(from))?;
-    // The source may have shrunk while an earlier attempt waited for the disk.
-    let length = bytes.len();
-    call.progress.transferred = call.progress.transferred.min(length);
-    if length == 0 {
-        return Ok(0);
-    }
-    Ok(to.write(call, bytes, is_non_blocking(to))?.min(length))
+    if bytes.is_empty() { Ok(0) } else { to.write(call, bytes, is_non_blocking(to)) }
 }
 
 fn transfer(call: &mut Call<'_>, from: &End, to: &End, count: usize, flags: u32) -> Result<usize> {

@@ -29,7 +29,10 @@ fn read(call: &Call<'_>, clock: i32) -> Result<Duration> {
     };
     if is_thread {
         let thread = call.kernel.threads.get(if id == 0 { &call.tid } else { &id });
-        return Ok(thread.filter(|thread| thread.process == call.pid).ok_or(EINVAL)?.processor_time);
+        return Ok(thread
+            .filter(|thread| thread.process == call.pid)
+            .ok_or(EINVAL)?
+            .processor_time);
     }
     Ok(process::find(call, id).or(Err(EINVAL))?.processor_time)
 }
@@ -47,7 +50,8 @@ pub(crate) fn clock_getres(call: &mut Call<'_>, clock: i32, resolution: Pointer)
 pub(crate) fn gettimeofday(call: &mut Call<'_>, time: Pointer, zone: Pointer) -> Result {
     call.kernel.compute(call.tid, READ_TIME);
     let now = call.kernel.clock.read(ClockKind::Wall);
-    time.optional().map_or(Ok(()), |at| call.memory.write(at, &Structure::zeroed(16).set_timeval(0, now).0))?;
+    time.optional()
+        .map_or(Ok(()), |at| call.memory.write(at, &Structure::zeroed(16).set_timeval(0, now).0))?;
     zone.optional().map_or(Ok(()), |at| call.memory.set(at, 0_u64))
 }
 
@@ -62,10 +66,20 @@ pub(crate) fn nanosleep(call: &mut Call<'_>, duration: Pointer, remaining: Point
     clock_nanosleep(call, libc::CLOCK_MONOTONIC, 0, duration, remaining)
 }
 
-pub(crate) fn clock_nanosleep(call: &mut Call<'_>, clock: i32, flags: i32, time: Pointer, remaining: Pointer) -> Result {
+pub(crate) fn clock_nanosleep(
+    call: &mut Call<'_>,
+    clock: i32,
+    flags: i32,
+    time: Pointer,
+    remaining: Pointer,
+) -> Result {
     let (clock, time) = (ClockKind::of(clock)?, call.memory.timespec(time)?);
     let is_absolute = flags & libc::TIMER_ABSTIME != 0;
-    let deadline = if is_absolute { call.kernel.clock.deadline_at(clock, time) } else { call.deadline(time.max(SLEEP_MIN)) };
+    let deadline = if is_absolute {
+        call.kernel.clock.deadline_at(clock, time)
+    } else {
+        call.deadline(time.max(SLEEP_MIN))
+    };
     if deadline <= call.now() {
         return Ok(());
     }
@@ -87,14 +101,16 @@ fn setting(call: &Call<'_>, id: TimerId) -> Option<Setting> {
     let timer = call.process().timers.get(&id)?;
     let now = call.kernel.timer_time(call.pid, timer.clock);
     // A timer that is about to expire must not look disarmed.
-    let value = timer.at.map_or(Duration::ZERO, |at| at.saturating_sub(now).max(Duration::from_micros(1)));
+    let value =
+        timer.at.map_or(Duration::ZERO, |at| at.saturating_sub(now).max(Duration::from_micros(1)));
     Some(Setting { value, interval: timer.interval })
 }
 
 fn arm(call: &mut Call<'_>, id: TimerId, Setting { value, interval }: Setting) {
     let now = call.kernel.timer_time(call.pid, call.process().timers[&id].clock);
     let timer = call.process_mut().timers.get_mut(&id).expect("the caller has found it");
-    (timer.at, timer.interval) = if value.is_zero() { (None, Duration::ZERO) } else { (Some(now + value), interval) };
+    (timer.at, timer.interval) =
+        if value.is_zero() { (None, Duration::ZERO) } else { (Some(now + value), interval) };
 }
 
 /// Sets a timer of `setitimer`, and returns its old setting.
@@ -109,7 +125,14 @@ fn set_interval_timer(call: &mut Call<'_>, which: i32, new: Option<Setting>) -> 
     let old = setting(call, id).unwrap_or_default();
     if let Some(new) = new {
         let signal = Some(SignalInformation::new(signal, libc::SI_KERNEL));
-        let timer = SignalTimer { clock, at: None, interval: Duration::ZERO, signal, thread: None, overrun: 0 };
+        let timer = SignalTimer {
+            clock,
+            at: None,
+            interval: Duration::ZERO,
+            signal,
+            thread: None,
+            overrun: 0,
+        };
         call.process_mut().timers.insert(id, timer);
         arm(call, id, new);
     }
@@ -124,27 +147,39 @@ pub(crate) fn alarm(call: &mut Call<'_>, seconds: u32) -> Result<u64> {
 
 pub(crate) fn getitimer(call: &mut Call<'_>, which: i32, current: Pointer) -> Result {
     let Setting { value, interval } = set_interval_timer(call, which, None)?;
-    call.memory.write(current, &Structure::zeroed(32).set_timeval(0, interval).set_timeval(16, value).0)
+    call.memory
+        .write(current, &Structure::zeroed(32).set_timeval(0, interval).set_timeval(16, value).0)
 }
 
 pub(crate) fn setitimer(call: &mut Call<'_>, which: i32, new: Pointer, old: Pointer) -> Result {
-    let new = new.optional().map_or(Ok(Structure::zeroed(32)), |at| call.memory.structure(at, 32))?;
+    let new =
+        new.optional().map_or(Ok(Structure::zeroed(32)), |at| call.memory.structure(at, 32))?;
     let new = Setting { interval: new.timeval(0)?, value: new.timeval(16)? };
     old.optional().map_or(Ok(()), |at| getitimer(call, which, at))?;
     set_interval_timer(call, which, Some(new)).map(drop)
 }
 
-pub(crate) fn timer_create(call: &mut Call<'_>, clock: i32, event: Pointer, id_at: Pointer) -> Result {
+pub(crate) fn timer_create(
+    call: &mut Call<'_>,
+    clock: i32,
+    event: Pointer,
+    id_at: Pointer,
+) -> Result {
     read(call, clock)?;
     let is_free = |id: &i32| !call.process().timers.contains_key(&TimerId::Posix(*id));
     let id = (0..PENDING_MAX as i32).find(is_free).ok_or(EAGAIN)?;
     let mut default = Structure::zeroed(20);
     default.set(0, id).set(8, libc::SIGALRM).set(12, libc::SIGEV_SIGNAL);
     let event = event.optional().map_or(Ok(default), |at| call.memory.structure(at, 20))?;
-    let (value, signal, kind, tid): (u64, i32, i32, i32) = (event.get(0), event.get(8), event.get(12), event.get(16));
+    let (value, signal, kind, tid): (u64, i32, i32, i32) =
+        (event.get(0), event.get(8), event.get(12), event.get(16));
     let thread = match kind {
         libc::SIGEV_NONE | libc::SIGEV_SIGNAL | libc::SIGEV_THREAD => None,
-        libc::SIGEV_THREAD_ID if call.kernel.threads_of(call.pid).any(|thread| thread.id == tid) => Some(tid),
+        libc::SIGEV_THREAD_ID
+            if call.kernel.threads_of(call.pid).any(|thread| thread.id == tid) =>
+        {
+            Some(tid)
+        }
         _ => return Err(EINVAL),
     };
     ensure(kind == libc::SIGEV_NONE || (1..=SIGNAL_MAX).contains(&signal), EINVAL)?;
@@ -154,18 +189,32 @@ pub(crate) fn timer_create(call: &mut Call<'_>, clock: i32, event: Pointer, id_a
         information
     });
     call.memory.set(id_at, id)?;
-    let timer = SignalTimer { clock: ClockKind::of(clock).ok(), at: None, interval: Duration::ZERO, signal, thread, overrun: 0 };
+    let timer = SignalTimer {
+        clock: ClockKind::of(clock).ok(),
+        at: None,
+        interval: Duration::ZERO,
+        signal,
+        thread,
+        overrun: 0,
+    };
     call.process_mut().timers.insert(TimerId::Posix(id), timer);
     Ok(())
 }
 
-pub(crate) fn timer_settime(call: &mut Call<'_>, id: i32, flags: i32, new: Pointer, old: Pointer) -> Result {
+pub(crate) fn timer_settime(
+    call: &mut Call<'_>,
+    id: i32,
+    flags: i32,
+    new: Pointer,
+    old: Pointer,
+) -> Result {
     let clock = call.process().timers.get(&TimerId::Posix(id)).ok_or(EINVAL)?.clock;
     let new = call.memory.structure(new, 32)?;
     let (interval, mut value) = (new.timespec(0)?, new.timespec(16)?);
     old.optional().map_or(Ok(()), |at| timer_gettime(call, id, at))?;
     if flags & libc::TIMER_ABSTIME != 0 && !value.is_zero() {
-        let now = clock.map_or(call.process().processor_time, |clock| call.kernel.clock.read(clock));
+        let now =
+            clock.map_or(call.process().processor_time, |clock| call.kernel.clock.read(clock));
         value = value.saturating_sub(now).max(Duration::from_nanos(1));
     }
     arm(call, TimerId::Posix(id), Setting { value, interval });
@@ -174,7 +223,8 @@ pub(crate) fn timer_settime(call: &mut Call<'_>, id: i32, flags: i32, new: Point
 
 pub(crate) fn timer_gettime(call: &mut Call<'_>, id: i32, current: Pointer) -> Result {
     let Setting { value, interval } = setting(call, TimerId::Posix(id)).ok_or(EINVAL)?;
-    call.memory.write(current, &Structure::zeroed(32).set_timespec(0, interval).set_timespec(16, value).0)
+    call.memory
+        .write(current, &Structure::zeroed(32).set_timespec(0, interval).set_timespec(16, value).0)
 }
 
 pub(crate) fn timer_getoverrun(call: &mut Call<'_>, id: i32) -> Result<i32> {

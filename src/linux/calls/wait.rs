@@ -23,7 +23,13 @@ enum Children {
     Group(Pid),
 }
 
-pub(crate) fn wait4(call: &mut Call<'_>, pid: Pid, status: Pointer, options: i32, usage: Pointer) -> Result<Pid> {
+pub(crate) fn wait4(
+    call: &mut Call<'_>,
+    pid: Pid,
+    status: Pointer,
+    options: i32,
+    usage: Pointer,
+) -> Result<Pid> {
     ensure(options & !(libc::WNOHANG | libc::WUNTRACED | libc::WCONTINUED | KINDS) == 0, EINVAL)?;
     let children = match pid {
         -1 => Children::All,
@@ -31,7 +37,9 @@ pub(crate) fn wait4(call: &mut Call<'_>, pid: Pid, status: Pointer, options: i32
         ..0 => Children::Group(pid.checked_neg().ok_or(ESRCH)?),
         _ => Children::One(pid),
     };
-    let Some((child, event)) = wait(call, children, options | libc::WEXITED, usage)? else { return Ok(0) };
+    let Some((child, event)) = wait(call, children, options | libc::WEXITED, usage)? else {
+        return Ok(0);
+    };
     let code = match event {
         ChildEvent::Ended(End::Exit(code)) => i32::from(code) << 8,
         ChildEvent::Ended(End::Signal(signal)) => signal,
@@ -42,7 +50,14 @@ pub(crate) fn wait4(call: &mut Call<'_>, pid: Pid, status: Pointer, options: i32
     Ok(child)
 }
 
-pub(crate) fn waitid(call: &mut Call<'_>, kind: u32, id: i32, information: Pointer, options: i32, usage: Pointer) -> Result {
+pub(crate) fn waitid(
+    call: &mut Call<'_>,
+    kind: u32,
+    id: i32,
+    information: Pointer,
+    options: i32,
+    usage: Pointer,
+) -> Result {
     let events = libc::WEXITED | libc::WSTOPPED | libc::WCONTINUED;
     ensure(options & !(events | libc::WNOHANG | libc::WNOWAIT | KINDS) == 0, EINVAL)?;
     ensure(options & events != 0, EINVAL)?;
@@ -51,17 +66,31 @@ pub(crate) fn waitid(call: &mut Call<'_>, kind: u32, id: i32, information: Point
         (libc::P_PID, 1..) => (Children::One(id), false),
         (libc::P_PGID, 0) => (Children::Group(call.process().group), false),
         (libc::P_PGID, 1..) => (Children::Group(id), false),
-        (libc::P_PIDFD, 0..) => (Children::One(process_of(call, Fd(id))?), call.description(Fd(id))?.is_non_blocking()),
+        (libc::P_PIDFD, 0..) => {
+            (Children::One(process_of(call, Fd(id))?), call.description(Fd(id))?.is_non_blocking())
+        }
         _ => return Err(EINVAL),
     };
-    let found = wait(call, children, if is_non_blocking { options | libc::WNOHANG } else { options }, usage)?;
+    let found = wait(
+        call,
+        children,
+        if is_non_blocking { options | libc::WNOHANG } else { options },
+        usage,
+    )?;
     ensure(found.is_some() || options & libc::WNOHANG != 0, EAGAIN)?;
-    let fields = found.map_or(vec![0; 28], |(child, event)| SignalInformation::about_child(libc::SIGCHLD, child, event).0.0);
+    let fields = found.map_or(vec![0; 28], |(child, event)| {
+        SignalInformation::about_child(libc::SIGCHLD, child, event).0.0
+    });
     information.optional().map_or(Ok(()), |at| call.memory.write(at, &fields[..28]))
 }
 
 /// Takes the event of a child, and reaps it if it has ended. `None` if there is none yet, and the options have `WNOHANG`.
-fn wait(call: &mut Call<'_>, children: Children, options: i32, usage_at: Pointer) -> Result<Option<(Pid, ChildEvent)>> {
+fn wait(
+    call: &mut Call<'_>,
+    children: Children,
+    options: i32,
+    usage_at: Pointer,
+) -> Result<Option<(Pid, ChildEvent)>> {
     let has = |option: i32| options & option != 0;
     let is_meant = |child: &&Process| {
         let is_chosen = match children {
@@ -69,8 +98,12 @@ fn wait(call: &mut Call<'_>, children: Children, options: i32, usage_at: Pointer
             Children::One(pid) => child.id == pid,
             Children::Group(group) => child.group == group,
         };
-        let has_kind = has(libc::__WALL) || has(libc::__WCLONE) == (child.exit_signal != libc::SIGCHLD);
-        child.parent == call.pid && is_chosen && has_kind && (child.end.is_none() || has(libc::WEXITED))
+        let has_kind =
+            has(libc::__WALL) || has(libc::__WCLONE) == (child.exit_signal != libc::SIGCHLD);
+        child.parent == call.pid
+            && is_chosen
+            && has_kind
+            && (child.end.is_none() || has(libc::WEXITED))
     };
     let is_wanted = |event: &ChildEvent| match event {
         ChildEvent::Ended(_) => true,
@@ -82,7 +115,11 @@ fn wait(call: &mut Call<'_>, children: Children, options: i32, usage_at: Pointer
     let found = meant.find_map(|child| Some((child.id, child.event.filter(is_wanted)?)));
     let Some((pid, event)) = found else {
         let changes = call.kernel.process_changes.clone();
-        return if has(libc::WNOHANG) { Ok(None) } else { Err(call.block([&changes], None, OnSignal::Restart)) };
+        return if has(libc::WNOHANG) {
+            Ok(None)
+        } else {
+            Err(call.block([&changes], None, OnSignal::Restart))
+        };
     };
     let child = call.kernel.process_mut(pid);
     let time = child.processor_time + child.children_time;
@@ -122,7 +159,8 @@ impl File for ProcessHandle {
     }
 
     fn events(&self, call: &Call<'_>) -> Events {
-        let has_ended = call.kernel.processes.get(&self.pid).is_none_or(|process| process.end.is_some());
+        let has_ended =
+            call.kernel.processes.get(&self.pid).is_none_or(|process| process.end.is_some());
         if has_ended { READABLE } else { 0 }
     }
 

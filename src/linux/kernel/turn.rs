@@ -44,10 +44,13 @@ impl Kernel {
         let is_due = match &thread.state {
             ThreadState::Running => true,
             ThreadState::Blocked { wait, .. } => {
-                wait.is_over(self.clock.now()) || wait.on_signal != OnSignal::Wait && self.is_interrupted(thread.id)
+                wait.is_over(self.clock.now())
+                    || wait.on_signal != OnSignal::Wait && self.is_interrupted(thread.id)
             }
             ThreadState::Napping(until) => *until <= self.clock.now(),
-            ThreadState::Spinning { after } => *after != self.scheduler.progress || self.is_interrupted(thread.id),
+            ThreadState::Spinning { after } => {
+                *after != self.scheduler.progress || self.is_interrupted(thread.id)
+            }
         };
         is_due && !self.process(thread.process).is_stopped
     }
@@ -56,12 +59,21 @@ impl Kernel {
     pub(super) fn run_turn(&mut self, mut tid: Pid, machine: &mut Machine<'_>) {
         loop {
             match std::mem::replace(&mut self.thread_mut(tid).state, ThreadState::Running) {
-                ThreadState::Blocked { request, progress, .. } => tid = self.system_call(tid, request, progress, machine),
-                state => tid = self.resume(tid, matches!(state, ThreadState::Spinning { .. }), machine),
+                ThreadState::Blocked { request, progress, .. } => {
+                    tid = self.system_call(tid, request, progress, machine)
+                }
+                state => {
+                    tid = self.resume(tid, matches!(state, ThreadState::Spinning { .. }), machine)
+                }
             }
             self.settle();
-            let is_running = |thread: &&Thread| matches!(thread.state, ThreadState::Running) && self.is_runnable(thread);
-            if self.threads.get(&tid).filter(is_running).is_none() || !self.may_go_on(machine) || !self.scheduler.goes_on(tid) {
+            let is_running = |thread: &&Thread| {
+                matches!(thread.state, ThreadState::Running) && self.is_runnable(thread)
+            };
+            if self.threads.get(&tid).filter(is_running).is_none()
+                || !self.may_go_on(machine)
+                || !self.scheduler.goes_on(tid)
+            {
                 return;
             }
         }
@@ -74,7 +86,8 @@ impl Kernel {
         if self.has_dying_process || self.process(pid).is_stopped {
             return tid;
         }
-        let (monotonic, wall) = (self.clock.read(ClockKind::Monotonic), self.clock.read(ClockKind::Wall));
+        let (monotonic, wall) =
+            (self.clock.read(ClockKind::Monotonic), self.clock.read(ClockKind::Wall));
         self.tracer.clock_page().show(monotonic, wall);
         let thread = self.threads.get_mut(&tid).expect("it runs");
         let halt = self.tracer.resume(&mut thread.tracee);
@@ -88,7 +101,10 @@ impl Kernel {
                 return self.system_call(tid, request, Progress::default(), machine);
             }
             Halt::Fault(fault) => self.on_fault(tid, &fault),
-            Halt::Spins => self.thread_mut(tid).state = ThreadState::Spinning { after: self.scheduler.progress },
+            Halt::Spins => {
+                self.thread_mut(tid).state =
+                    ThreadState::Spinning { after: self.scheduler.progress }
+            }
             Halt::Exceeds(limit) => self.end = Some(limit),
             Halt::Gone => self.kill(pid, End::Signal(nix::libc::SIGKILL)),
         }
@@ -129,15 +145,28 @@ impl Kernel {
     }
 
     /// Makes one attempt at a call. Returns the id of the thread afterwards: `execve` may change it.
-    fn system_call(&mut self, tid: Pid, request: Request, progress: Progress, machine: &mut Machine<'_>) -> Pid {
-        let shown = self.notes_calls.then(|| table::show(&request, self.thread(tid).tracee.memory()));
+    fn system_call(
+        &mut self,
+        tid: Pid,
+        request: Request,
+        progress: Progress,
+        machine: &mut Machine<'_>,
+    ) -> Pid {
+        let shown =
+            self.notes_calls.then(|| table::show(&request, self.thread(tid).tracee.memory()));
         let had_blocked = progress.has_blocked;
         let mut call = self.call(tid, progress, machine);
         let result = table::run(&mut call, &request);
         let (tid, mut progress, wait) = (call.tid, call.progress, call.wait);
-        assert_eq!(wait.is_some(), result == Err(BLOCKED), "a handler returns the error of `block`");
+        assert_eq!(
+            wait.is_some(),
+            result == Err(BLOCKED),
+            "a handler returns the error of `block`"
+        );
         let result = match result {
-            Err(error) if error != BLOCKED && progress.transferred > 0 => Ok(progress.transferred as i64),
+            Err(error) if error != BLOCKED && progress.transferred > 0 => {
+                Ok(progress.transferred as i64)
+            }
             result => result,
         };
         if let Some(shown) = shown.filter(|_| !(had_blocked && wait.is_some())) {
@@ -157,14 +186,21 @@ impl Kernel {
     /// Gives a thread the result of its call.
     fn finish(&mut self, tid: Pid, request: &Request, result: Result<i64>, has_blocked: bool) {
         let is_interrupted = result == Err(EINTR) || result == Err(ERESTARTSYS);
-        let register = result.unwrap_or_else(|error| -i64::from(if is_interrupted { EINTR } else { error }.number()));
+        let register = result.unwrap_or_else(|error| {
+            -i64::from(if is_interrupted { EINTR } else { error }.number())
+        });
         self.thread_mut(tid).tracee.set_result(register);
         if is_interrupted {
             self.deliver_signals(tid, (result == Err(ERESTARTSYS)).then_some(request));
         }
         self.restore_mask(tid);
         let thread = self.threads.get_mut(&tid).expect("it runs");
-        let nap = self.scheduler.nap_after(tid, &mut thread.polling, request, has_blocked || register > 0);
+        let nap = self.scheduler.nap_after(
+            tid,
+            &mut thread.polling,
+            request,
+            has_blocked || register > 0,
+        );
         if let Some(nap) = nap {
             thread.state = ThreadState::Napping(self.clock.now() + nap);
         }
@@ -176,7 +212,13 @@ fn call_note(call: &str, tid: Pid, result: Result<i64>, has_blocked: bool) -> No
         Err(BLOCKED) => "blocks".to_owned(),
         Err(error) => format!("= {error:?}"),
         // An address may differ between runs.
-        Ok(_) if call.starts_with("mmap(") || call.starts_with("shmat(") || call.starts_with("rt_sigreturn(") => "= _".to_owned(),
+        Ok(_)
+            if call.starts_with("mmap(")
+                || call.starts_with("shmat(")
+                || call.starts_with("rt_sigreturn(") =>
+        {
+            "= _".to_owned()
+        }
         Ok(value) => format!("= {value}"),
     };
     let verb = if has_blocked { "resumes" } else { "calls" };

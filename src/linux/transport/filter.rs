@@ -28,12 +28,22 @@ const STOP: Instruction = (RETURN, 0, 0, libc::SECCOMP_RET_TRACE);
 /// The filter's instructions, with 8 bytes each.
 pub(super) fn filter() -> Vec<u8> {
     // 32-bit programs use other numbers for the same calls.
-    let mut code = vec![(LOAD, 0, 0, ARCHITECTURE), (EQUAL, 1, 0, arch::AUDIT_ARCH), FAIL, (LOAD, 0, 0, NUMBER)];
+    let mut code = vec![
+        (LOAD, 0, 0, ARCHITECTURE),
+        (EQUAL, 1, 0, arch::AUDIT_ARCH),
+        FAIL,
+        (LOAD, 0, 0, NUMBER),
+    ];
     for number in table::native_calls() {
         code.extend([(EQUAL, 0, 1, number), PASS]);
     }
     let anonymous = libc::MAP_ANONYMOUS as u32;
-    code.extend([(EQUAL, 0, 3, libc::SYS_mmap as u32), (LOAD, 0, 0, FOURTH_ARGUMENT), (ANY_BIT, 0, 1, anonymous), PASS]);
+    code.extend([
+        (EQUAL, 0, 3, libc::SYS_mmap as u32),
+        (LOAD, 0, 0, FOURTH_ARGUMENT),
+        (ANY_BIT, 0, 1, anonymous),
+        PASS,
+    ]);
     if let Some(mark) = arch::SKIP_MARK {
         code.extend([(LOAD, 0, 0, SIXTH_ARGUMENT), (EQUAL, 0, 1, mark), FAIL]);
     }

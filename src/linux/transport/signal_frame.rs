@@ -36,7 +36,8 @@ pub(crate) struct SignalFrame<'a> {
 impl Tracer {
     /// Makes a thread continue in a handler. If its stack has no room for the frame, the real process is killed.
     pub fn enter_handler(&mut self, tracee: &mut Tracee, frame: &SignalFrame<'_>) -> Result {
-        let flags = frame.flags & (libc::SA_ONSTACK as u64 | SA_RESTORER) | (libc::SA_SIGINFO | libc::SA_NODEFER) as u64;
+        let flags = frame.flags & (libc::SA_ONSTACK as u64 | SA_RESTORER)
+            | (libc::SA_SIGINFO | libc::SA_NODEFER) as u64;
         let mut action = Structure::zeroed(32);
         action.set(0, tracee.trap().0).set(8, flags).set(16, frame.restorer.0);
         self.stub.write_scratch(&action.0)?;
@@ -51,7 +52,8 @@ impl Tracer {
         }
         tracee.registers = self.run_to_trap(tracee, None, Some(CARRIER))?;
         tracee.spin_period = None;
-        let (information, context) = arch::call_handler(&mut tracee.registers, frame.handler, frame.signal);
+        let (information, context) =
+            arch::call_handler(&mut tracee.registers, frame.handler, frame.signal);
         tracee.memory().write(information, frame.information)?;
         tracee.memory().set(context + arch::CONTEXT_MASK, frame.mask)
     }

@@ -46,7 +46,10 @@ pub(super) struct Computation {
 /// The result of single steps.
 enum Round {
     /// The registers have repeated after this many, and had their least state after that many.
-    Cycle { period: usize, least: usize },
+    Cycle {
+        period: usize,
+        least: usize,
+    },
     Open,
     Halt(Halt),
 }
@@ -59,10 +62,13 @@ impl Tracer {
         computation: &mut Option<Computation>,
     ) -> Result<Option<Halt>> {
         let used = tracee.processor_time().unwrap_or_default();
-        let computation = computation.get_or_insert(Computation { started_at: used, period_max: PERIOD_MAX.0 });
+        let computation =
+            computation.get_or_insert(Computation { started_at: used, period_max: PERIOD_MAX.0 });
         if used.saturating_sub(computation.started_at) >= PROCESSOR_TIME_MAX {
             let seconds = PROCESSOR_TIME_MAX.as_secs();
-            return Ok(Some(Halt::Exceeds(format!("it computed for {seconds} s without a system call"))));
+            return Ok(Some(Halt::Exceeds(format!(
+                "it computed for {seconds} s without a system call"
+            ))));
         }
         if let Some(excess) = self.check_memory() {
             return Ok(Some(Halt::Exceeds(excess)));
@@ -77,7 +83,11 @@ impl Tracer {
     }
 
     /// Resumes a parked thread for one round, since it will mostly still spin. `None` if it should go on.
-    pub(super) fn check_known_loop(&mut self, tracee: &mut Tracee, period: usize) -> Result<Option<Halt>> {
+    pub(super) fn check_known_loop(
+        &mut self,
+        tracee: &mut Tracee,
+        period: usize,
+    ) -> Result<Option<Halt>> {
         Ok(match self.round(tracee, period)? {
             Round::Cycle { period, least: 0 } => {
                 tracee.spin_period = Some(period);
@@ -134,13 +144,15 @@ impl Tracer {
             Some(resident.saturating_sub(shared) * PAGE)
         };
         let total: u64 = self.living.iter().filter_map(used).sum();
-        (total > MEMORY_BYTES).then(|| format!("it used more than {} GiB of memory", MEMORY_BYTES >> 30))
+        (total > MEMORY_BYTES)
+            .then(|| format!("it used more than {} GiB of memory", MEMORY_BYTES >> 30))
     }
 }
 
 impl Tracee {
     fn processor_time(&self) -> Option<Duration> {
-        let status = fs::read_to_string(format!("/proc/{}/task/{}/stat", self.leader, self.id)).ok()?;
+        let status =
+            fs::read_to_string(format!("/proc/{}/task/{}/stat", self.leader, self.id)).ok()?;
         // After the name in brackets, the 12th and 13th fields are the times, in hundredths of a second.
         let times = status.rsplit(") ").next()?.split(' ').skip(11).take(2);
         Some(Duration::from_millis(10 * times.filter_map(|it| it.parse::<u64>().ok()).sum::<u64>()))
@@ -153,14 +165,19 @@ impl Tracee {
         let writable = maps.lines().filter_map(|line| {
             let (range, rest) = line.split_once(' ')?;
             let (start, end) = range.split_once('-')?;
-            let (start, end) = (u64::from_str_radix(start, 16).ok()?, u64::from_str_radix(end, 16).ok()?);
+            let (start, end) =
+                (u64::from_str_radix(start, 16).ok()?, u64::from_str_radix(end, 16).ok()?);
             (rest.starts_with("rw") && end - start <= COMPARED_MAX).then_some((start, end - start))
         });
         let pointed_to = arch::state(&self.registers).into_iter().flat_map(|register| {
             let page = register / PAGE * PAGE;
             [page.wrapping_sub(PAGE), page, page.wrapping_add(PAGE)].map(|page| (page, PAGE))
         });
-        let digest = |(at, length)| Digest::of(&self.memory().bytes(Pointer(at), length as usize).ok());
-        Ok(Digest::of(&(vector_registers, writable.chain(pointed_to).map(digest).collect::<Vec<u64>>())))
+        let digest =
+            |(at, length)| Digest::of(&self.memory().bytes(Pointer(at), length as usize).ok());
+        Ok(Digest::of(&(
+            vector_registers,
+            writable.chain(pointed_to).map(digest).collect::<Vec<u64>>(),
+        )))
     }
 }

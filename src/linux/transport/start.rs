@@ -71,9 +71,11 @@ impl Tracer {
         shell.args(["-c", "kill -STOP $$"]).env_clear().current_dir("/").process_group(0);
         shell.stdin(OwnedFd::from(other_end)).stderr(Stdio::null());
         shell.stdout(stub.file().try_clone().map_err(failed("`dup`"))?);
-        let id = RealPid::from_raw(shell.spawn().map_err(failed("the start of /bin/sh"))?.id() as i32);
+        let id =
+            RealPid::from_raw(shell.spawn().map_err(failed("the start of /bin/sh"))?.id() as i32);
         let living = BTreeSet::from([id]);
-        let mut tracer = Self { group: id, living, newborn: None, control, stub, watch: Watch::new() };
+        let mut tracer =
+            Self { group: id, living, newborn: None, control, stub, watch: Watch::new() };
         let tracee = tracer.trace(id).map_err(failed("`ptrace`"))?;
         Ok((tracer, tracee))
     }
@@ -82,13 +84,22 @@ impl Tracer {
         waitpid(id, Some(WaitPidFlag::WUNTRACED))?;
         ptrace::attach(id)?;
         self.wait(id)?;
-        let events = Options::PTRACE_O_TRACESECCOMP | Options::PTRACE_O_TRACEEXEC | Options::PTRACE_O_EXITKILL;
+        let events = Options::PTRACE_O_TRACESECCOMP
+            | Options::PTRACE_O_TRACEEXEC
+            | Options::PTRACE_O_EXITKILL;
         let children = Options::PTRACE_O_TRACECLONE | Options::PTRACE_O_TRACEFORK;
         ptrace::setoptions(id, events | children)?;
         kill(id, Signal::SIGCONT)?;
         let registers = ptrace::getregs(id)?;
         let registers = arch::with_program_counter(registers, arch::program_counter(&registers));
-        let mut tracee = Tracee { id, leader: id, stub: Pointer::NULL, registers, is_in_call: false, spin_period: None };
+        let mut tracee = Tracee {
+            id,
+            leader: id,
+            stub: Pointer::NULL,
+            registers,
+            is_in_call: false,
+            spin_period: None,
+        };
         self.map_stub(&mut tracee)?;
         Ok(tracee)
     }
@@ -101,11 +112,13 @@ impl Tracer {
         set_limit(tracee.memory(), Resource::Core, 0);
         let mut call = |number, arguments: &[u64]| self.execute(tracee, number, arguments);
         call(libc::SYS_close, &[LENT_FD]).map_err(failed("`close`"))?;
-        call(libc::SYS_rt_sigprocmask, &[libc::SIG_SETMASK as u64, scratch.0, 0, 8]).map_err(failed("`sigprocmask`"))?;
+        call(libc::SYS_rt_sigprocmask, &[libc::SIG_SETMASK as u64, scratch.0, 0, 8])
+            .map_err(failed("`sigprocmask`"))?;
         call(libc::SYS_prctl, &[libc::PR_SET_NO_NEW_PRIVS as u64, 1]).map_err(failed("`prctl`"))?;
         // A read of the processor's time counter then faults, and is emulated. arm64 needs Linux 6.12 for this.
         let _ = call(libc::SYS_prctl, &[libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64]);
-        let has_fixed_addresses = call(libc::SYS_personality, &[libc::ADDR_NO_RANDOMIZE as u64]).is_ok();
+        let has_fixed_addresses =
+            call(libc::SYS_personality, &[libc::ADDR_NO_RANDOMIZE as u64]).is_ok();
         // Not every kernel has this second wall.
         let _ = self.forbid_changes_of_files(tracee);
 
@@ -114,7 +127,8 @@ impl Tracer {
         program.set(0, filter.len() / 8).set(8, (scratch + 16).0);
         self.stub.write_scratch(&[program.0, filter].concat()).map_err(failed("`pwrite`"))?;
         // Without this flag, older kernels turn on slow defences against speculation.
-        let install = [libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW, scratch.0];
+        let install =
+            [libc::SECCOMP_SET_MODE_FILTER.into(), libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW, scratch.0];
         self.execute(tracee, libc::SYS_seccomp, &install).map_err(failed("`seccomp`"))?;
         Ok(has_fixed_addresses)
     }
@@ -135,7 +149,11 @@ pub(crate) fn set_limit(Memory(process): Memory, resource: Resource, limit: u64)
     let maximum = getrlimit(resource).maximum;
     let current = Some(limit.min(maximum.unwrap_or(u64::MAX)));
     // It fails only if the process is gone, which its next resumption shows.
-    let _ = prlimit(rustix::process::Pid::from_raw(process.as_raw()), resource, Rlimit { current, maximum });
+    let _ = prlimit(
+        rustix::process::Pid::from_raw(process.as_raw()),
+        resource,
+        Rlimit { current, maximum },
+    );
 }
 
 /// Pins this thread, and the programs that it starts, to one processor. They run one at a time, and context switches are faster

@@ -106,20 +106,56 @@ pub(super) fn string_vectors(at: Pointer, first: &[Vec<u8>], second: &[Vec<u8>])
     [vectors, strings].concat()
 }
 
-/// A shared library with the functions of `arch`. Its symbols have no versions, which every runtime accepts.
+/// The offset of the versions of the symbols, between the strings and the code.
+const VERSIONS: usize = 896;
+
+/// Gives all functions the version that they have in Linux. Go crashes on a vDSO without versions. Returns the entries `DT_VERSYM`
+/// and `DT_VERDEF`.
+fn add_versions(file: &mut Structure, strings: &mut Vec<u8>) -> [(u64, usize); 2] {
+    const DEFINITION: usize = VERSIONS + 32;
+    const INDEX: u16 = 2;
+    let (name, hash) = if cfg!(target_arch = "x86_64") {
+        ("LINUX_2.6", 0x03ae_75f6_u32)
+    } else {
+        ("LINUX_2.6.39", 0x075f_cb89)
+    };
+    for symbol in 1..=arch::FUNCTIONS.len() {
+        file.set(VERSIONS + 2 * symbol, INDEX);
+    }
+    // One `Elf64_Verdef`, and its `Elf64_Verdaux` with the name.
+    file.set(DEFINITION, 1_u16)
+        .set(DEFINITION + 4, INDEX)
+        .set(DEFINITION + 6, 1_u16)
+        .set(DEFINITION + 8, hash);
+    file.set(DEFINITION + 12, 20_u32).set(DEFINITION + 20, strings.len() as u32);
+    strings.extend(name.bytes().chain([0]));
+    [(0x6fff_fff0, VERSIONS), (0x6fff_fffc, DEFINITION)]
+}
+
+/// A shared library with the functions of `arch`.
 fn library() -> Structure {
     const SEGMENTS: usize = 64;
-    const DYNAMIC: usize = 256;
+    const DYNAMIC: usize = 192;
     const HASH: usize = 384;
     const SYMBOLS: usize = 448;
     const STRINGS: usize = 640;
     const GLOBAL_FUNCTION: u8 = 0x12;
     let mut file = Structure::zeroed(CLOCK);
-    file.set_bytes(0, b"\x7fELF\x02\x01\x01").set(16, libc::ET_DYN).set(18, arch::ELF_MACHINE).set(20, 1_u32);
+    file.set_bytes(0, b"\x7fELF\x02\x01\x01")
+        .set(16, libc::ET_DYN)
+        .set(18, arch::ELF_MACHINE)
+        .set(20, 1_u32);
     file.set(32, SEGMENTS).set(52, 64_u16).set(54, 56_u16).set(56, 2_u16).set(58, 64_u16);
-    let segments = [(libc::PT_LOAD, libc::PF_R | libc::PF_X, 0, CLOCK), (libc::PT_DYNAMIC, libc::PF_R, DYNAMIC, HASH - DYNAMIC)];
+    let segments = [
+        (libc::PT_LOAD, libc::PF_R | libc::PF_X, 0, CLOCK),
+        (libc::PT_DYNAMIC, libc::PF_R, DYNAMIC, HASH - DYNAMIC),
+    ];
     for (at, (kind, flags, start, size)) in (SEGMENTS..).step_by(56).zip(segments) {
-        file.set(at, kind).set(at + 4, flags).set(at + 8, start).set(at + 16, start).set(at + 24, start);
+        file.set(at, kind)
+            .set(at + 4, flags)
+            .set(at + 8, start)
+            .set(at + 16, start)
+            .set(at + 24, start);
         file.set(at + 32, size).set(at + 40, size).set(at + 48, 8_u64);
     }
     let mut strings = b"\0linux-vdso.so.1\0".to_vec();
@@ -128,16 +164,21 @@ fn library() -> Structure {
     file.set(HASH, 1_u32).set(HASH + 4, count + 1).set(HASH + 8, count);
     for (index, (name, offset)) in (1..).zip(arch::FUNCTIONS) {
         let at = SYMBOLS + 24 * index;
-        file.set(at, strings.len() as u32).set(at + 4, GLOBAL_FUNCTION).set(at + 6, 1_u16).set(at + 8, CODE + offset);
+        file.set(at, strings.len() as u32)
+            .set(at + 4, GLOBAL_FUNCTION)
+            .set(at + 6, 1_u16)
+            .set(at + 8, CODE + offset);
         file.set(HASH + 12 + 4 * index, index as u32 - 1);
         strings.extend(name.bytes().chain([0]));
     }
+    let versions = add_versions(&mut file, &mut strings);
     // `DT_HASH`, `DT_STRTAB`, `DT_SYMTAB`, `DT_STRSZ`, `DT_SYMENT` and `DT_SONAME`
-    let entries = [(4_u64, HASH), (5, STRINGS), (6, SYMBOLS), (10, strings.len()), (11, 24), (14, 1)];
-    for (at, (tag, value)) in (DYNAMIC..).step_by(16).zip(entries) {
+    let entries =
+        [(4_u64, HASH), (5, STRINGS), (6, SYMBOLS), (10, strings.len()), (11, 24), (14, 1)];
+    for (at, (tag, value)) in (DYNAMIC..).step_by(16).zip(entries.into_iter().chain(versions)) {
         file.set(at, tag).set(at + 8, value);
     }
-    assert!(STRINGS + strings.len() <= CODE, "the code follows the strings");
+    assert!(STRINGS + strings.len() <= VERSIONS, "the versions follow the strings");
     file.set_bytes(STRINGS, &strings).set_bytes(CODE, arch::CODE);
     file
 }

@@ -40,7 +40,10 @@ impl Watch {
             thread::spawn(|| {
                 loop {
                     thread::sleep(TICK);
-                    WATCHED.lock().unwrap_or_else(PoisonError::into_inner).retain_mut(Watched::tick);
+                    WATCHED
+                        .lock()
+                        .unwrap_or_else(PoisonError::into_inner)
+                        .retain_mut(Watched::tick);
                 }
             });
         });
@@ -53,7 +56,8 @@ impl Watch {
     pub fn begin(&mut self, process: RealPid) {
         assert!(process.as_raw() > 0, "a signal to another id would reach many processes");
         self.resumptions = self.resumptions.wrapping_add(1);
-        self.running.store(u64::from(self.resumptions) << 32 | process.as_raw() as u64, Ordering::Relaxed);
+        self.running
+            .store(u64::from(self.resumptions) << 32 | process.as_raw() as u64, Ordering::Relaxed);
     }
 
     pub fn end(&self) {
@@ -64,7 +68,9 @@ impl Watch {
 impl Watched {
     /// Returns whether the node still exists.
     fn tick(&mut self) -> bool {
-        let Some(running) = self.running.upgrade().map(|it| it.load(Ordering::Relaxed)) else { return false };
+        let Some(running) = self.running.upgrade().map(|it| it.load(Ordering::Relaxed)) else {
+            return false;
+        };
         self.ticks = if running != 0 && running == self.seen { self.ticks + 1 } else { 0 };
         self.seen = running;
         if self.ticks.is_power_of_two() || self.ticks % TICKS_MAX == TICKS_MAX - 1 {

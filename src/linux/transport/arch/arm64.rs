@@ -85,7 +85,11 @@ pub(crate) const fn request(registers: &Registers) -> Request {
 }
 
 /// The registers with which the instruction at `gadget` makes this call.
-pub(crate) fn with_request(mut registers: Registers, gadget: Pointer, request: &Request) -> Registers {
+pub(crate) fn with_request(
+    mut registers: Registers,
+    gadget: Pointer,
+    request: &Request,
+) -> Registers {
     registers.regs[..6].copy_from_slice(&request.arguments);
     registers.regs[8] = request.number as u64;
     with_program_counter(registers, gadget)
@@ -129,7 +133,11 @@ pub(crate) const fn in_child(parent: Registers, real: &Registers) -> Registers {
 }
 
 /// Turns the entry of one signal's handler into that of another. Returns the addresses of the `siginfo_t` and the `ucontext_t`.
-pub(crate) const fn call_handler(registers: &mut Registers, handler: Pointer, signal: i32) -> (Pointer, Pointer) {
+pub(crate) const fn call_handler(
+    registers: &mut Registers,
+    handler: Pointer,
+    signal: i32,
+) -> (Pointer, Pointer) {
     (registers.pc, registers.regs[0]) = (handler.0, signal as u64);
     (Pointer(registers.regs[1]), Pointer(registers.regs[2]))
 }
@@ -151,7 +159,11 @@ pub(crate) fn fails_as_step(registers: &Registers, memory: Memory) -> bool {
 
 /// Executes a read of the virtual counter or its frequency; `None` if the thread is at another instruction. These reads trap
 /// since Linux 6.12.
-pub(crate) fn emulate_counter(registers: &mut Registers, memory: Memory, counter: u64) -> Option<()> {
+pub(crate) fn emulate_counter(
+    registers: &mut Registers,
+    memory: Memory,
+    counter: u64,
+) -> Option<()> {
     /// The bits of `mrs` that name the destination.
     const DESTINATION: u32 = 0x1f;
     const MRS_CNTFRQ: u32 = 0xd53b_e000;
