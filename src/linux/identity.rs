@@ -16,6 +16,9 @@ pub(crate) const VERSION: &str = "#1 SMP";
 /// The size of a node's memory, in bytes.
 pub(crate) const MEMORY_BYTES: u64 = 4 << 30;
 
+/// How much of it is reported as free. The real figure differs between runs.
+pub(crate) const FREE_MEMORY_BYTES: u64 = MEMORY_BYTES / 4 * 3;
+
 /// A node within its cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {

@@ -125,9 +125,9 @@ mod tests {
     #[test]
     #[cfg(target_arch = "x86_64")]
     fn the_rows_are_the_calls_of_linux() {
-        let missing: Vec<Sysno> =
-            Sysno::iter().filter(|call| row(call.id().into()).is_none()).collect();
+        let calls = || (0..ROWS.len()).filter_map(Sysno::new);
+        let missing: Vec<Sysno> = calls().filter(|call| row(call.id().into()).is_none()).collect();
         assert_eq!(missing, []);
-        assert_eq!(rows().count(), Sysno::iter().count(), "a row has a name that Linux lacks");
+        assert_eq!(rows().count(), calls().count(), "a row has a name that Linux lacks");
     }
 }

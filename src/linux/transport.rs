@@ -61,8 +61,11 @@ pub(crate) enum Halt {
     Call(Request),
     /// It cannot execute an instruction.
     Fault(Box<siginfo_t>),
-    /// It is in a loop that changes nothing, so only another thread or a signal can end that.
-    Spins,
+    /// It is in a loop that changes nothing, so only another thread or a signal can end that. It has not moved if it
+    /// was parked in this loop, and has only gone round once more.
+    Spins {
+        has_moved: bool,
+    },
     /// It has exceeded a limit. Contains a clause about that.
     Exceeds(String),
     /// Somebody outside the simulation has killed it.
@@ -137,7 +140,10 @@ impl Tracer {
 
     /// Runs a thread until it needs the kernel.
     pub fn resume(&mut self, tracee: &mut Tracee) -> Halt {
-        self.try_resume(tracee).unwrap_or(Halt::Gone)
+        self.watch.begin(tracee.leader);
+        let halt = self.try_resume(tracee);
+        self.watch.end();
+        halt.unwrap_or(Halt::Gone)
     }
 
     fn try_resume(&mut self, tracee: &mut Tracee) -> Result<Halt> {
@@ -149,19 +155,16 @@ impl Tracer {
             return Ok(halt);
         }
         let mut computation = None;
-        self.watch.begin(tracee.leader);
-        let halt = loop {
+        loop {
             ptrace::cont(tracee.id, None)?;
             let status = self.wait(tracee.id)?;
             if let Some(halt) = tracee.halt_at(status)? {
-                break halt;
+                return Ok(halt);
             }
             if let Some(halt) = self.check_computation(tracee, &mut computation)? {
-                break halt;
+                return Ok(halt);
             }
-        };
-        self.watch.end();
-        Ok(halt)
+        }
     }
 
     /// Waits for the next stop of a thread, or for its end.

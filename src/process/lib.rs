@@ -26,4 +26,4 @@ pub mod services;
 pub mod topology;
 pub mod workloads;
 
-pub use elara_linux::{address_of, check_machine};
+pub use elara_linux::{address_of, check_machine, system_calls_page};

@@ -33,13 +33,7 @@ const MODULES: [&str; 16] = [
 const OPTIONAL_PROTOCOLS: &str =
     "Bluetooth CANTest CryptoAPI ISOTP J1939 QIPCRTR RDSTest SCTP TIPC UDPLITE VSOCK";
 
-/// The share of the tests that is in the sample, in percent. A greater share only adds tests, and 100 takes all.
-const SAMPLE_PERCENT: u32 = 10;
-
-/// The least number of tests of a module in the sample.
-const SAMPLE_MIN: usize = 5;
-
-/// The share of the sample that must pass on Linux, in percent. Some tests are for other systems.
+/// The share of the tests that must pass on Linux, in percent. Some tests are for other systems.
 const COMPARED_PERCENT_MIN: usize = 80;
 
 /// The number of tests for which Python starts once.
@@ -49,7 +43,7 @@ const BATCH: usize = 25;
 const LIMIT: Duration = Duration::from_secs(90);
 
 /// The number of batches that run at a time. Many tests sleep.
-const WIDTH: usize = 4;
+const WIDTH: usize = 8;
 
 /// The number of lines of a test's output that a message shows.
 const SHOWN_MAX: usize = 30;
@@ -72,11 +66,13 @@ impl Outcome {
 }
 
 #[test]
-fn a_sample_of_the_tests_passes_as_on_linux() {
+fn the_tests_pass_as_on_linux() {
     let lab = Lab::new();
     lab.install(&sources().join("cpython.py"), "cpython.py");
-    let sample = sample(&list(&lab));
-    let names: Vec<&str> = sample.iter().map(String::as_str).collect();
+    let all = list(&lab);
+    let mut names: Vec<&str> = all.iter().map(String::as_str).collect();
+    names.sort_unstable();
+    names.dedup();
     let chosen = selected(names.iter().copied());
     let modules = chosen.chunk_by(|one, other| module_of(one) == module_of(other));
     let batches: Vec<&[&str]> = modules.flat_map(|tests| tests.chunks(BATCH)).collect();
@@ -114,23 +110,6 @@ fn list(lab: &Lab) -> Vec<String> {
 /// The module of a test: the first two parts of its name.
 fn module_of(name: &str) -> &str {
     name.match_indices('.').nth(1).map_or(name, |(end, _)| &name[..end])
-}
-
-/// Chooses tests by a hash of their names, so that a new test in a module leaves the choice of the others as it is.
-fn sample(names: &[String]) -> Vec<String> {
-    // FNV-1a.
-    let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    let rank = |name: &str| name.bytes().fold(0x811c_9dc5, step) % 100;
-    let mut sample = Vec::new();
-    for module in MODULES {
-        let mut tests: Vec<&String> = names.iter().filter(|it| module_of(it) == module).collect();
-        tests.sort_by_key(|name| (rank(name), *name));
-        tests.dedup();
-        tests.truncate(tests.partition_point(|it| rank(it) < SAMPLE_PERCENT).max(SAMPLE_MIN));
-        tests.sort();
-        sample.extend(tests.into_iter().cloned());
-    }
-    sample
 }
 
 /// Runs tests on Linux, and those that pass there under elara.

@@ -194,14 +194,30 @@ fn claims() -> String {
     page
 }
 
-#[test]
-fn the_table_of_claims_is_fresh() {
-    let path = Path::new("docs/claims.md");
+fn assert_fresh(path: &str, page: &str) {
     if std::env::var_os("ELARA_WRITE_DOCS").is_some() {
-        fs::write(path, claims()).expect("there is room");
+        fs::write(path, page).expect("there is room");
     }
     let written = fs::read_to_string(path).unwrap_or_default();
-    assert!(written == claims(), "run `ELARA_WRITE_DOCS=1 cargo test --test elara docs::`");
+    assert!(written == page, "run `ELARA_WRITE_DOCS=1 cargo test --test elara docs::`");
+}
+
+#[test]
+fn the_table_of_claims_is_fresh() {
+    assert_fresh("docs/claims.md", &claims());
+}
+
+#[test]
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+fn the_table_of_system_calls_is_fresh() {
+    let introduction = "# System calls\n\n\
+        What [elara's kernel](kernel.md) does with each system call of Linux. This page and the seccomp filter are made from\n\
+        [its table](../src/linux/table/rows.rs). Only a *native* call reaches the real kernel. If a program ends after a *refused*\n\
+        call, the report names it. Programs are prepared for an *absent* one. A call that is not listed fails with `ENOSYS`.\n";
+    assert_fresh(
+        "docs/system-calls.md",
+        &(introduction.to_owned() + &elara::process::system_calls_page()),
+    );
 }
 
 /// All files of Rust in these folders.

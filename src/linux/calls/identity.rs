@@ -1,12 +1,14 @@
 //! The user, the machine and the names of threads. There is one user without privileges, and one processor.
 
+use std::mem::offset_of;
+
 use nix::libc;
 
 use crate::call::Call;
 use crate::calls::exec::NAME_MAX;
 use crate::clock::ClockKind;
 use crate::errno::{EINVAL, EPERM, Result, ensure};
-use crate::identity::{GROUP, MEMORY_BYTES, RELEASE, USER, VERSION};
+use crate::identity::{FREE_MEMORY_BYTES, GROUP, MEMORY_BYTES, RELEASE, USER, VERSION};
 use crate::memory::{Pointer, Structure};
 use crate::signals::SIGNAL_MAX;
 use crate::transport::MACHINE_NAME;
@@ -108,7 +110,6 @@ pub(crate) fn uname(call: &mut Call<'_>, names: Pointer) -> Result {
 }
 
 pub(crate) fn sysinfo(call: &mut Call<'_>, information: Pointer) -> Result {
-    use std::mem::offset_of;
     let mut fields = Structure::zeroed(112);
     fields.set(
         offset_of!(libc::sysinfo, uptime),
@@ -116,7 +117,7 @@ pub(crate) fn sysinfo(call: &mut Call<'_>, information: Pointer) -> Result {
     );
     fields
         .set(offset_of!(libc::sysinfo, totalram), MEMORY_BYTES)
-        .set(offset_of!(libc::sysinfo, freeram), MEMORY_BYTES / 4 * 3);
+        .set(offset_of!(libc::sysinfo, freeram), FREE_MEMORY_BYTES);
     fields
         .set(offset_of!(libc::sysinfo, procs), call.kernel.threads.len() as u16)
         .set(offset_of!(libc::sysinfo, mem_unit), 1_u32);

@@ -8,10 +8,10 @@ use rustix::process::Resource;
 use crate::call::Call;
 use crate::calls::process::{TASKS_MAX, find};
 use crate::clock::ClockKind;
-use crate::errno::{EACCES, EINVAL, EPERM, ESRCH, Result, ensure};
+use crate::errno::{EACCES, EINVAL, ENOMEM, EPERM, ESRCH, Result, ensure};
 use crate::identity::USER;
-use crate::memory::{Pointer, Structure};
-use crate::processes::Pid;
+use crate::memory::{PAGE, Pointer, Structure};
+use crate::processes::{INIT, Pid};
 use crate::signals::PENDING_MAX;
 use crate::transport::{STACK_BYTES, set_limit};
 
@@ -162,7 +162,7 @@ pub(crate) fn setpriority(call: &mut Call<'_>, which: u32, who: i32, nice: i32) 
 /// Checks the first argument of the calls `sched_*`.
 fn check_thread(call: &Call<'_>, tid: Pid) -> Result {
     ensure(tid >= 0, EINVAL)?;
-    find(call, tid).map(drop)
+    if tid == INIT { Ok(()) } else { find(call, tid).map(drop) }
 }
 
 pub(crate) fn sched_getaffinity(
@@ -244,8 +244,6 @@ pub(crate) fn mincore(
     length: usize,
     vector: Pointer,
 ) -> Result {
-    use crate::errno::ENOMEM;
-    use crate::memory::PAGE;
     ensure(address.0.is_multiple_of(PAGE), EINVAL)?;
     ensure(length <= 1 << 36, ENOMEM)?;
     ensure(length == 0 || call.memory.get::<u8>(address).is_ok(), ENOMEM)?;

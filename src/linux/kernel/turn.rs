@@ -62,9 +62,7 @@ impl Kernel {
                 ThreadState::Blocked { request, progress, .. } => {
                     tid = self.system_call(tid, request, progress, machine)
                 }
-                state => {
-                    tid = self.resume(tid, matches!(state, ThreadState::Spinning { .. }), machine)
-                }
+                _ => tid = self.resume(tid, machine),
             }
             self.settle();
             let is_running = |thread: &&Thread| {
@@ -80,7 +78,7 @@ impl Kernel {
     }
 
     /// Lets a thread execute instructions until it needs the kernel. Returns its id afterwards.
-    fn resume(&mut self, tid: Pid, has_spun: bool, machine: &mut Machine<'_>) -> Pid {
+    fn resume(&mut self, tid: Pid, machine: &mut Machine<'_>) -> Pid {
         self.deliver_signals(tid, None);
         let pid = self.thread(tid).process;
         if self.has_dying_process || self.process(pid).is_stopped {
@@ -92,7 +90,7 @@ impl Kernel {
         let thread = self.threads.get_mut(&tid).expect("it runs");
         let halt = self.tracer.resume(&mut thread.tracee);
         // Two threads that spin must not wake each other for ever.
-        self.scheduler.progress += u64::from(!(has_spun && matches!(halt, Halt::Spins)));
+        self.scheduler.progress += u64::from(!matches!(halt, Halt::Spins { has_moved: false }));
         let elapsed = self.tracer.clock_page().take_elapsed();
         self.compute(tid, elapsed);
         match halt {
@@ -101,7 +99,7 @@ impl Kernel {
                 return self.system_call(tid, request, Progress::default(), machine);
             }
             Halt::Fault(fault) => self.on_fault(tid, &fault),
-            Halt::Spins => {
+            Halt::Spins { .. } => {
                 self.thread_mut(tid).state =
                     ThreadState::Spinning { after: self.scheduler.progress }
             }

@@ -18,9 +18,14 @@ const RETURN: u16 = 0x06;
 /// Offsets in `seccomp_data`.
 const NUMBER: u32 = 0;
 const ARCHITECTURE: u32 = 4;
+const THIRD_ARGUMENT: u32 = 32;
 const FOURTH_ARGUMENT: u32 = 40;
 const SIXTH_ARGUMENT: u32 = 56;
 
+const MADV_HWPOISON: u32 = 100;
+const MADV_SOFT_OFFLINE: u32 = 101;
+
+const FORBID: Instruction = (RETURN, 0, 0, libc::SECCOMP_RET_ERRNO | libc::EPERM as u32);
 const PASS: Instruction = (RETURN, 0, 0, libc::SECCOMP_RET_ALLOW);
 const FAIL: Instruction = (RETURN, 0, 0, libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32);
 const STOP: Instruction = (RETURN, 0, 0, libc::SECCOMP_RET_TRACE);
@@ -34,6 +39,14 @@ pub(super) fn filter() -> Vec<u8> {
         FAIL,
         (LOAD, 0, 0, NUMBER),
     ];
+    // With these two kinds of advice, root can take pages of the real machine out of use.
+    code.extend([(EQUAL, 0, 5, libc::SYS_madvise as u32), (LOAD, 0, 0, THIRD_ARGUMENT)]);
+    code.extend([
+        (EQUAL, 1, 0, MADV_HWPOISON),
+        (EQUAL, 0, 1, MADV_SOFT_OFFLINE),
+        FORBID,
+        (LOAD, 0, 0, NUMBER),
+    ]);
     for number in table::native_calls() {
         code.extend([(EQUAL, 0, 1, number), PASS]);
     }

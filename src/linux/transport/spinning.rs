@@ -91,7 +91,7 @@ impl Tracer {
         Ok(match self.round(tracee, period)? {
             Round::Cycle { period, least: 0 } => {
                 tracee.spin_period = Some(period);
-                Some(Halt::Spins)
+                Some(Halt::Spins { has_moved: false })
             }
             Round::Halt(halt) => Some(halt),
             _ => None,
@@ -109,7 +109,7 @@ impl Tracer {
             return Ok(Some(halt));
         }
         tracee.spin_period = Some(period);
-        Ok(Some(Halt::Spins))
+        Ok(Some(Halt::Spins { has_moved: true }))
     }
 
     /// Makes single steps until the registers are as at first, but at most `steps_max`.
@@ -135,15 +135,21 @@ impl Tracer {
         Ok(Round::Open)
     }
 
-    /// A clause if the processes together use more memory than a node has. Pages of files do not count.
+    /// A clause if the processes together use more memory than a node has. Pages of real files do not count, and shared
+    /// memory counts once.
     pub fn check_memory(&self) -> Option<String> {
-        let used = |process| {
-            let sizes = fs::read_to_string(format!("/proc/{process}/statm")).ok()?;
-            let mut pages = sizes.split(' ').skip(1).map(str::parse::<u64>);
-            let (resident, shared) = (pages.next()?.ok()?, pages.next()?.ok()?);
-            Some(resident.saturating_sub(shared) * PAGE)
-        };
-        let total: u64 = self.living.iter().filter_map(used).sum();
+        let (mut private, mut shared) = (0, 0);
+        for process in &self.living {
+            let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+            let bytes = |name: &str| {
+                let kibibytes =
+                    status.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix("kB"));
+                kibibytes.and_then(|it| it.trim().parse::<u64>().ok()).unwrap_or(0) << 10
+            };
+            private += bytes("RssAnon:");
+            shared = bytes("RssShmem:").max(shared);
+        }
+        let total = private + shared;
         (total > MEMORY_BYTES)
             .then(|| format!("it used more than {} GiB of memory", MEMORY_BYTES >> 30))
     }

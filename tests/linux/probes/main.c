@@ -11,7 +11,7 @@
 
 static const struct probe *const tables[] = {
     tcp_probes, address_probes, udp_unix_probes, polling_probes, signal_probes, process_probes, file_probes, path_probes,
-    descriptor_probes, identity_time_probes, socket_state_probes,
+    descriptor_probes, identity_time_probes, thread_probes, socket_state_probes,
 };
 
 // Where n1 waits for the connection of `send_number` and `receive_number`. A simulated node has its ports to itself.

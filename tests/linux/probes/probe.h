@@ -34,7 +34,8 @@ struct probe {
 
 // Each table ends with an empty row.
 extern const struct probe tcp_probes[], address_probes[], udp_unix_probes[], polling_probes[], signal_probes[], process_probes[],
-    file_probes[], path_probes[], descriptor_probes[], identity_time_probes[], socket_state_probes[];
+    file_probes[], path_probes[], descriptor_probes[], identity_time_probes[], thread_probes[],
+    socket_state_probes[];
 
 // ---- Reports. Two processes speak only in an order that the probe enforces.
 

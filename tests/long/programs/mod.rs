@@ -6,6 +6,7 @@ mod everyday;
 mod files;
 mod maelstrom;
 mod processes;
+mod threads;
 
 use std::process::Command;
 use std::sync::LazyLock;

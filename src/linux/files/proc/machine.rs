@@ -12,10 +12,7 @@ use crate::calls::process::TASKS_MAX;
 use crate::clock::ClockKind;
 use crate::files::proc::Source::{self, Computed, Link, Text};
 use crate::files::proc::process::{is_runnable, ticks};
-use crate::identity::{MEMORY_BYTES, RELEASE, VERSION};
-
-/// The real use of memory differs between runs.
-const FREE_MEMORY_BYTES: u64 = MEMORY_BYTES / 4 * 3;
+use crate::identity::{FREE_MEMORY_BYTES, MEMORY_BYTES, RELEASE, VERSION};
 
 /// The files, by path.
 pub(super) const FILES: &[(&str, Source)] = &[

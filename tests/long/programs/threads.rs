@@ -1,0 +1,39 @@
+//! The seed decides how threads interleave, and no thread or process can hang a run or exhaust the machine.
+
+use std::collections::BTreeSet;
+
+use super::maelstrom::run;
+
+const OPTIONS: &str = "-w echo --node-count 1 --time-limit 1 --rate 20";
+
+#[test]
+fn seeds_give_fine_and_coarse_interleavings() {
+    let switches = |seed| {
+        let (_, report) = run("threads.py race", &format!("{OPTIONS} --seed {seed} --log-stderr"));
+        let order = report.split_once("writes: order ").expect("the program prints it").1;
+        order.as_bytes()[..40].windows(2).filter(|pair| pair[0] != pair[1]).count()
+    };
+    let counts: BTreeSet<usize> = (1..=16).map(switches).collect();
+    assert!(counts.contains(&1), "one thread runs to its end: {counts:?}");
+    assert!(counts.last() >= Some(&5), "the threads take turns: {counts:?}");
+}
+
+#[test]
+fn a_thread_that_never_blocks_leaves_the_run_ok_and_repeatable() {
+    for habit in ["spin", "stay_busy"] {
+        // Without a seed, elara makes two runs and compares them.
+        let (code, report) = run(&format!("threads.py {habit}"), OPTIONS);
+        assert!(code == 0 && report.contains("2 runs, identical"), "{habit}: {report}");
+    }
+}
+
+#[test]
+fn threads_and_memory_have_limits() {
+    for (excess, text) in [
+        ("start_too_many_threads", "elara had refused more than 1024 threads and processes"),
+        ("use_too_much_memory", "it used more than 4 GiB of memory"),
+    ] {
+        let (code, report) = run(&format!("threads.py {excess}"), &format!("{OPTIONS} --seed 1"));
+        assert!(code == 1 && report.contains(text), "{excess}: {report}");
+    }
+}
