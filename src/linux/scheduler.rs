@@ -60,6 +60,12 @@ pub(crate) struct Polling {
     repetitions: u32,
 }
 
+impl Polling {
+    pub const fn repetitions(&self) -> u32 {
+        self.repetitions
+    }
+}
+
 impl Scheduler {
     pub fn new(mut random: Stream) -> Self {
         let strategy = *random.pick(&STRATEGIES).expect("there are some");

@@ -64,6 +64,8 @@ pub(crate) fn clone(
     if call.kernel.threads.len() + zombies >= TASKS_MAX {
         return Err(call.refuse(format!("more than {TASKS_MAX} threads and processes"), EAGAIN));
     }
+    let tasks = (call.kernel.threads.len() + zombies) as u64;
+    ensure(tasks < call.process().limits.soft(libc::RLIMIT_NPROC), EAGAIN)?;
 
     let (tracer, parent) = call.transport();
     let tracee = tracer.clone(parent, flags, stack, tls.0)?;

@@ -18,6 +18,12 @@ const READ_TIME: Duration = Duration::from_micros(10);
 /// A sleep lasts at least this long, as with Linux's default timer slack.
 const SLEEP_MIN: Duration = Duration::from_micros(50);
 
+/// Lets the time of a read pass. A loop that only watches the clock gets up to a hundred times as much, so that it ends soon.
+fn take_time(call: &mut Call<'_>) {
+    let factor = (1 + call.thread().polling.repetitions().min(9)).pow(2);
+    call.kernel.compute(call.tid, READ_TIME * factor);
+}
+
 /// Reads any clock, also one of processor time.
 fn read(call: &Call<'_>, clock: i32) -> Result<Duration> {
     // A negative id names a process or a thread: see `clock_getcpuclockid`.
@@ -38,7 +44,7 @@ fn read(call: &Call<'_>, clock: i32) -> Result<Duration> {
 }
 
 pub(crate) fn clock_gettime(call: &mut Call<'_>, clock: i32, time: Pointer) -> Result {
-    call.kernel.compute(call.tid, READ_TIME);
+    take_time(call);
     call.memory.set_timespec(time, read(call, clock)?)
 }
 
@@ -48,7 +54,7 @@ pub(crate) fn clock_getres(call: &mut Call<'_>, clock: i32, resolution: Pointer)
 }
 
 pub(crate) fn gettimeofday(call: &mut Call<'_>, time: Pointer, zone: Pointer) -> Result {
-    call.kernel.compute(call.tid, READ_TIME);
+    take_time(call);
     let now = call.kernel.clock.read(ClockKind::Wall);
     time.optional()
         .map_or(Ok(()), |at| call.memory.write(at, &Structure::zeroed(16).set_timeval(0, now).0))?;
@@ -56,7 +62,7 @@ pub(crate) fn gettimeofday(call: &mut Call<'_>, time: Pointer, zone: Pointer) ->
 }
 
 pub(crate) fn time(call: &mut Call<'_>, seconds_at: Pointer) -> Result<u64> {
-    call.kernel.compute(call.tid, READ_TIME);
+    take_time(call);
     let seconds = call.kernel.clock.read(ClockKind::Wall).as_secs();
     seconds_at.optional().map_or(Ok(()), |at| call.memory.set(at, seconds))?;
     Ok(seconds)

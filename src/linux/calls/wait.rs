@@ -150,7 +150,11 @@ pub(crate) fn pidfd_open(call: &mut Call<'_>, pid: Pid, flags: i32) -> Result<Fd
 
 /// The process to which a descriptor refers. It may be gone; its id is never used again.
 pub(crate) fn process_of(call: &mut Call<'_>, fd: Fd) -> Result<Pid> {
-    Ok(call.description(fd)?.downcast::<ProcessHandle>().ok_or(EBADF)?.pid)
+    let description = call.description(fd)?;
+    // Its directory in `/proc` will do too.
+    let by_name =
+        || str::from_utf8(&description.file.name(call)).ok()?.strip_prefix("/proc/")?.parse().ok();
+    description.downcast::<ProcessHandle>().map(|handle| handle.pid).or_else(by_name).ok_or(EBADF)
 }
 
 impl File for ProcessHandle {

@@ -113,11 +113,16 @@ impl Kernel {
     pub(crate) fn compute(&mut self, tid: Pid, time: Duration) {
         if !time.is_zero() {
             self.clock.advance(time);
-            let thread = self.thread_mut(tid);
-            thread.processor_time += time;
-            let pid = thread.process;
-            self.process_mut(pid).processor_time += time;
+            self.charge(tid, time);
         }
+    }
+
+    /// Adds to the processor time of a thread and of its process.
+    fn charge(&mut self, tid: Pid, time: Duration) {
+        let thread = self.thread_mut(tid);
+        thread.processor_time += time;
+        let pid = thread.process;
+        self.process_mut(pid).processor_time += time;
     }
 
     fn count_call(&mut self, tid: Pid) {
@@ -201,6 +206,10 @@ impl Kernel {
         );
         if let Some(nap) = nap {
             thread.state = ThreadState::Napping(self.clock.now() + nap);
+            if thread.polling.repetitions() > 0 {
+                // On a real machine it would poll all this time, and its timers of processor time would run.
+                self.charge(tid, nap);
+            }
         }
     }
 }
