@@ -144,8 +144,9 @@ def msync_elsewhere(record):
 # Not supported.
 
 
-def link(_):
-    os.link("log", "other")
+def semaphore(_):
+    if ctypes.CDLL(None).semget(0, 1, 0o600) < 0:
+        sys.exit("no semaphore")
 
 
 def offset():

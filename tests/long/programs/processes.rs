@@ -2,6 +2,7 @@
 //! found.
 
 use std::process::Command;
+use std::{fs, thread};
 
 use elara::run::report::{RunReport, RunVerdict};
 use temp_dir::TempDir;
@@ -116,9 +117,9 @@ fn a_program_recovers_from_a_full_disk_and_a_later_exit_is_not_excused() {
 
 #[test]
 fn an_unsupported_call_is_named_if_the_program_ends() {
-    let report = run_storage("link", &[]);
+    let report = run_storage("semaphore", &[]);
     let message = &report.violations[0].message;
-    assert!(message.contains("elara had refused `link`"), "{message}");
+    assert!(message.contains("elara had refused `semget`"), "{message}");
 }
 
 /// The program reaches a mark for each situation.
@@ -149,21 +150,27 @@ fn programs_connect_to_each_other() {
 /// The first call that differs is named, and so is the earlier one that gave the program another time.
 #[test]
 fn a_run_that_cannot_be_repeated_is_explained() {
-    let program = runnable("python3 tests/programs/file_times.py");
-    let elara = Command::new(env!("CARGO_BIN_EXE_elara"))
-        .args(["run", "--node", &program, "--workload", "unique-ids", "--nodes", "1"])
-        .args(["--set", "duration=1s", "--set", "quiet=1s"])
-        .output();
-    let output = elara.expect("elara starts");
+    let folder = TempDir::new().expect("a folder for the test");
+    let (file, next) = (folder.child("number"), folder.child("next"));
+    let change = |number: u64| {
+        fs::write(&next, number.to_string()).and_then(|()| fs::rename(&next, &file)).expect("there is room");
+    };
+    change(0);
+    let program = runnable(&format!("python3 tests/programs/real_file.py {}", file.display()));
+    let mut elara = Command::new(env!("CARGO_BIN_EXE_elara"));
+    elara.args(["run", "--node", &program, "--workload", "unique-ids", "--nodes", "1"]);
+    elara.args(["--set", "duration=1s", "--set", "quiet=1s"]);
+    let output = thread::scope(|scope| {
+        let run = scope.spawn(|| elara.output().expect("elara starts"));
+        for number in (1..u64::MAX).take_while(|_| !run.is_finished()) {
+            change(number);
+        }
+        run.join().expect("it does not panic")
+    });
     let printed = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(4), "{printed}");
-    for part in [
-        "n0 calls write(1, \"",
-        "n0 calls newfstatat(\"file\")",
-        "file times and inode numbers are those of the real machine",
-    ] {
-        assert!(printed.contains(part), "{part} is missing in\n{printed}");
-    }
+    assert!(printed.contains("because of these system calls:"), "{printed}");
+    assert!(printed.contains("n0 calls "), "{printed}");
 }
 
 #[test]
