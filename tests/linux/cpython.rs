@@ -98,6 +98,8 @@ fn list(lab: &Lab) -> Vec<String> {
     let run = lab.natively(&[&[PYTHON, &script, "list"], &MODULES[..]].concat(), LIMIT);
     let names = run.lines.iter().filter_map(|line| line.strip_prefix("@test "));
     let is_optional = |name: &str| OPTIONAL_PROTOCOLS.split(' ').any(|it| name.contains(it));
+    // A module that skips itself, such as one for Windows, is listed as a test of `unittest`.
+    let names = names.filter(|name| MODULES.contains(&module_of(name)));
     let names: Vec<String> = names.filter(|it| !is_optional(it)).map(str::to_owned).collect();
     assert!(
         MODULES.iter().all(|module| names.iter().any(|name| module_of(name) == *module)),

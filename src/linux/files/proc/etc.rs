@@ -29,7 +29,7 @@ pub(super) const FILES: &[(&str, Source)] = &[
         ),
     ),
     ("/etc/passwd", Computed(users)),
-    // There is no name server. A resolver that asks this one anyway is refused at once.
+    // elara answers queries to any address itself.
     ("/etc/resolv.conf", Text("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n")),
     ("/etc/timezone", Text("Etc/UTC\n")),
 ];
