@@ -92,6 +92,8 @@ pub(crate) struct Thread {
     pub tracee: Tracee,
     pub state: ThreadState,
     pub polling: Polling,
+    /// The end and the duration of its last sleep that was shorter than the timer slack.
+    pub short_sleep: (LocalTime, Duration),
     pub mask: SignalSet,
     /// Its own mask, while a call such as `ppoll` has replaced that.
     pub saved_mask: Option<SignalSet>,
@@ -190,6 +192,7 @@ impl Thread {
             tracee,
             state: ThreadState::Running,
             polling: Polling::default(),
+            short_sleep: (LocalTime::ZERO, Duration::ZERO),
             mask: SignalSet::EMPTY,
             saved_mask: None,
             pending: PendingSignals::default(),

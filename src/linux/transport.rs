@@ -157,7 +157,12 @@ impl Tracer {
         let mut computation = None;
         loop {
             ptrace::cont(tracee.id, None)?;
-            let status = self.wait(tracee.id)?;
+            // A wait for one thread costs less than one for a whole group.
+            let status = if tracee.id == tracee.leader {
+                self.wait(tracee.id)?
+            } else {
+                self.wait_for(tracee.id)?
+            };
             if let Some(halt) = tracee.halt_at(status)? {
                 return Ok(halt);
             }
@@ -181,9 +186,13 @@ impl Tracer {
     }
 
     fn wait_for_any(&mut self) -> Result<WaitStatus> {
-        let group = RealPid::from_raw(-self.group.as_raw());
+        self.wait_for(RealPid::from_raw(-self.group.as_raw()))
+    }
+
+    /// `threads` is the first argument of `waitpid`.
+    fn wait_for(&mut self, threads: RealPid) -> Result<WaitStatus> {
         loop {
-            match waitpid(group, Some(WaitPidFlag::__WALL | WaitPidFlag::__WNOTHREAD)) {
+            match waitpid(threads, Some(WaitPidFlag::__WALL | WaitPidFlag::__WNOTHREAD)) {
                 Err(nix::Error::EINTR) => {}
                 Err(error) => return Err(error.into()),
                 Ok(status) => {

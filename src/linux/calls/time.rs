@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::time::LocalTime;
 use nix::libc;
 
 use crate::call::{Call, OnSignal};
@@ -17,6 +18,10 @@ const READ_TIME: Duration = Duration::from_micros(10);
 
 /// A sleep lasts at least this long, as with Linux's default timer slack.
 const SLEEP_MIN: Duration = Duration::from_micros(50);
+
+/// If a thread asks for less again and again, each sleep lasts twice as long as the last, up to this. Go's monitor thread does
+/// that, and would make a quarter of all calls.
+const SHORT_SLEEP_MAX: Duration = Duration::from_millis(1);
 
 /// Lets the time of a read pass. A loop that only watches the clock gets up to a hundred times as much, so that it ends soon.
 fn take_time(call: &mut Call<'_>) {
@@ -84,7 +89,7 @@ pub(crate) fn clock_nanosleep(
     let deadline = if is_absolute {
         call.kernel.clock.deadline_at(clock, time)
     } else {
-        call.deadline(time.max(SLEEP_MIN))
+        sleep_deadline(call, time)
     };
     if deadline <= call.now() {
         return Ok(());
@@ -94,6 +99,18 @@ pub(crate) fn clock_nanosleep(
         call.memory.set_timespec(remaining, deadline.since(call.now()).min(time))?;
     }
     Err(error)
+}
+
+fn sleep_deadline(call: &mut Call<'_>, time: Duration) -> LocalTime {
+    if time >= SLEEP_MIN || call.progress.has_blocked {
+        return call.deadline(time);
+    }
+    let (last_end, last) = call.thread().short_sleep;
+    let is_repeated = call.now().since(last_end) < SLEEP_MIN;
+    let time = if is_repeated { (2 * last).clamp(SLEEP_MIN, SHORT_SLEEP_MAX) } else { SLEEP_MIN };
+    let deadline = call.deadline(time);
+    call.thread_mut().short_sleep = (deadline, time);
+    deadline
 }
 
 /// The setting of a timer: the time until it expires, or zero if it is disarmed, and its interval.

@@ -60,7 +60,7 @@ impl Kernel {
         loop {
             match std::mem::replace(&mut self.thread_mut(tid).state, ThreadState::Running) {
                 ThreadState::Blocked { request, progress, .. } => {
-                    tid = self.system_call(tid, request, progress, machine)
+                    tid = self.system_call(tid, request, progress, machine);
                 }
                 _ => tid = self.resume(tid, machine),
             }

@@ -153,7 +153,9 @@ fn a_run_that_cannot_be_repeated_is_explained() {
     let folder = TempDir::new().expect("a folder for the test");
     let (file, next) = (folder.child("number"), folder.child("next"));
     let change = |number: u64| {
-        fs::write(&next, number.to_string()).and_then(|()| fs::rename(&next, &file)).expect("there is room");
+        fs::write(&next, number.to_string())
+            .and_then(|()| fs::rename(&next, &file))
+            .expect("there is room");
     };
     change(0);
     let program = runnable(&format!("python3 tests/programs/real_file.py {}", file.display()));
