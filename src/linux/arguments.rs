@@ -29,6 +29,7 @@ macro_rules! numbers {
         }
 
         impl Returned for $type {
+            #[allow(clippy::cast_lossless, reason = "not for all of these types")]
             fn register(self) -> i64 {
                 self as i64
             }

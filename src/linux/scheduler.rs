@@ -110,10 +110,10 @@ impl Scheduler {
     pub fn goes_on(&mut self, thread: Pid) -> bool {
         match self.strategy {
             Strategy::Priorities if self.random.below(CALLS_PER_CHANGE) == 0 => {
-                self.give_way(thread)
+                self.give_way(thread);
             }
             Strategy::Starvation if self.random.below(CALLS_PER_CHANGE) == 0 => {
-                self.starving = Some(thread)
+                self.starving = Some(thread);
             }
             _ => {}
         }
@@ -164,7 +164,9 @@ mod tests {
     fn scheduler(strategy: Strategy) -> Scheduler {
         let mut scheduler =
             Scheduler { strategy, ..Scheduler::new(Stream::new(1, Purpose::Kernel, 0, 0)) };
-        [1, 2, 3].into_iter().for_each(|thread| scheduler.add(thread));
+        for thread in 1..=3 {
+            scheduler.add(thread);
+        }
         scheduler
     }
 

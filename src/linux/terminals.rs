@@ -335,7 +335,7 @@ impl File for TerminalEnd {
                 terminal.foreground.set(call.process().group);
             }
             libc::TIOCGPGRP if self.is_master || terminal.foreground.get() != 0 => {
-                memory.set(argument, terminal.foreground.get())?
+                memory.set(argument, terminal.foreground.get())?;
             }
             libc::TIOCSPGRP if terminal.foreground.get() != 0 => {
                 let group = memory.get(argument)?;
@@ -344,7 +344,7 @@ impl File for TerminalEnd {
             }
             libc::TIOCGPTN if self.is_master => memory.set(argument, terminal.number as u32)?,
             libc::TIOCSPTLCK if self.is_master => {
-                terminal.is_locked.set(memory.get::<i32>(argument)? != 0)
+                terminal.is_locked.set(memory.get::<i32>(argument)? != 0);
             }
             libc::TIOCGPTPEER if self.is_master => {
                 let flags = argument.0 as i32;

@@ -77,7 +77,9 @@ impl Futexes {
 
     fn wake(&mut self, word: Word, bits: u32, count: usize) -> usize {
         let waiters = self.waiters(word, bits, count);
-        waiters.iter().for_each(|waiter| waiter.queue.wake());
+        for waiter in &waiters {
+            waiter.queue.wake();
+        }
         waiters.len()
     }
 }
@@ -120,7 +122,9 @@ pub(crate) fn futex(
         libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
             let woken = call.kernel.futexes.wake(word, ANY_BITS, value as usize);
             let moved = call.kernel.futexes.waiters(word, ANY_BITS, second_count);
-            moved.iter().for_each(|waiter| waiter.word.set(second));
+            for waiter in &moved {
+                waiter.word.set(second);
+            }
             Ok(woken + moved.len())
         }
         libc::FUTEX_WAKE_OP => {

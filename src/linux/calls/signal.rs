@@ -126,7 +126,9 @@ pub(crate) fn kill(call: &mut Call<'_>, pid: Pid, signal: i32) -> Result {
     };
     ensure(!receivers.is_empty(), ESRCH)?;
     if let Some(information) = describe(call, signal, libc::SI_USER, Pointer::NULL)? {
-        receivers.into_iter().for_each(|pid| call.kernel.signal_process(pid, information.clone()));
+        for pid in receivers {
+            call.kernel.signal_process(pid, information.clone());
+        }
     }
     Ok(())
 }

@@ -65,10 +65,10 @@ impl Kernel {
                 _ => tid = self.resume(tid, machine),
             }
             self.settle();
-            let is_running = |thread: &&Thread| {
+            let is_running = |thread: &Thread| {
                 matches!(thread.state, ThreadState::Running) && self.is_runnable(thread)
             };
-            if self.threads.get(&tid).filter(is_running).is_none()
+            if !self.threads.get(&tid).is_some_and(is_running)
                 || !self.may_go_on(machine)
                 || !self.scheduler.goes_on(tid)
             {
