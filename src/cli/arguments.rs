@@ -25,6 +25,7 @@ use crate::arguments::shrink::ShrinkArguments;
 use crate::arguments::sweep::{MergeArguments, SweepArguments};
 use crate::browser::{BrowserArguments, Open};
 use crate::completions::CompletionsArguments;
+use crate::debugging::ALL_NODES;
 use crate::new::NewArguments;
 use crate::registry::EntryKind;
 use crate::watch::WatchArguments;
@@ -230,6 +231,9 @@ pub struct OutputArguments {
     /// Run twice and compare
     #[arg(long)]
     pub check_determinism: bool,
+    /// Print the system calls of the program on this node, or on all nodes
+    #[arg(long, value_name = "NODE", num_args = 0..=1, require_equals = true, default_missing_value = ALL_NODES)]
+    pub strace: Option<String>,
     #[command(flatten)]
     pub verbosity: Verbosity,
 }

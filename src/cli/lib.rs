@@ -14,6 +14,7 @@ mod browser;
 mod check;
 mod compare;
 mod completions;
+mod debugging;
 mod explain;
 mod files;
 mod interrupt;

@@ -23,7 +23,7 @@ use crate::arguments::{Format, OutputArguments, ReplayArguments, RunArguments, T
 use crate::next::{self, ScenarioSource};
 use crate::program::Program;
 use crate::terminal::Terminal;
-use crate::{Failure, files, interrupt, other_program, progress};
+use crate::{Failure, debugging, files, interrupt, other_program, progress};
 
 /// A scenario, and how to run it.
 struct Job<'a> {
@@ -222,6 +222,10 @@ fn run_and_report(
 ) -> Result<((RunReport, Option<Story>), Exit), Failure> {
     let mut report = run_job(job, &job.options)?;
     report.replay.clone_from(&job.command);
+    if let Some(node) = &output.strace {
+        let run = || run_job(job, &traced_options(job));
+        debugging::print_system_calls(node, &job.scenario, &program.terminal, run)?;
+    }
     log.lines(&report).for_each(|line| program.terminal.notice(&line));
     let story = build_story(job, &mut report, program)?;
     write_files(job, &report, story.as_ref(), output)?;

@@ -17,7 +17,8 @@ pub fn operations_of(_: &str) -> Option<Value> {
     None
 }
 
-pub(crate) fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
+/// Executes `run`: there are no system calls to note on this platform.
+pub fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
     run()
 }
 

@@ -2,6 +2,7 @@
 
 mod bounds;
 mod containment;
+mod debugging;
 mod everyday;
 mod files;
 mod maelstrom;
