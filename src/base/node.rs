@@ -111,6 +111,31 @@ pub struct Symptoms {
     pub standard_error: Vec<String>,
     /// A sentence with a likely cause and its remedy; empty if none is known.
     pub hint: String,
+    /// Where its program has crashed, or where some of its threads wait.
+    pub threads: Vec<ThreadPlace>,
+}
+
+/// The place of a thread in its program. It may depend on the real machine, so it is never part of a trace.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+pub struct ThreadPlace {
+    /// A clause such as `thread 301 (server) waits in read(0, _, 4096)`.
+    pub state: String,
+    /// Its innermost functions, the current one first.
+    pub backtrace: Vec<StackFrame>,
+}
+
+/// A place in the machine code of a program.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct StackFrame {
+    /// The path of the executable file or of the library.
+    pub file: String,
+    /// The address, as the symbols of the file count it.
+    pub address: u64,
+    /// Whether it was found by a search of the stack, which may still hold addresses of calls that have returned.
+    pub is_guess: bool,
+    /// The function and the line of source code, if they were looked up.
+    pub source: Option<String>,
 }
 
 /// The state of the connection to a peer.

@@ -11,7 +11,7 @@ use elara_report::scene::Scene;
 use elara_report::{Exit, history, page};
 use elara_run::check::remarks_of;
 use elara_run::options::RunOptions;
-use elara_run::report::{RunReport, StopCause};
+use elara_run::report::{RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
 use elara_run::{repeat, resolve_swarm, run_until};
 use elara_scenario::Scenario;
@@ -228,6 +228,9 @@ fn run_and_report(
     }
     log.lines(&report).for_each(|line| program.terminal.notice(&line));
     let story = build_story(job, &mut report, program)?;
+    if report.verdict != RunVerdict::Ok || output.verbosity.verbose {
+        debugging::name_functions(&mut report);
+    }
     write_files(job, &report, story.as_ref(), output)?;
     if output.format == Format::Text {
         let style = program.terminal.style(output.verbosity.detail());

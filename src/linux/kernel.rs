@@ -1,11 +1,13 @@
 //! The kernel of one node, and its interface to the simulation.
 
+mod debugging;
 mod turn;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::node::ThreadPlace;
 use elara_base::node::context::Machine;
 use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
 use elara_base::primitives::ids::NodeId;
@@ -119,6 +121,8 @@ pub struct Kernel {
     pub(crate) tracer: Tracer,
     pub(crate) scheduler: Scheduler,
     streams: StandardStreams,
+    /// The thread that has ended the program by a crash, or by exceeding a limit.
+    culprit: Option<ThreadPlace>,
     last_inode: u64,
     /// The system calls and the bytes of output since the program was last idle.
     busy_calls: u64,
@@ -167,6 +171,7 @@ impl Kernel {
             tracer,
             scheduler: Scheduler::new(scheduling),
             streams,
+            culprit: None,
             last_inode: 4,
             busy_calls: 0,
             busy_output: 0,

@@ -8,6 +8,7 @@
 //! parent is elara, it blocks no real signal, and all processes of a node are in one real process group.
 
 mod arch;
+mod debugging;
 mod filter;
 mod signal_frame;
 mod spinning;

@@ -14,7 +14,7 @@ use elara_base::node::context::Context;
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::host::{Host, Nodes};
 use elara_base::node::note::{Note, NoteKind};
-use elara_base::node::{self, Node, ReplyToken, Request, Symptoms};
+use elara_base::node::{self, Node, ReplyToken, Request, Symptoms, ThreadPlace};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::sorted::SortedMap;
@@ -122,6 +122,8 @@ struct Program {
     sent: u64,
     /// How the program has failed, as a clause.
     failure: Option<&'static str>,
+    /// Where it has crashed.
+    last_places: Vec<ThreadPlace>,
 }
 
 /// A message between two programs.
@@ -187,6 +189,7 @@ impl Program {
             in_flight: SortedMap::new(),
             sent: 0,
             failure: None,
+            last_places: Vec::new(),
         }
     }
 
@@ -235,6 +238,7 @@ impl Program {
         if let Some(what) = refused {
             reason = format!("{reason}; elara had refused {what}");
         }
+        self.last_places = self.kernel.as_ref().map(Kernel::places).unwrap_or_default();
         // To exit is a correct reaction to a failed write or sync.
         if self.kernel.take().is_some_and(|kernel| kernel.has_disk_error()) {
             return ctx.stop(interned(&format!("after a disk error, {reason}")));
@@ -363,6 +367,9 @@ impl Node for Program {
                 self.hint(),
             ),
         };
-        Some(Symptoms { state, standard_error: self.output.last_errors(), hint })
+        let is_silent = unanswered.is_some() || self.stage.get().unanswered().is_some();
+        let kernel = self.kernel.as_ref().filter(|_| is_silent);
+        let threads = kernel.map_or_else(|| self.last_places.clone(), Kernel::places);
+        Some(Symptoms { state, standard_error: self.output.last_errors(), hint, threads })
     }
 }

@@ -16,7 +16,7 @@ pub use elara_base::claim::{Claim, Role, RoleEvent};
 pub use elara_base::history::{HistoryEvent, Phase, Value, functions};
 pub use elara_base::node::disk::{DiskAction, DiskError, DiskFile};
 pub use elara_base::node::note::{Note, NoteKind};
-pub use elara_base::node::{Reply, Symptoms};
+pub use elara_base::node::{Reply, StackFrame, Symptoms, ThreadPlace};
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;

@@ -4,8 +4,14 @@
 use std::env;
 
 /// The programs that long tests start, with their packages in Debian and Ubuntu. A plain `cargo test` needs none of them.
-const TOOLS: [(&str, &str); 4] =
-    [("go", "golang-go"), ("node", "nodejs"), ("python3", "python3"), ("script", "bsdutils")];
+const TOOLS: [(&str, &str); 6] = [
+    ("addr2line", "binutils"),
+    ("cc", "gcc"),
+    ("go", "golang-go"),
+    ("node", "nodejs"),
+    ("python3", "python3"),
+    ("script", "bsdutils"),
+];
 
 /// Fails unless this program is on the `PATH`.
 #[track_caller]

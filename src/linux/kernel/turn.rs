@@ -64,6 +64,7 @@ impl Kernel {
                 }
                 _ => tid = self.resume(tid, machine),
             }
+            self.record_crash(tid);
             self.settle();
             let is_running = |thread: &Thread| {
                 matches!(thread.state, ThreadState::Running) && self.is_runnable(thread)
@@ -103,7 +104,9 @@ impl Kernel {
                 self.thread_mut(tid).state =
                     ThreadState::Spinning { after: self.scheduler.progress }
             }
-            Halt::Exceeds(limit) => self.end = Some(limit),
+            Halt::Exceeds(limit) => {
+                (self.end, self.culprit) = (Some(limit), Some(self.place(tid, "was computing")));
+            }
             Halt::Gone => self.kill(pid, End::Signal(nix::libc::SIGKILL)),
         }
         tid

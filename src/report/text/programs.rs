@@ -1,7 +1,7 @@
 //! The fields of a report that runs of programs have: the last words of a broken node, and the measurements.
 
 use elara_base::words::join_list;
-use elara_run::report::{NodeSymptoms, RunReport, RunVerdict, Symptoms};
+use elara_run::report::{NodeSymptoms, RunReport, RunVerdict, StackFrame, Symptoms, ThreadPlace};
 
 use crate::text::Page;
 
@@ -19,7 +19,8 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
     };
     nodes.sort_by_key(|it| (!has_ended(&it.node), it.symptoms.standard_error.is_empty()));
     let (shown, others) = nodes.split_at(if is_verbose { nodes.len() } else { nodes.len().min(1) });
-    for NodeSymptoms { node, symptoms: Symptoms { state, standard_error, hint } } in shown {
+    for NodeSymptoms { node, symptoms: Symptoms { state, standard_error, hint, threads } } in shown
+    {
         let lines = match standard_error[..] {
             [] => "It wrote nothing to standard error.",
             _ => "From the end of its standard error:",
@@ -29,11 +30,23 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
             page.line(&format!("| {line}"));
         }
         page.wrapped_line(hint);
+        let threads = if run.verdict == RunVerdict::Ok && !is_verbose { &[] } else { &threads[..] };
+        for ThreadPlace { state, backtrace } in threads {
+            page.line(state);
+            for frame in backtrace {
+                page.line(&frame_line(frame));
+            }
+        }
     }
     if !others.is_empty() {
         let names = join_list(others.iter().map(|it| it.node.clone()).collect());
         page.wrapped_line(&format!("Also ended or silent: {names} (-v shows more)."));
     }
+}
+
+fn frame_line(StackFrame { file, address, is_guess, source }: &StackFrame) -> String {
+    let place = source.clone().unwrap_or_else(|| format!("{file}+{address:#x}"));
+    format!("  at {place}{}", if *is_guess { " (probably)" } else { "" })
 }
 
 /// The measurements of the checkers.

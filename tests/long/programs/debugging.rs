@@ -1,6 +1,38 @@
 //! The ways to look inside a program.
 
+use std::process::Command;
+
+use temp_dir::TempDir;
+
 use super::maelstrom::run;
+use crate::common::needs;
+use crate::common::user::ELARA;
+
+/// A folder with the program `stuck`.
+fn build_stuck() -> TempDir {
+    needs::ptrace();
+    needs::tool("cc");
+    let folder = TempDir::new().expect("a folder for the test");
+    let mut compiler = Command::new("cc");
+    compiler.args(["-g", "-pthread", "tests/programs/stuck.c", "-o"]).arg(folder.child("stuck"));
+    assert!(compiler.status().expect("`cc` starts").success());
+    folder
+}
+
+/// Asserts that the report about `stuck` has these parts, in this order.
+fn assert_reported(failure: &str, parts: &[&str]) {
+    needs::tool("addr2line");
+    let folder = build_stuck();
+    let mut elara = Command::new(ELARA);
+    elara.args(["run", "--node", &format!("./stuck {failure}")]).current_dir(folder.path());
+    // With a trace, a violation needs no second run.
+    elara.args("-w echo --node-count 1 --time-limit 12 --seed 1 --trace trace.jsonl".split(' '));
+    let report = String::from_utf8(elara.output().expect("elara starts").stdout).expect("text");
+    let mut rest = &*report;
+    for part in parts {
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("no `{part}` in {report}")).1;
+    }
+}
 
 #[test]
 fn strace_prints_the_calls_of_a_node_and_changes_no_result() {
@@ -19,4 +51,26 @@ fn strace_prints_the_calls_of_a_node_and_changes_no_result() {
     }
     let (code, text) = run("echo.py", &format!("{options} --strace=n2"));
     assert!(code == 2 && text.contains("there is no node `n2`"), "{text}");
+}
+
+#[test]
+fn a_crash_shows_its_place() {
+    let parts = ["(stuck) crashed", "at crashes (stuck.c:10)", "at main (stuck.c:21)"];
+    assert_reported("crashes", &parts);
+    assert_reported(
+        "aborts",
+        &["(stuck) crashed", "at aborts (stuck.c:12)", "at main (stuck.c:22)"],
+    );
+}
+
+#[test]
+fn a_computation_without_end_shows_its_place() {
+    assert_reported("computes", &["(stuck) was computing", "at computes (stuck.c:14)", "at main"]);
+}
+
+#[test]
+fn a_silent_node_shows_what_its_threads_wait_for() {
+    let parts =
+        ["waits in clock_nanosleep(", "at counts (stuck.c:18)", "(stuck) spins", "at spins"];
+    assert_reported("hangs", &parts);
 }

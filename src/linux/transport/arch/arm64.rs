@@ -123,6 +123,10 @@ pub(crate) const fn with_program_counter(registers: Registers, at: Pointer) -> R
     Registers { pc: at.0, ..registers }
 }
 
+pub(crate) const fn frame_pointer(registers: &Registers) -> Pointer {
+    Pointer(registers.regs[29])
+}
+
 pub(crate) const fn stack_pointer(registers: &Registers) -> Pointer {
     Pointer(registers.sp)
 }

@@ -112,6 +112,10 @@ pub(crate) const fn with_program_counter(registers: Registers, at: Pointer) -> R
     Registers { rip: at.0, orig_rax: u64::MAX, ..registers }
 }
 
+pub(crate) const fn frame_pointer(registers: &Registers) -> Pointer {
+    Pointer(registers.rbp)
+}
+
 pub(crate) const fn stack_pointer(registers: &Registers) -> Pointer {
     Pointer(registers.rsp)
 }
