@@ -5,7 +5,7 @@ FROM rust:1-slim-trixie
 # The languages of the example programs. Debian drops old versions of its packages, so none is pinned.
 # hadolint ignore=DL3008
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends golang-go nodejs python3 \
+    && apt-get install --yes --no-install-recommends gdb golang-go nodejs python3 \
     && rm -rf /var/lib/apt/lists/*
 
 # The sources stay too: a crate from `elara new --node` depends on them by path.

@@ -99,6 +99,20 @@ pub trait Node: Sized + 'static {
     fn symptoms(&self) -> Option<Symptoms> {
         None
     }
+
+    /// Gives up the node's real processes for a debugger, if it has any. The run ends with this.
+    fn detach(&mut self) -> Option<Detached> {
+        None
+    }
+}
+
+/// The real processes of a node, stopped so that a debugger can attach to them.
+#[derive(Debug)]
+pub struct Detached {
+    /// The real id and the command line of each.
+    pub processes: Vec<(i32, String)>,
+    /// Dropping it kills them.
+    pub owner: Box<dyn std::any::Any>,
 }
 
 /// The signs that a node is broken.

@@ -202,6 +202,9 @@ pub struct ReplayArguments {
     /// Also run it with another program, such as an older version (a path), and show where the runs differ
     #[arg(long, value_name = "PROGRAM")]
     pub on: Option<PathBuf>,
+    /// Stop at a virtual time, and leave the processes of a node to a debugger, as in n1@2.5s
+    #[arg(long, value_name = "NODE@TIME", value_parser = parse_breakpoint, conflicts_with_all = ["on", "strace"])]
+    pub debug: Option<(String, Instant)>,
     #[command(flatten)]
     pub output: OutputArguments,
 }
@@ -241,6 +244,12 @@ pub struct OutputArguments {
 fn parse_instant(text: &str) -> Result<Instant, String> {
     let at = parse_duration(text).map(|since| Instant::ZERO + since);
     at.ok_or_else(|| "expected a time with a unit, such as `22s` or `1.5s`".to_owned())
+}
+
+fn parse_breakpoint(text: &str) -> Result<(String, Instant), String> {
+    let (node, time) =
+        text.rsplit_once('@').ok_or("expected a node and a time, as in `n1@2.5s`")?;
+    Ok((node.to_owned(), parse_instant(time)?))
 }
 
 type RenderTrace = fn(&RunReport) -> String;

@@ -2,15 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
+use std::time::Duration;
+use std::{io, thread};
 
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+use elara_report::Exit;
+use elara_run::detach_at;
 use elara_run::programs::with_call_notes;
 use elara_run::report::{Event, Fact, RunReport, StackFrame};
+use elara_run::systems::System;
 use elara_scenario::{Scenario, name_hint};
 
-use crate::Failure;
 use crate::run::is_partial;
 use crate::terminal::Terminal;
+use crate::{Failure, interrupt};
 
 /// The value of `--strace` without a node. No node has this name.
 pub const ALL_NODES: &str = "*";
@@ -67,6 +73,38 @@ pub fn name_functions(report: &mut RunReport) {
             };
         }
     }
+}
+
+/// Runs a scenario up to a time, and keeps the processes of a node stopped until the user has finished with them.
+pub fn stop_for_debugger(
+    name: &str,
+    time: Instant,
+    (scenario, system): (&Scenario, &dyn System),
+    terminal: &Terminal,
+) -> Result<Exit, Failure> {
+    let detached = detach_at(system, scenario, node_named(name, scenario)?, time);
+    let Some(detached) = detached.map_err(|error| Failure::cannot_run(&scenario.name, &error))?
+    else {
+        return Err(Failure::Other(format!(
+            "{name} runs no program at {time}; if it is down or the run is over by then, choose an earlier time"
+        )));
+    };
+    interrupt::catch_interrupts_quietly();
+    terminal
+        .notice(&format!("{name} is stopped at {time}; attach to a process in another terminal"));
+    for (id, command) in &detached.processes {
+        Terminal::print(&format!("gdb -p {id}  # {command}\n"))?;
+    }
+    terminal.notice(
+        "if that is not permitted (see `sysctl kernel.yama.ptrace_scope`), try it with `sudo`",
+    );
+    terminal.notice("when you have left the debugger, press Enter or Ctrl-C to kill the processes");
+    #[allow(clippy::disallowed_methods, reason = "the run is over, and Ctrl-C does not end a read")]
+    let reader = thread::spawn(|| io::stdin().read_line(&mut String::new()));
+    while !reader.is_finished() && !interrupt::is_interrupted() {
+        thread::sleep(Duration::from_millis(50));
+    }
+    Ok(Exit::AsExpected)
 }
 
 fn node_named(name: &str, scenario: &Scenario) -> Result<NodeId, Failure> {

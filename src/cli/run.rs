@@ -76,6 +76,9 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         let message = format!("{name} is not a recorded failure; `elara run {name}` runs it");
         return Err(Failure::Other(message));
     };
+    if let Some((node, time)) = &arguments.debug {
+        return debugging::stop_for_debugger(node, *time, (&scenario, system), &program.terminal);
+    }
     let options = run_options(&arguments.output);
     let command = program.replay_command(name);
     let check_determinism = arguments.output.check_determinism;

@@ -14,7 +14,7 @@ use elara_base::node::context::Context;
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::host::{Host, Nodes};
 use elara_base::node::note::{Note, NoteKind};
-use elara_base::node::{self, Node, ReplyToken, Request, Symptoms, ThreadPlace};
+use elara_base::node::{self, Detached, Node, ReplyToken, Request, Symptoms, ThreadPlace};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::sorted::SortedMap;
@@ -349,6 +349,10 @@ impl Node for Program {
             (None, Stage::Serving) => String::new(),
             (None, _) => "the setup of the other nodes".into(),
         }
+    }
+
+    fn detach(&mut self) -> Option<Detached> {
+        self.kernel.take().map(Kernel::detach)
     }
 
     fn symptoms(&self) -> Option<Symptoms> {

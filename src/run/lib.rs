@@ -23,6 +23,9 @@ pub mod warnings;
 use std::fmt;
 use std::ops::ControlFlow;
 
+use elara_base::node::Detached;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
 use elara_checkers::registry;
 use elara_scenario::expectations::Expectation;
 use elara_scenario::{Scenario, ScenarioError, name_hint};
@@ -140,6 +143,36 @@ pub fn run_valid(
     options: &RunOptions,
     stop: &dyn Fn() -> bool,
 ) -> Result<RunReport, RunError> {
+    with_simulation(system, scenario, options, |simulation, context| {
+        let outcome = simulation.run_with_progress(&mut |now| {
+            options.progress.reached(now);
+            if stop() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        });
+        overview::report(context, outcome)
+    })
+}
+
+/// Runs a valid scenario up to a time, and gives up the real processes of a node for a debugger. `None` if it has none then.
+///
+/// # Errors
+/// As [`run_valid`].
+pub fn detach_at(
+    system: &dyn System,
+    scenario: &Scenario,
+    node: NodeId,
+    time: Instant,
+) -> Result<Option<Detached>, RunError> {
+    with_simulation(system, scenario, &RunOptions::default(), |simulation, _| {
+        simulation.detach_at(node, time)
+    })
+}
+
+fn with_simulation<T>(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+    then: impl FnOnce(Simulation, RunContext<'_>) -> T,
+) -> Result<T, RunError> {
     system.check_machine().map_err(RunError::new)?;
     let seed = options.seed.unwrap_or(scenario.seed);
     let swarm = nemesis::swarm_lines(scenario, seed);
@@ -183,11 +216,7 @@ pub fn run_valid(
         system.host(config.with_node_names(scenario.cluster.names.clone())),
         checkers,
     );
-    let outcome = simulation.run_with_progress(&mut |now| {
-        options.progress.reached(now);
-        if stop() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    Ok(overview::report(context, outcome))
+    Ok(then(simulation, context))
 }
 
 fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOptions {

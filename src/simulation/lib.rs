@@ -45,6 +45,7 @@ pub mod outcome;
 mod panics;
 pub mod world;
 
+use elara_base::node::Detached;
 use elara_base::node::Node;
 use elara_base::node::disk::DiskTicket;
 use elara_base::node::effects::Effects;
@@ -224,6 +225,27 @@ impl Simulation {
             self.observer.record_panic(self.now, &panic);
         }
         self.finish()
+    }
+
+    /// Runs all events up to a time, and then gives up the real processes of a node for a debugger. `None` if the node has none
+    /// then, or if the run ends before.
+    #[must_use]
+    pub fn detach_at(mut self, node: NodeId, time: Instant) -> Option<Detached> {
+        let detached = catch_node_panic(|| {
+            self.begin();
+            while !self.ended && !self.observer.stopped {
+                let (at, event) = self.queue.pop()?;
+                if at > time {
+                    return self.host.detach(node);
+                }
+                self.now = at;
+                self.events += 1;
+                self.dispatch(event);
+            }
+            None
+        });
+        self.drop_nodes();
+        detached.ok()?
     }
 
     fn run_events(&mut self, on_progress: &mut dyn FnMut(Instant) -> ControlFlow<()>) {

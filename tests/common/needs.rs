@@ -4,9 +4,10 @@
 use std::env;
 
 /// The programs that long tests start, with their packages in Debian and Ubuntu. A plain `cargo test` needs none of them.
-const TOOLS: [(&str, &str); 6] = [
+const TOOLS: [(&str, &str); 7] = [
     ("addr2line", "binutils"),
     ("cc", "gcc"),
+    ("gdb", "gdb"),
     ("go", "golang-go"),
     ("node", "nodejs"),
     ("python3", "python3"),

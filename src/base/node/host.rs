@@ -12,7 +12,7 @@ use crate::node::context::{Context, Machine};
 use crate::node::disk::{DiskError, DiskTicket};
 use crate::node::effects::Outbox;
 use crate::node::timers::{TimerKey, Timers};
-use crate::node::{LinkState, Message, Node, Request, Symptoms};
+use crate::node::{Detached, LinkState, Message, Node, Request, Symptoms};
 use crate::primitives::digest::Digest;
 use crate::primitives::ids::NodeId;
 
@@ -67,6 +67,9 @@ pub trait Host {
 
     /// Describes a running process that has stopped itself, or no longer answers.
     fn symptoms(&self, node: NodeId) -> Option<Symptoms>;
+
+    /// Gives up the real processes of a node for a debugger, if it runs and has any.
+    fn detach(&mut self, node: NodeId) -> Option<Detached>;
 
     /// The name of a message's type. Call it only if the name is needed: it may have to format the message.
     fn kind(&self, message: MessageKey) -> &'static str;
@@ -180,6 +183,10 @@ impl<N: Node> Host for Nodes<N> {
 
     fn symptoms(&self, node: NodeId) -> Option<Symptoms> {
         self.processes[node.index()].node.as_ref()?.symptoms()
+    }
+
+    fn detach(&mut self, node: NodeId) -> Option<Detached> {
+        self.processes[node.index()].node.as_mut()?.detach()
     }
 
     fn kind(&self, message: MessageKey) -> &'static str {

@@ -1,6 +1,6 @@
 //! Where the threads of a program are, for the person who debugs it. Nothing here may reach a trace or a program.
 
-use elara_base::node::ThreadPlace;
+use elara_base::node::{Detached, ThreadPlace};
 use nix::libc;
 
 use crate::kernel::Kernel;
@@ -32,6 +32,18 @@ impl Kernel {
             self.place(thread.id, &state)
         });
         places.collect()
+    }
+
+    /// Stops tracing the real processes, and leaves them stopped for a debugger.
+    #[must_use]
+    pub fn detach(mut self) -> Detached {
+        self.tracer.detach(self.threads.values_mut().map(|thread| &mut thread.tracee).collect());
+        let living = self.processes.values().filter(|process| process.end.is_none());
+        let processes = living.map(|process| {
+            let command = process.program.arguments.join(&b' ');
+            (process.memory.0.as_raw(), command.escape_ascii().to_string())
+        });
+        Detached { processes: processes.collect(), owner: Box::new(self) }
     }
 
     /// Keeps the place of the thread that has just run, if it has crashed the first process. Its memory is about to go.

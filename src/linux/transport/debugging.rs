@@ -9,9 +9,11 @@ use std::ops::Range;
 
 use elara_base::node::StackFrame;
 use nix::libc;
+use nix::sys::ptrace;
+use nix::sys::signal::Signal;
 
 use crate::memory::Pointer;
-use crate::transport::{Tracee, arch};
+use crate::transport::{Tracee, Tracer, arch};
 
 const FRAMES_MAX: usize = 8;
 
@@ -87,5 +89,23 @@ impl Tracee {
             records.into_iter().find(|&record| record >= lowest && caller(record).is_some());
         let records = successors(first, |&record| word(record).filter(|&next| next > record));
         frames.into_iter().chain(records.map_while(caller)).take(FRAMES_MAX).collect()
+    }
+}
+
+impl Tracer {
+    /// Leaves threads stopped, with their own registers and without a tracer. The filter stays, and without a tracer it fails
+    /// each call at which it would stop. So they remain confined if a debugger lets them run.
+    pub fn detach(&mut self, mut tracees: Vec<&mut Tracee>) {
+        // These steps fail only if somebody has killed the process, or if there is no Yama.
+        for tracee in &mut tracees {
+            // Yama lets only ancestors attach without this. The call also ends at a trap: only a stop for a signal can be
+            // left with another signal.
+            let _ = self.execute(tracee, libc::SYS_prctl, &[libc::PR_SET_PTRACER as u64, u64::MAX]);
+            let _ = ptrace::setregs(tracee.id, tracee.registers);
+        }
+        // The first signal stops a whole process, so all calls come before it.
+        for tracee in tracees {
+            let _ = ptrace::detach(tracee.id, Signal::SIGSTOP);
+        }
     }
 }

@@ -1,12 +1,15 @@
 //! The ways to look inside a program.
 
-use std::process::Command;
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{Command, Stdio};
 
 use temp_dir::TempDir;
 
 use super::maelstrom::run;
 use crate::common::needs;
-use crate::common::user::ELARA;
+use crate::common::user::{ELARA, failure_file};
 
 /// A folder with the program `stuck`.
 fn build_stuck() -> TempDir {
@@ -73,4 +76,44 @@ fn a_silent_node_shows_what_its_threads_wait_for() {
     let parts =
         ["waits in clock_nanosleep(", "at counts (stuck.c:18)", "(stuck) spins", "at spins"];
     assert_reported("hangs", &parts);
+}
+
+#[test]
+fn a_debugger_sees_a_node_as_it_is_at_a_virtual_time() {
+    needs::tool("gdb");
+    let folder = build_stuck();
+    let mut file = failure_file("./stuck hangs");
+    file["duration"] = "8s".into();
+    fs::write(folder.child("failure.json"), file.to_string()).expect("there is room");
+    let replay = |breakpoint: &str| {
+        let mut elara = Command::new(ELARA);
+        elara.args(["replay", "failure.json", "--debug", breakpoint]).env("ELARA_TRUST", "1");
+        elara.current_dir(folder.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
+        elara.spawn().expect("elara starts")
+    };
+    let (mut elara, mut line) = (replay("n0@3.5s"), String::new());
+    BufReader::new(elara.stdout.take().expect("a pipe")).read_line(&mut line).expect("it is text");
+    assert!(line.starts_with("gdb -p ") && line.ends_with("stuck hangs\n"), "{line}");
+    let id = line.split(' ').nth(2).expect("it has an id");
+
+    let mut debugger = Command::new("gdb");
+    debugger.args([
+        "-batch",
+        "-nx",
+        "-p",
+        id,
+        "-ex",
+        "print seconds",
+        "-ex",
+        "thread apply all bt",
+    ]);
+    let seen = debugger.output().expect("gdb starts");
+    elara.stdin.as_mut().expect("a pipe").write_all(b"\n").expect("elara reads");
+    assert!(elara.wait().expect("elara ends").success());
+    let text = String::from_utf8_lossy(&seen.stdout);
+    for part in ["$1 = 3\n", "counts () at", "spins (unused"] {
+        assert!(text.contains(part), "no `{part}` in {seen:?}");
+    }
+    assert!(!Path::new("/proc").join(id).exists(), "the process is killed");
+    assert_eq!(replay("n0@1000s").wait().expect("elara ends").code(), Some(2));
 }
