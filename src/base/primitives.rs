@@ -6,6 +6,7 @@ pub mod digest;
 pub mod distribution;
 pub mod ids;
 pub mod names;
+pub mod printable;
 pub mod queue;
 pub mod random;
 pub mod role;

@@ -257,39 +257,6 @@ pub fn join_list(mut items: Vec<String>) -> String {
     if items.is_empty() { last } else { format!("{} and {last}", items.join(", ")) }
 }
 
-/// Whether a terminal only shows this character. The others can erase, hide or reorder text.
-#[must_use]
-pub fn is_printable(character: char) -> bool {
-    let changes_direction = matches!(
-        character,
-        '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
-    );
-    !character.is_control() && !changes_direction
-}
-
-/// The escape of JSON for a character that is not [printable](is_printable).
-#[must_use]
-pub fn escape(character: char) -> String {
-    format!("\\u{:04x}", u32::from(character))
-}
-
-/// A foreign text as one line that is safe on a terminal: tabs and printable characters stay, and all others are escaped. A text
-/// of more than `characters_max` characters is cut, and ends with ` ...`.
-#[must_use]
-pub fn printable_line(text: &str, characters_max: usize) -> String {
-    let mut line = String::new();
-    for (index, character) in text.chars().enumerate() {
-        if index == characters_max {
-            return line + " ...";
-        } else if character == '\t' || is_printable(character) {
-            line.push(character);
-        } else {
-            line += &escape(character);
-        }
-    }
-    line
-}
-
 /// A number with thousands separators.
 #[must_use]
 pub fn with_thousands_separators(number: u64) -> String {

@@ -4,7 +4,7 @@
 
 use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
 
-use elara_base::words::{escape, is_printable};
+use elara_base::primitives::printable::{escape, is_printable};
 use elara_report::text::{ColorMode, Detail, Style, TextColor, WIDTH};
 use elara_scenario::{ScenarioError, SourceExcerpt};
 

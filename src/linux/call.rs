@@ -31,11 +31,11 @@ pub(crate) struct Call<'a> {
     pub pid: Pid,
     pub memory: Memory,
     pub progress: Progress,
-    /// What it waits for, after [`block`](Self::block).
+    /// Its wait, after [`block`](Self::block).
     pub wait: Option<Wait>,
 }
 
-/// What a call keeps while it is blocked.
+/// The state that a call keeps while it is blocked.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     /// Whether the handler has blocked before.
@@ -49,7 +49,7 @@ pub(crate) struct Progress {
     description: Option<(Fd, Rc<Description>)>,
 }
 
-/// What a signal with a handler does to a blocked call. See "Interruption of system calls" in signal(7).
+/// The effect of a signal with a handler on a blocked call. See "Interruption of system calls" in signal(7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OnSignal {
     /// The call begins again if the action has `SA_RESTART`, and fails with `EINTR` otherwise.
@@ -60,7 +60,7 @@ pub(crate) enum OnSignal {
     Wait,
 }
 
-/// What a blocked thread waits for.
+/// The events that a blocked thread waits for.
 #[derive(Debug)]
 pub(crate) struct Wait {
     /// Each queue with the number of its wake-ups so far.

@@ -4,8 +4,8 @@
 //! a deadline in a loop would never end. So these clocks run ahead of the node's during a step, and the step ends when they are
 //! too far ahead.
 //!
-//! The clocks differ a little between the nodes, like real ones. Some languages derive their first random number from a clock, and
-//! nodes with the same random numbers may never elect a leader.
+//! The clocks differ a little between the nodes, like real ones. Some languages derive their first random number from a clock,
+//! and nodes with the same random numbers may never elect a leader.
 
 use std::time::Duration;
 
@@ -74,7 +74,7 @@ impl Clock {
         self.now
     }
 
-    /// What a program reads.
+    /// The reading of a clock, as a program sees it.
     pub fn read(&self, kind: ClockKind) -> Duration {
         match kind {
             ClockKind::Monotonic => self.now.since(LocalTime::ZERO) + self.uptime_offset,

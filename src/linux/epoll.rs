@@ -31,7 +31,7 @@ const ALWAYS: u32 = (libc::EPOLLERR | libc::EPOLLHUP) as u32;
 const OUTPUT: u32 = (libc::EPOLLOUT | libc::EPOLLWRNORM | libc::EPOLLWRBAND) as u32;
 /// The bits that are events, and not flags.
 const EVENTS: u32 = 0xffff;
-/// What may accompany [`EXCLUSIVE`].
+/// The flags that may accompany [`EXCLUSIVE`].
 const WITH_EXCLUSIVE: u32 =
     (libc::EPOLLIN | libc::EPOLLOUT | libc::EPOLLWAKEUP) as u32 | ALWAYS | EDGE | EXCLUSIVE;
 

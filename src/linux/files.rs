@@ -124,6 +124,7 @@ impl Files {
     /// A background sync has ended.
     pub fn on_synced(&mut self, ticket: DiskTicket, result: DiskResult) {
         if let Some(sync) = self.syncs.remove(&ticket.number) {
+            sync.failed_syncs.update(|count| count + u64::from(result.is_err()));
             sync.result.set(Some(result));
             sync.ended.wake();
         }

@@ -47,7 +47,7 @@ const LEAD_MAX: Duration = Duration::from_millis(1);
 /// The number of bytes that a program may write to its standard streams without ever being idle.
 const OUTPUT_MAX: usize = 64 << 20;
 
-/// What a node runs.
+/// The program of a node, and its surroundings.
 #[derive(Clone, Debug)]
 pub struct Launch {
     /// The path of the program, and its arguments.
@@ -56,7 +56,7 @@ pub struct Launch {
     pub environment: Vec<String>,
     /// The host names of all nodes, by id.
     pub host_names: Rc<[String]>,
-    /// What the node has in its memory from its earlier starts.
+    /// The memory that the node has kept from its earlier starts.
     pub page_cache: PageCache,
     /// Whether the trace gets a note about each system call.
     pub notes_calls: bool,
@@ -71,14 +71,14 @@ pub enum StartError {
     Program(String),
 }
 
-/// What a program has done until all its threads were blocked, or until the node's time had to catch up.
+/// The work of a program until all its threads were blocked, or until the node's time had to catch up.
 #[derive(Debug)]
 pub struct Step {
-    /// What it has written to its standard output.
+    /// The bytes that it has written to its standard output.
     pub output: Vec<u8>,
-    /// What it has written to its standard error.
+    /// The bytes that it has written to its standard error.
     pub errors: Vec<u8>,
-    /// What it sends to other nodes.
+    /// The packets that it sends to other nodes.
     pub packets: Vec<(NodeId, Packet)>,
     /// The time after which the next step is due, unless some input comes first.
     pub next_after: Option<Duration>,
@@ -142,13 +142,14 @@ impl Kernel {
         let [mut boot, entropy, scheduling, networking] =
             [0, 1, 2, 3].map(|part| Stream::new(seed, Purpose::Kernel, part, 0));
         let identity = Identity { node: machine.id(), names: launch.host_names };
+        let resets = launch.page_cache.resets();
         let files = Files::mount(machine, launch.page_cache).map_err(StartError::Disk)?;
         let (tracer, tracee) = Tracer::start().map_err(StartError::Program)?;
         let (streams, descriptions) = StandardStreams::new([2, 3, 4]);
         let (clock, pid) = (Clock::new(machine, &mut boot), 300 + boot.below(30_000) as Pid);
         let process = Process::first(pid, tracee.memory(), descriptions, files.first_directories());
         let mut kernel = Self {
-            network: Network::new(identity.clone(), networking),
+            network: Network::new(identity.clone(), networking, resets),
             identity,
             clock,
             alarms: Alarms::default(),

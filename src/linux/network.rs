@@ -48,6 +48,10 @@ use crate::errno::{EINVAL, ensure};
 use crate::identity::Identity;
 use crate::processes::Pid;
 
+/// The resets of the connections that a killed program had. Linux sends them at once. A node that is down can send nothing here,
+/// so they leave at its next start, unless power fails before.
+pub(crate) type Resets = Rc<RefCell<Vec<(NodeId, Packet)>>>;
+
 #[derive(Debug)]
 pub(crate) struct Network {
     host: Host,
@@ -55,13 +59,15 @@ pub(crate) struct Network {
     tcp: Rc<RefCell<Tcp>>,
     udp: Rc<RefCell<Udp>>,
     unix: Rc<Unix>,
+    resets: Resets,
 }
 
 impl Network {
-    pub fn new(identity: Identity, mut random: Stream) -> Self {
+    pub fn new(identity: Identity, mut random: Stream, resets: Resets) -> Self {
         let host = Host { node: identity.node, nodes: identity.names.len() as u32 };
         Self {
             host,
+            resets,
             budget: Budget::default(),
             udp: Rc::new(RefCell::new(Udp::new(host, identity.names, &mut random))),
             unix: Rc::new(Unix::new(&mut random)),
@@ -134,7 +140,8 @@ impl Network {
 
     /// Takes the packets for other nodes, at the end of a step.
     pub fn take_output(&mut self, now: LocalTime) -> Vec<(NodeId, Packet)> {
-        let mut output = self.udp.borrow_mut().take_output();
+        let mut output = self.resets.take();
+        output.extend(self.udp.borrow_mut().take_output());
         output.extend(self.tcp.borrow_mut().take_output(now));
         output
     }
@@ -147,6 +154,9 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
+        if !std::thread::panicking() {
+            self.resets.borrow_mut().extend(self.tcp.borrow_mut().abort_all());
+        }
         self.unix.discard_all();
     }
 }

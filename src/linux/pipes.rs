@@ -81,7 +81,7 @@ impl Side {
     }
 }
 
-/// What the ends of a pipe share.
+/// The state that the ends of a pipe share.
 #[derive(Debug)]
 pub(crate) struct Pipe {
     pages: RefCell<Pages>,

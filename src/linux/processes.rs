@@ -41,7 +41,7 @@ pub(crate) enum ChildEvent {
     Continued,
 }
 
-/// What a process executes.
+/// The program that a process executes.
 #[derive(Debug, Default)]
 pub(crate) struct ProgramImage {
     /// The absolute path of the file.

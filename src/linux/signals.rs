@@ -8,11 +8,13 @@
 use nix::libc::{self, siginfo_t};
 
 use crate::call::Call;
+use crate::calls::futex::always_restarts;
 use crate::errno::{EINVAL, Result, ensure};
 use crate::identity::USER;
 use crate::kernel::Kernel;
 use crate::memory::{Pointer, Structure};
 use crate::processes::{ChildEvent, End, Pid};
+use crate::timers::TimerId;
 use crate::transport::{Request, SignalFrame};
 
 /// The greatest signal, and the first of those that are queued instead of merged.
@@ -64,7 +66,7 @@ pub(crate) struct Action {
     pub mask: SignalSet,
 }
 
-/// What a signal does.
+/// The effect of a signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Disposition {
     Handle,
@@ -143,6 +145,11 @@ impl SignalInformation {
     pub fn signal(&self) -> i32 {
         self.0.get(0)
     }
+
+    /// The timer of `timer_create` that has sent it.
+    pub fn timer(&self) -> Option<TimerId> {
+        (self.0.get::<i32>(8) == libc::SI_TIMER).then(|| TimerId::Posix(self.0.get(16)))
+    }
 }
 
 /// The pending signals of a thread or a process, in the order of their arrival.
@@ -155,8 +162,15 @@ impl PendingSignals {
     }
 
     fn add(&mut self, information: SignalInformation) {
-        let is_queued = information.signal() >= REAL_TIME_MIN && self.0.len() < PENDING_MAX;
-        if is_queued || !self.set().contains(information.signal()) {
+        let timer = information.timer();
+        // A timer has at most one pending signal, which counts its further expiries.
+        if let Some(old) = self.0.iter_mut().find(|it| timer.is_some() && it.timer() == timer) {
+            let overrun = old.0.get::<i32>(20).saturating_add(information.0.get(20));
+            old.0.set(20, overrun.saturating_add(1));
+            return;
+        }
+        let is_queued = timer.is_some() || information.signal() >= REAL_TIME_MIN;
+        if is_queued && self.0.len() < PENDING_MAX || !self.set().contains(information.signal()) {
             self.0.push(information);
         }
     }
@@ -293,7 +307,13 @@ impl Kernel {
     pub(crate) fn take_signal(&mut self, tid: Pid, wanted: SignalSet) -> Option<SignalInformation> {
         let thread = self.thread_mut(tid);
         let pid = thread.process;
-        thread.pending.take(wanted).or_else(|| self.process_mut(pid).pending.take(wanted))
+        let taken =
+            thread.pending.take(wanted).or_else(|| self.process_mut(pid).pending.take(wanted))?;
+        if let Some(timer) = taken.timer().and_then(|id| self.process_mut(pid).timers.get_mut(&id))
+        {
+            timer.overrun = taken.0.get(20);
+        }
+        Some(taken)
     }
 
     /// Makes a thread continue in the handlers of its signals. The first decides whether an `interrupted` call is repeated.
@@ -307,7 +327,7 @@ impl Kernel {
             let restarts = self.process(pid).actions.get(information.signal()).flags
                 & libc::SA_RESTART as u64
                 != 0;
-            if let Some(request) = interrupted.take().filter(|_| restarts) {
+            if let Some(request) = interrupted.take().filter(|it| restarts || always_restarts(it)) {
                 self.thread_mut(tid).tracee.restart(request);
             }
             self.enter_handler(tid, information.signal(), &information.0.0, None);

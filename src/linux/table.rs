@@ -91,7 +91,7 @@ pub(crate) fn native_calls() -> impl Iterator<Item = u32> {
     (0..ROWS.len() as u32).filter(is_native)
 }
 
-/// What elara does with each system call: a section of Markdown for each topic.
+/// The treatment of each system call: a section of Markdown for each topic.
 #[must_use]
 pub fn system_calls_page() -> String {
     let mut page = String::new();

@@ -1,7 +1,7 @@
 //! Pseudo-terminals. See pty(7) and termios(3).
 //!
-//! The line discipline is a small one: raw input, or lines with erase, kill and end of file; echo; the keys that send signals; and
-//! the translations `ICRNL` and `ONLCR`. There is no flow control, no timer (`VTIME`), no `SIGHUP` and no job control.
+//! The line discipline is a small one: raw input, or lines with erase, kill and end of file; echo; the keys that send signals;
+//! and the translations `ICRNL` and `ONLCR`. There is no flow control, no timer (`VTIME`), no `SIGHUP` and no job control.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -37,9 +37,9 @@ struct Discipline {
     settings: Structure,
     /// The line that is being typed.
     line: Vec<u8>,
-    /// What the slave can read. One read returns at most one part, and an empty part is an end of file.
+    /// The input of the slave. One read returns at most one part, and an empty part is an end of file.
     input: VecDeque<Vec<u8>>,
-    /// What the master can read.
+    /// The input of the master.
     output: Vec<u8>,
 }
 
@@ -130,7 +130,7 @@ impl Discipline {
         self.input.clear();
     }
 
-    /// What the next read may return.
+    /// The bytes that the next read may return.
     fn readable(&mut self, is_master: bool) -> Option<&mut Vec<u8>> {
         if is_master {
             Some(&mut self.output).filter(|it| !it.is_empty())
@@ -140,7 +140,7 @@ impl Discipline {
     }
 }
 
-/// What a master and its slaves share.
+/// The state that a master and its slaves share.
 #[derive(Debug)]
 struct Terminal {
     number: usize,

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use elara_base::primitives::time::LocalTime;
-use nix::libc;
 
 use crate::clock::ClockKind;
 use crate::kernel::Kernel;
@@ -100,7 +99,7 @@ impl Kernel {
         assert!(timer.at.is_none_or(|at| at > now), "a timer expires once at a time");
         timer.overrun = missed.unwrap_or(0).min(i32::MAX as u128) as i32;
         let Some(mut information) = timer.signal.clone() else { return };
-        if information.0.get::<i32>(8) == libc::SI_TIMER {
+        if information.timer().is_some() {
             information.0.set(20, timer.overrun);
         }
         let thread = timer.thread;

@@ -1,4 +1,4 @@
-//! What a blocked thread waits for.
+//! The changes that a blocked thread waits for.
 //!
 //! An object such as a pipe has a [`WaitQueue`] for each kind of change. A queue only counts its wake-ups. A blocked thread
 //! remembers the counts that it saw, and its handler runs again when one differs. So waking needs no access to the kernel, and an

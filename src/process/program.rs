@@ -81,7 +81,7 @@ struct SharedState {
     /// For each node, the number of its requests since one of them was answered.
     unanswered: SortedMap<NodeId, u64>,
     has_answered: bool,
-    /// What each node has in its memory when its program is killed.
+    /// The memory that each node keeps when its program is killed.
     page_caches: SortedMap<NodeId, PageCache>,
 }
 
@@ -211,7 +211,8 @@ impl Program {
             ctx.note(|| Note::from(format!("is refused {what}")).kind(NoteKind::Routine));
         }
         self.output.add_errors(&errors);
-        let lines = self.output.complete_lines(&String::from_utf8_lossy(&output));
+        let text = self.output.decode(&output);
+        let lines = self.output.complete_lines(&text);
         // `elara-claims` and `elara-tokio` write an empty line before each of their own.
         let mut lines = lines.split('\n').filter(|line| !line.trim().is_empty());
         if let Err(offence) = lines.try_for_each(|line| self.handle_line(line, ctx)) {

@@ -14,7 +14,7 @@ use std::fmt;
 
 use elara_base::node;
 use elara_base::primitives::names::interned;
-use elara_base::words::printable_line;
+use elara_base::primitives::printable::printable_line;
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
 

@@ -36,7 +36,7 @@ pub trait System: Sync {
         Ok(())
     }
 
-    /// What is lost on this machine and how to get it, if the nodes run here with a restriction.
+    /// A notice with the loss and the remedy, if the nodes run here with a restriction.
     fn machine_notice(&self) -> Option<&'static str> {
         None
     }

@@ -212,8 +212,9 @@ fn the_table_of_claims_is_fresh() {
 fn the_table_of_system_calls_is_fresh() {
     let introduction = "# System calls\n\n\
         What [elara's kernel](kernel.md) does with each system call of Linux. This page and the seccomp filter are made from\n\
-        [its table](../src/linux/table/rows.rs). Only a *native* call reaches the real kernel. If a program ends after a *refused*\n\
-        call, the report names it. Programs are prepared for an *absent* one. A call that is not listed fails with `ENOSYS`.\n";
+        [its table](../src/linux/table/rows.rs). Only a *native* call reaches the real kernel. If a program ends after a\n\
+        *refused* call, the report names it. Programs are prepared for an *absent* one.\n\
+        A call that is not listed fails with `ENOSYS`.\n";
     assert_fresh(
         "docs/system-calls.md",
         &(introduction.to_owned() + &elara::process::system_calls_page()),

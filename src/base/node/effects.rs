@@ -15,9 +15,9 @@ use crate::node::host::MessageHandle;
 use crate::node::note::{Note, NoteKind};
 use crate::node::{Reply, ReplyToken};
 use crate::primitives::ids::{GroupId, NodeId};
+use crate::primitives::printable::printable_line;
 use crate::primitives::time::Instant;
 use crate::primitives::traced::Traced;
-use crate::words::printable_line;
 
 /// One effect of a handler. Timers are not effects: they are set at once, because they end with the process anyway.
 #[derive(Debug)]

@@ -33,7 +33,7 @@ pub enum DiskTarget<'a> {
     Open(FileId),
 }
 
-/// What the disk stores about an inode.
+/// The facts that the disk stores about an inode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskMetadata {
     /// The same for all names of a file, and across restarts. The root has 0. A removed inode's number may be used again.

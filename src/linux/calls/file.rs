@@ -7,8 +7,10 @@ use nix::libc;
 use crate::arguments::{Fd, PathPointer};
 use crate::call::Call;
 use crate::calls::attributes::at_descriptor;
-use crate::errno::{EBADF, EFBIG, EINVAL, EISDIR, ENODEV, EOPNOTSUPP, ESPIPE, Result, ensure};
-use crate::files::{self, Inode, Volume};
+use crate::errno::{
+    BLOCKED, EBADF, EFBIG, EINVAL, EIO, EISDIR, ENODEV, EOPNOTSUPP, ESPIPE, Result, ensure,
+};
+use crate::files::{self, Inode, OpenFile, Volume};
 
 pub(crate) fn truncate(call: &mut Call<'_>, path: PathPointer, size: i64) -> Result {
     ensure(size >= 0, EINVAL)?;
@@ -67,9 +69,13 @@ pub(crate) fn fallocate(
 
 /// Also `fdatasync`: the disk always syncs a file's length with its content, and attributes are durable at once.
 pub(crate) fn fsync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
-    if let Some(result) = files::resume_sync(call) {
-        return result;
-    }
+    let description = call.description(fd)?;
+    let result = files::resume_sync(call).unwrap_or_else(|| begin_sync(call, fd));
+    let file = description.downcast::<OpenFile>().filter(|_| result != Err(BLOCKED));
+    if file.is_some_and(OpenFile::take_failed_sync) { result.and(Err(EIO)) } else { result }
+}
+
+fn begin_sync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
     let inode = at_descriptor(call, fd)?;
     ensure(inode.volume != Volume::System, EINVAL)?;
     match inode.kind() {

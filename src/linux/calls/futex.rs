@@ -12,6 +12,7 @@ use crate::errno::{EAGAIN, EDEADLK, EINVAL, ENOSYS, EPERM, ETIMEDOUT, Result, en
 use crate::kernel::Kernel;
 use crate::memory::{Memory, PAGE, Pointer};
 use crate::processes::Pid;
+use crate::transport::Request;
 use crate::wait_queue::WaitQueue;
 
 const ANY_BITS: u32 = u32::MAX;
@@ -210,7 +211,14 @@ fn lock(call: &mut Call<'_>, word: Word, deadline: Option<LocalTime>) -> Result<
     ensure(deadline.is_none_or(|deadline| call.now() < deadline), ETIMEDOUT)?;
     call.memory.set(word.at, value | HAS_WAITERS)?;
     let queue = enqueue(call, word, ANY_BITS);
-    Err(call.block([&queue], deadline, OnSignal::Wait))
+    Err(call.block([&queue], deadline, OnSignal::Restart))
+}
+
+/// Whether a call begins again after a signal's handler, even without `SA_RESTART`.
+pub(crate) fn always_restarts(request: &Request) -> bool {
+    let operation = request.arguments[1] as i32 & libc::FUTEX_CMD_MASK;
+    request.number == libc::SYS_futex
+        && matches!(operation, libc::FUTEX_LOCK_PI | libc::FUTEX_LOCK_PI2)
 }
 
 /// All waiters try again, and those that fail mark the lock again.

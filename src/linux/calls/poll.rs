@@ -9,7 +9,7 @@ use nix::libc;
 use crate::arguments::Fd;
 use crate::call::{Call, OnSignal};
 use crate::descriptors::{Description, Events, READABLE, WRITABLE};
-use crate::errno::{BLOCKED, EBADF, EINVAL, Result, ensure};
+use crate::errno::{BLOCKED, EBADF, EINTR, EINVAL, Result, ensure};
 use crate::memory::{Pointer, Structure};
 
 /// The events that are reported even if nobody has asked for them.
@@ -43,7 +43,9 @@ impl Watched {
     /// Returns if the call is over, and blocks otherwise.
     fn wait(self, call: &mut Call<'_>, ready: usize, deadline: Option<LocalTime>) -> Result {
         if ready > 0 || deadline.is_some_and(|deadline| deadline <= call.now()) {
-            return Ok(());
+            // The call's own mask may have let a signal in.
+            let has_mask = call.thread().saved_mask.is_some();
+            return ensure(ready > 0 || !has_mask || !call.kernel.is_interrupted(call.tid), EINTR);
         }
         let queues: Vec<_> = self.0.iter().filter_map(|it| it.file.queues()).collect();
         // As in Linux, the files stay open if another thread closes their descriptors.

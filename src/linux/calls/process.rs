@@ -11,7 +11,7 @@ use crate::signals::SIGNAL_MAX;
 /// The number of threads and zombies that a node may have.
 pub(crate) const TASKS_MAX: usize = 1_024;
 
-/// What the threads of a process share. Two processes can share only their memory.
+/// The parts of a process that its threads share. Two processes can share only their memory.
 const SHARED_BY_THREADS: i32 =
     libc::CLONE_THREAD | libc::CLONE_SIGHAND | libc::CLONE_FILES | libc::CLONE_FS;
 

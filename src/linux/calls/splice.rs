@@ -65,8 +65,11 @@ impl End {
         let offset = file.is_seekable().then(|| self.position(call)).transpose()?;
         let buffers = Buffers::Kernel(RefCell::new(vec![0; count]));
         let transfer = Transfer { buffers: &buffers, offset, flags: self.description.flags.get() };
-        let count = file.read(call, &transfer)?;
-        call.progress.transferred = call.progress.transferred.min(count);
+        // The progress of the call is that of its writes, and a socket would add its own.
+        let written = std::mem::take(&mut call.progress.transferred);
+        let count = file.read(call, &transfer);
+        call.progress.transferred = written.min(count.unwrap_or(written));
+        let count = count?;
         buffers.gather(0, count)
     }
 

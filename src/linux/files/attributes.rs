@@ -1,4 +1,4 @@
-//! What an inode has besides its content, and its encoding on the disk. See inode(7).
+//! The attributes of an inode, and their encoding on the disk. See inode(7).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What precedes and follows a change of an inode: the copy of a real file, and the new attributes.
+//! The steps before and after a change of an inode: the copy of a real file, and the new attributes.
 //!
 //! A real file or directory is durable. So its copy is made durable before it is used, and no power failure leaves half of it.
 

@@ -138,9 +138,13 @@ impl Inode {
             // A failed write may have made the file longer, and so may a misdirected one.
             let size =
                 call.machine.disk().metadata(DiskTarget::Open(file)).expect("it is open").len;
+            let grown = if size > content.size { size.min(end).saturating_sub(offset) } else { 0 };
             content.size = size;
             if let Some(cache) = &mut content.cache {
                 cache.set_size(size)?;
+                if written.is_err() && grown > 0 {
+                    cache.write(offset, &bytes[..grown as usize])?;
+                }
             }
             written?;
         } else if let Store::Memory(pages) = &mut content.store {

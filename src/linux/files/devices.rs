@@ -42,7 +42,7 @@ const LINKS: [(&str, &str); 4] = [
     ("stderr", "/proc/self/fd/2"),
 ];
 
-/// What is at a path within `/dev`.
+/// The entry at a path within `/dev`.
 pub(super) fn find(call: &Call<'_>, path: &[&str]) -> Option<Generated> {
     match path {
         [] => {

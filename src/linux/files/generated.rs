@@ -23,11 +23,11 @@ pub(crate) enum Generated {
     /// A link that leads to an open file even if that has no name, as those in `/proc/self/fd` do.
     Descriptor(Rc<Description>),
     Device(Device),
-    /// What a descriptor refers to if that is not in the tree, such as a pipe.
+    /// The file of a descriptor if that is not in the tree, such as a pipe.
     Object(Rc<Description>),
 }
 
-/// What is at an absolute path without symbolic links.
+/// The entry at an absolute path without symbolic links.
 pub(super) fn at(call: &Call<'_>, path: &[u8]) -> Option<Generated> {
     let components: Vec<_> = str::from_utf8(path).ok()?.split('/').skip(1).collect();
     match &components[..] {

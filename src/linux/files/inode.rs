@@ -31,7 +31,7 @@ pub(crate) enum Volume {
     Disk = 0x801,
     /// The node's memory, as in tmpfs(5).
     Memory = 0x16,
-    /// What the kernel generates. It belongs to root.
+    /// The files that the kernel generates. They belong to root.
     System = 0x5,
 }
 
@@ -45,6 +45,7 @@ pub(crate) struct Inode {
     pub is_stored: Cell<bool>,
     /// Whether it was created with `O_TMPFILE` and without `O_EXCL`, and has never had a name.
     pub may_get_first_name: Cell<bool>,
+    pub failed_syncs: Rc<Cell<u64>>,
     pub body: Body,
     pub locks: Locks,
     pub(super) watches: Watches,
@@ -89,6 +90,7 @@ impl Inode {
             names: RefCell::default(),
             is_stored: Cell::new(true),
             may_get_first_name: Cell::new(false),
+            failed_syncs: Rc::default(),
             body,
             locks: Locks::default(),
             watches: Watches::default(),

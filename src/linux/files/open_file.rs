@@ -27,7 +27,7 @@ pub(crate) struct OpenFile {
     pub id: OpenId,
     /// An offset in a file, or the index of an entry in a directory.
     pub position: Cell<u64>,
-    /// What `/proc/self/fd` shows when the inode has no name.
+    /// The path that `/proc/self/fd` shows when the inode has no name.
     pub first_path: Vec<u8>,
     /// The entries of a directory, when its first one was read.
     entries: RefCell<Rc<[DirectoryEntry]>>,
@@ -37,6 +37,8 @@ pub(crate) struct OpenFile {
     real: Option<Rc<std::fs::File>>,
     /// The event of inotify that its closing causes, or 0.
     closing_event: Cell<u32>,
+    /// The inode's number of failed syncs when this file was opened or last synced.
+    failed_syncs: Cell<u64>,
 }
 
 #[derive(Debug)]
@@ -67,6 +69,7 @@ impl OpenFile {
             generated: RefCell::default(),
             real: None,
             closing_event: Cell::new(0),
+            failed_syncs: Cell::new(inode.failed_syncs.get()),
             inode,
         }
     }
@@ -78,6 +81,13 @@ impl OpenFile {
         let mut file = Self::new(call, inode);
         file.real = real;
         Ok(file)
+    }
+
+    /// Whether a sync of the inode has failed since the last call. Each open file description learns of that once, whoever has
+    /// asked for the sync: its own writes may be lost too. See "Errors" in fsync(2).
+    pub fn take_failed_sync(&self) -> bool {
+        let count = self.inode.failed_syncs.get();
+        self.failed_syncs.replace(count) != count
     }
 
     /// A program has opened it with these flags.
@@ -155,10 +165,17 @@ impl OpenFile {
         let offset = if appends { self.inode.size() } else { self.offset(transfer)? };
         check_size_limit(call, offset + 1)?;
         let room = call.process().limits.soft(libc::RLIMIT_FSIZE) - offset;
-        let count = room.min(transfer.buffers.len() as u64);
+        let mut count = room.min(transfer.buffers.len() as u64);
         for (start, length) in chunks(0..count) {
-            let bytes = transfer.buffers.gather(start as usize, length)?;
-            self.inode.write(call, offset + start, &bytes)?;
+            let size = self.inode.size();
+            let bytes = transfer.buffers.gather(start as usize, length);
+            if let Err(error) = bytes.and_then(|it| self.inode.write(call, offset + start, &it)) {
+                // A write that has made the file longer must not fail, or its repetition would append those bytes twice.
+                let end = if self.inode.size() > size { self.inode.size() } else { 0 };
+                count = start + end.saturating_sub(offset + start).min(length as u64);
+                ensure(count > 0, error)?;
+                break;
+            }
         }
         self.inode.touch(call);
         if transfer.offset.is_none() {

@@ -1,4 +1,4 @@
-//! What a node keeps in its memory when its program is killed: the files of `/tmp` and its like, and the stores to mappings.
+//! The memory that a node keeps when its program is killed: the files of `/tmp` and its like, and the stores to mappings.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,8 +17,9 @@ use crate::files::inode::{Body, Directory, Inode, Volume};
 use crate::files::pages::{Pages, Usage};
 use crate::files::{disk, real};
 use crate::memory::PAGE;
+use crate::network::Resets;
 
-/// What a node keeps in its memory when its program is killed, until power fails. Clones are the same.
+/// The memory that a node keeps when its program is killed, until power fails. Clones are the same.
 #[derive(Clone, Debug, Default)]
 pub struct PageCache(Rc<Kept>);
 
@@ -34,9 +35,14 @@ struct Kept {
     mapped: RefCell<BTreeMap<u64, Rc<Inode>>>,
     /// Whether the present program has had a writable shared mapping of a file with a name.
     is_written_by_stores: Cell<bool>,
+    resets: Resets,
 }
 
 impl PageCache {
+    pub(crate) fn resets(&self) -> Resets {
+        Rc::clone(&self.0.resets)
+    }
+
     pub(super) fn used(&self) -> u64 {
         self.0.usage.get()
     }
@@ -99,6 +105,7 @@ impl PageCache {
         let has_lost_power = machine.power_failures() != self.0.power_failures.get();
         if has_lost_power {
             self.0.tops.borrow_mut().clear();
+            self.0.resets.borrow_mut().clear();
         }
         has_lost_power
     }
@@ -126,7 +133,8 @@ impl PageCache {
             } else if cache.clean.is_some() {
                 keep_changes(machine, &mut cache, inode)?;
                 content.borrow_mut().cache = Some(cache);
-                self.add_mapped(inode, false);
+                // A crash must not undo a write that this cache has seen.
+                self.add_mapped(inode, true);
             }
         }
         Ok(())

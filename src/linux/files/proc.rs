@@ -24,7 +24,7 @@ enum Source {
     Link(&'static str),
 }
 
-/// What is at an absolute path, given by its components. For `["etc"]`, a directory adds its names to the real ones.
+/// The entry at an absolute path, given by its components. For `["etc"]`, a directory adds its names to the real ones.
 pub(super) fn find(call: &Call<'_>, path: &[&str]) -> Option<Generated> {
     match *path {
         ["proc"] => {

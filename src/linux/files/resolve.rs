@@ -24,7 +24,7 @@ pub(crate) struct Place {
     pub directory: Rc<Inode>,
     /// It is empty for the root, and may be `.` or `..`.
     pub name: Vec<u8>,
-    /// What is there.
+    /// The inode there.
     pub inode: Option<Rc<Inode>>,
     /// Whether a slash follows the name, which must therefore be a directory's.
     pub has_slash: bool,
@@ -43,7 +43,7 @@ impl Place {
     }
 }
 
-/// What happens if the last component is a symbolic link.
+/// The treatment of a last component that is a symbolic link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Follow {
     Always,

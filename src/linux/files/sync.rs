@@ -20,6 +20,8 @@ const RECOVERED_AFTER: Duration = Duration::from_secs(1);
 pub(super) struct RunningSync {
     pub result: Cell<Option<DiskResult>>,
     pub ended: WaitQueue,
+    /// The inode's count.
+    pub failed_syncs: Rc<Cell<u64>>,
     /// The result of the system call if the sync succeeds.
     value: usize,
 }
@@ -41,7 +43,8 @@ pub(crate) fn sync_file(call: &mut Call<'_>, inode: &Inode, value: usize) -> Res
     let Some(file) = inode.disk_file(call)? else { return Ok(value) };
     inode.write_back(call)?;
     let ticket = disk::perform(call, |disk| Ok(disk.start_sync(file)))?;
-    let sync = Rc::new(RunningSync { value, ..RunningSync::default() });
+    let failed_syncs = Rc::clone(&inode.failed_syncs);
+    let sync = Rc::new(RunningSync { failed_syncs, value, ..RunningSync::default() });
     let earlier = call.kernel.files.syncs.insert(ticket.number, Rc::clone(&sync));
     assert!(earlier.is_none(), "each sync has its own ticket");
     call.progress.state = Some(Box::new(sync));
@@ -57,19 +60,24 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Inode) -> Result {
     disk::perform(call, |disk| disk.sync_directory(&path))
 }
 
-/// Syncs every file and every directory of the disk.
+/// Syncs every file and every directory of the disk, also after one has failed.
 pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
     call.end_step_first()?;
     let mut pending = vec![Rc::clone(&call.kernel.files.root)];
+    let mut result = Ok(());
     while let Some(inode) = pending.pop() {
         if let Ok(directory) = inode.directory() {
-            sync_directory(call, &inode)?;
+            result = result.and(sync_directory(call, &inode));
             let entries = directory.entries.borrow();
             pending.extend(entries.values().filter(|it| it.volume == Volume::Disk).cloned());
-        } else if let Some(file) = inode.disk_file(call)? {
-            inode.write_back(call)?;
-            disk::perform(call, |disk| disk.sync(file))?;
+        } else if let Some(file) = inode.disk_file(call).transpose() {
+            let synced = file.and_then(|file| {
+                inode.write_back(call)?;
+                disk::perform(call, |disk| disk.sync(file))
+            });
+            inode.failed_syncs.update(|count| count + u64::from(synced.is_err()));
+            result = result.and(synced);
         }
     }
-    Ok(())
+    result
 }

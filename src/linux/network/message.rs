@@ -10,7 +10,7 @@ use crate::buffers::Buffers;
 use crate::descriptors::Description;
 use crate::errno::{EAGAIN, Result};
 
-/// What Linux counts for a message beyond its bytes. So a default buffer holds 278 messages of one byte.
+/// The bytes that Linux counts for a message beyond its own. So a default buffer holds 278 messages of one byte.
 const OVERHEAD: usize = 767;
 
 /// An item of ancillary data. See cmsg(3).
@@ -21,7 +21,7 @@ pub(crate) struct Control {
     pub data: Vec<u8>,
 }
 
-/// What a program sends.
+/// A message that a program sends.
 #[derive(Debug)]
 pub(crate) struct Outgoing<'a> {
     pub buffers: &'a Buffers,
@@ -32,7 +32,7 @@ pub(crate) struct Outgoing<'a> {
     pub flags: i32,
 }
 
-/// What comes with the bytes of a message.
+/// The data that come with the bytes of a message.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Envelope {
     /// The encoded address of the sender; empty if it has none.
@@ -42,7 +42,7 @@ pub(crate) struct Envelope {
     pub rights: Vec<Rc<Description>>,
 }
 
-/// What a program has received, besides the bytes.
+/// A message that a program has received, without its bytes.
 #[derive(Debug, Default)]
 pub(crate) struct Received {
     /// The result of the call.

@@ -1,4 +1,4 @@
-//! What travels between two nodes.
+//! The packets that travel between two nodes.
 
 use std::fmt::{self, Write};
 

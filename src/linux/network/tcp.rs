@@ -138,6 +138,15 @@ impl Tcp {
         }
     }
 
+    /// Ends all connections, and returns the resets for other nodes.
+    pub fn abort_all(&mut self) -> Vec<(NodeId, Packet)> {
+        self.output.clear();
+        for id in self.routes.values().copied().collect::<Vec<_>>() {
+            self.abort(id);
+        }
+        std::mem::take(&mut self.output)
+    }
+
     /// Ends a connection with a reset. The caller settles the endpoint.
     fn abort(&mut self, id: SocketId) {
         let now = self.now;

@@ -37,7 +37,7 @@ pub(super) struct Datagram {
 struct Endpoint {
     common: Rc<Common>,
     local: SocketAddr,
-    /// What the program has asked of `bind`. A socket returns to it when it is disconnected.
+    /// The address that the program has asked of `bind`. A socket returns to it when it is disconnected.
     requested: SocketAddr,
     peer: Option<SocketAddr>,
     queue: VecDeque<Queued>,

@@ -138,18 +138,21 @@ impl Tracer {
     /// A clause if the processes together use more memory than a node has. Pages of real files do not count, and shared
     /// memory counts once.
     pub fn check_memory(&self) -> Option<String> {
-        let (mut private, mut shared) = (0, 0);
-        for process in &self.living {
-            let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-            let bytes = |name: &str| {
+        let sizes = |file: &str, field: &str| {
+            let size = |process| {
+                let text = fs::read_to_string(format!("/proc/{process}/{file}")).ok()?;
                 let kibibytes =
-                    status.lines().find_map(|line| line.strip_prefix(name)?.strip_suffix("kB"));
-                kibibytes.and_then(|it| it.trim().parse::<u64>().ok()).unwrap_or(0) << 10
+                    text.lines().find_map(|it| it.strip_prefix(field)?.strip_suffix("kB"))?;
+                Some(kibibytes.trim().parse::<u64>().ok()? << 10)
             };
-            private += bytes("RssAnon:");
-            shared = bytes("RssShmem:").max(shared);
+            self.living.iter().filter_map(size).collect::<Vec<u64>>()
+        };
+        let shared = sizes("status", "RssShmem:").into_iter().max().unwrap_or(0);
+        if shared + sizes("status", "RssAnon:").iter().sum::<u64>() <= MEMORY_BYTES {
+            return None;
         }
-        let total = private + shared;
+        // This is slower, but counts a page once that a child has in common with its parent.
+        let total = shared + sizes("smaps_rollup", "Pss_Anon:").iter().sum::<u64>();
         (total > MEMORY_BYTES)
             .then(|| format!("it used more than {} GiB of memory", MEMORY_BYTES >> 30))
     }

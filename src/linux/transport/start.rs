@@ -1,7 +1,7 @@
 //! Starts the first real process of a node.
 //!
-//! Safe Rust can run no code between `fork` and `exec`. So the process is a shell that stops itself. elara attaches to it, and has
-//! it make the calls that confine it. It never executes another instruction of its own.
+//! Safe Rust can run no code between `fork` and `exec`. So the process is a shell that stops itself. elara attaches to it, and
+//! has it make the calls that confine it. It never executes another instruction of its own.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid as RealPid;
-use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, prlimit, setrlimit};
 
 use crate::errno::{Errno, Result};
 use crate::memory::{Memory, Pointer, Structure};
@@ -65,6 +65,9 @@ impl Tracer {
 
     fn attach() -> std::result::Result<(Self, Tracee), String> {
         pin_to_one_processor();
+        // Each real file that a program has open, and each that it has mapped, takes a descriptor of elara.
+        let maximum = getrlimit(Resource::Nofile).maximum;
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
         let stub = Stub::new().map_err(failed("`memfd_create`"))?;
         let (control, other_end) = UnixDatagram::pair().map_err(failed("`socketpair`"))?;
         let mut shell = Command::new("/bin/sh");

@@ -109,8 +109,8 @@ pub(super) fn string_vectors(at: Pointer, first: &[Vec<u8>], second: &[Vec<u8>])
 /// The offset of the versions of the symbols, between the strings and the code.
 const VERSIONS: usize = 896;
 
-/// Gives all functions the version that they have in Linux. Go crashes on a vDSO without versions. Returns the entries `DT_VERSYM`
-/// and `DT_VERDEF`.
+/// Gives all functions the version that they have in Linux. Go crashes on a vDSO without versions. Returns the entries
+/// `DT_VERSYM` and `DT_VERDEF`.
 fn add_versions(file: &mut Structure, strings: &mut Vec<u8>) -> [(u64, usize); 2] {
     const DEFINITION: usize = VERSIONS + 32;
     const INDEX: u16 = 2;

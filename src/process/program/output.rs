@@ -30,11 +30,21 @@ pub(super) struct Output {
     /// The last lines of standard error; the last one may be incomplete.
     errors: VecDeque<String>,
     is_error_line_open: bool,
+    /// The bytes at the end of standard output that may begin a character.
+    partial_character: Vec<u8>,
     /// The number of the latest replies that were errors, and the text of the last one.
     error_replies: Option<(u64, &'static str)>,
 }
 
 impl Output {
+    /// Converts the next bytes of standard output to text. A step may end in the middle of a character.
+    pub fn decode(&mut self, bytes: &[u8]) -> String {
+        let mut bytes = [&self.partial_character, bytes].concat();
+        let rest = bytes.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len());
+        self.partial_character = bytes.split_off(bytes.len() - rest);
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+
     /// Adds text from standard output, and returns the lines that it completes. A line that is too long counts as complete.
     pub fn complete_lines(&mut self, text: &str) -> String {
         let Some((lines, rest)) = text.rsplit_once('\n') else {
@@ -128,6 +138,13 @@ pub(super) fn error_message(errors: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_character_may_be_written_in_two_steps() {
+        let mut output = Output::default();
+        let parts = "a\u{20ac}b".as_bytes().chunks(2).map(|part| output.decode(part));
+        assert_eq!(parts.collect::<Vec<_>>(), ["a", "\u{20ac}", "b"]);
+    }
 
     #[test]
     fn the_error_is_found_among_stack_traces() {

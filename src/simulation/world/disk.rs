@@ -8,7 +8,8 @@
 //! are new, the rest old.
 //!
 //! A write beyond the end of a file, or an extension, leaves a hole. Holes are never dirty, take no time to sync, and do not rot.
-//! They do count against the capacity, as if their space were reserved. [`elara_base::node::inodes`] has the rules for attributes.
+//! They do count against the capacity, as if their space were reserved. [`elara_base::node::inodes`] has the rules for
+//! attributes.
 //!
 //! # Why operations can be undone
 //!

@@ -150,12 +150,12 @@ fn a_stack_overflow_ends_only_the_node() {
 }
 
 #[test]
-fn an_endless_loop_ends_the_node() {
+fn an_endless_loop_is_a_node_that_does_not_answer() {
     let check = async |_| {
         while black_box(true) {}
         Ok(())
     };
-    expect_end(&cluster(check).nodes(1), "without a system call");
+    expect_end(&cluster(check).nodes(1), "were not answered");
 }
 
 #[test]

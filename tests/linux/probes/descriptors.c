@@ -223,7 +223,18 @@ static void probe_shared_memory(void) {
     say_attachments(id);
 }
 
+// The bytes of a socket can be moved into a pipe, as a proxy in Go does. splice(2)
+static void probe_splice_from_socket(void) {
+    int sockets[2], pipe_ends[2];
+    MUST(socketpair(AF_UNIX, SOCK_STREAM, 0, sockets));
+    MUST(pipe2(pipe_ends, O_NONBLOCK));
+    put(sockets[0], "hello");
+    say_result("splice", splice(sockets[1], NULL, pipe_ends[1], NULL, 100, 0));
+    say_result("read", take(pipe_ends[0]));
+}
+
 const struct probe descriptor_probes[] = {
+    SOLO(splice_from_socket),
     SOLO(duplicates),
     SOLO(pipe_capacity),
     SOLO(fifo_hang_up),

@@ -199,7 +199,35 @@ static void probe_posix_timer(void) {
     say_timing(start, 100);
 }
 
+// A timer has one pending signal, however often it expires. timer_getoverrun(2)
+static void probe_timer_overrun(void) {
+    sigset_t set;
+    sigfillset(&set);
+    MUST(sigprocmask(SIG_BLOCK, &set, NULL));
+    timer_t timer;
+    MUST(timer_create(CLOCK_MONOTONIC, &(struct sigevent){.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGRTMIN}, &timer));
+    MUST(timer_settime(timer, 0, &(struct itimerspec){{0, 1000000}, {0, 1000000}}, NULL));
+    sleep_ms(50);
+    siginfo_t information;
+    MUST(sigwaitinfo(&set, &information));
+    say_whether("it counts the others", information.si_overrun > 10 && timer_getoverrun(timer) > 10);
+}
+
+// Even a poll that does not wait takes a signal that its mask lets in. ppoll(2)
+static void probe_mask_without_waiting(void) {
+    sigset_t set;
+    sigfillset(&set);
+    handle(SIGUSR1, note_signal, 0);
+    MUST(sigprocmask(SIG_BLOCK, &set, NULL));
+    raise(SIGUSR1);
+    sigemptyset(&set);
+    say_result("ppoll", ppoll(NULL, 0, &(struct timespec){0}, &set));
+    say_whether("it was handled", turn == SIGUSR1);
+}
+
 const struct probe thread_probes[] = {
+    SOLO(timer_overrun),
+    SOLO(mask_without_waiting),
     SOLO(spin_lock),
     SOLO(spin_without_any_call),
     SOLO(spin_until_signal),

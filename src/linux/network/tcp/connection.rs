@@ -56,7 +56,7 @@ pub(super) struct Keepalive {
     pub probes: u32,
 }
 
-/// What follows from the options of the socket.
+/// The settings that follow from the options of the socket.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Settings {
     /// The size of the receive buffer, in bytes.

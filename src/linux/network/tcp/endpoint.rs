@@ -19,10 +19,10 @@ use crate::network::ports::{Binding, SocketId};
 const SEND_BUFFER: usize = 2 << 20;
 const RECEIVE_BUFFER: usize = 256 << 10;
 
-/// What an endpoint with a connection costs of the node's budget, beyond its data.
+/// The bytes that an endpoint with a connection takes of the node's budget, beyond its data.
 const OVERHEAD: usize = 1_024;
 
-/// Who refers to an endpoint.
+/// The holder of an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Owner {
     /// It goes to this listener when its handshake is complete.
@@ -61,7 +61,7 @@ pub(super) struct Endpoint {
     pub common: Rc<Common>,
     pub owner: Owner,
     pub local: SocketAddr,
-    /// What the program has asked of `bind`. A socket returns to it when it is disconnected.
+    /// The address that the program has asked of `bind`. A socket returns to it when it is disconnected.
     pub requested: SocketAddr,
     /// It has at most one of these two. A connection stays after its end, because the program can still read its data.
     pub backlog: Option<Backlog>,

@@ -135,7 +135,7 @@ impl Receiver {
         self.next + capacity.saturating_sub(self.buffer.len()) as u64
     }
 
-    /// Whether the window can grow by so much that this is worth a segment.
+    /// Whether the window can grow enough that this is worth a segment.
     pub fn has_window_update(&self, capacity: usize) -> bool {
         self.room_end(capacity) >= self.window_end + capacity as u64 / 2
     }

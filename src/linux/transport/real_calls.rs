@@ -1,0 +1,169 @@
+//! The real system calls that elara has a thread make: mappings of files, new threads and processes, and new programs.
+
+use std::io::IoSlice;
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd, BorrowedFd};
+
+use nix::libc;
+use nix::sys::ptrace::{self, AddressType};
+use nix::sys::signal::Signal;
+use nix::sys::wait::WaitStatus;
+use nix::unistd::Pid as RealPid;
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
+
+use crate::errno::{EFAULT, ESRCH, Errno, Result, ensure};
+use crate::identity::{GROUP, USER};
+use crate::memory::{Pointer, Structure};
+use crate::transport::{CONTROL_FD, LENT_FD, Mapping, STUB_FD, Tracee, Tracer, arch, stub};
+
+impl Tracer {
+    /// Gives a thread's process a file as [`LENT_FD`], for one call.
+    fn lend<T>(
+        &mut self,
+        tracee: &mut Tracee,
+        file: BorrowedFd<'_>,
+        using: impl FnOnce(&mut Self, &mut Tracee) -> Result<T>,
+    ) -> Result<T> {
+        let (files, mut space) =
+            ([file], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
+        let mut rights = SendAncillaryBuffer::new(&mut space);
+        assert!(rights.push(SendAncillaryMessage::ScmRights(&files)), "there is room for one");
+        rustix::net::sendmsg(
+            self.control.as_fd(),
+            &[IoSlice::new(&[])],
+            &mut rights,
+            SendFlags::DONTWAIT,
+        )
+        .map_err(|error| Errno::from_number(error.raw_os_error()))?;
+        // A `msghdr` with only a control buffer, which follows it.
+        let header = tracee.stub + stub::SCRATCH;
+        self.stub
+            .write_scratch(&Structure::zeroed(56).set(32, (header + 56).0).set(40, 24_u64).0)?;
+        let flags = (libc::MSG_CMSG_CLOEXEC | libc::MSG_DONTWAIT) as u64;
+        self.execute(tracee, libc::SYS_recvmsg, &[CONTROL_FD, header.0, flags])?;
+        let result = using(self, tracee);
+        if !tracee.stub.is_null() {
+            self.execute(tracee, libc::SYS_close, &[LENT_FD])?;
+        }
+        result
+    }
+
+    pub fn map(
+        &mut self,
+        tracee: &mut Tracee,
+        file: BorrowedFd<'_>,
+        mapping: Mapping,
+    ) -> Result<Pointer> {
+        let Mapping { address, length, protection, flags, offset } = mapping;
+        let arguments =
+            [address.0, length as u64, protection as u64, flags as u64, LENT_FD, offset];
+        self.lend(tracee, file, |tracer, tracee| tracer.execute(tracee, libc::SYS_mmap, &arguments))
+            .map(Pointer)
+    }
+
+    pub fn unmap(&mut self, tracee: &mut Tracee, address: Pointer, length: usize) -> Result {
+        self.execute(tracee, libc::SYS_munmap, &[address.0, length as u64]).map(drop)
+    }
+
+    /// Creates a thread or a process, whose call returns 0. Of `flags`, only those about memory and threads count.
+    pub fn clone(
+        &mut self,
+        parent: &mut Tracee,
+        flags: i32,
+        stack: Pointer,
+        tls: u64,
+    ) -> Result<Tracee> {
+        let is_thread = flags & libc::CLONE_THREAD != 0;
+        let kind = if is_thread {
+            libc::CLONE_THREAD | libc::CLONE_SIGHAND | libc::CLONE_FILES
+        } else {
+            libc::CLONE_PARENT | libc::SIGCHLD
+        };
+        let flags = flags & (libc::CLONE_VM | libc::CLONE_SETTLS) | kind;
+        self.newborn = None;
+        // The processors differ in whether the thread pointer is the fourth or the fifth argument.
+        let id = self.execute(parent, libc::SYS_clone, &[flags as u64, stack.0, 0, tls, tls])?;
+        let id = RealPid::from_raw(id as i32);
+        // The program may have forged the result. But only a real child of elara stops.
+        ensure(id.as_raw() > 0, ESRCH)?;
+        if self.newborn != Some(id) {
+            ensure(!self.living.contains(&id), ESRCH)?;
+            ensure(self.wait_for(id)? == WaitStatus::Stopped(id, Signal::SIGSTOP), ESRCH)?;
+        }
+        if !is_thread {
+            self.living.insert(id);
+        }
+        Ok(Tracee {
+            id,
+            leader: if is_thread { parent.leader } else { id },
+            registers: arch::in_child(parent.registers, &ptrace::getregs(id)?),
+            is_in_call: false,
+            spin_period: None,
+            stub: parent.stub,
+        })
+    }
+
+    /// Replaces the program of a thread's process. Its other threads end. `random` seeds the C library.
+    pub fn exec(
+        &mut self,
+        tracee: &mut Tracee,
+        file: BorrowedFd<'_>,
+        [arguments, environment]: [&[Vec<u8>]; 2],
+        random: &[u8],
+    ) -> Result {
+        self.lend(tracee, file, |tracer, tracee| {
+            let vectors = tracee.stub + stub::SCRATCH;
+            tracer.stub.write_scratch(&stub::string_vectors(vectors, arguments, environment))?;
+            // The zero that ends the first vector is also the empty path.
+            let path = vectors + 8 * arguments.len();
+            let call = [LENT_FD, path.0, vectors.0, (path + 8).0, libc::AT_EMPTY_PATH as u64];
+            tracer.execute(tracee, libc::SYS_execveat, &call)
+        })?;
+        tracee.registers = arch::with_result(ptrace::getregs(tracee.id)?, 0);
+        self.map_stub(tracee)?;
+        // The stack has the number of arguments, the two vectors with their zeros, and then the auxiliary vector.
+        let stack = arch::stack_pointer(&tracee.registers);
+        let mut at = stack + 8 * (arguments.len() + environment.len() + 3);
+        let memory = tracee.memory();
+        loop {
+            let entry = memory.structure(at, 16)?;
+            match entry.get(0) {
+                libc::AT_NULL => return Ok(()),
+                libc::AT_SYSINFO_EHDR => memory.set(at + 8, tracee.stub.0)?,
+                // The real one names the lent descriptor. The first argument is mostly the path.
+                libc::AT_EXECFN => memory.set::<u64>(at + 8, memory.get(stack + 8)?)?,
+                libc::AT_RANDOM => memory.write(Pointer(entry.get(8)), random)?,
+                libc::AT_UID | libc::AT_EUID => memory.set(at + 8, u64::from(USER))?,
+                libc::AT_GID | libc::AT_EGID => memory.set(at + 8, u64::from(GROUP))?,
+                _ => {}
+            }
+            at = at + 16;
+        }
+    }
+
+    /// Maps the stub into a process that has none. Meanwhile, a gadget replaces its next instructions.
+    pub(super) fn map_stub(&mut self, tracee: &mut Tracee) -> Result {
+        assert!(tracee.stub.is_null(), "a process has one stub");
+        let at = arch::program_counter(&tracee.registers);
+        let instructions = ptrace::read(tracee.id, at.0 as AddressType)?;
+        let gadget =
+            i64::from_le_bytes(*arch::CODE.first_chunk().expect("it begins with the gadget"));
+        ptrace::write(tracee.id, at.0 as AddressType, gadget)?;
+        // The thread may still be within `execve`, whose result would replace a register.
+        let trapping = arch::with_program_counter(tracee.registers, at + arch::CALL_LENGTH);
+        ptrace::setregs(tracee.id, trapping)?;
+        self.run_to_trap(tracee, None, None)?;
+        let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
+        let map = [0, stub::SIZE as u64, protection, libc::MAP_SHARED as u64, STUB_FD, 0];
+        tracee.stub = Pointer(self.execute_at(tracee, at, libc::SYS_mmap, &map)?);
+        ptrace::write(tracee.id, at.0 as AddressType, instructions).or(Err(EFAULT))
+    }
+
+    /// Ends a thread whose process goes on.
+    pub fn end_thread(&mut self, mut tracee: Tracee) {
+        // It returns only if the program has overwritten its stub.
+        if tracee.id != tracee.leader && self.execute(&mut tracee, libc::SYS_exit, &[0]).is_ok() {
+            self.kill(tracee.memory());
+        }
+    }
+}

@@ -1,0 +1,26 @@
+"""Echoes. n1 connects to n0 and only reads; it reaches the mark `reset` when the connection is reset."""
+import socket
+import threading
+import time
+
+import node
+
+
+def serve():
+    server = socket.create_server(("", 7000))
+    connections = []
+    while True:
+        connections.append(server.accept())
+
+
+def listen():
+    time.sleep(0.1)
+    try:
+        socket.create_connection(("n0", 7000)).recv(1)
+    except ConnectionResetError:
+        node.send("elara", type="mark", name="reset")
+
+
+threading.Thread(target=serve if socket.gethostname() == "n0" else listen, daemon=True).start()
+for request, body in node.messages():
+    node.reply(request, echo=body["echo"])
