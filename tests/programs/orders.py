@@ -27,10 +27,10 @@ def race():
     return "".join(order)
 
 
-files = [open(name, "w") for name in "ab"]
-for line in sys.stdin:
+for number, line in enumerate(sys.stdin):
+    files = [open(f"{letter}{number}", "w") for letter in "ab"]
     mark("threads." + race())
-    mark("files." + "".join(os.listdir()))
+    mark("files." + "".join(name[0] for name in os.listdir() if name[1:] == str(number)))
     sync = threading.Thread(target=os.fsync, args=files[:1])
     sync.start()
     time.sleep(0.0001)

@@ -27,8 +27,9 @@ def add(delta, done):
 
 
 def read(done):
-    """A reader of `seq-kv` may see an old value. After a write it sees the newest."""
-    add(0, lambda _: ask({"type": "read"}, lambda answer: done(answer.get("value", 0))))
+    """A reader of `seq-kv` may see an old value. After a write that changes something, it sees the newest."""
+    fence = {"type": "write", "key": name, "value": number}
+    ask(fence, lambda _: ask({"type": "read"}, lambda answer: done(answer.get("value", 0))))
 
 
 for line in sys.stdin:

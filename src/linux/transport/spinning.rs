@@ -29,8 +29,8 @@ use crate::transport::{Halt, Tracee, Tracer, arch};
 const PROCESSOR_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The length of a cycle that the first look finds, in instructions. It doubles with each look, up to the second number. Each
-/// step takes some microseconds, so the looks cost a long computation about a fifth.
-const PERIOD_MAX: (usize, usize) = (64, 16_384);
+/// step takes some microseconds, so the looks cost a computation a fifth at first, and less later.
+const PERIOD_MAX: (usize, usize) = (64, 4_096);
 
 /// Writable mappings up to this size are compared as a whole; of larger ones, only the pages to which registers point.
 const COMPARED_MAX: u64 = 2 << 20;

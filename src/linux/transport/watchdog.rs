@@ -13,7 +13,7 @@ use nix::unistd::Pid as RealPid;
 const TICK: Duration = Duration::from_millis(5);
 
 /// The interruptions of one computation come after 1, 2, 4 ... ticks, and at least this often.
-const TICKS_MAX: u32 = 128;
+const TICKS_MAX: u32 = 256;
 
 /// A node's [`Watch`], as the watchdog last saw it.
 struct Watched {
