@@ -66,7 +66,9 @@ fn a_restarted_peer_resets_the_connection() {
         assert_eq!(kind(stream.read_u8().await), Some(ErrorKind::ConnectionReset));
         Ok(())
     };
-    expect_done(&cluster(check).set(r#"faults=[{"at":"1s","crash":"n1","restart":"0.1s"}]"#), 1);
+    // After a crash, the reset would come before the write.
+    let fault = r#"faults=[{"at":"1s","power-failure":"n1","restart":"0.1s"}]"#;
+    expect_done(&cluster(check).set(fault), 1);
 }
 
 #[test]
