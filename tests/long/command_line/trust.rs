@@ -2,7 +2,7 @@
 //! many processes.
 
 use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Child, Stdio};
 
 use crate::common::stderr;
@@ -39,8 +39,10 @@ fn an_accepted_command_is_new_in_another_folder() {
         command.args(options).current_dir(&folder);
         command
     };
+    symlink("/bin/false", user.path("node")).expect("there is room");
     assert_runs(&mut user.elara(&["run", "relative.json", "--trust"]));
     fs::create_dir(&folder).expect("there is room");
+    symlink("/bin/false", folder.join("node")).expect("there is room");
     assert_refused(&mut run(&[]));
     assert_runs(&mut run(&["--trust"]));
 
