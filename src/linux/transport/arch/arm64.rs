@@ -2,6 +2,11 @@
 //!
 //! A system call has its number in `x8` and its arguments in `x0` to `x5`. Its result replaces `x0`.
 
+#![allow(
+    clippy::large_types_passed_by_value,
+    reason = "the functions of both processors are alike"
+)]
+
 use nix::libc::{self, user_regs_struct as Registers};
 
 use crate::memory::{Memory, Pointer};
