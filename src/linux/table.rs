@@ -117,13 +117,14 @@ pub fn system_calls_page() -> String {
     page
 }
 
+// The other processors lack some of the calls.
 #[cfg(test)]
+#[cfg(target_arch = "x86_64")]
 mod tests {
     use super::*;
 
     /// The crate `syscalls` makes its list from the sources of Linux.
     #[test]
-    #[cfg(target_arch = "x86_64")]
     fn the_rows_are_the_calls_of_linux() {
         let calls = || (0..ROWS.len()).filter_map(Sysno::new);
         let missing: Vec<Sysno> = calls().filter(|call| row(call.id().into()).is_none()).collect();
