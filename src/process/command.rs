@@ -57,7 +57,7 @@ fn with_absolute_paths(command: &str, folder: &Path) -> String {
 /// Checks that the first word of a command, after its variables, is a file that can be executed.
 ///
 /// # Errors
-/// What is wrong, and the remedy.
+/// The reason why it cannot be started, and the remedy.
 pub fn check(command: &str) -> Result<(), String> {
     if command.trim().is_empty() {
         return Err("no command was given; set `system.options.program`".to_owned());

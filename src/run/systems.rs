@@ -44,7 +44,7 @@ pub trait System: Sync {
     /// Checks before a run that what the options name exists on this machine, such as a program.
     ///
     /// # Errors
-    /// What is missing, and the fix.
+    /// The name of the missing file or command, and the fix.
     fn check_options(&self, _config: &SystemConfig) -> Result<(), String> {
         Ok(())
     }

@@ -34,7 +34,7 @@ pub(crate) const STACK_BYTES: u64 = 8 << 20;
 /// notice if programs run, but with a restriction.
 ///
 /// # Errors
-/// What is forbidden, and how to allow it.
+/// The call that is forbidden, and how to allow it.
 pub fn check_machine() -> std::result::Result<Option<&'static str>, String> {
     static RESULT: OnceLock<std::result::Result<bool, String>> = OnceLock::new();
     let try_once = || {

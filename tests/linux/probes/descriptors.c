@@ -78,7 +78,7 @@ static void probe_fifo_hang_up(void) {
     say("events: %d", events_of(reader));
 }
 
-// What the destination does not accept stays in the source. sendfile(2), splice(2), tee(2), copy_file_range(2)
+// Bytes that the destination does not accept stay in the source. sendfile(2), splice(2), tee(2), copy_file_range(2)
 static void probe_splice(void) {
     int first[2], second[2];
     MUST(pipe2(first, O_NONBLOCK));

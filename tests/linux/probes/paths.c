@@ -37,7 +37,7 @@ static void probe_path_errors(void) {
     say_status("a directory for writing", open(".", O_WRONLY));
 }
 
-// What may replace what. rename(2), rmdir(2), unlink(2)
+// The kinds of files that may replace each other. rename(2), rmdir(2), unlink(2)
 static void probe_rename_errors(void) {
     MUST(mkdir("full", 0700));
     MUST(mkdir("full/inner", 0700));

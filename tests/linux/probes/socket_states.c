@@ -1,4 +1,4 @@
-// What sockets answer in each of their states, and what comes with their messages.
+// The answers of sockets in each of their states, and the ancillary data of their messages.
 #include "probe.h"
 
 #include <arpa/inet.h>

@@ -1,4 +1,4 @@
-//! What a crash and a power failure leave of each part of a node's file tree.
+//! The parts of a node's file tree that survive a crash, and those that survive a power failure.
 
 use std::fs;
 use std::path::Path;
