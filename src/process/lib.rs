@@ -8,6 +8,7 @@
 //! - [`protocol`]: the messages. [`operations`]: those of services on tokio. [`names`] and [`topology`]: the cluster, as
 //!   programs see it.
 //! - [`program`]: the node. It runs the program on the kernel of `elara-linux`. [`command`]: how it is started.
+//!   [`last_words`]: why it has ended.
 //! - [`services`]: the key-value stores and the timestamp oracle that programs can use.
 //! - [`call_notes`]: names the system call at which two runs differ.
 //! - `claims`: what programs report to elara's checkers.
@@ -18,6 +19,7 @@ pub mod call_notes;
 mod claims;
 pub mod command;
 pub mod exit;
+pub mod last_words;
 pub mod names;
 pub mod operations;
 pub mod program;

@@ -1,6 +1,6 @@
 //! The node that runs a program.
 
-mod output;
+pub(crate) mod output;
 mod routing;
 mod setup;
 
@@ -21,8 +21,9 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::count_of;
 use elara_linux::{Kernel, Launch, Packet, PageCache, StartError, Step};
 
+use crate::last_words::LastWords;
 use crate::names::NodeNames;
-use crate::program::output::{Output, error_message};
+use crate::program::output::Output;
 use crate::program::setup::{FirstStages, Stage};
 use crate::protocol::checker::REJECTED;
 use crate::protocol::{Message, Protocol, excerpt};
@@ -112,6 +113,7 @@ struct Program {
     shared: Rc<RefCell<SharedState>>,
     kernel: Option<Kernel>,
     output: Output,
+    last_words: LastWords,
     stage: Rc<Cell<Stage>>,
     /// The requests that arrived during the setup.
     early_requests: Vec<Request>,
@@ -183,6 +185,7 @@ impl Program {
             shared,
             kernel: None,
             output: Output::default(),
+            last_words: LastWords::default(),
             stage: Rc::default(),
             early_requests: Vec::new(),
             stray_reply: None,
@@ -211,6 +214,7 @@ impl Program {
             ctx.note(|| Note::from(format!("is refused {what}")).kind(NoteKind::Routine));
         }
         self.output.add_errors(&errors);
+        self.last_words.add(ctx.now(), &errors, refused);
         let text = self.output.decode(&output);
         let lines = self.output.complete_lines(&text);
         // `elara-claims` and `elara-tokio` write an empty line before each of their own.
@@ -219,26 +223,15 @@ impl Program {
             return self.reject(&offence, ctx);
         }
         match (end, next_after) {
-            (Some(end), _) => self.on_end(end, &errors, refused, ctx),
+            (Some(end), _) => self.on_end(&end, ctx),
             (None, Some(after)) => ctx.set_timer(Timer::Wake, after.max(DELAY_MIN)),
             (None, None) => ctx.cancel_timer(Timer::Wake),
         }
     }
 
-    /// Stops the node after its program has ended. The arguments are those of its last [`Step`].
-    fn on_end(
-        &mut self,
-        mut reason: String,
-        errors: &str,
-        refused: Option<String>,
-        ctx: &mut Context<'_, Self>,
-    ) {
-        if let Some(line) = error_message(errors) {
-            reason = format!("{reason} ({})", excerpt(line));
-        }
-        if let Some(what) = refused {
-            reason = format!("{reason}; elara had refused {what}");
-        }
+    /// Stops the node after its program has ended.
+    fn on_end(&mut self, reason: &str, ctx: &mut Context<'_, Self>) {
+        let reason = self.last_words.explain(reason);
         self.last_places = self.kernel.as_ref().map(Kernel::places).unwrap_or_default();
         // To exit is a correct reaction to a failed write or sync.
         if self.kernel.take().is_some_and(|kernel| kernel.has_disk_error()) {

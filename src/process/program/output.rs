@@ -120,7 +120,7 @@ fn is_go_error(line: &str) -> bool {
 
 /// The line with the error in the last output of a program: the last one that is not part of a stack trace or of general advice.
 /// Of a panic in Rust, it is the place and the first line of the message.
-pub(super) fn error_message(errors: &str) -> Option<&str> {
+pub(crate) fn error_message(errors: &str) -> Option<&str> {
     let lines: Vec<&str> = errors.split_inclusive('\n').collect();
     if let Some(index) = final_panic(&lines) {
         let length = |count: usize| lines.iter().take(count).map(|line| line.len()).sum::<usize>();

@@ -1,0 +1,67 @@
+//! The likely reason why a program has ended: the error that it printed, and the thing that elara refused it.
+//!
+//! Both may lie some steps before the end, since a step ends whenever the program's clock is a millisecond ahead.
+
+use std::time::Duration;
+
+use elara_base::primitives::time::LocalTime;
+
+use crate::program::output::error_message;
+use crate::protocol::excerpt;
+
+/// An error or a refusal that is older than this is taken to have nothing to do with the end.
+const AGE_MAX: Duration = Duration::from_millis(100);
+
+/// The number of bytes of standard error in which the error is looked for.
+const ERRORS_MAX: usize = 64 << 10;
+
+/// The recent errors of a program, and its last refusal.
+#[derive(Debug, Default)]
+pub struct LastWords {
+    errors: Option<(LocalTime, String)>,
+    refused: Option<(LocalTime, String)>,
+}
+
+impl LastWords {
+    /// Takes the standard error and the refusal of a step that ends `now`.
+    pub fn add(&mut self, now: LocalTime, errors: &str, refused: Option<String>) {
+        for words in [&mut self.errors, &mut self.refused] {
+            words.take_if(|(at, _)| *at + AGE_MAX < now);
+        }
+        if !errors.is_empty() {
+            let earlier = self.errors.take().filter(|(_, text)| text.len() < ERRORS_MAX);
+            self.errors = Some((now, earlier.map_or_else(String::new, |(_, text)| text) + errors));
+        }
+        self.refused = refused.map(|what| (now, what)).or(self.refused.take());
+    }
+
+    /// Adds them to the clause that the kernel has about the end.
+    #[must_use]
+    pub fn explain(&self, end: &str) -> String {
+        let error = self.errors.as_ref().and_then(|(_, text)| error_message(text));
+        let error = error.map(|line| format!(" ({})", excerpt(line)));
+        let refused = self.refused.as_ref().map(|(_, what)| format!("; elara had refused {what}"));
+        [Some(end.to_owned()), error, refused].into_iter().flatten().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_words_of_earlier_steps_count_until_they_are_old() {
+        let at = |millis| LocalTime::default() + Duration::from_millis(millis);
+        let mut words = LastWords::default();
+        words.add(at(1), "", Some("a thread".into()));
+        words.add(at(3), "Error: no", None);
+        words.add(at(5), " thread\n", None);
+        words.add(at(7), "", None);
+        assert_eq!(
+            words.explain("it exited"),
+            "it exited (Error: no thread); elara had refused a thread"
+        );
+        words.add(at(500), "", None);
+        assert_eq!(words.explain("it exited"), "it exited");
+    }
+}
