@@ -49,7 +49,7 @@ pub use elara_process as process;
 pub use elara_simulation::{client, world};
 #[doc(inline)]
 pub use {
-    elara_checkers as checkers, elara_explore as explore, elara_run as run,
+    elara_checkers as checkers, elara_crash as crash, elara_explore as explore, elara_run as run,
     elara_scenario as scenario, elara_simulation as simulation, elara_story as story,
 };
 #[cfg(feature = "cli")]

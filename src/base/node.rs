@@ -14,6 +14,7 @@ pub mod hosted;
 pub mod inodes;
 pub mod note;
 pub mod timers;
+pub mod unsynced;
 mod variant;
 
 use std::fmt;

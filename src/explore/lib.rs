@@ -14,6 +14,7 @@
 pub mod ablate;
 pub mod account;
 pub mod causes;
+pub mod crash_test;
 pub mod failure;
 pub mod merge;
 pub mod pool;

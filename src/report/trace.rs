@@ -132,7 +132,7 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         }
         Fact::Disk { action, bytes, error, file } => {
             let mut fields = vec![("action", json!(action)), ("bytes", json!(bytes))];
-            if let Some(DiskFile { path, length, new_path }) = file.get() {
+            if let Some(DiskFile { path, length, new_path, .. }) = file.get() {
                 fields.push(("file", json!(path)));
                 fields.extend(length.map(|length| ("length", json!(length))));
                 fields.extend(new_path.as_ref().map(|path| ("new-file", json!(path))));

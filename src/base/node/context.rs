@@ -509,7 +509,7 @@ impl<'a> Disk<'a> {
                 }
                 Subject::Renamed(from, to) => (from.into(), None, Some(to.into())),
             };
-            DiskFile { path, length, new_path }
+            DiskFile { path, length, new_path, effect: self.driver.last_effect() }
         })
     }
 }

@@ -14,6 +14,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::node::inodes::InodeDriver;
+use crate::node::unsynced::CallEffect;
 use crate::primitives::ids::GroupId;
 use crate::primitives::time::Instant;
 
@@ -152,6 +153,8 @@ pub struct DiskFile {
     pub length: Option<u64>,
     /// The path that a rename gives it.
     pub new_path: Option<String>,
+    /// Its effect on the disk.
+    pub effect: CallEffect,
 }
 
 /// The outcome of a disk operation and the virtual time that it took.
@@ -175,6 +178,10 @@ pub trait DiskDriver {
     /// The path of a file and its length in bytes, for the trace of a simulation.
     fn describe(&self, file: FileId) -> (String, u64) {
         (format!("{file:?}"), 0)
+    }
+    /// The effect of the last call, for the trace of a simulation.
+    fn last_effect(&self) -> CallEffect {
+        CallEffect::default()
     }
     /// The length of a file, in bytes.
     fn len(&mut self, now: Instant, file: FileId) -> TimedResult<u64>;

@@ -96,7 +96,7 @@ impl WrittenFile {
 fn apply_operation<'a>(
     files: &mut SortedMap<&'a str, WrittenFile>,
     action: DiskAction,
-    DiskFile { path, length, new_path }: &'a DiskFile,
+    DiskFile { path, length, new_path, .. }: &'a DiskFile,
 ) -> bool {
     match (action, *length, new_path) {
         (DiskAction::Write | DiskAction::SetLength, Some(bytes), _) => {
@@ -142,7 +142,12 @@ mod tests {
     #[test]
     fn a_power_failure_loses_what_was_not_synced_and_deleted_files_are_counted() {
         let disk = |action, path: &str, length, new_path: Option<&str>| {
-            let file = DiskFile { path: path.into(), length, new_path: new_path.map(Into::into) };
+            let file = DiskFile {
+                path: path.into(),
+                length,
+                new_path: new_path.map(Into::into),
+                ..DiskFile::default()
+            };
             Fact::Disk { action, bytes: 0, error: None, file: Traced::when(true, || file) }
         };
         let facts = [

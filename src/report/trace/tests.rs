@@ -58,7 +58,12 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
             Fact::Replied { to, digest, reply: Traced::when(true, || Reply::ok(1)) }
         }
         Fact::Replied { .. } => {
-            let file = DiskFile { path: "a".into(), length: Some(1), new_path: Some("b".into()) };
+            let file = DiskFile {
+                path: "a".into(),
+                length: Some(1),
+                new_path: Some("b".into()),
+                ..DiskFile::default()
+            };
             let (error, file) = (Some(DiskError::Full), Traced::when(true, || file));
             Fact::Disk { action: DiskAction::Sync, bytes: 0, error, file }
         }

@@ -1,0 +1,250 @@
+//! The state of a disk that is not durable yet, and the parts of it that a power failure loses. Both are plain data.
+//!
+//! ```text
+//!   Unsynced  --- drawn from the seed, listed in a scenario, or enumerated --->  [Loss]  --->  the disk after the failure
+//! ```
+//!
+//! All that no [`Loss`] names survives. So a list of losses can be reduced item by item, to the one that matters.
+
+mod text;
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+/// The number of bytes that a device writes atomically.
+pub const SECTOR: u64 = 512;
+
+/// The number of bytes in which ext4 allocates space.
+pub const BLOCK: u64 = 4096;
+
+/// The rules by which unsynced changes may be lost.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum FileSystem {
+    /// Linux's ext4. Changes of names and lengths go through a journal, so they survive in order, and a commit makes all of them
+    /// durable.
+    Ext4,
+    /// Only the promises of POSIX: each change of a name survives or not, until its directory is synced.
+    #[default]
+    Posix,
+}
+
+impl FileSystem {
+    /// All of them, the one with the most guarantees first. Each can leave every state that those before it can.
+    pub const ALL: [Self; 2] = [Self::Ext4, Self::Posix];
+
+    /// Its name in scenarios and options.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Ext4 => "ext4",
+            Self::Posix => "posix",
+        }
+    }
+}
+
+/// A change of a name or a length. It is atomic: it survives or is lost as a whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ChangeKind {
+    /// A file was created.
+    Create,
+    /// A directory was created.
+    MakeDirectory,
+    /// A file got a further name.
+    Link,
+    /// A file or a directory was renamed.
+    Rename,
+    /// Two names were swapped.
+    Exchange,
+    /// A file or a directory was removed.
+    Remove,
+    /// A file was truncated or extended, without a write.
+    Resize,
+}
+
+/// A part of the unsynced state that a power failure loses. As text it is a word and a path, such as `rename count.new`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Loss {
+    /// The [`PendingChange::path`] or the [`PendingFile::path`].
+    pub path: String,
+    /// Tells apart changes of the same kind, or files, with this path: 0 is the latest, 1 the one before it.
+    pub back: u32,
+    /// The part.
+    pub part: LostPart,
+}
+
+/// The part of a [`Loss`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum LostPart {
+    /// A change is undone. On ext4, all later changes are lost with it.
+    Change(ChangeKind),
+    /// The unsynced bytes from this offset on are lost, and the writes to them do not lengthen the file. With 0, no write
+    /// survives.
+    Tail(u64),
+    /// These bytes keep their durable content, or are zeros if they have none. The file keeps its length.
+    Bytes(Range<u64>),
+}
+
+/// All that a power failure could lose of a disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Unsynced {
+    /// The rules.
+    pub file_system: FileSystem,
+    /// The changes of names and lengths, the oldest first.
+    pub changes: Vec<PendingChange>,
+    /// The files with unsynced data that have a name, or may get it back; the one that was written last is last.
+    pub files: Vec<PendingFile>,
+}
+
+/// A change that is not durable yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingChange {
+    /// The number of the disk call that made it.
+    pub call: u64,
+    /// Its kind.
+    pub kind: ChangeKind,
+    /// The name that it created, removed or renamed; or the file that it resized.
+    pub path: String,
+    /// The second name of a rename or an exchange.
+    pub new_path: Option<String>,
+    /// See [`Loss::back`].
+    pub back: u32,
+}
+
+/// A file with data that are not durable yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PendingFile {
+    /// The number of its inode.
+    pub inode: u64,
+    /// Its path, or the last one that it had.
+    pub path: String,
+    /// See [`Loss::back`].
+    pub back: u32,
+    /// The runs of unsynced sectors, in order and at least one. The last one may end with the file.
+    pub dirty: Vec<Range<u64>>,
+    /// Its length if all its changes survive, but none of its unsynced writes.
+    pub durable_len: u64,
+    /// Its length in the cache.
+    pub len: u64,
+    /// The lengths between these two that writes have given it, in ascending order.
+    pub lengths: Vec<u64>,
+}
+
+impl Unsynced {
+    /// Whether a power failure could lose nothing.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.changes.is_empty() && self.files.is_empty()
+    }
+
+    /// The greatest offset up to `offset` at which the surviving and the lost data of a file can meet: the start of a sector, or
+    /// that of a block where ext4 has yet to allocate it.
+    #[must_use]
+    pub const fn boundary(&self, file: &PendingFile, offset: u64) -> u64 {
+        let is_new =
+            offset / BLOCK * BLOCK >= file.durable_len / BLOCK * BLOCK && offset > file.durable_len;
+        let unit =
+            if is_new && matches!(self.file_system, FileSystem::Ext4) { BLOCK } else { SECTOR };
+        offset / unit * unit
+    }
+
+    /// The change that a loss names, if it is pending.
+    #[must_use]
+    pub fn change_of(&self, loss: &Loss) -> Option<&PendingChange> {
+        self.changes.iter().find(|change| change.loss() == *loss)
+    }
+
+    /// The file of which a loss names data, if it has unsynced data.
+    #[must_use]
+    pub fn file_of(&self, loss: &Loss) -> Option<&PendingFile> {
+        let is_data = !matches!(loss.part, LostPart::Change(_));
+        self.files.iter().find(|file| is_data && (&file.path, file.back) == (&loss.path, loss.back))
+    }
+
+    /// The losses that take effect if these are listed: without those that name nothing unsynced, and with the changes that the
+    /// file system loses with them. The changes come first, in order.
+    #[must_use]
+    pub fn effective(&self, listed: &[Loss]) -> Vec<Loss> {
+        let mut losses = Vec::new();
+        for loss in self.changes.iter().map(PendingChange::loss) {
+            let follows = self.file_system == FileSystem::Ext4 && !losses.is_empty();
+            if follows || listed.contains(&loss) {
+                losses.push(loss);
+            }
+        }
+        let takes_effect =
+            |loss: &&Loss| self.file_of(loss).is_some_and(|file| file.loses(&loss.part));
+        losses.extend(listed.iter().filter(takes_effect).cloned());
+        losses
+    }
+
+    /// The loss of all of it.
+    #[must_use]
+    pub fn all(&self) -> Vec<Loss> {
+        let data = self.files.iter().map(|file| file.loss(LostPart::Tail(0)));
+        self.changes.iter().map(PendingChange::loss).chain(data).collect()
+    }
+}
+
+impl PendingChange {
+    /// Its loss.
+    #[must_use]
+    pub fn loss(&self) -> Loss {
+        Loss { path: self.path.clone(), back: self.back, part: LostPart::Change(self.kind) }
+    }
+}
+
+impl PendingFile {
+    /// The loss of a part of its data.
+    #[must_use]
+    pub fn loss(&self, part: LostPart) -> Loss {
+        assert!(!matches!(part, LostPart::Change(_)), "a file loses data");
+        Loss { path: self.path.clone(), back: self.back, part }
+    }
+
+    /// Whether this part has an unsynced byte.
+    #[must_use]
+    pub fn loses(&self, part: &LostPart) -> bool {
+        let bytes = match part {
+            LostPart::Change(_) => return false,
+            LostPart::Tail(from) => *from..u64::MAX,
+            LostPart::Bytes(bytes) => bytes.clone(),
+        };
+        self.dirty.iter().any(|run| run.start.max(bytes.start) < run.end.min(bytes.end))
+    }
+}
+
+/// The effect of one disk call, for explanations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CallEffect {
+    /// The number of the call on its disk, from 1.
+    pub call: u64,
+    /// The file that it created, resized, wrote or synced.
+    pub inode: Option<u64>,
+    /// The change that it made, if any.
+    pub change: Option<ChangeKind>,
+    /// The bytes that it wrote. For a resize, the empty range at the new length. For the sync of a range, that range.
+    pub bytes: Range<u64>,
+}
+
+/// A sync that the node did not make. A disk adds it, in no time, to prove that it is missing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AddedSync {
+    /// It follows the disk call with this number.
+    pub after_call: u64,
+    /// The file or the directory.
+    pub target: SyncTarget,
+}
+
+/// The subject of an [`AddedSync`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SyncTarget {
+    /// The file with this inode.
+    File(u64),
+    /// The directory with this path.
+    Directory(String),
+}

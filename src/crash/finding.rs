@@ -1,0 +1,66 @@
+//! An explained failure, as plain data and in words.
+
+use elara_base::node::unsynced::FileSystem;
+use serde::{Deserialize, Serialize};
+
+use crate::subject::Complaint;
+
+/// The kinds of mistakes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Mistake {
+    /// A file or a directory was not synced before a step that relies on it. With the sync, the failure is gone.
+    MissingSync,
+    /// One write has survived in part. No sync can prevent that.
+    TornWrite,
+    /// Nothing was lost, but something was acknowledged before it was done.
+    EarlyAcknowledgement,
+    /// Nothing was lost, but the recovery cannot handle the state between two steps.
+    NotAtomic,
+    /// A write or a sync has failed, and the subject has gone on as if it had not.
+    IgnoredError,
+    /// Something was lost, but no single sync makes the failure go.
+    Unexplained,
+}
+
+/// An explained failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct CrashFinding {
+    /// The kind of mistake.
+    pub mistake: Mistake,
+    /// Equal for failures with the same mistake at the same kind of step.
+    pub signature: String,
+    /// The steps that matter, and what the power failure has left: one sentence each.
+    pub story: Vec<String>,
+    /// The objection to that state.
+    pub complaint: Complaint,
+    /// "Missing: a sync of ...", or the rule that was broken.
+    pub conclusion: String,
+    /// The places in the source, each as a sentence.
+    pub places: Vec<String>,
+    /// The file systems on which the failure was seen. The others were tried.
+    pub file_systems: Vec<FileSystem>,
+}
+
+impl CrashFinding {
+    /// All of it as sentences, with or without the complaint.
+    #[must_use]
+    pub fn lines(&self, has_complaint: bool) -> Vec<String> {
+        let mut lines = self.story.clone();
+        lines.extend(has_complaint.then(|| self.complaint.message.clone()));
+        lines.push(self.conclusion.clone());
+        lines.extend(self.places.iter().cloned());
+        lines.push(
+            match self.file_systems[..] {
+                [FileSystem::Posix] => {
+                    "It needs the file system `posix`: the journal of ext4 prevents it."
+                }
+                [FileSystem::Ext4] => "It happens on the file system `ext4`.",
+                _ => "It happens on both file systems, `ext4` and `posix`.",
+            }
+            .to_owned(),
+        );
+        lines
+    }
+}

@@ -1,0 +1,66 @@
+//! The interface of anything that can lose power at a chosen step.
+
+use elara_base::node::unsynced::{AddedSync, FileSystem, Loss, Unsynced};
+use serde::{Deserialize, Serialize};
+
+use crate::step::DiskStep;
+
+/// A moment at which power fails, and the disk's rules until then.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CrashPoint {
+    /// The number of steps that have happened.
+    pub steps: usize,
+    /// The rules of the disk.
+    pub file_system: FileSystem,
+    /// A sync that the disk adds to those of the subject.
+    pub added_sync: Option<AddedSync>,
+}
+
+/// The objection to the state that a power failure has left.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Complaint {
+    /// One sentence, such as "The check failed: it exited with code 1 (key 7 is missing)."
+    pub message: String,
+    /// The last lines that the check has printed.
+    pub output: Vec<String>,
+}
+
+/// The result of testing one state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tested {
+    /// Equal for states that the subject cannot tell apart.
+    pub state: u64,
+    /// The verdict.
+    pub verdict: StateVerdict,
+}
+
+/// The verdict about one state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StateVerdict {
+    /// The subject has recovered.
+    Passed,
+    /// It has not.
+    Failed(Complaint),
+    /// The test proves nothing, for this reason: a clause.
+    Unknown(String),
+}
+
+/// A program or a node whose steps are known, and which can lose power after any of them. All methods are pure functions of
+/// their arguments, so results do not depend on threads.
+pub trait Subject: Sync {
+    /// Its name in a sentence: "n1", "The program".
+    fn name(&self) -> String;
+
+    /// Its steps, in order.
+    fn steps(&self) -> &[DiskStep];
+
+    /// All that a power failure at this point could lose.
+    fn unsynced(&self, point: &CrashPoint) -> Unsynced;
+
+    /// Lets power fail at this point with these losses, and tests the recovery.
+    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested;
+
+    /// The place in the source at which it takes the step with this index, such as `save at src/store.rs:41`. It may be slow.
+    fn place(&self, step: usize) -> Option<String>;
+}
