@@ -86,6 +86,8 @@ pub(crate) struct Files {
     is_ahead: bool,
     /// When the disk last failed a call, unless the program has recovered from that.
     failed_at: Option<LocalTime>,
+    /// Whether a command has executed instructions since its stores were last written to the disk.
+    pub owes_stores: bool,
 }
 
 /// The working directory and the umask of a process. A child gets a clone.
@@ -113,6 +115,7 @@ impl Files {
             closed: disk::Closed::default(),
             is_ahead: false,
             failed_at: None,
+            owes_stores: false,
         })
     }
 
@@ -133,6 +136,13 @@ impl Files {
     /// Whether the disk has failed a call, and the program has not recovered from that.
     pub const fn has_disk_error(&self) -> bool {
         self.failed_at.is_some()
+    }
+
+    /// Writes the stores of a command to the disk. Call it before anything that could depend on them, with no content borrowed.
+    pub fn write_stores(&mut self, machine: &mut Machine<'_>) {
+        if std::mem::take(&mut self.owes_stores) {
+            self.page_cache.mapped().iter().for_each(|it| it.write_stores(&mut machine.disk()));
+        }
     }
 
     /// The step is over.

@@ -4,6 +4,7 @@ mod debugging;
 mod turn;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ use crate::files::{Files, HOME, PageCache};
 use crate::identity::{Identity, USER_NAME};
 use crate::network::{Network, Packet};
 use crate::pipes::StandardStreams;
-use crate::processes::{Pid, Process, Thread};
+use crate::processes::{End, Pid, Process, Thread};
 use crate::scheduler::Scheduler;
 use crate::terminals::Terminals;
 use crate::timers::Alarms;
@@ -52,7 +53,7 @@ const OUTPUT_MAX: usize = 64 << 20;
 pub struct Launch {
     /// The path of the program, and its arguments.
     pub arguments: Vec<String>,
-    /// Variables, as `NAME=value`. The kernel adds those that make language runtimes deterministic.
+    /// Variables, as `NAME=value`. The kernel adds those that make language runtimes deterministic, unless they are here.
     pub environment: Vec<String>,
     /// The host names of all nodes, by id.
     pub host_names: Rc<[String]>,
@@ -60,6 +61,22 @@ pub struct Launch {
     pub page_cache: PageCache,
     /// Whether the trace gets a note about each system call.
     pub notes_calls: bool,
+    /// Whether it is a node of a cluster, or a command.
+    pub kind: LaunchKind,
+}
+
+/// The two ways to run a program.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LaunchKind {
+    /// A node of a cluster. It starts in `/node`.
+    Node,
+    /// The command of a crash test. Its effects are in their exact order: the standard output of a [`Step`] was written after all
+    /// its calls of the disk. Stores to a shared mapping are written to the disk, unsynced, before the next change of the disk,
+    /// the next sync, the next output, and the end.
+    Command {
+        /// The real directory in which it starts.
+        folder: PathBuf,
+    },
 }
 
 /// Why a program did not start.
@@ -84,6 +101,8 @@ pub struct Step {
     pub next_after: Option<Duration>,
     /// Why the program has ended, if it has, as a clause.
     pub end: Option<String>,
+    /// Whether it has ended with the exit code 0.
+    pub has_succeeded: bool,
     /// The last thing that it has asked for and that elara does not have, with advice. It may be the reason why the program ends.
     pub refused: Option<String>,
 }
@@ -118,6 +137,8 @@ pub struct Kernel {
     pub(crate) has_dying_process: bool,
     pub(crate) refused: Option<String>,
     pub(crate) end: Option<String>,
+    /// How the first process has ended, unless a limit has ended the program.
+    pub(crate) first_end: Option<End>,
     pub(crate) tracer: Tracer,
     pub(crate) scheduler: Scheduler,
     streams: StandardStreams,
@@ -128,6 +149,7 @@ pub struct Kernel {
     busy_calls: u64,
     busy_output: usize,
     notes_calls: bool,
+    is_command: bool,
 }
 
 impl Kernel {
@@ -169,6 +191,7 @@ impl Kernel {
             has_dying_process: false,
             refused: None,
             end: None,
+            first_end: None,
             tracer,
             scheduler: Scheduler::new(scheduling),
             streams,
@@ -177,11 +200,10 @@ impl Kernel {
             busy_calls: 0,
             busy_output: 0,
             notes_calls: launch.notes_calls,
+            is_command: launch.kind != LaunchKind::Node,
         };
         kernel.add_thread(Thread::new(pid, pid, tracee));
-        let fixed = ENVIRONMENT.map(|(name, value)| format!("{name}={value}"));
-        let environment =
-            launch.environment.into_iter().chain(fixed).map(String::into_bytes).collect();
+        let environment = with_defaults(&launch.environment);
         let arguments = launch.arguments.iter().map(|word| word.as_bytes().to_vec()).collect();
         exec::first_program(
             &mut kernel.call(pid, Progress::default(), machine),
@@ -194,9 +216,17 @@ impl Kernel {
         Ok(kernel)
     }
 
-    /// Writes to the program's standard input.
+    /// Writes to the program's standard input, which holds any number of bytes.
+    ///
+    /// # Panics
+    /// After [`close_input`](Self::close_input).
     pub fn write_input(&mut self, bytes: &[u8]) {
         self.streams.write_input(bytes);
+    }
+
+    /// Ends the program's standard input after the bytes that were written.
+    pub fn close_input(&mut self) {
+        self.streams.close_input();
     }
 
     /// Takes a packet from another node. A [`step`](Self::step) must follow.
@@ -231,6 +261,9 @@ impl Kernel {
         {
             self.run_turn(tid, machine);
         }
+        if self.end.is_some() || self.streams.has_output() {
+            self.files.write_stores(machine);
+        }
         self.files.after_step(machine);
         let packets = self.network.take_output(self.clock.now());
         let [output, errors] = self.streams.take_output();
@@ -247,6 +280,7 @@ impl Kernel {
             packets,
             next_after,
             end: self.end.clone(),
+            has_succeeded: self.first_end == Some(End::Exit(0)),
             refused: self.refused.take(),
         }
     }
@@ -254,6 +288,7 @@ impl Kernel {
     fn may_go_on(&self, machine: &Machine<'_>) -> bool {
         self.end.is_none()
             && !self.must_end_step
+            && !(self.is_command && self.streams.has_output())
             && self.clock.now().since(machine.now()) <= LEAD_MAX
     }
 
@@ -304,4 +339,11 @@ impl Kernel {
         let words = std::iter::repeat_with(|| self.entropy.word().to_le_bytes());
         words.flatten().take(count).collect()
     }
+}
+
+/// The variables, and those of [`ENVIRONMENT`]. Of several with one name, the last one counts, as in a shell.
+fn with_defaults(variables: &[String]) -> Vec<Vec<u8>> {
+    let defaults = ENVIRONMENT.map(|(name, value)| format!("{name}={value}"));
+    let named = defaults.iter().chain(variables).map(|it| (it.split('=').next(), it.as_bytes()));
+    named.collect::<BTreeMap<_, _>>().into_values().map(<[u8]>::to_vec).collect()
 }

@@ -351,7 +351,7 @@ fn open(
 /// elara's ends of the pipes that are the standard streams of a node's first process.
 #[derive(Debug)]
 pub(crate) struct StandardStreams {
-    input: PipeEnd,
+    input: Option<PipeEnd>,
     outputs: [PipeEnd; 2],
 }
 
@@ -363,14 +363,24 @@ impl StandardStreams {
         errors.pipe.capacity.set(CAPACITY_MAX);
         let ends = [(stdin, libc::O_RDONLY), (stdout, libc::O_WRONLY), (stderr, libc::O_WRONLY)];
         let descriptions = ends.map(|(end, flags)| Description::new(end, flags));
-        (Self { input, outputs: [output, errors] }, descriptions)
+        (Self { input: Some(input), outputs: [output, errors] }, descriptions)
     }
 
     /// Appends to standard input, however full that is.
     pub fn write_input(&self, bytes: &[u8]) {
-        if !self.input.pipe.readers.is_closed() {
-            self.input.pipe.push(bytes, 0);
+        let pipe = &self.input.as_ref().expect("no input follows its end").pipe;
+        if !pipe.readers.is_closed() {
+            pipe.push(bytes, 0);
         }
+    }
+
+    pub fn close_input(&mut self) {
+        self.input = None;
+    }
+
+    /// Whether standard output holds any bytes.
+    pub fn has_output(&self) -> bool {
+        !self.outputs[0].pipe.pages.borrow().bytes.is_empty()
     }
 
     /// Empties standard output and standard error. Each holds a megabyte.

@@ -296,8 +296,9 @@ impl Kernel {
         process.descriptors.close_where(|_, _| true);
         (process.end, process.is_stopped, process.timers) =
             (Some(end), false, ProcessTimers::default());
-        if pid == self.first_process {
-            self.end.get_or_insert_with(|| match end {
+        if pid == self.first_process && self.end.is_none() {
+            self.first_end = Some(end);
+            self.end = Some(match end {
                 End::Exit(code) => format!("it exited with code {code}"),
                 End::Signal(signal) => format!("{} ended it", signal_name(signal)),
             });

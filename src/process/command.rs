@@ -12,19 +12,39 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use elara_base::command_line::quoted;
+use elara_linux::{Launch, LaunchKind, PageCache};
 
+use crate::call_notes;
 use crate::protocol::excerpt;
 
 /// The number of bytes in which Linux looks for the line `#!interpreter`; see execve(2).
 const FIRST_LINE_MAX: u64 = 255;
 
+/// The launch of a shell's command line on a machine of its own, for a crash test. It starts in the real directory `folder`.
+/// It gets the user's `PATH`, and `environment`, whose entries are `NAME=value`.
+#[must_use]
+pub fn launch(command: &str, folder: &Path, environment: &[String]) -> Launch {
+    Launch {
+        arguments: ["/bin/sh", "-c", command].map(str::to_owned).into(),
+        environment: search_path().into_iter().chain(environment.iter().cloned()).collect(),
+        host_names: ["n0".to_owned()].into(),
+        page_cache: PageCache::default(),
+        notes_calls: call_notes::are_enabled(),
+        kind: LaunchKind::Command { folder: folder.to_owned() },
+    }
+}
+
+/// The only variable that a program gets from elara's user.
+fn search_path() -> Option<String> {
+    env::var_os("PATH").map(|path| format!("PATH={}", path.to_string_lossy()))
+}
+
 /// The arguments that run a command in a shell, and the variables that the program gets from elara's user.
 pub(crate) fn in_shell(command: &str) -> (Vec<String>, Vec<String>) {
     let command = with_absolute_paths(command, &env::current_dir().unwrap_or_default());
     let arguments = vec!["/bin/sh".to_owned(), "-c".to_owned(), format!("exec env {command}")];
-    let search_path = env::var_os("PATH").map(|path| format!("PATH={}", path.to_string_lossy()));
     // `elara-claims` does nothing without this variable, and `elara-tokio` sets it to the name of a service.
-    (arguments, search_path.into_iter().chain(["ELARA_NODE=".to_owned()]).collect())
+    (arguments, search_path().into_iter().chain(["ELARA_NODE=".to_owned()]).collect())
 }
 
 /// Converts file names in a command to absolute paths, because the program runs in another folder. A name within quotes is taken

@@ -28,4 +28,6 @@ pub mod services;
 pub mod topology;
 pub mod workloads;
 
-pub use elara_linux::{address_of, check_machine, system_calls_page};
+pub use elara_linux::{
+    Kernel, Launch, StartError, Step, address_of, check_machine, system_calls_page,
+};

@@ -19,7 +19,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::count_of;
-use elara_linux::{Kernel, Launch, Packet, PageCache, StartError, Step};
+use elara_linux::{Kernel, Launch, LaunchKind, Packet, PageCache, StartError, Step};
 
 use crate::last_words::LastWords;
 use crate::names::NodeNames;
@@ -202,7 +202,8 @@ impl Program {
         if let Some(line) = line {
             kernel.write_input(format!("{line}\n").as_bytes());
         }
-        let Step { output, errors, packets, next_after, end, refused } = kernel.step(ctx.machine());
+        let Step { output, errors, packets, next_after, end, refused, .. } =
+            kernel.step(ctx.machine());
         for (to, packet) in packets {
             ctx.send(to, ProgramMessage::Packet(packet));
         }
@@ -290,7 +291,8 @@ impl Node for Program {
         let (arguments, environment) = command::in_shell(&self.settings.command);
         let host_names = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
         let notes_calls = call_notes::are_enabled();
-        let launch = Launch { arguments, environment, host_names, page_cache, notes_calls };
+        let kind = LaunchKind::Node;
+        let launch = Launch { arguments, environment, host_names, page_cache, notes_calls, kind };
         match Kernel::start(launch, ctx.machine()) {
             Ok(kernel) => self.kernel = Some(kernel),
             Err(StartError::Disk(error)) => {

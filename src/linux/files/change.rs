@@ -34,6 +34,9 @@ impl Inode {
         if self.volume == Volume::Memory && self.is_linked() {
             disk::catch_up(call)?;
         }
+        if self.volume == Volume::Disk {
+            call.kernel.files.write_stores(&mut call.machine);
+        }
         if self.is_stored.get() {
             return Ok(());
         }

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 
+use elara_base::node::context::Disk;
 use elara_base::node::disk::{FileId, OpenMode};
 use elara_base::node::inodes::{DiskTarget, FILE_BYTES_MAX};
 use nix::libc;
@@ -215,6 +216,24 @@ impl Inode {
             content.store = Store::Cache;
         }
         Ok(())
+    }
+
+    /// Like [`write_back`](Self::write_back), but the program has not asked for it. If it fails, the next sync tries again.
+    pub(super) fn write_stores(&self, disk: &mut Disk<'_>) {
+        let mut content = self.content().expect("it was mapped").borrow_mut();
+        let Content { store: Store::Disk(Some(handle)), cache: Some(cache), .. } = &mut *content
+        else {
+            return;
+        };
+        for (offset, length) in
+            cache.changes().expect("a memfd can be read").into_iter().flat_map(chunks)
+        {
+            let mut bytes = vec![0; length];
+            cache.file.read_exact_at(&mut bytes, offset).expect("a memfd can be read");
+            if disk.write(handle.id, offset, &bytes).is_ok() {
+                cache.clean.as_mut().expect("it has changes").write(offset, &bytes);
+            }
+        }
     }
 
     /// Writes to the disk what stores to a mapping have changed.

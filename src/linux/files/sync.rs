@@ -41,6 +41,7 @@ pub(crate) fn resume_sync(call: &mut Call<'_>) -> Option<Result<usize>> {
 /// Syncs a regular file, and then returns `value`. The handler must begin with [`resume_sync`].
 pub(crate) fn sync_file(call: &mut Call<'_>, inode: &Inode, value: usize) -> Result<usize> {
     let Some(file) = inode.disk_file(call)? else { return Ok(value) };
+    call.kernel.files.write_stores(&mut call.machine);
     inode.write_back(call)?;
     let ticket = disk::perform(call, |disk| Ok(disk.start_sync(file)))?;
     let failed_syncs = Rc::clone(&inode.failed_syncs);
@@ -56,6 +57,7 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Inode) -> Result {
         return Ok(());
     }
     call.end_step_first()?;
+    call.kernel.files.write_stores(&mut call.machine);
     let path = disk::path(inode)?;
     disk::perform(call, |disk| disk.sync_directory(&path))
 }
@@ -63,6 +65,7 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Inode) -> Result {
 /// Syncs every file and every directory of the disk, also after one has failed.
 pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
     call.end_step_first()?;
+    call.kernel.files.write_stores(&mut call.machine);
     let mut pending = vec![Rc::clone(&call.kernel.files.root)];
     let mut result = Ok(());
     while let Some(inode) = pending.pop() {

@@ -90,6 +90,7 @@ impl Kernel {
         self.tracer.clock_page().show(monotonic, wall);
         let thread = self.threads.get_mut(&tid).expect("it runs");
         let halt = self.tracer.resume(&mut thread.tracee);
+        self.files.owes_stores = self.is_command;
         // Two threads that spin must not wake each other for ever.
         self.scheduler.progress += u64::from(!matches!(halt, Halt::Spins { has_moved: false }));
         let elapsed = self.tracer.clock_page().take_elapsed();
