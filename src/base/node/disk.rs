@@ -97,6 +97,9 @@ pub enum OpenMode {
     New,
     /// The file is created if it does not exist (`O_CREAT`).
     Any,
+    /// A file without a name is created, and the path is that of a directory (`O_TMPFILE`). It needs a disk with
+    /// [inodes](crate::node::inodes).
+    Unnamed,
 }
 
 /// The kind of an operation, for trace and statistics.

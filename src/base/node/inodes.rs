@@ -68,6 +68,8 @@ pub trait InodeDriver {
     fn exchange(&mut self, now: Instant, first: &str, second: &str) -> TimedResult<()>;
     /// See [`Disk::set_attributes`].
     fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult;
+    /// See [`Disk::install`].
+    fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult;
     /// See [`Disk::metadata`].
     fn metadata(&self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata>;
     /// See [`Disk::names`].
@@ -109,6 +111,18 @@ impl Disk<'_> {
     pub fn set_attributes(&mut self, target: DiskTarget<'_>, attributes: &[u8]) -> DiskResult {
         let now = self.effects.now;
         self.inodes().set_attributes(now, target, attributes)
+    }
+
+    /// Adds a file with this content, or else a directory, as if it had always been there. A kernel copies a real file with it.
+    /// It is [free](self) and durable at once, no failure undoes it, and all that was pending stays so.
+    ///
+    /// # Errors
+    /// `NotFound`, `Exists`, `WrongKind`.
+    ///
+    /// # Panics
+    /// If a power failure could bring back another inode with this name.
+    pub fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult {
+        self.inodes().install(path, attributes, content)
     }
 
     /// Looks at an inode. It is [free](self).

@@ -283,6 +283,12 @@ impl SimulatedDisk {
         path: &str,
         mode: OpenMode,
     ) -> Result<FileId, DiskError> {
+        if mode == OpenMode::Unnamed {
+            self.tree.find_directory(path)?;
+            self.check_can_create(call)?;
+            let inode = self.tree.create_unnamed();
+            return Ok(self.add_open(inode));
+        }
         let location = self.tree.locate(path)?;
         let inode = match (self.tree.look_up(location), mode) {
             (Some(_), OpenMode::New) => return Err(DiskError::Exists),
@@ -296,10 +302,14 @@ impl SimulatedDisk {
                 inode
             }
         };
+        Ok(self.add_open(inode))
+    }
+
+    fn add_open(&mut self, inode: InodeId) -> FileId {
         let file = FileId(self.next_file);
         self.next_file += 1;
         self.open.insert(file, inode);
-        Ok(file)
+        file
     }
 
     fn try_create_directory(&mut self, call: &DiskCall, path: &str) -> Result<(), DiskError> {

@@ -42,6 +42,14 @@ pub enum SectorFate {
 }
 
 impl FileContent {
+    /// A file whose bytes are all on the platter.
+    pub fn durable(bytes: &[u8]) -> Self {
+        let mut content = Self::default();
+        content.bytes.write(0, bytes, &mut Vec::new());
+        content.unsynced.platter_len = bytes.len();
+        content
+    }
+
     /// The bytes that the node sees.
     pub const fn bytes(&self) -> &SparseBytes {
         &self.bytes

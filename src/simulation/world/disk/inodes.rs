@@ -38,6 +38,13 @@ impl InodeDriver for SimulatedDisk {
         Ok(())
     }
 
+    fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult {
+        assert!(attributes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
+        let inode = self.tree.install(self.tree.locate_unused(path)?, content);
+        self.tree.replace_attributes(inode, attributes.into());
+        Ok(())
+    }
+
     fn metadata(&self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata> {
         let inode = self.find(target)?;
         let is_directory = self.tree.is_directory(inode);

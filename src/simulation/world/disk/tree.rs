@@ -12,6 +12,7 @@
 //! - Renames of directories become durable in order. Otherwise two directories could contain each other.
 
 mod change;
+mod install;
 mod plan;
 #[cfg(test)]
 mod tests;
@@ -249,13 +250,7 @@ impl FileTree {
     }
 
     fn create(&mut self, location: EntryLocation<'_>, inode: Inode) -> InodeId {
-        let id = if let Some(free) = self.free.pop() {
-            self.inodes[free.0 as usize] = inode;
-            free
-        } else {
-            self.inodes.push(inode);
-            InodeId(u32::try_from(self.inodes.len() - 1).expect("fewer than 2^32 files"))
-        };
+        let id = self.allocate(inode);
         let entry = self.name_change(location, Some(id));
         assert!(entry.before.is_none(), "callers check that the name is unused");
         self.apply(DirectoryChange::new(vec![entry]));
