@@ -128,6 +128,9 @@ pub struct Symptoms {
     pub hint: String,
     /// Where its program has crashed, or where some of its threads wait.
     pub threads: Vec<ThreadPlace>,
+    /// If it has ended: how, without anything that differs between runs with the same bug.
+    #[serde(skip)]
+    pub signature: Option<String>,
 }
 
 /// The place of a thread in its program. It may depend on the real machine, so it is never part of a trace.

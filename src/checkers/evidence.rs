@@ -24,6 +24,8 @@ pub struct Violation {
     pub contradiction: Option<(u64, u64)>,
     /// The event in which a node itself decided against the rule, if the checker knows that no other node can be blamed.
     pub mistake: Option<u64>,
+    /// Tells apart the bugs that one checker finds, such as panics at different places. It is equal in all runs with one bug.
+    pub signature: Option<String>,
 }
 
 impl Violation {
@@ -61,6 +63,14 @@ impl Violation {
     #[must_use]
     pub const fn blaming(mut self, mistake: Moment) -> Self {
         self.mistake = Some(mistake.event);
+        self
+    }
+
+    /// Sets the [`signature`](Self::signature). Sweeps group failures by it, and shrinking keeps it. So it must not have anything
+    /// that differs from run to run, such as a node or a value.
+    #[must_use]
+    pub fn with_signature(mut self, signature: impl Into<String>) -> Self {
+        self.signature = Some(signature.into());
         self
     }
 

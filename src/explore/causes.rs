@@ -102,10 +102,10 @@ impl<T> Causes<T> {
 
 /// The cause of a failure whose first broken rule is this one.
 #[must_use]
-pub(super) fn cause(ViolationReport { checker, location, .. }: &ViolationReport) -> String {
-    match location {
-        // The rule is an assertion in the code, so its location names it.
-        Some(location) => format!("{checker} at {location}"),
+pub(super) fn cause(ViolationReport { checker, found, .. }: &ViolationReport) -> String {
+    match &found.signature {
+        // Such a checker stands for many rules, such as all assertions in the code.
+        Some(signature) => format!("{checker}: {signature}"),
         None if Severity::of(checker) == Severity::WrongAnswer => WRONG_ANSWER.to_owned(),
         None => checker.clone(),
     }
@@ -113,15 +113,20 @@ pub(super) fn cause(ViolationReport { checker, location, .. }: &ViolationReport)
 
 #[cfg(test)]
 mod tests {
+    use elara_checkers::Violation;
+
     use super::*;
 
     #[test]
-    fn a_cause_is_a_rule_or_wrong_answers_or_the_location_of_a_panic() {
-        let cause_of = |checker: &str, location: Option<&str>| {
+    fn a_cause_is_a_rule_or_wrong_answers_or_a_signature() {
+        let cause_of = |checker: &str, signature: Option<&str>| {
             cause(&ViolationReport {
                 checker: checker.to_owned(),
                 message: "n1 has no entry, at key 7".to_owned(),
-                location: location.map(str::to_owned),
+                found: Violation {
+                    signature: signature.map(str::to_owned),
+                    ..Violation::default()
+                },
                 ..ViolationReport::default()
             })
         };
@@ -129,7 +134,7 @@ mod tests {
         for checker in ["linearizability", "session-guarantees"] {
             assert_eq!(cause_of(checker, None), WRONG_ANSWER);
         }
-        assert_eq!(cause_of("panic", Some("src/node.rs:12:5")), "panic at src/node.rs:12:5");
+        assert_eq!(cause_of("panic", Some("src/node.rs:12:5")), "panic: src/node.rs:12:5");
         assert_eq!(cause_of("panic", None), "panic", "its message is no location");
     }
 

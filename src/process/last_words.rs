@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use elara_base::primitives::time::LocalTime;
 
-use crate::program::output::error_message;
+use crate::program::output::{PANICKED, error_message};
 use crate::protocol::excerpt;
 
 /// An error or a refusal that is older than this is taken to have nothing to do with the end.
@@ -43,11 +43,69 @@ impl LastWords {
         let refused = self.refused.as_ref().map(|(_, what)| format!("; elara had refused {what}"));
         [Some(end.to_owned()), error, refused].into_iter().flatten().collect()
     }
+
+    /// The kernel's clause about the end, and as much of the error as is equal in all runs with the same bug. Of a panic in Rust,
+    /// that is its place.
+    #[must_use]
+    pub fn signature(&self, end: &str, nodes: &[String]) -> String {
+        let error = self.errors.as_ref().and_then(|(_, text)| error_message(text));
+        let Some(line) = error.and_then(|error| error.lines().next()) else { return end.into() };
+        let stable = if line.starts_with(PANICKED) { line.into() } else { masked(line, nodes) };
+        format!("{end} ({})", excerpt(stable.trim_end_matches(':')))
+    }
+}
+
+/// A word of hexadecimal digits is taken for an id from this length on, even if all of them are letters.
+const ID_LENGTH_MIN: usize = 8;
+
+/// Replaces numbers, ids, addresses and the names of nodes by `#`. A list of them becomes one `#`, because its length varies too.
+fn masked(text: &str, nodes: &[String]) -> String {
+    let is_in_word = |letter: char| letter.is_alphanumeric() || letter == '-';
+    let varies = |word: &str| {
+        let is_id = word.len() >= ID_LENGTH_MIN && word.chars().all(|it| it.is_ascii_hexdigit());
+        is_id || word.contains(char::is_numeric) || nodes.iter().any(|node| node == word)
+    };
+    let mut result = String::new();
+    // The end of the last `#`, unless a word that stays has followed it.
+    let mut mask_end = None;
+    for part in text.split_inclusive(|letter| !is_in_word(letter)) {
+        let word = part.trim_end_matches(|letter| !is_in_word(letter));
+        if varies(word) {
+            match mask_end {
+                Some(end) => result.truncate(end),
+                None => result.push('#'),
+            }
+            mask_end = Some(result.len());
+        } else if !word.is_empty() {
+            result += word;
+            mask_end = None;
+        }
+        result += &part[word.len()..];
+    }
+    result
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_signature_has_the_end_and_the_error_without_the_details_of_one_run() {
+        let signature = |errors: &str| {
+            let mut words = LastWords::default();
+            words.add(LocalTime::default(), errors, None);
+            words.signature("code 1", &["east".to_owned()])
+        };
+        for (errors, expected) in [
+            ("", "code 1"),
+            ("KeyError: -17\n", "code 1 (KeyError: #)"),
+            ("east lacks [1, 2, 30] of n2 in db/012.sst", "code 1 (# lacks [#] of # in db/#.sst)"),
+            ("bad id deadbeef at 0x7ffe, 10.0.0.1:80", "code 1 (bad id # at #)"),
+            ("thread 'a' panicked at a.rs:7:5:\nno key\n", "code 1 (panicked at a.rs:7:5)"),
+        ] {
+            assert_eq!(signature(errors), expected);
+        }
+    }
 
     #[test]
     fn the_words_of_earlier_steps_count_until_they_are_old() {

@@ -124,6 +124,8 @@ struct Program {
     sent: u64,
     /// How the program has failed, as a clause.
     failure: Option<&'static str>,
+    /// See [`Symptoms::signature`].
+    signature: Option<String>,
     /// Where it has crashed.
     last_places: Vec<ThreadPlace>,
 }
@@ -192,6 +194,7 @@ impl Program {
             in_flight: SortedMap::new(),
             sent: 0,
             failure: None,
+            signature: None,
             last_places: Vec::new(),
         }
     }
@@ -232,6 +235,8 @@ impl Program {
 
     /// Stops the node after its program has ended.
     fn on_end(&mut self, reason: &str, ctx: &mut Context<'_, Self>) {
+        let nodes: Vec<String> = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
+        self.signature = Some(self.last_words.signature(reason, &nodes));
         let reason = self.last_words.explain(reason);
         self.last_places = self.kernel.as_ref().map(Kernel::places).unwrap_or_default();
         // To exit is a correct reaction to a failed write or sync.
@@ -370,6 +375,7 @@ impl Node for Program {
         let is_silent = unanswered.is_some() || self.stage.get().unanswered().is_some();
         let kernel = self.kernel.as_ref().filter(|_| is_silent);
         let threads = kernel.map_or_else(|| self.last_places.clone(), Kernel::places);
-        Some(Symptoms { state, standard_error: self.output.last_errors(), hint, threads })
+        let (standard_error, signature) = (self.output.last_errors(), self.signature.clone());
+        Some(Symptoms { state, standard_error, hint, threads, signature })
     }
 }

@@ -6,9 +6,10 @@ use std::time::Duration;
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::nanos;
+use elara_base::trace::{Fact, Stop};
 use elara_checkers::histories::progress;
 use elara_checkers::registry::PropertyKind;
-use elara_checkers::{Evidence, Observation, PANIC, Severity, registry};
+use elara_checkers::{Actor, Evidence, Observation, Severity, Violation, registry};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Expectation;
 use elara_simulation::outcome::{FaultSpan, Outcome};
@@ -176,17 +177,17 @@ fn violations(
     if !outcome.violations.is_empty() && !outcome.trace.is_empty() {
         words = words.with_trace(&outcome.trace, &outcome.texts);
     }
-    let to_report = |(checker, violation): &(&str, elara_checkers::Violation)| {
+    let to_report = |(checker, violation): &(&str, Violation)| {
         let mut found = violation.clone();
         if *checker == progress::NAME {
             found.evidence.extend(waiting_evidence(outcome, overview));
         }
+        found.signature = found.signature.take().or_else(|| signature_of_end(outcome, &found));
         ViolationReport {
             checker: (*checker).to_owned(),
             at_ns: found.at.as_nanos(),
             message: words.resolve(&found.message),
             evidence: found.evidence.iter().map(|fact| fact.line(&words)).collect(),
-            location: outcome.panic_location.clone().filter(|_| *checker == PANIC),
             excused: is_excused(checker, found.at),
             found,
         }
@@ -194,6 +195,18 @@ fn violations(
     let mut violations: Vec<ViolationReport> = outcome.violations.iter().map(to_report).collect();
     violations.sort_by_key(|violation| violation.at_ns);
     violations
+}
+
+/// If the violation is that a node has stopped itself: the signature that the node has given its end.
+fn signature_of_end(outcome: &Outcome, violation: &Violation) -> Option<String> {
+    match &violation.evidence[..] {
+        [Evidence { actor: Some(Actor::Node(node)), observation, .. }]
+            if matches!(observation, Observation::Fact(Fact::Stopped(Stop::Exit(_)))) =>
+        {
+            outcome.symptoms.get(node)?.signature.clone()
+        }
+        _ => None,
+    }
 }
 
 /// Shows what each node waits for, to explain why the system makes no progress.

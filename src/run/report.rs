@@ -130,9 +130,6 @@ pub struct ViolationReport {
     pub message: String,
     /// The evidence, in order.
     pub evidence: Vec<String>,
-    /// For a panic: its file, line and column, if they are known.
-    #[serde(skip)]
-    pub location: Option<String>,
     /// Whether a broken assumption explains it, so that it proves nothing about the system.
     #[serde(skip)]
     pub excused: bool,
@@ -146,6 +143,12 @@ impl ViolationReport {
     #[must_use]
     pub fn severity(&self) -> Severity {
         Severity::of(&self.checker)
+    }
+
+    /// Whether another violation, of any run, is the same failure: it has the same checker and the same signature.
+    #[must_use]
+    pub fn is_same_failure(&self, other: &Self) -> bool {
+        (&self.checker, &self.found.signature) == (&other.checker, &other.found.signature)
     }
 }
 

@@ -65,7 +65,10 @@ impl Simulation {
     /// Makes the clients that are connected to a node notice that it has stopped. Replies that arrive now come first.
     pub(super) fn reset_client_connections(&mut self, node: NodeId) {
         for (client, slot) in (0..).zip(&self.clients) {
-            if slot.client.is_connected_to(node) {
+            let ends = (Endpoint::from(node), Endpoint(self.machines.len() as u32 + client));
+            // A reset cannot overtake the reply on its connection.
+            let has_reply = || self.packets.iter().any(|(_, it)| (it.from, it.to) == ends);
+            if slot.client.is_connected_to(node) && !has_reply() {
                 self.queue.push(
                     self.now,
                     QueuedEvent::Disconnect { client, wake_id: slot.wake_id, node },

@@ -65,6 +65,7 @@ impl Simulation {
         }
         let envelope = Envelope { from: from.into(), to: to.into(), kind, size: size as usize };
         self.transmit(envelope, digest, PacketContent::Message(message), cause);
+        self.check_send_triggers(from);
     }
 
     pub(super) fn send_reply(&mut self, from: NodeId, token: ReplyToken, reply: Reply, cause: u64) {
@@ -79,6 +80,7 @@ impl Simulation {
         self.record(cause, Some(from), Fact::Replied { to, digest, reply: traced });
         let envelope = Envelope { from: from.into(), to, kind: "reply", size: REQUEST_BYTES };
         self.transmit(envelope, digest, PacketContent::Reply(token, Box::new(reply)), cause);
+        self.check_send_triggers(from);
     }
 
     pub(super) fn send_request(

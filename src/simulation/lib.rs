@@ -72,6 +72,7 @@ use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::Outcome;
 use crate::panics::{catch_node_panic, run_node_code};
 use crate::world::clock::Clocks;
+use crate::world::fault::{ScheduledFault, Trigger};
 use crate::world::nemesis::swizzle;
 use crate::world::network::Network;
 
@@ -263,8 +264,18 @@ impl Simulation {
 
     fn begin(&mut self) {
         self.record(0, None, Fact::PhaseBegan("calm"));
-        for (index, fault) in (0..).zip(&self.options.faults) {
-            self.queue.push(fault.at, QueuedEvent::FaultDue(index));
+        for index in 0..self.options.faults.len() {
+            match self.options.faults[index] {
+                // Nodes act as soon as they start, which is before any queued event.
+                ScheduledFault {
+                    at: Instant::ZERO, trigger: Some(Trigger::Action { .. }), ..
+                } => {
+                    self.on_fault_due(index as ScheduleIndex);
+                }
+                ScheduledFault { at, .. } => {
+                    self.queue.push(at, QueuedEvent::FaultDue(index as ScheduleIndex));
+                }
+            }
         }
         if let Some(first) = self.options.faults.iter().map(|fault| fault.at).min() {
             self.queue.push(first, QueuedEvent::Phase(SimulationPhase::Chaos));
@@ -273,7 +284,10 @@ impl Simulation {
         self.queue.push(quiet, QueuedEvent::Phase(SimulationPhase::Quiet));
         self.queue.push(quiet + self.options.quiet, QueuedEvent::Phase(SimulationPhase::Audit));
         for node in self.options.cluster.nodes() {
-            self.start_node(node);
+            // The first action of an earlier node may have cut its power.
+            if self.machines[node.index()].stopped_by.is_none() {
+                self.start_node(node);
+            }
         }
         if !self.options.has_setup {
             self.start_clients();

@@ -20,6 +20,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::trace::{Endpoint, Fact};
 
 use crate::delivery::PacketContent;
+use crate::world::fault::HELLO;
 use crate::world::fault::LinkChange;
 use crate::world::network::Envelope;
 use crate::world::network::effect::{Impairment, InFlight, LinkEffect};
@@ -112,7 +113,7 @@ impl Simulation {
 
     fn send_hello(&mut self, from: NodeId, to: NodeId, cause: u64) {
         let (from, to) = (from.into(), to.into());
-        let envelope = Envelope { from, to, kind: "hello", size: HELLO_BYTES };
+        let envelope = Envelope { from, to, kind: HELLO, size: HELLO_BYTES };
         self.transmit(envelope, 0, PacketContent::Hello, cause);
     }
 

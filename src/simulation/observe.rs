@@ -256,7 +256,7 @@ impl Observer {
         let NodePanic { node, message, location } = panic;
         let place = location.as_ref().map(|it| format!(", at {it}")).unwrap_or_default();
         let violation = Violation::new(at, format!("{node} panicked: {message}{place}"));
-        self.outcome.panic_location.clone_from(location);
+        let violation = Violation { signature: location.clone(), ..violation };
         self.stopped |= self.stop_at.as_deref() == Some(PANIC);
         self.outcome.violations.push((PANIC, violation));
     }

@@ -26,8 +26,6 @@ pub struct Outcome {
     pub found_under_way: usize,
     /// Why the run was stopped before its end, if it was.
     pub cutoff: Option<Cutoff>,
-    /// File, line and column of the panic among the violations, if they are known.
-    pub panic_location: Option<String>,
     /// The checkers without a verdict, with the reason.
     pub unknown: Vec<(&'static str, String)>,
     /// The checkers that had nothing to check, with the reason.

@@ -42,6 +42,18 @@ fn every_point_between_two_disk_operations_of_a_handler_can_be_hit() {
 }
 
 #[test]
+fn a_node_can_fail_right_after_each_of_its_messages() {
+    for nth in 1..=11 {
+        let trigger = Trigger::Action { node: NodeId(0), nth };
+        let outcome = steps().fault_on(millis(5), trigger, crash_there()).simulate();
+        let sent = (1..=nth.saturating_sub(2) / 3).map(|step| step.to_string());
+        assert_eq!(heard_in_time(&outcome), sent.collect::<Vec<_>>(), "after {nth} actions");
+    }
+    let other = Trigger::Action { node: NodeId(1), nth: 1 };
+    assert_eq!(steps().fault_on(millis(5), other, crash_there()).simulate().faults, []);
+}
+
+#[test]
 fn healing_does_not_cancel_a_fault_that_waits_for_its_trigger() {
     let outcome = steps()
         .fault_on(MILLI, Trigger::DiskOperation(1), crash_there())

@@ -4,7 +4,9 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::system::OptionValue;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::WatchedMinority;
-use elara_simulation::world::fault::{Fault, Partition, PartitionShape, ScheduledFault, Target};
+use elara_simulation::world::fault::{
+    Fault, Partition, PartitionShape, ScheduledFault, Target, Trigger,
+};
 use elara_simulation::world::network::fates::LinkEnd;
 
 /// The scenario without a node; `None` if another part needs the node.
@@ -77,7 +79,11 @@ fn fault_without(scheduled: &ScheduledFault, removed: NodeId) -> Option<Schedule
             return None;
         }
     }
-    Some(ScheduledFault { fault, ..scheduled.clone() })
+    let mut trigger = scheduled.trigger;
+    if let Some(Trigger::Action { node, .. }) = &mut trigger {
+        *node = new_id(*node, removed)?;
+    }
+    Some(ScheduledFault { fault, trigger, ..scheduled.clone() })
 }
 
 fn target_without(target: &Target, removed: NodeId) -> Option<Target> {

@@ -46,6 +46,8 @@ pub(super) type MakeCandidate<'a> = &'a (dyn Fn(usize) -> Option<Scenario> + Syn
 pub(super) struct CandidateRunner<'a> {
     system: &'a dyn System,
     checker: String,
+    /// The original violation. Candidates must have the same failure, or shrinking could slide from one bug to another.
+    original: Option<ViolationReport>,
     options: &'a ShrinkOptions<'a>,
     runs: u64,
     events_max: Option<u64>,
@@ -85,6 +87,7 @@ impl<'a> CandidateRunner<'a> {
         let mut runner = Self {
             system,
             checker: checker.to_owned(),
+            original: None,
             options,
             runs: 0,
             events_max: None,
@@ -93,8 +96,10 @@ impl<'a> CandidateRunner<'a> {
             stays_lost: false,
             other_program_error: None,
         };
-        runner.stays_lost =
-            runner.run(scenario.clone()).is_some_and(|it| !it.is_still_read(checker));
+        if let Some(original) = runner.run(scenario.clone()) {
+            runner.stays_lost = !original.is_still_read(checker);
+            runner.original = violation_by(&original.report, checker).cloned();
+        }
         runner.needs_ablations =
             !scenario.without.is_empty() && runner.run(without_ablations(scenario)).is_none();
         runner
@@ -213,7 +218,8 @@ impl<'a> CandidateRunner<'a> {
         run_valid(self.system, scenario, &options, self.options.stop).expect("it has run before")
     }
 
-    /// Runs a scenario up to the violation. `None` if there is none, or if a broken assumption explains it.
+    /// Runs a scenario up to the violation. `None` if there is none, if it is another failure, or if a broken assumption
+    /// explains it.
     fn run(&self, scenario: Scenario) -> Option<FailingRun> {
         let options = RunOptions {
             keep_history: true,
@@ -225,7 +231,10 @@ impl<'a> CandidateRunner<'a> {
         if report.was_stopped_by(StopCause::Interrupted) {
             return None;
         }
-        violation_by(&report, &self.checker)?;
+        let found = violation_by(&report, &self.checker)?;
+        if self.original.as_ref().is_some_and(|original| !original.is_same_failure(found)) {
+            return None;
+        }
         let failing = FailingRun { scenario, report };
         (!self.stays_lost || !failing.is_still_read(&self.checker)).then_some(failing)
     }

@@ -20,7 +20,7 @@ const SHOWN_MAX: usize = 8;
 const PANIC_SHOWN_MAX: usize = 30;
 
 /// The words before the place of a panic in Rust. The message follows in the next line.
-const PANICKED: &str = "panicked at ";
+pub(crate) const PANICKED: &str = "panicked at ";
 
 /// The output of a program.
 #[derive(Debug, Default)]

@@ -59,6 +59,7 @@ impl Checker for WellFormed {
                 if let Some(why) = history.reason.strip_prefix(MALFORMED) {
                     let message = format!("{} got a malformed reply: {why}", history.actor());
                     return Err(Violation::new(event.at, message)
+                        .with_signature("a malformed reply")
                         .because(event)
                         .about(history.request));
                 }
@@ -80,7 +81,8 @@ impl Checker for WellFormed {
                 if let Stop::Exit(reason) = stop
                     && let Some(why) = reason.strip_prefix(REJECTED)
                 {
-                    return Err(Violation::new(event.at, format!("{node} {why}")).because(event));
+                    let violation = Violation::new(event.at, format!("{node} {why}"));
+                    return Err(violation.with_signature("unreadable output").because(event));
                 }
             }
             _ => {}
@@ -99,7 +101,8 @@ impl Checker for WellFormed {
         };
         let message = format!("{node} did not answer `{kind}` within {}", format_duration(limit));
         // It is dated from the request, because the timeouts of clients are only its consequences.
-        let violation = Violation::new(since, message);
+        let violation =
+            Violation::new(since, message).with_signature(format!("no answer to `{kind}`"));
         Verdict::Violation(violation.because(Evidence::at(
             since,
             *node,

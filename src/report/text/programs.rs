@@ -19,8 +19,8 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
     };
     nodes.sort_by_key(|it| (!has_ended(&it.node), it.symptoms.standard_error.is_empty()));
     let (shown, others) = nodes.split_at(if is_verbose { nodes.len() } else { nodes.len().min(1) });
-    for NodeSymptoms { node, symptoms: Symptoms { state, standard_error, hint, threads } } in shown
-    {
+    for NodeSymptoms { node, symptoms } in shown {
+        let Symptoms { state, standard_error, hint, threads, .. } = symptoms;
         let lines = match standard_error[..] {
             [] => "It wrote nothing to standard error.",
             _ => "From the end of its standard error:",

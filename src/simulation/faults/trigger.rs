@@ -1,6 +1,6 @@
 //! Faults with triggers: they begin after a commit, during an election, or between two disk operations.
 //!
-//! A fault with a trigger is armed when it is due. Armed faults see the nodes' claims and disk operations; without armed faults
+//! A fault with a trigger is armed when it is due. Armed faults see the nodes' claims and actions; without armed faults
 //! this costs one comparison. The fault begins immediately after its trigger, before the node does anything else. If it stops the
 //! node, the rest of the node's handler never happens; if it pauses the node, the rest waits. If its target does not exist at
 //! that moment, the fault waits for the next trigger.
@@ -17,17 +17,21 @@ use crate::{Simulation, SimulationPhase};
 pub(crate) struct ArmedFault {
     index: ScheduleIndex,
     trigger: Trigger,
-    /// The number of disk operations until it begins, if it waits for one.
+    /// The number of disk operations or actions until it begins, if it waits for one.
     operations_left: u64,
 }
 
 impl ArmedFault {
     pub const fn new(index: ScheduleIndex, trigger: Trigger) -> Self {
         let operations_left = match trigger {
-            Trigger::DiskOperation(nth) => nth,
+            Trigger::DiskOperation(nth) | Trigger::Action { nth, .. } => nth,
             _ => 0,
         };
         Self { index, trigger, operations_left }
+    }
+
+    fn counts_actions_of(&self, actor: NodeId) -> bool {
+        matches!(self.trigger, Trigger::Action { node, .. } if node == actor)
     }
 }
 
@@ -56,22 +60,32 @@ impl Simulation {
     /// Begins the faults that this disk operation triggers.
     #[inline]
     pub(crate) fn check_disk_triggers(&mut self, node: NodeId) {
-        if self.faults.armed.is_empty() {
-            return;
+        if !self.faults.armed.is_empty() {
+            self.count_action(node, |simulation, armed| match armed.trigger {
+                Trigger::DiskOperation(_) => simulation.counts_operations_of(armed.index, node),
+                _ => armed.counts_actions_of(node),
+            });
         }
+    }
+
+    /// Begins the faults that this message or reply triggers.
+    #[inline]
+    pub(crate) fn check_send_triggers(&mut self, node: NodeId) {
+        if !self.faults.armed.is_empty() {
+            self.count_action(node, |_, armed| armed.counts_actions_of(node));
+        }
+    }
+
+    /// Counts an action of a node for the faults that `counts` selects, and begins those that have waited for it.
+    fn count_action(&mut self, node: NodeId, counts: impl Fn(&Self, &ArmedFault) -> bool) {
         for position in 0..self.faults.armed.len() {
-            let ArmedFault { index, trigger, .. } = self.faults.armed[position];
-            if matches!(trigger, Trigger::DiskOperation(_))
-                && self.counts_operations_of(index, node)
-            {
+            if counts(self, &self.faults.armed[position]) {
                 let armed = &mut self.faults.armed[position];
                 armed.operations_left = armed.operations_left.saturating_sub(1);
             }
         }
         self.begin_triggered(node, |simulation, armed| {
-            matches!(armed.trigger, Trigger::DiskOperation(_))
-                && armed.operations_left == 0
-                && simulation.counts_operations_of(armed.index, node)
+            armed.operations_left == 0 && counts(simulation, armed)
         });
     }
 

@@ -11,6 +11,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::Fact;
 
 pub use crate::world::fault::target::Target;
 
@@ -68,6 +69,28 @@ pub enum Trigger {
     /// The k-th disk operation since the fault was armed, from 1, on the nodes that its target may include. So a node can fail
     /// between any two disk operations.
     DiskOperation(u64),
+    /// An action of one node: a disk operation, a message or a reply. So a node can also fail right after it has promised
+    /// something.
+    Action {
+        /// The node.
+        node: NodeId,
+        /// The number of the action since the fault was armed, from 1.
+        nth: u64,
+    },
+}
+
+/// The type of the message that opens a connection.
+pub(crate) const HELLO: &str = "hello";
+
+impl Trigger {
+    /// Whether [`Trigger::Action`] counts this fact of a node. The message that opens a connection is not the node's own.
+    #[must_use]
+    pub fn is_action(fact: &Fact) -> bool {
+        match fact {
+            Fact::Sent { kind, digest, .. } => (*kind, *digest) != (HELLO, 0),
+            _ => matches!(fact, Fact::Disk { .. }),
+        }
+    }
 }
 
 /// A kind of fault, with its parameters.
