@@ -12,6 +12,7 @@ pub mod effects;
 pub mod host;
 pub mod hosted;
 pub mod inodes;
+pub mod layout;
 pub mod note;
 pub mod timers;
 pub mod unsynced;

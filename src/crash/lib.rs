@@ -13,6 +13,7 @@
 //! Gu et al. 2025, *Scalable and Accurate Application-Level Crash-Consistency Testing via Representative Testing* (Pathfinder),
 //! for trying a few of each kind of crash point first.
 
+pub mod export;
 pub mod finding;
 pub mod step;
 pub mod subject;

@@ -4,7 +4,7 @@
 //! writes, at any path, is the node's own: a real file is copied before its first change, and a removed one is only hidden.
 //!
 //! ```text
-//!   /node                                the first working directory: the simulated disk
+//!   /node, or a command's real folder    the first working directory: the root of the simulated disk
 //!   /tmp  /var/tmp  /run  /dev/shm       the node's memory, which a power failure loses
 //!   /dev  /proc  /sys, some of /etc      generated
 //!   all else                             the real machine's, below the simulated disk
@@ -13,7 +13,6 @@
 //! Names and attributes are in elara's memory, and each change of them is also made on the disk, from which the next start builds
 //! the tree again. Content is only on the disk, so reads and writes take its time and suffer its faults.
 
-mod attributes;
 mod cache;
 mod change;
 mod content;
@@ -35,6 +34,7 @@ mod resolve;
 mod sync;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::rc::{Rc, Weak};
 
 use elara_base::node::context::Machine;
@@ -51,6 +51,7 @@ pub(crate) use crate::files::generated::Generated;
 pub(crate) use crate::files::inode::{BLOCK_SIZE, Body, Inode, Volume};
 pub(crate) use crate::files::locks::{FileLock, LockOwner, LockWait};
 pub(crate) use crate::files::map::{Executable, map_file, map_zeros, mapped_file, open_executable};
+pub(crate) use crate::files::mount::working_directory;
 pub(crate) use crate::files::notify::Inotify;
 pub(crate) use crate::files::open_file::{OpenFile, check_size_limit};
 pub use crate::files::page_cache::PageCache;
@@ -58,7 +59,7 @@ pub(crate) use crate::files::resolve::{Follow, NAME_MAX, Place, find, place};
 pub(crate) use crate::files::sync::{resume_sync, sync_all, sync_directory, sync_file};
 use crate::pipes::Pipe;
 
-/// The first working directory.
+/// The home directory, and the first working directory of a node.
 pub(crate) const HOME: &str = "/node";
 
 /// The size of the memory volume.
@@ -67,7 +68,8 @@ pub(crate) const MEMORY_VOLUME_BYTES: u64 = 1 << 30;
 #[derive(Debug)]
 pub(crate) struct Files {
     root: Rc<Inode>,
-    home: Rc<Inode>,
+    /// The first working directory.
+    disk_root: Rc<Inode>,
     page_cache: PageCache,
     /// It decides the order in which directories are listed.
     listing_order: u64,
@@ -88,6 +90,8 @@ pub(crate) struct Files {
     failed_at: Option<LocalTime>,
     /// Whether a command has executed instructions since its stores were last written to the disk.
     pub owes_stores: bool,
+    /// The path of the first regular file in memory that the program has changed.
+    pub first_in_memory: Option<Vec<u8>>,
 }
 
 /// The working directory and the umask of a process. A child gets a clone.
@@ -98,12 +102,16 @@ pub(crate) struct Directories {
 }
 
 impl Files {
-    /// Reads the tree from the node's disk.
-    pub fn mount(machine: &mut Machine<'_>, page_cache: PageCache) -> DiskResult<Self> {
-        let [root, home] = mount::mount(machine, &page_cache)?;
+    /// Reads the tree from the node's disk. `folder` is the [working directory](working_directory) of a command.
+    pub fn mount(
+        machine: &mut Machine<'_>,
+        page_cache: PageCache,
+        folder: Option<&Path>,
+    ) -> DiskResult<Self> {
+        let [root, disk_root] = mount::mount(machine, &page_cache, folder)?;
         Ok(Self {
             root,
-            home,
+            disk_root,
             page_cache,
             listing_order: machine.random().word(),
             last_open_id: 0,
@@ -116,12 +124,13 @@ impl Files {
             is_ahead: false,
             failed_at: None,
             owes_stores: false,
+            first_in_memory: None,
         })
     }
 
     /// Those of the first process.
     pub fn first_directories(&self) -> Directories {
-        Directories { working: Rc::clone(&self.home), umask: 0o022 }
+        Directories { working: Rc::clone(&self.disk_root), umask: 0o022 }
     }
 
     /// A background sync has ended.

@@ -20,7 +20,7 @@ use crate::calls::exec;
 use crate::calls::futex::Futexes;
 use crate::calls::shared_memory::Segments;
 use crate::clock::Clock;
-use crate::files::{Files, HOME, PageCache};
+use crate::files::{Files, HOME, PageCache, working_directory};
 use crate::identity::{Identity, USER_NAME};
 use crate::network::{Network, Packet};
 use crate::pipes::StandardStreams;
@@ -74,7 +74,7 @@ pub enum LaunchKind {
     /// its calls of the disk. Stores to a shared mapping are written to the disk, unsynced, before the next change of the disk,
     /// the next sync, the next output, and the end.
     Command {
-        /// The real directory in which it starts.
+        /// The real directory in which it starts. That is the root of the simulated disk: its real files show, and never change.
         folder: PathBuf,
     },
 }
@@ -165,7 +165,14 @@ impl Kernel {
             [0, 1, 2, 3].map(|part| Stream::new(seed, Purpose::Kernel, part, 0));
         let identity = Identity { node: machine.id(), names: launch.host_names };
         let resets = launch.page_cache.resets();
-        let files = Files::mount(machine, launch.page_cache).map_err(StartError::Disk)?;
+        let folder = match &launch.kind {
+            LaunchKind::Node => None,
+            LaunchKind::Command { folder } => {
+                Some(working_directory(folder).map_err(StartError::Program)?)
+            }
+        };
+        let files = Files::mount(machine, launch.page_cache, folder.as_deref())
+            .map_err(StartError::Disk)?;
         let (tracer, tracee) = Tracer::start().map_err(StartError::Program)?;
         let (streams, descriptions) = StandardStreams::new([2, 3, 4]);
         let (clock, pid) = (Clock::new(machine, &mut boot), 300 + boot.below(30_000) as Pid);
@@ -244,6 +251,12 @@ impl Kernel {
     #[must_use]
     pub fn has_disk_error(&self) -> bool {
         self.files.has_disk_error()
+    }
+
+    /// The path of the first regular file that the program has changed in the node's memory, as in `/tmp`, and not on its disk.
+    #[must_use]
+    pub fn first_file_in_memory(&self) -> Option<String> {
+        self.files.first_in_memory.as_ref().map(|path| String::from_utf8_lossy(path).into_owned())
     }
 
     /// Runs the program until all its threads are blocked, or until the node's time must catch up.

@@ -32,7 +32,7 @@ fn resize(call: &mut Call<'_>, inode: &Rc<Inode>, size: u64) -> Result {
     if size > inode.size() {
         files::check_size_limit(call, size)?;
     }
-    inode.prepare_change_of_prefix(call, size)?;
+    inode.prepare_change(call)?;
     inode.set_size(call, size)?;
     inode.touch(call);
     Ok(())

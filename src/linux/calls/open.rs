@@ -101,7 +101,7 @@ fn open_existing(call: &mut Call<'_>, inode: Rc<Inode>, flags: i32) -> Result<Rc
         }
         (Body::Content(_), _) => {
             if writes {
-                inode.prepare_change_of_prefix(call, if truncates { 0 } else { u64::MAX })?;
+                inode.prepare_change(call)?;
             }
             if truncates {
                 inode.set_size(call, 0)?;

@@ -1,22 +1,26 @@
 //! The steps before and after a change of an inode: the copy of a real file, and the new attributes.
 //!
-//! A real file or directory is durable. So its copy is made durable before it is used, and no power failure leaves half of it.
+//! A real file or directory is durable. So its copy is installed on the disk as if it had always been there, with a whiteout that
+//! hides the real name for ever. From then on it is a file like any other, and no failure can tell that it was copied.
 
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 use std::time::Duration;
 
-use elara_base::node::inodes::DiskTarget;
+use elara_base::node::inodes::{ATTRIBUTE_BYTES_MAX, DiskTarget};
+use elara_base::node::layout::{Attributes, REMOVED, join, whiteout};
 use nix::libc;
 
 use crate::call::Call;
 use crate::clock::ClockKind;
-use crate::errno::{ENOSPC, EPERM, Result, ensure};
-use crate::files::attributes::Attributes;
-use crate::files::cache::chunks;
+use crate::errno::{ENAMETOOLONG, ENOSPC, EPERM, Result, ensure};
 use crate::files::content::Store;
 use crate::files::inode::{Inode, Volume};
+use crate::files::real::INSTALLED_AT;
 use crate::files::{MEMORY_VOLUME_BYTES, disk};
+
+/// The size of the largest real file that a program can change, rename or remove. Its copy is in memory.
+const COPY_BYTES_MAX: u64 = 1 << 30;
 
 pub(super) fn now(call: &Call<'_>) -> Duration {
     call.kernel.clock.read(ClockKind::Wall)
@@ -25,11 +29,6 @@ pub(super) fn now(call: &Call<'_>) -> Duration {
 impl Inode {
     /// Makes it the node's own. It may block, so call it before anything is changed.
     pub fn prepare_change(self: &Rc<Self>, call: &mut Call<'_>) -> Result {
-        self.prepare_change_of_prefix(call, u64::MAX)
-    }
-
-    /// Like [`prepare_change`](Self::prepare_change), but a real file is copied only up to `size`, to which it will be truncated.
-    pub fn prepare_change_of_prefix(self: &Rc<Self>, call: &mut Call<'_>, size: u64) -> Result {
         ensure(self.volume != Volume::System, EPERM)?;
         if self.volume == Volume::Memory && self.is_linked() {
             disk::catch_up(call)?;
@@ -40,82 +39,72 @@ impl Inode {
         if self.is_stored.get() {
             return Ok(());
         }
-        match (self.volume, self.is_directory()) {
-            (Volume::Disk, true) => self.mirror(call),
-            (Volume::Disk, false) => self.copy_to_disk(call, size),
-            (_, true) => Ok(()),
-            (_, false) => self.copy_to_memory(call, size),
+        match self.volume {
+            Volume::Disk => self.copy_to_disk(call),
+            _ if self.is_directory() => Ok(()),
+            _ => self.copy_to_memory(call),
         }
     }
 
-    /// Creates a real directory on the disk. It gets its attributes last: they show the next mount that it is durable.
-    fn mirror(self: &Rc<Self>, call: &mut Call<'_>) -> Result {
-        let path = disk::path(self)?;
-        self.parent().map_or(Ok(()), |parent| parent.prepare_change(call))?;
-        if !disk::exists(call, &path) {
-            disk::perform(call, |disk| disk.create_directory(&path))?;
-        }
-        let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-        disk::perform(call, |disk| disk.sync_directory(parent))?;
-        self.is_stored.set(true);
-        self.update(call, |_| {});
-        Ok(())
-    }
-
-    fn copy_to_disk(self: &Rc<Self>, call: &mut Call<'_>, size: u64) -> Result {
+    /// Of a directory, only the attributes are copied. The real entries still show through it.
+    fn copy_to_disk(self: &Rc<Self>, call: &mut Call<'_>) -> Result {
         let parent = self.parent();
         parent.as_ref().map_or(Ok(()), |parent| parent.prepare_change(call))?;
-        let handle = disk::create_unnamed(call)?;
-        let (file, attributes) = (handle.id, self.attributes.borrow().encode());
-        disk::perform(call, |disk| disk.set_attributes(DiskTarget::Open(file), &attributes))?;
-        let size = self.copy(size, |offset, bytes| {
-            disk::perform(call, |disk| disk.write(file, offset, bytes))
-        })?;
-        disk::perform(call, |disk| disk.sync(file))?;
-        if parent.is_some() {
-            let path = disk::path(self)?;
-            disk::perform(call, |disk| disk.rename(disk::UNNAMED, &path))?;
-        } else {
-            disk::perform(call, |disk| disk.remove(disk::UNNAMED))?;
+        let content = (!self.is_directory()).then(|| self.real_bytes(call)).transpose()?;
+        let (path, attributes) = (disk::path(self)?, self.attributes.borrow().encode());
+        ensure(attributes.len() <= ATTRIBUTE_BYTES_MAX, ENAMETOOLONG)?;
+        let mut disk = call.machine.disk();
+        disk.install(&path, &attributes, content.as_deref()).expect("the real name shows");
+        self.is_stored.set(true);
+        if let Some(parent) = parent {
+            if disk.metadata(DiskTarget::Path(REMOVED)).is_err() {
+                let attributes = Attributes::new(libc::S_IFDIR, INSTALLED_AT).encode();
+                disk.install(REMOVED, &attributes, None).expect("the name is reserved");
+            }
+            let whiteout = join(REMOVED, &whiteout(&self.attributes.borrow().origin));
+            disk.install(&whiteout, &[], Some(&[])).expect("a real file is copied once");
+            parent.directory()?.removed.borrow_mut().insert(self.names.borrow()[0].1.clone());
         }
-        self.move_to(Store::Disk(Some(handle)), size)?;
-        let Some(parent) = parent else { return Ok(()) };
-        let path = disk::path(&parent)?;
-        disk::perform(call, |disk| disk.sync_directory(&path))
+        let Some(bytes) = content else { return Ok(()) };
+        self.move_to(Store::Disk(None), &bytes)?;
+        // The program may have the real file open, so the copy must be able to outlive its name.
+        self.disk_file(call).map(drop)
     }
 
-    fn copy_to_memory(&self, call: &Call<'_>, size: u64) -> Result {
-        let files = &call.kernel.files;
-        ensure(files.memory_used() + size.min(self.size()) <= MEMORY_VOLUME_BYTES, ENOSPC)?;
-        let mut pages = files.page_cache.new_pages();
-        let size = self.copy(size, |offset, bytes| {
-            pages.write(offset, bytes);
-            Ok(())
-        })?;
-        self.move_to(Store::Memory(pages), size)
+    fn copy_to_memory(&self, call: &mut Call<'_>) -> Result {
+        ensure(call.kernel.files.memory_used() + self.size() <= MEMORY_VOLUME_BYTES, ENOSPC)?;
+        let (mut pages, bytes) = (call.kernel.files.page_cache.new_pages(), self.real_bytes(call)?);
+        pages.write(0, &bytes);
+        self.is_stored.set(true);
+        self.move_to(Store::Memory(pages), &bytes)
     }
 
-    /// Passes at most `size` bytes of the real file to `write`, and returns their number.
-    fn copy(&self, size: u64, mut write: impl FnMut(u64, &[u8]) -> Result) -> Result<u64> {
-        let size = if self.kind() == libc::S_IFREG { size.min(self.size()) } else { 0 };
-        for (offset, length) in chunks(0..size) {
+    fn real_bytes(&self, call: &mut Call<'_>) -> Result<Vec<u8>> {
+        let size = if self.kind() == libc::S_IFREG { self.size() } else { 0 };
+        if size > COPY_BYTES_MAX {
+            return Err(call.refuse("a change of a real file of more than 1 GiB", ENOSPC));
+        }
+        let mut bytes = vec![0; size as usize];
+        if size > 0 {
             let real = self.content()?.borrow_mut().real_file()?.expect("it is not stored yet");
-            let mut bytes = vec![0; length];
-            real.read_exact_at(&mut bytes, offset)?;
-            write(offset, &bytes)?;
+            real.read_exact_at(&mut bytes, 0)?;
         }
-        Ok(size)
+        Ok(bytes)
     }
 
-    fn move_to(&self, store: Store, size: u64) -> Result {
-        assert!(!self.is_stored.replace(true), "a real file is copied once");
+    fn move_to(&self, store: Store, bytes: &[u8]) -> Result {
         let mut content = self.content()?.borrow_mut();
-        (content.store, content.size) = (store, size);
+        assert!(matches!(content.store, Store::Real(..)), "a real file is copied once");
+        (content.store, content.size) = (store, bytes.len() as u64);
         Ok(())
     }
 
     /// Changes its attributes, and with them the time of the last change.
     pub(super) fn update(&self, call: &mut Call<'_>, change: impl FnOnce(&mut Attributes)) {
+        if self.volume == Volume::Memory && self.kind() == libc::S_IFREG {
+            let first = &mut call.kernel.files.first_in_memory;
+            *first = first.take().or_else(|| self.path());
+        }
         let mut attributes = self.attributes.borrow_mut();
         attributes.changed = now(call);
         change(&mut attributes);

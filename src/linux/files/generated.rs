@@ -3,14 +3,15 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use elara_base::node::layout::Attributes;
 use nix::libc;
 
 use crate::call::Call;
 use crate::descriptors::Description;
-use crate::files::attributes::{Attributes, INSTALLED_AT};
 use crate::files::devices::{self, Device};
 use crate::files::inode::{Body, Directory, Inode, Volume, number_of_path};
 use crate::files::proc;
+use crate::files::real::INSTALLED_AT;
 
 #[derive(Debug)]
 pub(crate) enum Generated {

@@ -6,13 +6,13 @@ use std::fmt;
 use std::path::PathBuf;
 use std::rc::{Rc, Weak};
 
+use elara_base::node::layout::Attributes;
 use elara_base::primitives::digest::Digest;
 use nix::libc;
 
 use crate::call::Call;
 use crate::descriptors::Status;
 use crate::errno::{EACCES, EISDIR, ENOTDIR, Result, ensure};
-use crate::files::attributes::Attributes;
 use crate::files::content::Content;
 use crate::files::devices::Device;
 use crate::files::generated::Generated;
@@ -71,6 +71,8 @@ pub(crate) struct Directory {
     pub has_generated: bool,
     /// Whether it can be neither removed nor renamed.
     pub is_mount_point: bool,
+    /// Whether it is the root of the simulated disk.
+    pub is_disk_root: bool,
 }
 
 /// The number of an inode that is known by its path. It is far from the others, and exact in a floating-point number.

@@ -1,93 +1,176 @@
 //! Builds the tree of a starting program, from the node's disk and memory. It is free: content is read when it is needed.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use elara_base::node::context::{Disk, Machine};
 use elara_base::node::disk::DiskResult;
-use elara_base::node::inodes::DiskTarget;
+use elara_base::node::inodes::{DiskMetadata, DiskTarget};
+use elara_base::node::layout::{Attributes, OUTSIDE, REMOVED, join, unescape};
 use nix::libc;
 
-use crate::files::attributes::{Attributes, INSTALLED_AT};
 use crate::files::content::{Content, Store};
 use crate::files::generated::{self, Generated};
 use crate::files::inode::{Body, Directory, Inode, Volume, number_of_path};
+use crate::files::real::INSTALLED_AT;
 use crate::files::{HOME, PageCache, disk, real};
 
-/// Returns the root and the first working directory.
-pub(super) fn mount(machine: &mut Machine<'_>, cache: &PageCache) -> DiskResult<[Rc<Inode>; 2]> {
+/// The path without symbolic links of a real directory in which a command can start. An error is a clause.
+pub(crate) fn working_directory(folder: &Path) -> Result<PathBuf, String> {
+    let refusal =
+        |why: &str| format!("{} cannot be the working directory: {why}", folder.display());
+    let path = folder.canonicalize().map_err(|error| refusal(&error.to_string()))?;
+    let is_generated = ["/dev", "/proc", "/sys"].iter().any(|top| path.starts_with(top));
+    if is_generated && !path.starts_with("/dev/shm") {
+        return Err(refusal("elara generates the files there; change to another directory"));
+    }
+    if path.is_dir() { Ok(path) } else { Err(refusal("it is not a directory")) }
+}
+
+/// Returns the root, and the root of the disk. That is the real `folder`, or else an empty [`HOME`].
+pub(super) fn mount(
+    machine: &mut Machine<'_>,
+    cache: &PageCache,
+    folder: Option<&Path>,
+) -> DiskResult<[Rc<Inode>; 2]> {
     let has_lost_power = cache.begin_mount(machine);
-    let fixed = || Directory { is_mount_point: true, ..Directory::default() };
-    let real =
-        |path: &str, directory| Rc::new(real::directory(path.into(), Volume::Disk, directory));
+    let at = folder.unwrap_or(Path::new(HOME));
+    let directory = Directory {
+        real: folder.map(Path::to_owned),
+        has_generated: at == Path::new("/etc"),
+        is_mount_point: true,
+        is_disk_root: true,
+        ..Directory::default()
+    };
+    let attributes = Attributes::new(libc::S_IFDIR | 0o755, INSTALLED_AT);
+    let disk_root =
+        Rc::new(Inode::new(Volume::Disk, disk::number(0), attributes, Body::Directory(directory)));
+    let root = skeleton(cache, at, &disk_root);
+    graft(&root, at, &disk_root);
+
+    let mut loader = Loader::new(machine.disk());
+    loader.load(&disk_root, "")?;
+    if loader.disk.metadata(DiskTarget::Path(OUTSIDE)).is_ok() {
+        loader.load(&root, OUTSIDE)?;
+    }
+    let files = loader.files;
+    cache.end_mount(machine, &files, has_lost_power)?;
+    Ok([root, disk_root])
+}
+
+/// The root, with the directories that are always there. If one of them has the path `at`, the root of the disk takes its place.
+fn skeleton(cache: &PageCache, at: &Path, disk_root: &Rc<Inode>) -> Rc<Inode> {
+    let unless_disk =
+        |path: &str, inode| if at == Path::new(path) { Rc::clone(disk_root) } else { inode };
+    let real = |path: &str| {
+        let has_generated = path == "/etc";
+        let fixed = Directory { has_generated, is_mount_point: true, ..Directory::default() };
+        unless_disk(path, Rc::new(real::directory(path.into(), Volume::Disk, fixed)))
+    };
+    let memory = |path, shows_real| unless_disk(path, cache.top(path, shows_real));
     let system = |path: &str| {
         Rc::new(generated::inode(Generated::Directory(Vec::new()), number_of_path(path.as_bytes())))
     };
-    let (root, var, dev) = (real("/", fixed()), real("/var", fixed()), system("/dev"));
-    let attributes = Attributes::new(libc::S_IFDIR | 0o755, INSTALLED_AT);
-    let home =
-        Rc::new(Inode::new(Volume::Disk, disk::number(0), attributes, Body::Directory(fixed())));
-    root.attach(&HOME.as_bytes()[1..], &home);
-    root.attach(b"etc", &real("/etc", Directory { has_generated: true, ..fixed() }));
+    let (root, var, dev) = (real("/"), real("/var"), system("/dev"));
+    root.attach(&HOME.as_bytes()[1..], &real(HOME));
+    root.attach(b"etc", &real("/etc"));
     root.attach(b"var", &var);
     root.attach(b"dev", &dev);
     root.attach(b"proc", &system("/proc"));
     root.attach(b"sys", &system("/sys"));
-    root.attach(b"tmp", &cache.top("/tmp", true));
-    root.attach(b"run", &cache.top("/run", true));
-    var.attach(b"tmp", &cache.top("/var/tmp", true));
-    dev.attach(b"shm", &cache.top("/dev/shm", false));
-
-    let mut files = BTreeMap::new();
-    load(&mut machine.disk(), &home, "", &mut files)?;
-    if machine.disk().metadata(DiskTarget::Path(disk::OUTSIDE)).is_ok() {
-        load(&mut machine.disk(), &root, disk::OUTSIDE, &mut files)?;
-    }
-    cache.end_mount(machine, &files, has_lost_power)?;
-    Ok([root, home])
+    root.attach(b"tmp", &memory("/tmp", true));
+    root.attach(b"run", &memory("/run", true));
+    var.attach(b"tmp", &memory("/var/tmp", true));
+    dev.attach(b"shm", &memory("/dev/shm", false));
+    root
 }
 
-/// Gives a directory its attributes and its entries from the disk. `files` collects the files, which may have several names.
-fn load(
-    disk: &mut Disk<'_>,
-    directory: &Rc<Inode>,
-    path: &str,
-    files: &mut BTreeMap<u64, Rc<Inode>>,
-) -> DiskResult {
-    let listing = directory.directory().expect("only a directory has entries");
-    if let Some(attributes) = Attributes::decode(&disk.metadata(DiskTarget::Path(path))?.attributes)
-    {
-        directory.attributes.replace(attributes);
+/// Attaches the root of the disk at the path of a real directory, in place of whatever is there.
+fn graft(root: &Rc<Inode>, at: &Path, disk_root: &Rc<Inode>) {
+    let (mut parent, mut path) = (Rc::clone(root), PathBuf::from("/"));
+    for name in at.iter().skip(1) {
+        path.push(name);
+        let name = name.as_bytes();
+        // The memory volume may be that of an earlier start.
+        let known = attached(&parent, name).inspect(|_| parent.detach(name));
+        let child = match known {
+            _ if path == at => Rc::clone(disk_root),
+            Some(known) if known.is_directory() => known,
+            _ => Rc::new(real::directory(path.clone(), parent.volume, Directory::default())),
+        };
+        parent.attach(name, &child);
+        parent = child;
+    }
+}
+
+fn attached(directory: &Inode, name: &[u8]) -> Option<Rc<Inode>> {
+    directory.directory().ok()?.entries.borrow().get(name).cloned()
+}
+
+struct Loader<'a> {
+    disk: Disk<'a>,
+    /// For each real directory, the names that whiteouts hide.
+    removed: BTreeMap<PathBuf, BTreeSet<Vec<u8>>>,
+    /// The files by their numbers. They may have several names.
+    files: BTreeMap<u64, Rc<Inode>>,
+}
+
+impl<'a> Loader<'a> {
+    fn new(mut disk: Disk<'a>) -> Self {
+        let mut removed = BTreeMap::<_, BTreeSet<_>>::new();
+        for path in disk.names(REMOVED).iter().flatten().filter_map(|name| unescape(name)) {
+            let path = Path::new(OsStr::from_bytes(&path));
+            if let (Some(directory), Some(name)) = (path.parent(), path.file_name()) {
+                removed.entry(directory.to_owned()).or_default().insert(name.as_bytes().to_vec());
+            }
+        }
+        Self { disk, removed, files: BTreeMap::new() }
+    }
+
+    /// Gives a directory its attributes and its entries from the disk.
+    fn load(&mut self, directory: &Rc<Inode>, path: &str) -> DiskResult {
+        let listing = directory.directory().expect("only a directory has entries");
+        let metadata = self.disk.metadata(DiskTarget::Path(path))?;
+        if let Some(attributes) = Attributes::decode(&metadata.attributes) {
+            directory.attributes.replace(attributes);
+        }
         directory.is_stored.set(true);
-    }
-    let names = disk.names(path)?;
-    let removed = names.iter().filter_map(|name| disk::unescape(name.strip_prefix(disk::REMOVED)?));
-    listing.removed.borrow_mut().extend(removed);
-    for (escaped, name) in names.iter().filter_map(|name| Some((name, disk::unescape(name)?))) {
-        let path = disk::join(path, escaped);
-        let metadata = disk.metadata(DiskTarget::Path(&path))?;
-        let (number, attributes) =
-            (disk::number(metadata.inode), Attributes::decode(&metadata.attributes));
-        if !metadata.is_directory {
-            let attributes =
-                attributes.unwrap_or(Attributes::new(libc::S_IFREG | 0o644, INSTALLED_AT));
-            let body = Body::Content(RefCell::new(Content::new(metadata.len, Store::Disk(None))));
-            let create = || Rc::new(Inode::new(Volume::Disk, number, attributes, body));
-            directory.attach(&name, files.entry(number).or_insert_with(create));
-            continue;
+        let removed = listing.real.as_ref().and_then(|real| self.removed.remove(real));
+        listing.removed.replace(removed.unwrap_or_default());
+        for escaped in self.disk.names(path)? {
+            let Some(name) = unescape(&escaped) else { continue };
+            let path = join(path, &escaped);
+            let metadata = self.disk.metadata(DiskTarget::Path(&path))?;
+            let child = attached(directory, &name).unwrap_or_else(|| {
+                let child = self.inode(&metadata);
+                directory.attach(&name, &child);
+                child
+            });
+            if metadata.is_directory {
+                self.load(&child, &path)?;
+            }
         }
-        let is_mirror = listing.real.is_some() && attributes.is_none_or(|it| it.is_merged);
-        let child = is_mirror.then(|| directory.entry(&name)).flatten().unwrap_or_else(|| {
-            let attributes = Attributes::new(libc::S_IFDIR | 0o755, INSTALLED_AT);
-            let body = Body::Directory(Directory::default());
-            let child = Rc::new(Inode::new(Volume::Disk, number, attributes, body));
-            directory.attach(&name, &child);
-            child
-        });
-        if child.is_directory() {
-            load(disk, &child, &path, files)?;
-        }
+        Ok(())
     }
-    Ok(())
+
+    fn inode(&mut self, metadata: &DiskMetadata) -> Rc<Inode> {
+        let mode =
+            if metadata.is_directory { libc::S_IFDIR | 0o755 } else { libc::S_IFREG | 0o644 };
+        let attributes =
+            Attributes::decode(&metadata.attributes).unwrap_or(Attributes::new(mode, INSTALLED_AT));
+        let origin = Some(&attributes.origin).filter(|it| !it.is_empty());
+        let number = origin.map_or(disk::number(metadata.inode), |path| number_of_path(path));
+        if metadata.is_directory {
+            let real = origin.map(|path| OsStr::from_bytes(path).into());
+            let body = Body::Directory(Directory { real, ..Directory::default() });
+            return Rc::new(Inode::new(Volume::Disk, number, attributes, body));
+        }
+        let body = Body::Content(RefCell::new(Content::new(metadata.len, Store::Disk(None))));
+        let create = || Rc::new(Inode::new(Volume::Disk, number, attributes, body));
+        Rc::clone(self.files.entry(number).or_insert_with(create))
+    }
 }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use elara_base::node::disk::OpenMode;
 use elara_base::node::inodes::DiskTarget;
+use elara_base::node::layout::Attributes;
 use nix::libc;
 
 use crate::call::Call;
@@ -12,7 +13,6 @@ use crate::errno::{
     EBUSY, EEXIST, EINVAL, EISDIR, ENAMETOOLONG, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, EXDEV, Result,
     ensure,
 };
-use crate::files::attributes::Attributes;
 use crate::files::content::{Content, Store};
 use crate::files::inode::{Body, Directory, Inode, Volume};
 use crate::files::resolve::Place;
@@ -44,7 +44,7 @@ pub(crate) fn create(
         } else {
             empty_file(disk::open(call, &path, OpenMode::New)?)
         };
-        created_on_disk(call, &path, attributes, body)?
+        created_on_disk(call, DiskTarget::Path(&path), attributes, body)?
     };
     place.directory.attach(&place.name, &inode);
     place.directory.touch(call);
@@ -63,10 +63,8 @@ pub(crate) fn create_unnamed(
     if volume == Volume::Memory {
         return Ok(call.kernel.files.page_cache.new_inode(attributes));
     }
-    let body = empty_file(disk::create_unnamed(call)?);
-    let inode = created_on_disk(call, disk::UNNAMED, attributes, body)?;
-    disk::perform(call, |disk| disk.remove(disk::UNNAMED))?;
-    Ok(inode)
+    let handle = disk::open(call, "", OpenMode::Unnamed)?;
+    created_on_disk(call, DiskTarget::Open(handle.id), attributes, empty_file(handle))
 }
 
 fn empty_file(handle: disk::Handle) -> Body {
@@ -75,13 +73,13 @@ fn empty_file(handle: disk::Handle) -> Body {
 
 fn created_on_disk(
     call: &mut Call<'_>,
-    path: &str,
+    target: DiskTarget<'_>,
     attributes: Attributes,
     body: Body,
 ) -> Result<Rc<Inode>> {
     let metadata = disk::perform(call, |disk| {
-        disk.set_attributes(DiskTarget::Path(path), &attributes.encode())?;
-        disk.metadata(DiskTarget::Path(path))
+        disk.set_attributes(target, &attributes.encode())?;
+        disk.metadata(target)
     })?;
     Ok(Rc::new(Inode::new(Volume::Disk, disk::number(metadata.inode), attributes, body)))
 }
@@ -114,7 +112,7 @@ pub(crate) fn remove(call: &mut Call<'_>, place: &Place, is_directory: bool) -> 
     ensure(!is_directory || inode.list(call)?.is_empty(), ENOTEMPTY)?;
     place.directory.prepare_change(call)?;
     hide_real(call, place)?;
-    if clear_on_disk(call, &inode)? {
+    if inode.volume == Volume::Disk {
         let path = disk::path_of(&place.directory, &place.name)?;
         disk::perform(call, |disk| disk.remove(&path))?;
     }
@@ -143,10 +141,10 @@ pub(crate) fn rename(call: &mut Call<'_>, from: &Place, to: &Place, flags: u32) 
             return Ok(());
         }
     }
-    check_movable(from, &to.directory)?;
+    check_movable(call, from, &to.directory)?;
     match &other {
         None => check_free(to, moved.is_directory())?,
-        Some(_) if is_exchange => check_movable(to, &from.directory)?,
+        Some(_) if is_exchange => check_movable(call, to, &from.directory)?,
         Some(other) => {
             check_removable(to, moved.is_directory())?;
             ensure(!other.is_directory() || other.list(call)?.is_empty(), ENOTEMPTY)?;
@@ -186,7 +184,7 @@ fn notify_moved(call: &mut Call<'_>, inode: &Inode, from: &Place, to: &Place) {
 fn rename_on_disk(call: &mut Call<'_>, from: &Place, to: &Place, is_exchange: bool) -> Result {
     if !is_exchange {
         hide_real(call, from)?;
-        to.inode.as_ref().map(|replaced| clear_on_disk(call, replaced)).transpose()?;
+        to.inode.as_ref().map_or(Ok(()), |_| hide_real(call, to))?;
     }
     if from.directory.volume != Volume::Disk {
         return Ok(());
@@ -213,13 +211,12 @@ fn check_removable(place: &Place, is_directory: bool) -> Result {
     ensure(!inode.directory().is_ok_and(|it| it.is_mount_point), EBUSY)
 }
 
-fn check_movable(place: &Place, destination: &Rc<Inode>) -> Result {
+fn check_movable(call: &Call<'_>, place: &Place, destination: &Rc<Inode>) -> Result {
     let inode = place.existing()?;
     check_removable(place, inode.is_directory())?;
-    let Ok(directory) = inode.directory() else { return Ok(()) };
-    // A real directory would have to be copied. As with other union file systems, `mv` does that after this error.
-    ensure(directory.real.is_none(), EXDEV)?;
-    if Rc::ptr_eq(&place.directory, destination) {
+    // The next start looks for the root of the disk at the same path.
+    ensure(!call.kernel.files.disk_root.ancestors().any(|it| Rc::ptr_eq(&it, &inode)), EBUSY)?;
+    if !inode.is_directory() || Rc::ptr_eq(&place.directory, destination) {
         return Ok(());
     }
     inode.permit(libc::W_OK)?;
@@ -231,27 +228,13 @@ fn height(inode: &Inode) -> usize {
     1 + inode.directory().ok().and_then(below).unwrap_or(0)
 }
 
-/// Keeps the real file with this name from showing when the name is gone.
+/// Keeps the real file with this name from showing when the name is gone. On the disk, a power failure may bring the name back.
 fn hide_real(call: &mut Call<'_>, place: &Place) -> Result {
-    if place.directory.real_entry(&place.name).is_none() {
-        return Ok(());
-    }
     if place.directory.volume == Volume::Disk {
-        let name = disk::REMOVED.to_owned() + &disk::escape(&place.name);
-        disk::open(call, &disk::join(&disk::path(&place.directory)?, &name), OpenMode::Any)?;
+        return place.existing()?.prepare_change(call);
     }
-    place.directory.directory()?.removed.borrow_mut().insert(place.name.clone());
+    if place.directory.real_entry(&place.name).is_some() {
+        place.directory.directory()?.removed.borrow_mut().insert(place.name.clone());
+    }
     Ok(())
-}
-
-/// Removes the whiteouts from a directory that is about to vanish. Returns whether the inode is on the disk.
-fn clear_on_disk(call: &mut Call<'_>, inode: &Inode) -> Result<bool> {
-    let path = disk::path(inode)?;
-    if inode.volume != Volume::Disk || !disk::exists(call, &path) {
-        return Ok(false);
-    }
-    for name in call.machine.disk().names(&path).unwrap_or_default() {
-        disk::perform(call, |disk| disk.remove(&disk::join(&path, &name)))?;
-    }
-    Ok(true)
 }

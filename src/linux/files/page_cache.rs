@@ -8,13 +8,14 @@ use std::rc::Rc;
 
 use elara_base::node::context::Machine;
 use elara_base::node::disk::{DiskResult, OpenMode};
+use elara_base::node::layout::Attributes;
 use nix::libc;
 
-use crate::files::attributes::{Attributes, INSTALLED_AT};
 use crate::files::cache::{Cache, chunks};
 use crate::files::content::{Content, Store};
 use crate::files::inode::{Body, Directory, Inode, Volume};
 use crate::files::pages::{Pages, Usage};
+use crate::files::real::INSTALLED_AT;
 use crate::files::{disk, real};
 use crate::memory::PAGE;
 use crate::network::Resets;

@@ -13,12 +13,15 @@ use std::path::{Path, PathBuf};
 use std::rc::Weak;
 use std::time::Duration;
 
+use elara_base::node::layout::Attributes;
 use nix::libc;
 
 use crate::errno::{EACCES, Result, ensure};
-use crate::files::attributes::{Attributes, INSTALLED_AT};
 use crate::files::content::{Content, Store};
 use crate::files::inode::{Body, Directory, Inode, Volume, number_of_path};
+
+/// The times of everything that has none of its own, such as a real directory: a day before each run begins.
+pub(super) const INSTALLED_AT: Duration = Duration::from_secs(1_699_913_600);
 
 /// The inode for a name in a real directory. Changes of it will go to `volume`.
 pub(super) fn look_up(parent: &Path, name: &[u8], volume: Volume) -> Option<Inode> {
@@ -37,7 +40,8 @@ pub(super) fn look_up(parent: &Path, name: &[u8], volume: Volume) -> Option<Inod
         }
         _ => return None,
     };
-    let number = number_of_path(path.as_os_str().as_bytes());
+    let attributes = Attributes { origin: path.as_os_str().as_bytes().to_vec(), ..attributes };
+    let number = number_of_path(&attributes.origin);
     let size = if metadata.is_file() { metadata.len() } else { 0 };
     let content = Content::new(size, Store::Real(path, Weak::new()));
     let inode = Inode::new(volume, number, attributes, Body::Content(RefCell::new(content)));
@@ -47,9 +51,9 @@ pub(super) fn look_up(parent: &Path, name: &[u8], volume: Volume) -> Option<Inod
 
 /// The inode for a real directory. It is empty if there is none with this path.
 pub(super) fn directory(path: PathBuf, volume: Volume, directory: Directory) -> Inode {
-    let attributes =
-        Attributes { is_merged: true, ..Attributes::new(libc::S_IFDIR | 0o755, INSTALLED_AT) };
-    let number = number_of_path(path.as_os_str().as_bytes());
+    let origin = path.as_os_str().as_bytes().to_vec();
+    let number = number_of_path(&origin);
+    let attributes = Attributes { origin, ..Attributes::new(libc::S_IFDIR | 0o755, INSTALLED_AT) };
     let body = Body::Directory(Directory { real: Some(path), ..directory });
     let inode = Inode::new(volume, number, attributes, body);
     inode.is_stored.set(false);

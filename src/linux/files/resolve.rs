@@ -165,7 +165,9 @@ impl Inode {
             names.extend(generated::names(call, self));
         }
         let entries = names.into_iter().filter_map(|name| Some((self.look_up(call, &name)?, name)));
-        let entries = entries.filter(|(inode, _)| !hides_real || inode.is_stored.get());
+        // A real file that was renamed has been copied, but a real directory has not.
+        let is_own = |it: &Self, name: &[u8]| it.is_stored.get() || self.real_entry(name).is_none();
+        let entries = entries.filter(|(inode, name)| !hides_real || is_own(inode, name));
         Ok(entries.map(|(inode, name)| (name, inode)).collect())
     }
 }

@@ -66,7 +66,12 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Inode) -> Result {
 pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
     call.end_step_first()?;
     call.kernel.files.write_stores(&mut call.machine);
-    let mut pending = vec![Rc::clone(&call.kernel.files.root)];
+    let (root, disk_root) = (&call.kernel.files.root, &call.kernel.files.disk_root);
+    let mut pending = vec![Rc::clone(root)];
+    // The root of the disk may be below `/tmp`.
+    pending.extend(
+        disk_root.ancestors().any(|it| it.volume != Volume::Disk).then(|| Rc::clone(disk_root)),
+    );
     let mut result = Ok(());
     while let Some(inode) = pending.pop() {
         if let Ok(directory) = inode.directory() {

@@ -1,6 +1,7 @@
 //! Programs in other languages as nodes.
 
 mod bounds;
+mod commands;
 mod containment;
 mod debugging;
 mod everyday;
