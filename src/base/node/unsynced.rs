@@ -71,7 +71,8 @@ pub enum ChangeKind {
 pub struct Loss {
     /// The [`PendingChange::path`] or the [`PendingFile::path`].
     pub path: String,
-    /// Tells apart changes of the same kind, or files, with this path: 0 is the latest, 1 the one before it.
+    /// Tells apart changes of the same kind, or files, with this path: 0 is the latest, 1 the one before it. A file that
+    /// has lost its name has at least 1.
     pub back: u32,
     /// The part.
     pub part: LostPart,
@@ -80,7 +81,7 @@ pub struct Loss {
 /// The part of a [`Loss`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LostPart {
-    /// A change is undone. On ext4, all later changes are lost with it.
+    /// A change is undone. Later ones may be lost with it: see [`Unsynced::effective`].
     Change(ChangeKind),
     /// The unsynced bytes from this offset on are lost, and the writes to them do not lengthen the file. With 0, no write
     /// survives.
@@ -113,6 +114,12 @@ pub struct PendingChange {
     pub new_path: Option<String>,
     /// See [`Loss::back`].
     pub back: u32,
+    /// The file or the directory that it created, linked, moved, removed or resized.
+    pub inode: u64,
+    /// Whether that is a directory. For an exchange: whether one of the two is.
+    pub is_directory: bool,
+    /// For a resize: the file's length before it and after it.
+    pub lengths: Option<(u64, u64)>,
 }
 
 /// A file with data that are not durable yet.
@@ -155,30 +162,48 @@ impl Unsynced {
     /// The change that a loss names, if it is pending.
     #[must_use]
     pub fn change_of(&self, loss: &Loss) -> Option<&PendingChange> {
-        self.changes.iter().find(|change| change.loss() == *loss)
+        self.changes.iter().find(|change| change.is_named_by(loss))
     }
 
     /// The file of which a loss names data, if it has unsynced data.
     #[must_use]
     pub fn file_of(&self, loss: &Loss) -> Option<&PendingFile> {
-        let is_data = !matches!(loss.part, LostPart::Change(_));
-        self.files.iter().find(|file| is_data && (&file.path, file.back) == (&loss.path, loss.back))
+        self.files.iter().find(|file| file.is_named_by(loss))
     }
 
-    /// The losses that take effect if these are listed: without those that name nothing unsynced, and with the changes that the
-    /// file system loses with them. The changes come first, in order.
+    /// The losses that take effect if these are listed: without those that name nothing unsynced, and with all that the file
+    /// system loses with them. The changes come first, in order.
+    ///
+    /// A lost resize takes the later ones of its file with it, and a lost move of a directory the later moves of directories. On
+    /// ext4 a lost change takes all later ones, and a lost truncation the data that were written behind it.
     #[must_use]
     pub fn effective(&self, listed: &[Loss]) -> Vec<Loss> {
-        let mut losses = Vec::new();
-        for loss in self.changes.iter().map(PendingChange::loss) {
-            let follows = self.file_system == FileSystem::Ext4 && !losses.is_empty();
-            if follows || listed.contains(&loss) {
-                losses.push(loss);
+        let is_ext4 = self.file_system == FileSystem::Ext4;
+        let mut lost: Vec<&PendingChange> = Vec::new();
+        for change in &self.changes {
+            if lost.iter().any(|earlier| is_ext4 || change.depends_on(earlier))
+                || listed.iter().any(|loss| change.is_named_by(loss))
+            {
+                lost.push(change);
             }
         }
+        let mut losses: Vec<Loss> = lost.iter().map(|change| change.loss()).collect();
         let takes_effect =
             |loss: &&Loss| self.file_of(loss).is_some_and(|file| file.loses(&loss.part));
         losses.extend(listed.iter().filter(takes_effect).cloned());
+        for file in self.files.iter().filter(|_| is_ext4) {
+            let resizes =
+                lost.iter().filter(|it| it.inode == file.inode).filter_map(|it| it.lengths);
+            let Some(end) = resizes.filter(|(old, new)| new < old).map(|(_, new)| new).min() else {
+                continue;
+            };
+            let covers = |loss: &Loss| {
+                matches!(loss.part, LostPart::Tail(from) if from <= end) && file.is_named_by(loss)
+            };
+            if file.loses(&LostPart::Tail(end)) && !losses.iter().any(covers) {
+                losses.push(file.loss(LostPart::Tail(end)));
+            }
+        }
         losses
     }
 
@@ -196,6 +221,21 @@ impl PendingChange {
     pub fn loss(&self) -> Loss {
         Loss { path: self.path.clone(), back: self.back, part: LostPart::Change(self.kind) }
     }
+
+    /// Whether this is its loss.
+    #[must_use]
+    pub fn is_named_by(&self, loss: &Loss) -> bool {
+        loss.part == LostPart::Change(self.kind)
+            && (loss.back, &loss.path) == (self.back, &self.path)
+    }
+
+    /// Whether every file system loses it together with this earlier change.
+    fn depends_on(&self, earlier: &Self) -> bool {
+        let moves_directory = |change: &Self| change.is_directory && change.new_path.is_some();
+        let are_resizes = self.kind == ChangeKind::Resize && earlier.kind == ChangeKind::Resize;
+        (are_resizes && self.inode == earlier.inode)
+            || (moves_directory(self) && moves_directory(earlier))
+    }
 }
 
 impl PendingFile {
@@ -204,6 +244,13 @@ impl PendingFile {
     pub fn loss(&self, part: LostPart) -> Loss {
         assert!(!matches!(part, LostPart::Change(_)), "a file loses data");
         Loss { path: self.path.clone(), back: self.back, part }
+    }
+
+    /// Whether this is a loss of its data.
+    #[must_use]
+    pub fn is_named_by(&self, loss: &Loss) -> bool {
+        !matches!(loss.part, LostPart::Change(_))
+            && (loss.back, &loss.path) == (self.back, &self.path)
     }
 
     /// Whether this part has an unsynced byte.

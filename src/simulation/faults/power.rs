@@ -62,7 +62,7 @@ impl Simulation {
             self.observer.count_mark(RECOVERY_INTERRUPTED);
         }
         if let Some(loss) = loss {
-            self.record_loss(cause, node, loss);
+            self.record_loss(cause, node, &loss);
         }
         true
     }
@@ -76,10 +76,10 @@ impl Simulation {
         let machine = &mut self.machines[node.index()];
         machine.needs_boot = true;
         let loss = machine.disk.power_failure(machine.interruption(self.now));
-        self.record_loss(self.cause, node, loss);
+        self.record_loss(self.cause, node, &loss);
     }
 
-    fn record_loss(&mut self, cause: u64, node: NodeId, loss: PowerLoss) {
+    fn record_loss(&mut self, cause: u64, node: NodeId, loss: &PowerLoss) {
         let fact = Fact::DiskLost {
             lost: loss.lost_sectors,
             survived: loss.survived_sectors,

@@ -47,15 +47,19 @@
 
 mod background;
 mod crash;
+mod differences;
 mod driver;
 mod faults;
 mod file;
 mod inodes;
+mod journal;
+mod power;
 mod sectors;
+mod shapes;
+mod syncs;
 mod sparse;
 mod tree;
 mod undo_log;
-mod unsynced;
 
 #[cfg(test)]
 mod tests;
@@ -63,18 +67,19 @@ mod tests;
 use std::collections::VecDeque;
 
 use elara_base::node::disk::{DiskError, DiskTicket, FileId};
+use elara_base::node::unsynced::{AddedSync, CallEffect, Loss, Unsynced};
 use elara_base::primitives::random::{Probability, Stream, scaled};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use serde::Serialize;
 
-use crate::world::disk::background::{BackgroundSync, SyncOutcome};
+use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::faults::{DiskFaults, InitialDamage};
-use crate::world::disk::file::{SectorFate, min_some};
+use crate::world::disk::journal::Journal;
 use crate::world::disk::sectors::Sector;
 use crate::world::disk::tree::{FileTree, InodeId};
 pub use crate::world::disk::undo_log::Interruption;
-use crate::world::disk::undo_log::{BufferPool, Undo, UndoLog};
+use crate::world::disk::undo_log::{BufferPool, UndoLog};
 use crate::world::fault::DiskFault;
 use crate::world::options::DiskOptions;
 
@@ -105,8 +110,8 @@ impl DiskStatistics {
     }
 }
 
-/// The effect of a power failure on the unsynced sectors of a disk.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The effect of a power failure on a disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PowerLoss {
     /// Sectors with the content of their last sync.
     pub lost_sectors: u64,
@@ -116,18 +121,14 @@ pub struct PowerLoss {
     pub torn_sectors: u64,
     /// Whether some of the lost data had been reported as durable by a lying sync.
     pub was_reported_durable: bool,
+    /// All that it could have lost.
+    pub unsynced: Unsynced,
+    /// The parts of that which it has lost: the [effective](Unsynced::effective) losses.
+    pub losses: Vec<Loss>,
 }
 
 impl PowerLoss {
-    const fn count(&mut self, fate: SectorFate) {
-        match fate {
-            SectorFate::Lost => self.lost_sectors += 1,
-            SectorFate::Survived => self.survived_sectors += 1,
-            SectorFate::Torn(_) => self.torn_sectors += 1,
-        }
-    }
-
-    const fn add(&mut self, other: Self) {
+    const fn add(&mut self, other: &Self) {
         self.lost_sectors += other.lost_sectors;
         self.survived_sectors += other.survived_sectors;
         self.torn_sectors += other.torn_sectors;
@@ -146,6 +147,12 @@ pub struct SimulatedDisk {
     /// The number of operations that have drawn from `fault_stream`.
     operations: u64,
     tree: FileTree,
+    journal: Journal,
+    /// The start of the last operation that cannot be undone.
+    settled_at: Instant,
+    /// The last effect of a call.
+    effect: CallEffect,
+    added_sync: Option<AddedSync>,
     open: SortedMap<FileId, InodeId>,
     next_file: u32,
     undo_log: UndoLog,
@@ -186,6 +193,10 @@ impl SimulatedDisk {
             power_stream,
             operations: 0,
             tree: FileTree::default(),
+            journal: Journal::default(),
+            settled_at: Instant::ZERO,
+            effect: CallEffect::default(),
+            added_sync: None,
             open: SortedMap::new(),
             next_file: 0,
             undo_log: UndoLog::default(),
@@ -212,6 +223,12 @@ impl SimulatedDisk {
     #[must_use]
     pub const fn statistics(&self) -> DiskStatistics {
         self.statistics
+    }
+
+    /// A digest of all that a program could see: names, inode numbers, attributes and bytes. Holes cost no time.
+    #[must_use]
+    pub fn digest(&self) -> u64 {
+        self.tree.digest()
     }
 
     /// Starts the node's next handler: the last handler's operations are final now, and queued faults begin and end.
@@ -272,7 +289,13 @@ impl SimulatedDisk {
 
     /// Makes the logged operations final, and applies the queued faults.
     fn commit(&mut self) {
+        if let Some(last) = self.undo_log.records.last() {
+            self.settled_at = last.began;
+        }
         self.undo_log.clear(&mut self.buffers);
+        if self.has_journal() {
+            self.settle_journal(self.settled_at);
+        }
         if self.tree.needs_garbage_collection() {
             self.collect_garbage();
         }
@@ -288,47 +311,6 @@ impl SimulatedDisk {
         assert!(self.undo_log.records.is_empty(), "the undo log refers to no freed file");
         let syncing = self.background_syncs.iter().map(|background| background.file);
         self.tree.collect_garbage(self.open.values().copied().chain(syncing));
-    }
-
-    /// Completes the background syncs that end by `now`, in order.
-    #[inline]
-    fn complete_syncs_until(&mut self, now: Instant) {
-        while self.background_syncs.front().is_some_and(|background| background.ended <= now) {
-            self.complete_next_sync();
-        }
-    }
-
-    fn complete_next_sync(&mut self) {
-        let Some(background) = self.background_syncs.pop_front() else { return };
-        let BackgroundSync { ticket, file, ended, outcome, ref capture, .. } = background;
-        let spare = self.buffers.unsynced();
-        let content = self.tree.file_mut(file);
-        let old = match outcome {
-            SyncOutcome::Durable => {
-                let later = self.background_syncs.iter().filter(|later| later.file == file);
-                content.finish_background_sync(capture, &later.map(|later| &later.capture), spare)
-            }
-            SyncOutcome::Failed => content.fail_background_sync(capture, spare),
-            // Nothing was dirty, so the sync made no false promise.
-            SyncOutcome::Lied if capture.is_empty() => content.unsynced().clone(),
-            SyncOutcome::Lied => content.lying_sync(),
-        };
-        if outcome != SyncOutcome::Durable {
-            // This sync did not make the truncation durable, so the next sync of the file must. It may be running already.
-            match self.background_syncs.iter_mut().find(|next| next.file == file) {
-                Some(next) => {
-                    next.capture.truncated_to =
-                        min_some(next.capture.truncated_to, capture.truncated_to);
-                }
-                None => content.requeue_truncation(capture.truncated_to),
-            }
-        }
-        if outcome == SyncOutcome::Failed {
-            self.failed_tickets.push(ticket.number);
-        }
-        self.sync_results.push((ticket, outcome.result()));
-        self.undo_log.completed.push((background, old));
-        self.undo_log.push(ended, ended, Undo::Completed);
     }
 
     /// Flips bits and makes sectors unreadable, at random positions on the platter.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use elara_base::node::unsynced::FileSystem;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::Probability;
 
@@ -99,7 +100,9 @@ pub struct DiskOptions {
     pub nanos_per_kib: u64,
     /// The capacity in bytes; `None`: no limit.
     pub capacity: Option<u64>,
-    /// The probability that an unsynced sector survives a power failure.
+    /// The rules by which a power failure loses unsynced changes.
+    pub file_system: FileSystem,
+    /// The chance of each coin that decides in favour of something unsynced. With 0 nothing survives, and with 1 all.
     pub survival: Probability,
     /// The probability that a power failure tears one of the sectors being written.
     pub tearing: Probability,
@@ -112,6 +115,7 @@ impl Default for DiskOptions {
             sync: Distribution::default(),
             nanos_per_kib: 0,
             capacity: None,
+            file_system: FileSystem::Posix,
             survival: Probability::per_million(500_000),
             tearing: Probability::per_million(500_000),
         }

@@ -332,7 +332,7 @@ fn machine() -> BoxedStrategy<(DiskOptions, ClockOptions, CpuOptions)> {
             probability(),
         )
             .prop_map(|(access, sync, nanos_per_kib, capacity, survival, tearing)| {
-                DiskOptions { access, sync, nanos_per_kib, capacity, survival, tearing }
+                DiskOptions { access, sync, nanos_per_kib, capacity, survival, tearing, ..DiskOptions::default() }
             });
     let clock =
         (any::<i32>(), any::<i32>(), -500_000_i64..=0, 0_i64..=500_000, of(span()), any::<bool>())

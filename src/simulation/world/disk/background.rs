@@ -3,8 +3,8 @@
 use elara_base::node::disk::{DiskError, DiskTicket};
 use elara_base::primitives::time::Instant;
 
+use crate::world::disk::differences::Capture;
 use crate::world::disk::tree::InodeId;
-use crate::world::disk::unsynced::Capture;
 
 /// The outcome of a blocking or background sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +30,8 @@ pub struct BackgroundSync {
     pub ticket: DiskTicket,
     pub file: InodeId,
     pub called_at: Instant,
-    /// The number of the call, from 1.
-    pub call: u64,
+    /// Whether it commits the journal, up to its call.
+    pub commits: bool,
     /// When the device started it.
     pub began: Instant,
     pub ended: Instant,

@@ -1,14 +1,16 @@
 //! The disk operations that a node can call: their costs, their faults, and their undo records.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use elara_base::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
 use elara_base::node::inodes::{FILE_BYTES_MAX, InodeDriver};
+use elara_base::node::unsynced::{CallEffect, ChangeKind};
 use elara_base::primitives::random::{Draws, scaled};
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::SimulatedDisk;
-use crate::world::disk::background::{BackgroundSync, SyncOutcome};
+use crate::world::disk::differences::CallStamp;
 use crate::world::disk::faults::OperationDraws;
 use crate::world::disk::sectors::{SECTOR_BYTES, Sector};
 use crate::world::disk::tree::{DirectoryChange, FileTree, InodeId};
@@ -22,7 +24,7 @@ pub(super) struct DiskCall {
 }
 
 impl DiskCall {
-    const fn fault_draws(&self) -> OperationDraws {
+    pub const fn fault_draws(&self) -> OperationDraws {
         OperationDraws::new(self.draws[1])
     }
 
@@ -44,7 +46,7 @@ const fn fail_at_once<T>(error: DiskError) -> TimedResult<T> {
 
 impl DiskDriver for SimulatedDisk {
     fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId> {
-        self.undo_log.calls += 1;
+        self.count_call(now);
         let call = self.begin_cache_call(now, 0);
         let result = self.try_open(&call, path, mode);
         call.timed(now, result)
@@ -59,8 +61,13 @@ impl DiskDriver for SimulatedDisk {
         self.open.get(&file).map(describe).unwrap_or_default()
     }
 
-    fn len(&mut self, _now: Instant, file: FileId) -> TimedResult<u64> {
-        self.undo_log.calls += 1;
+    fn last_effect(&self) -> CallEffect {
+        let none = CallEffect { call: self.undo_log.calls, ..CallEffect::default() };
+        if self.effect.call == none.call { self.effect.clone() } else { none }
+    }
+
+    fn len(&mut self, now: Instant, file: FileId) -> TimedResult<u64> {
+        self.count_call(now);
         let len = |inode: &InodeId| self.tree.file(*inode).bytes().len() as u64;
         let result = self.open.get(&file).map(len).ok_or(DiskError::NotFound);
         TimedResult { result, took: Duration::ZERO }
@@ -73,7 +80,7 @@ impl DiskDriver for SimulatedDisk {
         offset: u64,
         buffer: &mut [u8],
     ) -> TimedResult<usize> {
-        self.undo_log.calls += 1;
+        self.count_call(now);
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
         let len = self.tree.file(inode).bytes().len();
         let start = len.min(usize::try_from(offset).unwrap_or(len));
@@ -88,7 +95,7 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn write(&mut self, now: Instant, file: FileId, offset: u64, bytes: &[u8]) -> TimedResult<()> {
-        self.undo_log.calls += 1;
+        self.count_call(now);
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
         let call = self.begin_cache_call(now, bytes.len());
         let result = self.try_write(&call, inode, offset, bytes);
@@ -96,7 +103,7 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn append(&mut self, now: Instant, file: FileId, bytes: &[u8]) -> TimedResult<u64> {
-        self.undo_log.calls += 1;
+        self.count_call(now);
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
         let call = self.begin_cache_call(now, bytes.len());
         let end = self.tree.file(inode).bytes().len() as u64;
@@ -105,7 +112,7 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn set_len(&mut self, now: Instant, file: FileId, len: u64) -> TimedResult<()> {
-        self.undo_log.calls += 1;
+        self.count_call(now);
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
         let call = self.begin_cache_call(now, 0);
         let result = self.try_set_len(&call, inode, len);
@@ -113,49 +120,13 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn sync(&mut self, now: Instant, file: FileId) -> TimedResult<()> {
-        self.undo_log.calls += 1;
+        self.count_call(now);
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
-        let call = self.begin_blocking_sync(now, Some(inode));
-        let outcome = self.faults.sync_outcome(call.fault_draws());
-        let spare = self.buffers.unsynced();
-        let content = self.tree.file_mut(inode);
-        let old = match outcome {
-            SyncOutcome::Durable => content.sync(spare),
-            SyncOutcome::Failed => content.fail_sync(spare),
-            SyncOutcome::Lied => content.lying_sync(),
-        };
-        self.statistics.syncs += 1;
-        self.undo_log.push(call.began, call.ended, Undo::Sync(inode, old));
-        call.timed(now, outcome.result())
+        self.sync_file(now, inode)
     }
 
     fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant) {
-        self.undo_log.calls += 1;
-        let ticket = DiskTicket::new(self.next_ticket);
-        self.next_ticket += 1;
-        let Some(&file) = self.open.get(&file) else {
-            self.sync_results.push((ticket, Err(DiskError::NotFound)));
-            return (ticket, now);
-        };
-        self.complete_syncs_until(now);
-        let capture = self.tree.file_mut(file).capture(self.buffers.capture());
-        let sync = self.occupy_device(now, capture.sectors.len());
-        let outcome = self.faults.sync_outcome(sync.fault_draws());
-        let DiskCall { began, ended, .. } = sync;
-        let call = self.undo_log.calls;
-        self.background_syncs.push_back(BackgroundSync {
-            ticket,
-            file,
-            called_at: now,
-            call,
-            began,
-            ended,
-            outcome,
-            capture,
-        });
-        self.statistics.syncs += 1;
-        self.undo_log.push(now, now, Undo::StartSync);
-        (ticket, ended)
+        self.start_background_sync(now, file, None)
     }
 
     fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()> {
@@ -171,14 +142,14 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn create_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
-        self.undo_log.calls += 1;
+        self.count_call(now);
         let call = self.begin_cache_call(now, 0);
         let result = self.try_create_directory(&call, path);
         call.timed(now, result)
     }
 
     fn list(&mut self, now: Instant, path: &str) -> TimedResult<Vec<String>> {
-        self.undo_log.calls += 1;
+        self.count_call(now);
         let call = self.begin_cache_call(now, 0);
         let result = self.tree.find_directory(path).and_then(|directory| {
             if self.faults.fails_read(call.fault_draws()) {
@@ -190,21 +161,11 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn sync_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
-        self.undo_log.calls += 1;
-        let directory = match self.tree.find_directory(path) {
-            Ok(directory) => directory,
-            Err(error) => return fail_at_once(error),
-        };
-        let call = self.begin_blocking_sync(now, None);
-        let outcome = self.faults.sync_outcome(call.fault_draws());
-        let undo = Undo::SyncDirectory(match outcome {
-            SyncOutcome::Durable => Some(self.tree.sync(directory)),
-            SyncOutcome::Lied => Some(self.tree.lying_sync(directory)),
-            SyncOutcome::Failed => None,
-        });
-        self.statistics.syncs += 1;
-        self.undo_log.push(call.began, call.ended, undo);
-        call.timed(now, outcome.result())
+        self.count_call(now);
+        match self.tree.find_directory(path) {
+            Ok(directory) => self.sync_names(now, directory),
+            Err(error) => fail_at_once(error),
+        }
     }
 
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()> {
@@ -225,19 +186,49 @@ impl DiskDriver for SimulatedDisk {
 }
 
 impl SimulatedDisk {
+    /// Begins a call. An added sync is made only now, so that it cannot come between a new name and its attributes.
+    #[inline]
+    pub(super) fn count_call(&mut self, now: Instant) {
+        if self.added_sync.is_some() {
+            self.make_added_sync(now);
+        }
+        self.undo_log.calls += 1;
+    }
+
+    const fn stamp(&self, call: &DiskCall) -> CallStamp {
+        CallStamp { call: self.undo_log.calls, began: call.began }
+    }
+
+    pub(super) const fn note_effect(
+        &mut self,
+        inode: InodeId,
+        change: Option<ChangeKind>,
+        bytes: Range<u64>,
+    ) {
+        self.effect =
+            CallEffect { call: self.undo_log.calls, inode: Some(inode.number()), change, bytes };
+    }
+
+    /// Records the change of names that this call has just made.
+    pub(super) fn record_change(&mut self, call: &DiskCall) {
+        let (kind, inode) = self.tree.stamp_last(self.stamp(call));
+        self.note_effect(inode, Some(kind), 0..0);
+        self.undo_log.push(call.began, call.ended, Undo::Name);
+    }
+
     /// A call that changes existing names. Its plan is `None` if nothing has to change.
     pub(super) fn change_names(
         &mut self,
         now: Instant,
         plan: impl FnOnce(&FileTree) -> Result<Option<DirectoryChange>, DiskError>,
     ) -> TimedResult<()> {
-        self.undo_log.calls += 1;
+        self.count_call(now);
         let call = self.begin_cache_call(now, 0);
         let result = plan(&self.tree).and_then(|change| {
             self.check_can_change_names(&call)?;
             if let Some(change) = change {
                 self.tree.apply(change);
-                self.undo_log.push(call.began, call.ended, Undo::Name);
+                self.record_change(&call);
             }
             Ok(())
         });
@@ -252,14 +243,7 @@ impl SimulatedDisk {
         DiskCall { began: now, ended: self.faults.end_time(now, took), draws }
     }
 
-    /// Starts a sync when the device is free: all earlier syncs have ended by then.
-    fn begin_blocking_sync(&mut self, now: Instant, file: Option<InodeId>) -> DiskCall {
-        self.complete_syncs_until(now.max(self.device_free_at));
-        let dirty = file.map_or(0, |file| self.tree.file(file).unsynced().sectors.len());
-        self.occupy_device(now, dirty)
-    }
-
-    fn occupy_device(&mut self, now: Instant, sectors: usize) -> DiskCall {
+    pub(super) fn occupy_device(&mut self, now: Instant, sectors: usize) -> DiskCall {
         let draws = self.next_draws();
         let began = now.max(self.device_free_at);
         let took = self.options.sync.sample(draws[0]) + self.transfer_time(sectors * SECTOR_BYTES);
@@ -298,7 +282,7 @@ impl SimulatedDisk {
             (None, _) => {
                 self.check_can_create(call)?;
                 let inode = self.tree.create_file(location);
-                self.undo_log.push(call.began, call.ended, Undo::Name);
+                self.record_change(call);
                 inode
             }
         };
@@ -316,7 +300,7 @@ impl SimulatedDisk {
         let location = self.tree.locate_unused(path)?;
         self.check_can_create(call)?;
         self.tree.create_directory(location);
-        self.undo_log.push(call.began, call.ended, Undo::Name);
+        self.record_change(call);
         Ok(())
     }
 
@@ -343,6 +327,7 @@ impl SimulatedDisk {
             return Ok(());
         }
         let end = offset.saturating_add(bytes.len() as u64);
+        self.note_effect(file, None, offset..end);
         let max_end = self.max_len(file, end);
         let fits = bytes.len().min(usize::try_from(max_end.saturating_sub(offset)).unwrap_or(0));
         let fits = fits.min(self.tree.file(file).bytes().room_at(offset as usize));
@@ -376,12 +361,13 @@ impl SimulatedDisk {
     }
 
     fn write_to_cache(&mut self, call: &DiskCall, file: InodeId, offset: usize, bytes: &[u8]) {
+        self.write_back_if_old(call.began, file);
         let mut target = offset;
         if self.faults.misdirects(call.fault_draws()) {
             target = self.misdirect(call, file, offset, bytes.len());
         }
-        let content = self.tree.file_mut(file);
-        let edit = content.write(target, bytes, &mut self.undo_log.saved);
+        let stamp = self.stamp(call);
+        let edit = self.tree.file_mut(file).write(stamp, target, bytes, &mut self.undo_log.saved);
         self.undo_log.push(call.began, call.ended, Undo::Edit(file, edit));
         self.statistics.writes += 1;
         self.statistics.bytes += bytes.len() as u64;
@@ -389,11 +375,15 @@ impl SimulatedDisk {
 
     /// Picks another sector of the same file for a write. The file still grows as for the intended write.
     fn misdirect(&mut self, call: &DiskCall, file: InodeId, offset: usize, len: usize) -> usize {
+        let stamp = self.stamp(call);
         let content = self.tree.file_mut(file);
         let file_len = content.bytes().len();
         if file_len < offset + len {
-            let edit =
-                content.allocate(offset.max(file_len)..offset + len, &mut self.undo_log.saved);
+            let edit = content.allocate(
+                stamp,
+                offset.max(file_len)..offset + len,
+                &mut self.undo_log.saved,
+            );
             self.undo_log.push(call.began, call.ended, Undo::Edit(file, edit));
         }
         let sectors = Sector::containing((offset + len).max(file_len) - 1).0 as usize + 1;
@@ -411,9 +401,12 @@ impl SimulatedDisk {
         if self.max_len(file, len) < len {
             return Err(DiskError::Full);
         }
-        let content = self.tree.file_mut(file);
-        if content.bytes().len() as u64 != len {
-            let edit = content.set_len(len as usize, &mut self.undo_log.saved);
+        if self.tree.file(file).bytes().len() as u64 != len {
+            self.write_back_if_old(call.began, file);
+            self.note_effect(file, Some(ChangeKind::Resize), len..len);
+            let stamp = self.stamp(call);
+            let edit =
+                self.tree.file_mut(file).set_len(stamp, len as usize, &mut self.undo_log.saved);
             self.undo_log.push(call.began, call.ended, Undo::Edit(file, edit));
         }
         Ok(())

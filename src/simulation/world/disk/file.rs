@@ -13,32 +13,22 @@
 //! After a truncation, the removed sectors stay listed, beyond the end of the cache, until the truncation is synced.
 
 mod edit;
+mod loss;
 
 use std::mem;
+use std::ops::Range;
 
-use crate::world::disk::PowerLoss;
+use crate::world::disk::differences::{Capture, Differences, cut_by};
 pub use crate::world::disk::file::edit::{FileEdit, Overwritten};
-use crate::world::disk::sectors::{SECTOR_BYTES, Sector, SectorState};
+use crate::world::disk::sectors::{Sector, SectorState};
 use crate::world::disk::sparse::SparseBytes;
-use crate::world::disk::unsynced::{Capture, Unsynced};
 
 #[derive(Clone, Debug, Default)]
 pub struct FileContent {
     bytes: SparseBytes,
-    unsynced: Unsynced,
+    unsynced: Differences,
     /// Sectors that are unreadable until they are written again, in order.
     unreadable: Vec<Sector>,
-}
-
-/// The effect of a power failure on an unsynced sector.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SectorFate {
-    /// The sector keeps its old content.
-    Lost,
-    /// The sector gets the content of the cache.
-    Survived,
-    /// This many bytes are from the cache, and the rest from the platter.
-    Torn(usize),
 }
 
 impl FileContent {
@@ -56,7 +46,7 @@ impl FileContent {
     }
 
     /// The differences between the platter and the cache.
-    pub const fn unsynced(&self) -> &Unsynced {
+    pub const fn unsynced(&self) -> &Differences {
         &self.unsynced
     }
 
@@ -65,15 +55,13 @@ impl FileContent {
         !self.unreadable.iter().any(|sector| sector.start() < end && start < sector.end())
     }
 
-    /// Makes the dirty sectors durable. Returns the previous differences. `spare` is an old buffer to reuse.
-    pub fn sync(&mut self, mut spare: Unsynced) -> Unsynced {
-        spare.sectors.clear();
-        spare.platter_len = self.synced_len();
-        spare.truncated_to = None;
-        let old = mem::replace(&mut self.unsynced, spare);
+    /// Makes the dirty sectors and the resizes durable. Returns the previous differences. `spare` is an old buffer to reuse.
+    pub fn sync(&mut self, spare: Differences) -> Differences {
+        let len = self.synced_len(self.dirty().next_back());
+        let old = self.begin_anew(spare, len);
         for entry in old.sectors.entries() {
             if entry.state == SectorState::Abandoned && entry.sector.start() < self.bytes.len() {
-                let image = old.sectors.bytes_of(entry);
+                let image = entry.sector.before(old.sectors.bytes_of(entry), cut_by(&old.history));
                 self.unsynced.sectors.push(entry.sector, SectorState::Abandoned, image);
             }
         }
@@ -81,46 +69,63 @@ impl FileContent {
         old
     }
 
+    /// Replaces the differences by empty ones, and returns them.
+    fn begin_anew(&mut self, mut spare: Differences, platter_len: usize) -> Differences {
+        spare.sectors.clear();
+        spare.history.clear();
+        spare.platter_len = platter_len;
+        spare.is_reported_durable = self.unsynced.is_reported_durable;
+        mem::replace(&mut self.unsynced, spare)
+    }
+
     /// Keeps the flag of an earlier lying sync if abandoned sectors remain: no sync will write those.
-    fn carry_over_reported_durable(&mut self, old: &Unsynced) {
+    fn carry_over_reported_durable(&mut self, old: &Differences) {
         let mut remaining = self.unsynced.sectors.entries().iter();
         let is_abandoned = remaining.any(|entry| entry.state == SectorState::Abandoned);
         self.unsynced.is_reported_durable = old.is_reported_durable && is_abandoned;
     }
 
+    /// Makes nothing durable. Returns the previous differences.
+    pub fn skip_sync(&self, mut spare: Differences) -> Differences {
+        spare.copy_from(&self.unsynced);
+        spare
+    }
+
     /// Makes nothing durable, though the sync reports success. Returns the previous differences.
-    pub fn lying_sync(&mut self) -> Unsynced {
-        let old = self.unsynced.clone();
-        self.unsynced.is_reported_durable |= old.sectors.len() > 0 || old.truncated_to.is_some();
+    pub fn lying_sync(&mut self, spare: Differences) -> Differences {
+        let old = self.skip_sync(spare);
+        self.unsynced.is_reported_durable |= old.sectors.len() > 0 || !old.history.is_empty();
         old
     }
 
     /// Abandons the dirty sectors after a failed sync, as Linux does: the cache keeps them, but no later sync writes them.
     /// Returns the previous differences.
-    pub fn fail_sync(&mut self, spare: Unsynced) -> Unsynced {
-        self.abandon_sectors(spare, |_, _| true)
+    pub fn fail_sync(&mut self, spare: Differences) -> Differences {
+        let old = self.abandon_sectors(spare, |_, _| true);
+        self.unsynced.history.extend(old.history.iter().filter(|edit| edit.is_resize()).cloned());
+        old
     }
 
     /// Like [`fail_sync`](Self::fail_sync), but sectors that were written again since the capture stay dirty.
-    pub fn fail_background_sync(&mut self, capture: &Capture, spare: Unsynced) -> Unsynced {
-        self.abandon_sectors(spare, |sector, cached| {
+    pub fn fail_background_sync(&mut self, capture: &Capture, spare: Differences) -> Differences {
+        let old = self.abandon_sectors(spare, |sector, cached| {
             capture
                 .sectors
                 .find(sector)
                 .is_some_and(|entry| capture.sectors.bytes_of(entry) == cached)
-        })
+        });
+        let (earlier, later) = old.history_around(capture.call);
+        let remaining = earlier.iter().filter(|edit| edit.is_resize() || !capture.covers(edit));
+        self.unsynced.history.extend(remaining.chain(later).cloned());
+        old
     }
 
     fn abandon_sectors(
         &mut self,
-        mut spare: Unsynced,
+        spare: Differences,
         is_abandoned: impl Fn(Sector, &[u8]) -> bool,
-    ) -> Unsynced {
-        spare.sectors.clear();
-        spare.platter_len = self.unsynced.platter_len;
-        spare.truncated_to = self.unsynced.truncated_to;
-        spare.is_reported_durable = self.unsynced.is_reported_durable;
-        let old = mem::replace(&mut self.unsynced, spare);
+    ) -> Differences {
+        let old = self.begin_anew(spare, self.unsynced.platter_len);
         for entry in old.sectors.entries() {
             let cached = self.bytes.sector(entry.sector);
             let state = if is_abandoned(entry.sector, cached) {
@@ -133,25 +138,21 @@ impl FileContent {
         old
     }
 
-    /// Captures the data that a background sync writes if it starts now, including a truncation.
-    pub fn capture(&mut self, mut spare: Capture) -> Capture {
+    /// Captures the data that a background sync of these bytes writes if this call starts it.
+    pub fn capture(&self, call: u64, range: Range<usize>, mut spare: Capture) -> Capture {
         spare.sectors.clear();
-        spare.platter_len = self.synced_len();
-        spare.truncated_to = self.unsynced.truncated_to.take();
-        for sector in self.dirty() {
+        let is_in_range =
+            |sector: &Sector| range.start < sector.end() && sector.start() < range.end;
+        for sector in self.dirty().filter(is_in_range) {
             spare.sectors.push(sector, SectorState::Dirty, self.bytes.sector(sector));
         }
-        spare
+        let platter_len = self.synced_len(spare.sectors.entries().last().map(|last| last.sector));
+        Capture { sectors: spare.sectors, platter_len, call, range }
     }
 
-    /// Marks a captured truncation as unsynced again, because its sync failed or lied.
-    pub fn requeue_truncation(&mut self, truncated_to: Option<usize>) {
-        self.unsynced.truncated_to = min_some(self.unsynced.truncated_to, truncated_to);
-    }
-
-    /// Restores the truncation when the start of a background sync is undone.
-    pub const fn set_truncation(&mut self, truncated_to: Option<usize>) {
-        self.unsynced.truncated_to = truncated_to;
+    /// Whether no edit before this capture is left for its sync: there was none, or another sync has come first.
+    pub fn is_obsolete(&self, capture: &Capture) -> bool {
+        self.unsynced.history.first().is_none_or(|first| first.stamp.call > capture.call)
     }
 
     /// Writes a capture to the platter. `later` are the captures of this file that are still to be written. Returns the previous
@@ -160,35 +161,30 @@ impl FileContent {
         &mut self,
         capture: &Capture,
         later: &(impl Iterator<Item = &'a Capture> + Clone),
-        mut spare: Unsynced,
-    ) -> Unsynced {
-        spare.sectors.clear();
-        spare.platter_len = capture.platter_len;
-        spare.truncated_to = self.unsynced.truncated_to;
-        let old = mem::replace(&mut self.unsynced, spare);
+        spare: Differences,
+    ) -> Differences {
+        // An earlier sync of another range may have lengthened the file since the capture.
+        let resized_len = self.unsynced.resized_len(self.unsynced.history_around(capture.call).0);
+        let old = self.begin_anew(spare, capture.platter_len.max(resized_len));
+        let (synced, newer) = old.history_around(capture.call);
+        let remaining = synced.iter().filter(|edit| !capture.covers(edit));
+        self.unsynced.history.extend(remaining.chain(newer).cloned());
+        let (cut, later) = (cut_by(synced), (cut_by(newer), later));
         let mut captured = capture.sectors.entries().iter().peekable();
         for entry in old.sectors.entries() {
             while let Some(early) = captured.next_if(|early| early.sector < entry.sector) {
-                self.write_to_platter(early.sector, capture.sectors.bytes_of(early), later.clone());
+                self.write_to_platter(early.sector, capture.sectors.bytes_of(early), later);
             }
             let found = captured.next_if(|found| found.sector == entry.sector);
-            let image = old.sectors.bytes_of(entry);
-            match (found, entry.state) {
-                (Some(found), SectorState::Dirty) => {
-                    let content = capture.sectors.bytes_of(found);
-                    self.write_to_platter(entry.sector, content, later.clone());
-                }
-                (None, SectorState::Dirty) => {
-                    // The capture may have had a hole here, behind its truncation.
-                    let end = capture.truncated_to.unwrap_or(usize::MAX);
-                    let len = image.len().min(end.saturating_sub(entry.sector.start()));
-                    self.keep_on_platter(entry.sector, SectorState::Dirty, &image[..len]);
-                }
-                (_, state) => self.keep_on_platter(entry.sector, state, image),
+            if let (Some(found), SectorState::Dirty) = (found, entry.state) {
+                self.write_to_platter(entry.sector, capture.sectors.bytes_of(found), later);
+            } else {
+                let image = entry.sector.before(old.sectors.bytes_of(entry), cut);
+                self.keep_on_platter(entry.sector, entry.state, image);
             }
         }
         for late in captured {
-            self.write_to_platter(late.sector, capture.sectors.bytes_of(late), later.clone());
+            self.write_to_platter(late.sector, capture.sectors.bytes_of(late), later);
         }
         self.carry_over_reported_durable(&old);
         old
@@ -200,12 +196,12 @@ impl FileContent {
         &mut self,
         sector: Sector,
         content: &[u8],
-        mut later: impl Iterator<Item = &'a Capture>,
+        (later_cut, later): (usize, &(impl Iterator<Item = &'a Capture> + Clone)),
     ) {
         let end = sector.start() + content.len();
         let is_clean = self.bytes.sector(sector) == content
-            && self.unsynced.truncated_to.is_none_or(|truncated_to| end <= truncated_to)
-            && later.all(|later| later.leaves_unchanged(sector, content));
+            && end <= later_cut
+            && later.clone().all(|later| later.leaves_unchanged(sector, content));
         if !is_clean {
             self.unsynced.sectors.push(sector, SectorState::Dirty, content);
         }
@@ -220,16 +216,28 @@ impl FileContent {
     }
 
     /// Undoes a sync, given the differences that it returned. Returns a buffer to reuse.
-    pub const fn undo_sync(&mut self, old: Unsynced) -> Unsynced {
+    pub const fn undo_sync(&mut self, old: Differences) -> Differences {
         mem::replace(&mut self.unsynced, old)
     }
 
-    /// The platter's length after a sync: the end of the last written sector.
-    fn synced_len(&self) -> usize {
-        let Unsynced { platter_len, truncated_to, .. } = &self.unsynced;
-        let retained = (*platter_len).min(truncated_to.unwrap_or(usize::MAX)).min(self.bytes.len());
-        let written = self.dirty().next_back();
-        retained.max(written.map_or(0, |sector| sector.end().min(self.bytes.len())))
+    /// The platter's length after a sync that writes sectors up to this one.
+    fn synced_len(&self, last: Option<Sector>) -> usize {
+        let written = last.map_or(0, |sector| sector.end().min(self.bytes.len()));
+        if written == self.bytes.len() {
+            return written;
+        }
+        written.max(self.unsynced.resized_len(&self.unsynced.history))
+    }
+
+    /// Whether a sync of these sectors changes the inode too: they lengthen the file, or fill a hole.
+    pub fn allocates(&self, mut sectors: impl Iterator<Item = Sector>) -> bool {
+        let list = &self.unsynced.sectors;
+        let len = self.unsynced.resized_len(&self.unsynced.history);
+        let cut = cut_by(&self.unsynced.history);
+        sectors.any(|sector| {
+            let image = list.find(sector).map(|entry| sector.before(list.bytes_of(entry), cut));
+            len < sector.end().min(self.bytes.len()) || image.is_some_and(<[u8]>::is_empty)
+        })
     }
 
     /// The sectors that a sync would write now.
@@ -237,52 +245,6 @@ impl FileContent {
         let entries = self.unsynced.sectors.entries().iter();
         let dirty = entries.filter(|entry| entry.state == SectorState::Dirty);
         dirty.map(|entry| entry.sector).filter(|sector| sector.start() < self.bytes.len())
-    }
-
-    /// Drops the cache in a power failure. `fate` is called for each dirty sector, in order. `truncation` is the length of an
-    /// unsynced truncation, and whether it survives. The last surviving sector determines the length, and holes are zeros.
-    pub fn lose_cache(
-        &mut self,
-        truncation: Option<(usize, bool)>,
-        mut fate: impl FnMut(Sector) -> SectorFate,
-    ) -> PowerLoss {
-        let Unsynced { sectors, platter_len, is_reported_durable, .. } =
-            mem::take(&mut self.unsynced);
-        let truncated_to = truncation.filter(|(_, survives)| *survives).map(|(len, _)| len);
-        let cached_len = self.bytes.len();
-        let platter_len = platter_len.min(truncated_to.unwrap_or(usize::MAX));
-        let mut len = platter_len;
-        let mut loss = PowerLoss::default();
-        let mut has_lost = truncation.is_some() && truncated_to.is_none();
-        self.bytes.set_len(cached_len.max(platter_len), &mut Vec::new());
-        for entry in sectors.entries() {
-            let sector = entry.sector;
-            let is_cached = sector.start() < cached_len;
-            let sector_fate = match entry.state {
-                SectorState::Dirty if is_cached => fate(sector),
-                _ => SectorFate::Lost,
-            };
-            let new_bytes = match sector_fate {
-                SectorFate::Lost => 0,
-                SectorFate::Survived => SECTOR_BYTES,
-                SectorFate::Torn(new_bytes) => new_bytes,
-            };
-            if is_cached {
-                loss.count(sector_fate);
-                has_lost |= sector_fate != SectorFate::Survived;
-            }
-            if sector_fate != SectorFate::Lost {
-                len = len.max(sector.end().min(cached_len));
-            }
-            let image = sectors.bytes_of(entry);
-            let image = &image[..image.len().min(platter_len.saturating_sub(sector.start()))];
-            overlay(&mut self.bytes, sector, new_bytes, image);
-        }
-        self.bytes.set_len(len, &mut Vec::new());
-        self.unreadable.retain(|sector| sector.start() < len);
-        self.unsynced.platter_len = len;
-        loss.was_reported_durable = is_reported_durable && has_lost;
-        loss
     }
 
     /// The number of bytes on the platter that are not in a hole of the cache.
@@ -322,23 +284,5 @@ impl FileContent {
         if let Err(index) = self.unreadable.binary_search(&sector) {
             self.unreadable.insert(index, sector);
         }
-    }
-}
-
-/// Writes the image into a sector, from byte `new_bytes` on, followed by zeros.
-fn overlay(bytes: &mut SparseBytes, sector: Sector, new_bytes: usize, image: &[u8]) {
-    let mut content = [0; SECTOR_BYTES];
-    content[..image.len()].copy_from_slice(image);
-    let old = content.get(new_bytes..bytes.sector(sector).len()).unwrap_or(&[]);
-    if !old.is_empty() {
-        bytes.write(sector.start() + new_bytes, old, &mut Vec::new());
-    }
-}
-
-/// The smaller value, or the only one.
-pub fn min_some(a: Option<usize>, b: Option<usize>) -> Option<usize> {
-    match (a, b) {
-        (Some(a), Some(b)) => Some(a.min(b)),
-        (one, other) => one.or(other),
     }
 }

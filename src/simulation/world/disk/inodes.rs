@@ -10,17 +10,16 @@ use elara_base::primitives::time::Instant;
 
 use crate::world::disk::SimulatedDisk;
 use crate::world::disk::tree::InodeId;
-use crate::world::disk::undo_log::Undo;
 
 impl InodeDriver for SimulatedDisk {
     fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()> {
-        self.undo_log.calls += 1;
+        self.count_call(now);
         let call = self.begin_cache_call(now, 0);
         let result = self.find(DiskTarget::Open(file)).and_then(|file| {
             let location = self.tree.locate_unused(path)?;
             self.check_can_create(&call)?;
             self.tree.create_link(location, file);
-            self.undo_log.push(call.began, call.ended, Undo::Name);
+            self.record_change(&call);
             Ok(())
         });
         call.timed(now, result)

@@ -27,6 +27,11 @@ impl Sector {
         self.0 as usize * SECTOR_BYTES
     }
 
+    /// The part of the sector's content that lies before this offset of the file.
+    pub fn before(self, content: &[u8], offset: usize) -> &[u8] {
+        &content[..content.len().min(offset.saturating_sub(self.start()))]
+    }
+
     /// The offset after the sector's last byte.
     pub const fn end(self) -> usize {
         self.start() + SECTOR_BYTES
@@ -64,6 +69,11 @@ impl SectorList {
     pub fn clear(&mut self) {
         self.entries.clear();
         self.bytes.clear();
+    }
+
+    pub fn copy_from(&mut self, other: &Self) {
+        self.entries.clone_from(&other.entries);
+        self.bytes.clone_from(&other.bytes);
     }
 
     pub const fn len(&self) -> usize {

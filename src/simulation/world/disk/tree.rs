@@ -1,8 +1,8 @@
 //! Directories: the names in the cache, the names on the platter, and the pending changes.
 //!
 //! A create, link, rename, exchange or remove is one [`DirectoryChange`]: one or two names change together. It applies to the
-//! cache at once, and is pending until a directory that it changes is synced. In a power failure each pending change survives or
-//! is lost, independently; the survivors are applied in order.
+//! cache at once, and is pending until its directory is synced: for a rename, that of the new name. The changes that survive a
+//! power failure are applied in order.
 //!
 //! Three rules keep the platter consistent:
 //!
@@ -13,6 +13,8 @@
 
 mod change;
 mod install;
+mod durable;
+mod paths;
 mod plan;
 #[cfg(test)]
 mod tests;
@@ -20,11 +22,14 @@ mod tests;
 use std::mem;
 
 use elara_base::node::disk::DiskError;
+use elara_base::node::unsynced::ChangeKind;
 use elara_base::primitives::sorted::SortedMap;
 
+use crate::world::disk::differences::CallStamp;
 use crate::world::disk::file::FileContent;
 pub use crate::world::disk::tree::change::DirectoryChange;
-use crate::world::disk::tree::change::{NameChange, changes_made_durable};
+pub use crate::world::disk::tree::durable::DirectorySync;
+pub use crate::world::disk::tree::paths::LastPaths;
 
 /// A file or a directory, independent of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,14 +60,6 @@ type Names = SortedMap<Box<str>, InodeId>;
 struct Directory {
     cached: Names,
     platter: Names,
-}
-
-/// The effects of a directory sync, for undoing it.
-#[derive(Clone, Debug)]
-pub struct DirectorySync {
-    pending: Vec<DirectoryChange>,
-    /// The names written on the platter; `before` is what the platter had.
-    written: Vec<NameChange>,
 }
 
 #[derive(Clone, Debug)]
@@ -110,6 +107,14 @@ impl FileTree {
     }
 
     /// All files, named or not, in order.
+    pub fn files(&self) -> impl Iterator<Item = (InodeId, &FileContent)> {
+        (0..).map(InodeId).zip(&self.inodes).filter_map(|(id, inode)| match inode {
+            Inode::File(content) => Some((id, content)),
+            _ => None,
+        })
+    }
+
+    /// Like [`files`](Self::files).
     pub fn files_mut(&mut self) -> impl Iterator<Item = (InodeId, &mut FileContent)> {
         self.inodes.iter_mut().enumerate().filter_map(|(index, inode)| match inode {
             Inode::File(content) => Some((InodeId(index as u32), content)),
@@ -135,12 +140,7 @@ impl FileTree {
 
     /// A path of a file or a directory; empty if it has no name.
     pub fn path(&self, inode: InodeId) -> String {
-        let directories =
-            (0..).map(InodeId).zip(&self.inodes).filter_map(|(id, entry)| match entry {
-                Inode::Directory(directory) => Some((id, directory)),
-                _ => None,
-            });
-        let mut names = directories.flat_map(|(id, directory)| {
+        let mut names = self.directories().flat_map(|(id, directory)| {
             directory.cached.iter().map(move |(name, named)| (id, name, *named))
         });
         match names.find(|(.., named)| self.follow(*named) == inode) {
@@ -203,7 +203,8 @@ impl FileTree {
         self.directory(location.directory).cached.get(location.name).copied()
     }
 
-    fn follow(&self, entry: InodeId) -> InodeId {
+    /// The file of a link; any other inode itself.
+    pub fn follow(&self, entry: InodeId) -> InodeId {
         match self.inodes[entry.0 as usize] {
             Inode::Link(file) => file,
             _ => entry,
@@ -250,10 +251,15 @@ impl FileTree {
     }
 
     fn create(&mut self, location: EntryLocation<'_>, inode: Inode) -> InodeId {
+        let kind = match inode {
+            Inode::Directory(_) => ChangeKind::MakeDirectory,
+            Inode::Link(_) => ChangeKind::Link,
+            Inode::File(_) | Inode::Free => ChangeKind::Create,
+        };
         let id = self.allocate(inode);
         let entry = self.name_change(location, Some(id));
         assert!(entry.before.is_none(), "callers check that the name is unused");
-        self.apply(DirectoryChange::new(vec![entry]));
+        self.apply(DirectoryChange::new(kind, vec![entry]));
         id
     }
 
@@ -268,6 +274,19 @@ impl FileTree {
         self.pending.push(change);
     }
 
+    /// Notes the call that has made the last change. Returns its kind, and the file or directory that it concerns.
+    pub fn stamp_last(&mut self, stamp: CallStamp) -> (ChangeKind, InodeId) {
+        let change = self.pending.last_mut().expect("a change was just made");
+        change.stamp = stamp;
+        let (kind, subject) = (change.kind, change.subject());
+        (kind, self.follow(subject))
+    }
+
+    /// The changes that are not on the platter, the oldest first.
+    pub fn pending(&self) -> &[DirectoryChange] {
+        &self.pending
+    }
+
     /// Undoes the last pending change.
     pub fn undo(&mut self) {
         let change = self.pending.pop().expect("a change that is undone was pending");
@@ -277,84 +296,6 @@ impl FileTree {
             assert!(after == entry.after, "changes are undone in reverse order");
         }
         self.unlinked += 1;
-    }
-
-    /// Makes the changes of a directory durable, with the earlier changes that they depend on.
-    pub fn sync(&mut self, directory: InodeId) -> DirectorySync {
-        let pending = mem::take(&mut self.pending);
-        let is_durable = changes_made_durable(&pending, directory);
-        let mut written = Vec::new();
-        for (change, is_durable) in pending.iter().zip(is_durable) {
-            if !is_durable {
-                self.pending.push(change.clone());
-                continue;
-            }
-            for entry in &change.names {
-                let names = &mut self.directory_mut(entry.directory).platter;
-                let before = set_name(names, &entry.name, entry.after);
-                self.unlinked += usize::from(before.is_some());
-                written.push(NameChange { before, ..entry.clone() });
-            }
-        }
-        DirectorySync { pending, written }
-    }
-
-    /// Makes nothing durable, though the sync of this directory reports success.
-    pub fn lying_sync(&mut self, directory: InodeId) -> DirectorySync {
-        let pending = self.pending.clone();
-        for (change, is_reported) in
-            self.pending.iter_mut().zip(changes_made_durable(&pending, directory))
-        {
-            change.is_reported_durable |= is_reported;
-        }
-        DirectorySync { pending, written: Vec::new() }
-    }
-
-    /// Undoes the last sync of a directory.
-    pub fn undo_sync(&mut self, sync: DirectorySync) {
-        for entry in sync.written.iter().rev() {
-            set_name(&mut self.directory_mut(entry.directory).platter, &entry.name, entry.before);
-        }
-        self.pending = sync.pending;
-    }
-
-    /// Drops the cache in a power failure: applies the surviving pending changes to the platter, and reloads the cache from it.
-    /// Returns whether a lost change had been reported as durable.
-    pub fn lose_cache(&mut self, mut survives: impl FnMut() -> bool) -> bool {
-        let (mut lost_reported_durable, mut lost_directory_move) = (false, false);
-        for change in mem::take(&mut self.pending) {
-            if !survives() || (change.moves_directory && lost_directory_move) {
-                lost_directory_move |= change.moves_directory;
-                lost_reported_durable |= change.is_reported_durable;
-                continue;
-            }
-            let is_rename = change.names.len() > 1;
-            for entry in change.names {
-                if let Some(file) = entry.after.filter(|_| is_rename) {
-                    self.remove_platter_names(file);
-                }
-                set_name(
-                    &mut self.directory_mut(entry.directory).platter,
-                    &entry.name,
-                    entry.after,
-                );
-            }
-        }
-        for inode in &mut self.inodes {
-            if let Inode::Directory(directory) = inode {
-                directory.cached.clone_from(&directory.platter);
-            }
-        }
-        self.unlinked = self.inodes.len();
-        lost_reported_durable
-    }
-
-    fn remove_platter_names(&mut self, file: InodeId) {
-        for inode in &mut self.inodes {
-            if let Inode::Directory(directory) = inode {
-                directory.platter.retain(|_, &mut named| named != file);
-            }
-        }
     }
 
     /// Whether enough inodes lost their names to make [`collect_garbage`](Self::collect_garbage) worthwhile.

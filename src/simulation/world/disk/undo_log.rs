@@ -6,9 +6,10 @@
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::background::BackgroundSync;
+use crate::world::disk::differences::{Capture, Differences};
 use crate::world::disk::file::{FileEdit, Overwritten};
+use crate::world::disk::journal::Journal;
 use crate::world::disk::tree::{DirectorySync, InodeId};
-use crate::world::disk::unsynced::{Capture, Unsynced};
 
 /// The operations of the current handler, in order, with the data to undo them.
 #[derive(Clone, Debug, Default)]
@@ -17,8 +18,8 @@ pub struct UndoLog {
     pub calls: u64,
     pub records: Vec<UndoRecord>,
     pub saved: Overwritten,
-    /// The background syncs that ended during the handler, each with its file's previous `Unsynced`.
-    pub completed: Vec<(BackgroundSync, Unsynced)>,
+    /// The background syncs that ended during the handler, each with its file's previous `Differences` and the previous journal.
+    pub completed: Vec<(BackgroundSync, Differences, Journal)>,
 }
 
 #[derive(Clone, Debug)]
@@ -35,8 +36,8 @@ pub struct UndoRecord {
 pub enum Undo {
     /// A file was written, truncated or extended.
     Edit(InodeId, FileEdit),
-    /// A file was synced; with its previous `Unsynced`.
-    Sync(InodeId, Unsynced),
+    /// A file was synced; with its previous `Differences`.
+    Sync(InodeId, Differences),
     /// A background sync was started; it is the last in the queue.
     StartSync,
     /// A background sync ended; it is the last in `completed`.
@@ -45,8 +46,14 @@ pub enum Undo {
     Name,
     /// The attributes of an inode were set; with the previous ones.
     Attributes(InodeId, Box<[u8]>),
-    /// A directory was synced; `None` if the sync failed.
+    /// A directory was synced; `None` if that left the tree as it was.
     SyncDirectory(Option<DirectorySync>),
+    /// A file became durable without a call; with its previous `Differences`.
+    WriteBack(InodeId, Differences),
+    /// The names of a directory became durable without a call.
+    WriteBackNames(DirectorySync),
+    /// The journal was committed; with its previous state.
+    Commit(Journal),
 }
 
 impl UndoRecord {
@@ -58,9 +65,12 @@ impl UndoRecord {
         match &self.undo {
             Undo::Edit(_, edit) if edit.written == 0 => self.has_begun(interruption),
             Undo::Name | Undo::Attributes(..) | Undo::StartSync => self.has_begun(interruption),
-            Undo::Edit(..) | Undo::Sync(..) | Undo::SyncDirectory(_) => {
-                interruption.comes_after(self.ended, self.call)
-            }
+            Undo::Edit(..)
+            | Undo::Sync(..)
+            | Undo::SyncDirectory(_)
+            | Undo::WriteBack(..)
+            | Undo::WriteBackNames(_)
+            | Undo::Commit(_) => interruption.comes_after(self.ended, self.call),
             // The device finishes it, even if the process crashes.
             Undo::Completed => self.ended.as_nanos() <= interruption.at.as_nanos(),
         }
@@ -101,7 +111,7 @@ impl From<Instant> for Interruption {
 /// Used buffers, kept so that a steady state allocates nothing.
 #[derive(Clone, Debug, Default)]
 pub struct BufferPool {
-    unsynced: Vec<Unsynced>,
+    unsynced: Vec<Differences>,
     captures: Vec<Capture>,
 }
 
@@ -109,7 +119,7 @@ pub struct BufferPool {
 const BUFFERS_MAX: usize = 16;
 
 impl BufferPool {
-    pub fn unsynced(&mut self) -> Unsynced {
+    pub fn unsynced(&mut self) -> Differences {
         self.unsynced.pop().unwrap_or_default()
     }
 
@@ -117,7 +127,7 @@ impl BufferPool {
         self.captures.pop().unwrap_or_default()
     }
 
-    pub fn recycle(&mut self, unsynced: Unsynced) {
+    pub fn recycle(&mut self, unsynced: Differences) {
         if self.unsynced.len() < BUFFERS_MAX {
             self.unsynced.push(unsynced);
         }
@@ -149,11 +159,11 @@ impl UndoLog {
     /// Clears the log, because all of its operations have happened.
     pub fn clear(&mut self, buffers: &mut BufferPool) {
         for record in self.records.drain(..) {
-            if let Undo::Sync(_, old) = record.undo {
+            if let Undo::Sync(_, old) | Undo::WriteBack(_, old) = record.undo {
                 buffers.recycle(old);
             }
         }
-        for (background, old) in self.completed.drain(..) {
+        for (background, old, _) in self.completed.drain(..) {
             buffers.recycle(old);
             buffers.recycle_capture(background.capture);
         }

@@ -1,14 +1,13 @@
 //! Writes and changes of a file's length: the sectors that they make dirty, and how to undo them.
 //!
-//! A hole is the same on the platter as in the cache, so an edit does not list the holes that it makes or removes. The exception
-//! is the file's last sector: a new length reaches the platter with it.
+//! A hole is the same on the platter as in the cache, so an edit does not list the holes that it makes or removes.
 
 use std::ops::Range;
 
-use crate::world::disk::file::{FileContent, min_some};
+use crate::world::disk::differences::{CallStamp, Differences, PastEdit};
+use crate::world::disk::file::FileContent;
 use crate::world::disk::sectors::{Sector, SectorEntry};
 use crate::world::disk::sparse::{BytesEdit, SparseBytes};
-use crate::world::disk::unsynced::Unsynced;
 
 /// Overwritten data, for undoing edits in reverse order.
 #[derive(Clone, Debug, Default)]
@@ -41,42 +40,45 @@ struct Marks {
     /// Where this edit's entries begin in [`Overwritten`].
     saved_entries: usize,
     buffer_len: usize,
-    truncated_to_before: Option<usize>,
     /// The sectors that this edit made readable again.
     healed: Vec<Sector>,
 }
 
 impl FileContent {
     /// Writes at least one byte at `offset`. A gap between the old end and `offset` reads as zeros.
-    pub fn write(&mut self, offset: usize, data: &[u8], saved: &mut Overwritten) -> FileEdit {
+    pub fn write(
+        &mut self,
+        stamp: CallStamp,
+        offset: usize,
+        data: &[u8],
+        saved: &mut Overwritten,
+    ) -> FileEdit {
         assert!(!data.is_empty(), "callers skip empty writes");
         let end = offset + data.len();
-        let marks = self.mark(offset.min(self.bytes.len())..end, offset..end, saved);
+        let len_before = self.bytes.len();
+        self.unsynced.history.push(PastEdit { stamp, bytes: offset..end, len_before });
+        let marks = self.mark(offset.min(len_before)..end, offset..end, saved);
         let bytes = self.bytes.write(offset, data, &mut saved.bytes);
         FileEdit { offset, written: data.len(), bytes, marks }
     }
 
     /// Extends the file to the end of `range`, which gets sectors of zeros instead of a hole.
-    pub fn allocate(&mut self, range: Range<usize>, saved: &mut Overwritten) -> FileEdit {
+    pub fn allocate(
+        &mut self,
+        stamp: CallStamp,
+        range: Range<usize>,
+        saved: &mut Overwritten,
+    ) -> FileEdit {
         assert!(range.start >= self.bytes.len(), "an allocation overwrites nothing");
-        FileEdit { written: 0, ..self.write(range.start, &vec![0; range.len()], saved) }
+        FileEdit { written: 0, ..self.write(stamp, range.start, &vec![0; range.len()], saved) }
     }
 
     /// Truncates the file, or extends it with a hole. The length must change.
-    pub fn set_len(&mut self, len: usize, saved: &mut Overwritten) -> FileEdit {
+    pub fn set_len(&mut self, stamp: CallStamp, len: usize, saved: &mut Overwritten) -> FileEdit {
         let len_before = self.bytes.len();
         assert!(len != len_before, "callers skip unchanged lengths");
-        let last_byte = len.saturating_sub(1)..len;
-        let marks = if len > len_before {
-            self.mark(len_before..len, last_byte, saved)
-        } else {
-            // A last sector with data is durable or listed already, and so is the length up to its end.
-            let is_hole = self.bytes.stored(Sector::containing(last_byte.start)).is_empty();
-            let forced = if is_hole { last_byte } else { len..len };
-            let marks = self.mark(forced.start..len_before, forced, saved);
-            self.unsynced.truncated_to = min_some(self.unsynced.truncated_to, Some(len));
-            marks
-        };
+        self.unsynced.history.push(PastEdit { stamp, bytes: len..len, len_before });
+        let marks = self.mark(len.min(len_before)..len.max(len_before), len..len, saved);
         let bytes = self.bytes.set_len(len, &mut saved.bytes);
         FileEdit { offset: len.min(len_before), written: 0, bytes, marks }
     }
@@ -93,17 +95,13 @@ impl FileContent {
             sectors,
             saved_entries: saved.entries.len(),
             buffer_len: self.unsynced.sectors.buffer_len(),
-            truncated_to_before: self.unsynced.truncated_to,
             healed: self.heal(changed.start, changed.end),
         };
-        let Unsynced { sectors: list, platter_len, .. } = &mut self.unsynced;
+        let Differences { sectors: list, platter_len, .. } = &mut self.unsynced;
         saved.entries.extend_from_slice(&list.entries()[list.positions(sectors.0, sectors.1)]);
         let listed = &saved.entries[marks.saved_entries..];
         // An unlisted sector is the same on the platter as in the cache.
-        let image = |sector: Sector| {
-            let cached = self.bytes.stored(sector);
-            &cached[..cached.len().min(platter_len.saturating_sub(sector.start()))]
-        };
+        let image = |sector: Sector| sector.before(self.bytes.stored(sector), *platter_len);
         if forced == changed {
             list.make_dirty(sectors, Sector::covering(forced), listed, image);
         } else {
@@ -133,7 +131,7 @@ impl FileContent {
         let list = &mut self.unsynced.sectors;
         list.restore(marks.sectors, &saved.entries[marks.saved_entries..], marks.buffer_len);
         saved.entries.truncate(marks.saved_entries);
-        self.unsynced.truncated_to = marks.truncated_to_before;
+        self.unsynced.history.pop().expect("an edit that is undone is the last of the history");
         self.bytes.undo(bytes, &mut saved.bytes);
         self.unreadable.extend(marks.healed);
         self.unreadable.sort_unstable();

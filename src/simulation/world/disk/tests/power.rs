@@ -4,7 +4,6 @@ use elara_base::node::disk::DiskDriver;
 use elara_base::primitives::random::Probability;
 
 use super::{DiskBench, lossless, lossy, millis, options};
-use crate::world::disk::PowerLoss;
 use crate::world::options::DiskOptions;
 
 const END: u64 = 1_000_000;
@@ -16,7 +15,7 @@ fn only_synced_data_survives() {
     bench.append(file, b" and not").unwrap();
     let loss = bench.disk.power_failure(millis(END));
     assert_eq!(bench.content("log"), b"durable");
-    assert_eq!(loss, PowerLoss { lost_sectors: 1, ..PowerLoss::default() });
+    assert_eq!((loss.lost_sectors, loss.survived_sectors, loss.torn_sectors), (1, 0, 0));
 }
 
 #[test]

@@ -95,7 +95,7 @@ fn whole_state(disk: &mut SimulatedDisk) -> Vec<String> {
             .iter()
             .map(|entry| (entry.sector, entry.state, unsynced.sectors.bytes_of(entry)))
             .collect();
-        let lengths = (unsynced.platter_len, unsynced.truncated_to);
+        let lengths = (unsynced.platter_len, &unsynced.history);
         found.push(format!("{inode:?} {:?} {sectors:?} {lengths:?}", content.bytes()));
     }
     for background in &disk.background_syncs {
@@ -106,7 +106,7 @@ fn whole_state(disk: &mut SimulatedDisk) -> Vec<String> {
             .iter()
             .map(|entry| (entry.sector, capture.sectors.bytes_of(entry)))
             .collect();
-        let rest = (background.ticket, background.ended, capture.platter_len, capture.truncated_to);
+        let rest = (background.ticket, background.ended, capture.platter_len, capture.call);
         found.push(format!("{rest:?} {sectors:?}"));
     }
     found

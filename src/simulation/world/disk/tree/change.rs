@@ -1,5 +1,8 @@
 //! Pending changes of names, and the dependencies between them.
 
+use elara_base::node::unsynced::ChangeKind;
+
+use crate::world::disk::differences::CallStamp;
 use crate::world::disk::tree::InodeId;
 
 /// The change of one name: its inode before and after.
@@ -20,15 +23,30 @@ impl NameChange {
 /// A create, link, rename, exchange or remove: all of its names change, or none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirectoryChange {
+    pub kind: ChangeKind,
+    /// For a rename: the old name, and then the new one.
     pub names: Vec<NameChange>,
+    pub stamp: CallStamp,
     /// Whether a sync has reported it as durable, though it is still pending.
     pub is_reported_durable: bool,
     pub moves_directory: bool,
 }
 
 impl DirectoryChange {
-    pub const fn new(names: Vec<NameChange>) -> Self {
-        Self { names, is_reported_durable: false, moves_directory: false }
+    pub fn new(kind: ChangeKind, names: Vec<NameChange>) -> Self {
+        let stamp = CallStamp::default();
+        Self { kind, names, stamp, is_reported_durable: false, moves_directory: false }
+    }
+
+    /// The inode that had the first name, or else has got it.
+    pub fn subject(&self) -> InodeId {
+        self.names[0].before.or(self.names[0].after).expect("a name that changes has an inode")
+    }
+
+    /// Whether POSIX makes it durable with a sync of this directory. For a rename, only that of the new name counts.
+    fn belongs_to(&self, directory: InodeId) -> bool {
+        let mut names = self.names.iter().skip(usize::from(self.kind == ChangeKind::Rename));
+        names.any(|entry| entry.directory == directory)
     }
 }
 
@@ -38,15 +56,19 @@ pub fn changes_made_durable(pending: &[DirectoryChange], directory: InodeId) -> 
     let mut is_durable = vec![false; pending.len()];
     let mut needed: Vec<&NameChange> = Vec::new();
     let mut needs_moves = false;
+    let moves_out =
+        |it: &DirectoryChange| it.names[0].directory == directory && !it.belongs_to(directory);
+    let has_moves_out = pending.iter().any(moves_out);
     for (index, change) in pending.iter().enumerate().rev() {
         let depended_on = |entry: &NameChange| needed.iter().any(|later| later.is_same_name(entry));
-        let is_needed =
-            change.names.iter().any(|entry| entry.directory == directory || depended_on(entry));
+        let is_needed = change.belongs_to(directory) || change.names.iter().any(depended_on);
         if is_needed || (change.moves_directory && needs_moves) {
             needs_moves |= change.moves_directory;
             is_durable[index] = true;
-            // Names in the directory itself need no entry: all of their changes are durable anyway.
-            needed.extend(change.names.iter().filter(|entry| entry.directory != directory));
+            // Names in the directory itself mostly need no entry: all of their changes are durable anyway.
+            needed.extend(
+                change.names.iter().filter(|it| has_moves_out || it.directory != directory),
+            );
         }
     }
     is_durable

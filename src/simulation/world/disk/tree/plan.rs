@@ -1,6 +1,7 @@
 //! The changes that a rename, an exchange and a removal make, and the reasons to refuse them.
 
 use elara_base::node::disk::DiskError;
+use elara_base::node::unsynced::ChangeKind;
 
 use crate::world::disk::tree::change::{DirectoryChange, NameChange};
 use crate::world::disk::tree::{EntryLocation, FileTree, InodeId};
@@ -25,7 +26,10 @@ impl FileTree {
             return Err(DiskError::WrongKind);
         }
         let names = vec![self.name_change(from, None), self.name_change(to, Some(moved))];
-        Ok(Some(DirectoryChange { moves_directory, ..DirectoryChange::new(names) }))
+        Ok(Some(DirectoryChange {
+            moves_directory,
+            ..DirectoryChange::new(ChangeKind::Rename, names)
+        }))
     }
 
     /// The change that swaps two names; `None` if both lead to the same inode.
@@ -48,7 +52,10 @@ impl FileTree {
         }
         let moves_directory = self.is_directory(one) || self.is_directory(other);
         let names = vec![self.name_change(first, Some(other)), self.name_change(second, Some(one))];
-        Ok(Some(DirectoryChange { moves_directory, ..DirectoryChange::new(names) }))
+        Ok(Some(DirectoryChange {
+            moves_directory,
+            ..DirectoryChange::new(ChangeKind::Exchange, names)
+        }))
     }
 
     fn has_entries(&self, inode: InodeId) -> bool {
@@ -65,7 +72,7 @@ impl FileTree {
         if self.has_entries(inode) {
             return Err(DiskError::WrongKind);
         }
-        Ok(DirectoryChange::new(vec![self.name_change(location, None)]))
+        Ok(DirectoryChange::new(ChangeKind::Remove, vec![self.name_change(location, None)]))
     }
 
     pub(super) fn name_change(

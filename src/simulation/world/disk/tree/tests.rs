@@ -25,7 +25,7 @@ fn remove(tree: &mut FileTree, path: &str) {
 /// The root's names after a power failure. `survival` decides which pending changes survive.
 fn survivors(tree: &mut FileTree, survival: &[bool]) -> Vec<String> {
     let mut survival = survival.iter();
-    tree.lose_cache(|| *survival.next().expect("a fate for each pending change"));
+    tree.lose_cache(|_| *survival.next().expect("a fate for each pending change"));
     assert!(survival.next().is_none(), "a pending change for each fate");
     tree.list(ROOT)
 }

@@ -1,0 +1,96 @@
+//! The unsynced part of a file, and the part of it that a running sync writes.
+
+use std::ops::Range;
+
+use elara_base::primitives::time::Instant;
+
+use crate::world::disk::sectors::{Sector, SectorList};
+
+/// The differences between the platter and the cache.
+#[derive(Clone, Debug, Default)]
+pub struct Differences {
+    /// The differing sectors, each with its *image*: its content on the platter. A short image continues with zeros, up to
+    /// `platter_len`.
+    pub sectors: SectorList,
+    /// The length of the file on the platter.
+    pub platter_len: usize,
+    /// The writes and resizes since the last sync, in order. They keep no data.
+    pub history: Vec<PastEdit>,
+    /// Whether a sync has reported some of these differences as durable.
+    pub is_reported_durable: bool,
+}
+
+/// The call that changed something.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CallStamp {
+    /// Its number, from 1.
+    pub call: u64,
+    pub began: Instant,
+}
+
+/// A write or a resize.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PastEdit {
+    pub stamp: CallStamp,
+    /// The written bytes. For a resize, the empty range at the new length.
+    pub bytes: Range<usize>,
+    pub len_before: usize,
+}
+
+impl PastEdit {
+    pub const fn is_resize(&self) -> bool {
+        self.bytes.start == self.bytes.end
+    }
+}
+
+impl Differences {
+    /// The edits up to this call, and those after it.
+    pub fn history_around(&self, call: u64) -> (&[PastEdit], &[PastEdit]) {
+        self.history.split_at(self.history.partition_point(|edit| edit.stamp.call <= call))
+    }
+
+    /// The length that these edits leave if only their resizes survive.
+    pub fn resized_len(&self, edits: &[PastEdit]) -> usize {
+        edits.iter().rfind(|edit| edit.is_resize()).map_or(self.platter_len, |edit| edit.bytes.end)
+    }
+
+    /// Becomes a copy of another, in its own buffers.
+    pub fn copy_from(&mut self, other: &Self) {
+        self.sectors.copy_from(&other.sectors);
+        self.history.clone_from(&other.history);
+        self.platter_len = other.platter_len;
+        self.is_reported_durable = other.is_reported_durable;
+    }
+}
+
+/// The offset from which these edits have cut off the file's earlier content; `usize::MAX` if they have no resize.
+pub fn cut_by(edits: &[PastEdit]) -> usize {
+    let resizes = edits.iter().filter(|edit| edit.is_resize());
+    resizes.map(|edit| edit.bytes.end).min().unwrap_or(usize::MAX)
+}
+
+/// The data that a background sync writes: the dirty sectors as they were at its start.
+#[derive(Clone, Debug, Default)]
+pub struct Capture {
+    /// The sectors, each with its content.
+    pub sectors: SectorList,
+    /// The file's length on the platter after the sync.
+    pub platter_len: usize,
+    /// The number of the call that started the sync.
+    pub call: u64,
+    /// The bytes whose sectors it writes.
+    pub range: Range<usize>,
+}
+
+impl Capture {
+    /// Whether a platter sector with this content is unchanged when the captured sectors are written.
+    pub fn leaves_unchanged(&self, sector: Sector, content: &[u8]) -> bool {
+        self.sectors.find(sector).is_none_or(|entry| self.sectors.bytes_of(entry) == content)
+    }
+
+    /// Whether the sync takes care of all of this earlier edit. Even the sync of a range includes the resizes.
+    pub const fn covers(&self, edit: &PastEdit) -> bool {
+        edit.is_resize()
+            || (self.range.start <= edit.bytes.start && edit.bytes.end <= self.range.end)
+    }
+}

@@ -1,0 +1,168 @@
+//! A file in a power failure: the data that it can lose, and its content after given losses.
+//!
+//! Only two versions of a sector exist: its image on the platter, and the cache. So of two unsynced writes to the same bytes, the
+//! first cannot survive without the second.
+
+use std::mem;
+use std::ops::Range;
+
+use elara_base::node::unsynced::{LostPart, PendingFile};
+
+use crate::world::disk::PowerLoss;
+use crate::world::disk::differences::{PastEdit, cut_by};
+use crate::world::disk::file::FileContent;
+use crate::world::disk::sectors::{SECTOR_BYTES, Sector, SectorState};
+
+impl FileContent {
+    /// The file's unsynced data, without a path. `None` if it has none.
+    pub fn pending(&self, inode: u64) -> Option<PendingFile> {
+        let (history, len) = (&self.unsynced.history, self.bytes.len());
+        let dirty = merged(self.written().iter().map(|run| self.whole_sectors(run)).collect());
+        let durable_len = self.unsynced.resized_len(history);
+        let writes = history.rsplit(PastEdit::is_resize).next().unwrap_or_default();
+        let ends = writes.iter().filter(|it| it.bytes.end > it.len_before).map(|it| it.bytes.end);
+        let mut lengths: Vec<u64> =
+            ends.filter(|&end| durable_len < end && end < len).map(|end| end as u64).collect();
+        lengths.sort_unstable();
+        lengths.dedup();
+        (!dirty.is_empty()).then(|| PendingFile {
+            inode,
+            path: String::new(),
+            back: 0,
+            dirty: dirty.iter().map(|run| run.start as u64..run.end as u64).collect(),
+            durable_len: durable_len as u64,
+            len: len as u64,
+            lengths,
+        })
+    }
+
+    /// The runs of bytes that unsynced writes have set, without those that were cut off or abandoned since.
+    fn written(&self) -> Vec<Range<usize>> {
+        let (mut runs, mut cut) = (Vec::new(), usize::MAX);
+        for edit in self.unsynced.history.iter().rev() {
+            if edit.is_resize() {
+                cut = cut.min(edit.bytes.end);
+            } else if edit.bytes.start < cut {
+                runs.push(edit.bytes.start..edit.bytes.end.min(cut));
+            }
+        }
+        let is_dirty = |sector: &Sector| {
+            self.unsynced.sectors.find(*sector).is_some_and(|it| it.state == SectorState::Dirty)
+        };
+        let dirty_parts = merged(runs).into_iter().flat_map(|run| {
+            let sectors = Sector::covering(run.clone()).filter(is_dirty);
+            sectors.map(move |it| it.start().max(run.start)..it.end().min(run.end))
+        });
+        merged(dirty_parts.collect())
+    }
+
+    fn whole_sectors(&self, bytes: &Range<usize>) -> Range<usize> {
+        let end = bytes.end.next_multiple_of(SECTOR_BYTES).min(self.bytes.len());
+        Sector::containing(bytes.start).start()..end
+    }
+
+    /// Drops the cache in a power failure. The resizes from the call `lost_from` on are lost, and so are these parts of the data.
+    pub fn lose_cache(&mut self, lost_from: Option<u64>, parts: &[&LostPart]) -> PowerLoss {
+        let written = self.written();
+        let old = mem::take(&mut self.unsynced);
+        let (kept, _) = old.history_around(lost_from.map_or(u64::MAX, |call| call - 1));
+        let (cut, cached_len) = (cut_by(kept).min(old.platter_len), self.bytes.len());
+        let lost = LostBytes::new(parts);
+        let last_written = written.iter().rfind(|run| run.start < lost.tail);
+        let len = old.resized_len(kept).max(last_written.map_or(0, |run| run.end.min(lost.tail)));
+        self.bytes.set_len(len, &mut Vec::new());
+        let mut loss = PowerLoss::default();
+        for entry in old.sectors.entries() {
+            let sector = entry.sector;
+            let image = sector.before(old.sectors.bytes_of(entry), cut);
+            let cached = sector.start()..sector.end().min(cached_len).max(sector.start());
+            if overlapping(&written, &cached).next().is_some() {
+                lost.count(&cached, &mut loss);
+                for bytes in overlapping(&lost.runs, &cached) {
+                    self.restore(sector, image, bytes);
+                }
+                self.restore(sector, image, cached.end..sector.end());
+            } else {
+                loss.lost_sectors +=
+                    u64::from(entry.state == SectorState::Abandoned && !cached.is_empty());
+                self.restore(sector, image, sector.start()..sector.end());
+            }
+        }
+        self.unreadable.retain(|sector| sector.start() < len);
+        self.unsynced.platter_len = len;
+        let has_lost = lost_from.is_some() || loss.lost_sectors + loss.torn_sectors > 0;
+        loss.was_reported_durable = old.is_reported_durable && has_lost;
+        loss
+    }
+
+    /// Sets these bytes of a sector to those of its image, which continues with zeros.
+    fn restore(&mut self, sector: Sector, image: &[u8], bytes: Range<usize>) {
+        let end = bytes.end.min(self.bytes.len());
+        if bytes.start < end && !(image.is_empty() && self.bytes.stored(sector).is_empty()) {
+            let mut content = [0; SECTOR_BYTES];
+            content[..image.len()].copy_from_slice(image);
+            let old = &content[bytes.start - sector.start()..end - sector.start()];
+            self.bytes.write(bytes.start, old, &mut Vec::new());
+        }
+    }
+}
+
+/// The losses of one file's data.
+struct LostBytes {
+    /// Writes do not lengthen the file beyond this offset.
+    tail: usize,
+    /// All lost bytes, in order.
+    runs: Vec<Range<usize>>,
+    /// The offsets at which a lost range begins within a sector.
+    tears: Vec<usize>,
+}
+
+impl LostBytes {
+    fn new(parts: &[&LostPart]) -> Self {
+        let offset = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX);
+        let (mut tail, mut runs) = (usize::MAX, Vec::new());
+        for part in parts {
+            match part {
+                LostPart::Tail(from) => tail = tail.min(offset(*from)),
+                LostPart::Bytes(bytes) => runs.push(offset(bytes.start)..offset(bytes.end)),
+                LostPart::Change(_) => unreachable!("a file loses data"),
+            }
+        }
+        let tears = runs.iter().map(|run| run.start).filter(|it| it % SECTOR_BYTES != 0).collect();
+        runs.push(tail..usize::MAX);
+        Self { tail, runs: merged(runs), tears }
+    }
+
+    /// Counts the fate of the sector with these bytes.
+    fn count(&self, sector: &Range<usize>, loss: &mut PowerLoss) {
+        match overlapping(&self.runs, sector).next() {
+            None => loss.survived_sectors += 1,
+            Some(first) if self.tears.contains(&first.start) => loss.torn_sectors += 1,
+            Some(_) => loss.lost_sectors += 1,
+        }
+    }
+}
+
+/// The same bytes as runs that are in order, not empty, and do not touch.
+fn merged(mut runs: Vec<Range<usize>>) -> Vec<Range<usize>> {
+    runs.retain(|run| !run.is_empty());
+    runs.sort_unstable_by_key(|run| run.start);
+    runs.dedup_by(|next, run| {
+        let touches = next.start <= run.end;
+        if touches {
+            run.end = run.end.max(next.end);
+        }
+        touches
+    });
+    runs
+}
+
+/// The parts of merged runs that lie within these bytes.
+fn overlapping<'a>(
+    runs: &'a [Range<usize>],
+    bytes: &'a Range<usize>,
+) -> impl Iterator<Item = Range<usize>> + 'a {
+    let later = &runs[runs.partition_point(|run| run.end <= bytes.start)..];
+    let parts = later.iter().map(|run| run.start.max(bytes.start)..run.end.min(bytes.end));
+    parts.take_while(|part| !part.is_empty())
+}

@@ -1,0 +1,174 @@
+//! Drawing the losses of a power failure, in the shapes that real file systems leave.
+//!
+//! ```text
+//!   nothing    ########|                       the file as it was synced
+//!   a prefix   ########|======                 it ends where a write or a sector has ended
+//!   zeros      ########|======000000000        its length has reached the platter before its last data
+//!   holes      ########|===000===000===
+//!   all        ########|===============
+//! ```
+//!
+//! Two coins decide for each file, and for a journal. If both lose, nothing survives, and if both keep, all does. Otherwise it is
+//! something between. So a survival of 0 or 1 is certain, and with even odds each shape is frequent, whatever the amount of data.
+
+use std::ops::Range;
+
+use elara_base::node::unsynced::{
+    FileSystem, Loss, LostPart, PendingChange, PendingFile, SECTOR, Unsynced,
+};
+use elara_base::primitives::random::{Probability, Stream};
+
+/// A file with holes is cut at no more than so many places, so that the list of losses stays short.
+const CUTS_MAX: usize = 15;
+
+/// A sector of which only the first bytes reach the platter.
+#[derive(Clone, Debug)]
+pub struct Tear {
+    pub inode: u64,
+    /// The rest of the sector.
+    pub lost: Range<u64>,
+}
+
+/// Draws the losses of a power failure.
+pub fn draw_losses(
+    unsynced: &Unsynced,
+    mut tear: Option<Tear>,
+    survival: Probability,
+    stream: &mut Stream,
+) -> Vec<Loss> {
+    let mut coins = Coins { survival, stream };
+    let mut losses = coins.lost_changes(unsynced);
+    for file in &unsynced.files {
+        let parts = match tear.take_if(|tear| tear.inode == file.inode) {
+            Some(tear) => coins.torn(unsynced, file, tear.lost),
+            None => coins.shape(unsynced, file),
+        };
+        losses.extend(parts.into_iter().map(|part| file.loss(part)));
+    }
+    losses
+}
+
+struct Coins<'a> {
+    survival: Probability,
+    stream: &'a mut Stream,
+}
+
+impl Coins<'_> {
+    fn keeps(&mut self) -> bool {
+        self.stream.chance(self.survival)
+    }
+
+    /// Whether all survives, if two coins agree.
+    fn all_or_nothing(&mut self) -> Option<bool> {
+        let first = self.keeps();
+        (self.keeps() == first).then_some(first)
+    }
+
+    fn lost_changes(&mut self, unsynced: &Unsynced) -> Vec<Loss> {
+        let changes = &unsynced.changes;
+        if unsynced.file_system == FileSystem::Posix || changes.len() < 2 {
+            return changes.iter().filter(|_| !self.keeps()).map(PendingChange::loss).collect();
+        }
+        let kept = match self.all_or_nothing() {
+            Some(true) => changes.len(),
+            Some(false) => 0,
+            None => 1 + self.stream.below(changes.len() as u64 - 1) as usize,
+        };
+        changes.get(kept).map(PendingChange::loss).into_iter().collect()
+    }
+
+    fn shape(&mut self, unsynced: &Unsynced, file: &PendingFile) -> Vec<LostPart> {
+        if let Some(keeps) = self.all_or_nothing() {
+            return if keeps { Vec::new() } else { vec![LostPart::Tail(0)] };
+        }
+        let cuts = boundaries(unsynced, file);
+        match self.stream.below(3) {
+            0 => match self.prefix(file, &cuts) {
+                Some(end) => vec![LostPart::Tail(end)],
+                None => self.holes(file, cuts),
+            },
+            1 => self.zeros(file, &cuts),
+            _ => self.holes(file, cuts),
+        }
+    }
+
+    /// A place within the unsynced data at which a write has ended, or a boundary: each as often as the other.
+    fn prefix(&mut self, file: &PendingFile, cuts: &[u64]) -> Option<u64> {
+        let at_write = cuts.is_empty() || (!file.lengths.is_empty() && self.stream.below(2) == 0);
+        self.stream.pick(if at_write { &file.lengths } else { cuts }).copied()
+    }
+
+    /// The data from some place on are lost, but the length survives: the last one, or one between.
+    fn zeros(&mut self, file: &PendingFile, cuts: &[u64]) -> Vec<LostPart> {
+        let Range { start, end } = span(file);
+        let is_all = self.stream.below(2) == 0;
+        let from = self.stream.pick(cuts).copied().filter(|_| !is_all).unwrap_or(start);
+        let is_shorter = self.stream.below(4) == 0;
+        match self.prefix(file, cuts).filter(|&len| is_shorter && len > from.max(file.durable_len))
+        {
+            Some(len) => vec![LostPart::Bytes(from..len), LostPart::Tail(len)],
+            None => vec![LostPart::Bytes(from..end)],
+        }
+    }
+
+    fn holes(&mut self, file: &PendingFile, cuts: Vec<u64>) -> Vec<LostPart> {
+        let pieces = self.pieces(file, cuts, &[]);
+        let lost = joined(pieces.into_iter().filter(|_| !self.keeps()));
+        lost.into_iter().map(LostPart::Bytes).collect()
+    }
+
+    /// One sector loses these last bytes, and a coin decides for the others. The file ends with the last one that has new data.
+    fn torn(&mut self, unsynced: &Unsynced, file: &PendingFile, rest: Range<u64>) -> Vec<LostPart> {
+        let start = rest.start / SECTOR * SECTOR;
+        let pieces = self.pieces(file, boundaries(unsynced, file), &[start, rest.end]);
+        let mut lost = joined(pieces.into_iter().filter(|it| it.start != start && !self.keeps()));
+        let tail =
+            lost.pop_if(|last| last.end == span(file).end).map(|last| LostPart::Tail(last.start));
+        [rest].into_iter().chain(lost).map(LostPart::Bytes).chain(tail).collect()
+    }
+
+    /// Divides the unsynced data at some of the cuts, and at all that are `needed`.
+    fn pieces(
+        &mut self,
+        file: &PendingFile,
+        mut cuts: Vec<u64>,
+        needed: &[u64],
+    ) -> Vec<Range<u64>> {
+        if cuts.len() > CUTS_MAX {
+            cuts = (0..CUTS_MAX).filter_map(|_| self.stream.pick(&cuts).copied()).collect();
+        }
+        let Range { start, end } = span(file);
+        cuts.extend([start, end].iter().chain(needed));
+        cuts.sort_unstable();
+        cuts.dedup();
+        cuts.windows(2).map(|pair| pair[0]..pair[1]).collect()
+    }
+}
+
+/// From the first unsynced byte of a file to the last.
+fn span(file: &PendingFile) -> Range<u64> {
+    let (first, last) = file.dirty.first().zip(file.dirty.last()).expect("it has unsynced data");
+    first.start..last.end
+}
+
+/// The offsets at which surviving and lost data of a file can meet, in order. There are unsynced data on both sides of each.
+fn boundaries(unsynced: &Unsynced, file: &PendingFile) -> Vec<u64> {
+    let sectors = file.dirty.iter().flat_map(|run| run.clone().step_by(SECTOR as usize));
+    let mut cuts: Vec<u64> = sectors.map(|start| unsynced.boundary(file, start)).collect();
+    cuts.retain(|&cut| cut > span(file).start);
+    cuts.sort_unstable();
+    cuts.dedup();
+    cuts
+}
+
+/// Joins the ascending ranges that touch.
+fn joined(ranges: impl Iterator<Item = Range<u64>>) -> Vec<Range<u64>> {
+    let mut runs: Vec<Range<u64>> = Vec::new();
+    for range in ranges {
+        match runs.last_mut() {
+            Some(last) if last.end == range.start => last.end = range.end,
+            _ => runs.push(range),
+        }
+    }
+    runs
+}

@@ -1,0 +1,182 @@
+//! Syncs of files and directories: those that block, those in the background, and those that an explanation adds.
+
+use std::ops::Range;
+
+use elara_base::node::disk::{DiskError, DiskTicket, FileId, TimedResult};
+use elara_base::node::unsynced::{AddedSync, SyncTarget};
+use elara_base::primitives::time::Instant;
+
+use crate::world::disk::SimulatedDisk;
+use crate::world::disk::background::{BackgroundSync, SyncOutcome};
+use crate::world::disk::driver::DiskCall;
+use crate::world::disk::tree::InodeId;
+use crate::world::disk::undo_log::Undo;
+
+impl SimulatedDisk {
+    /// Does what a successful sync of the target does, but in no time. It is not a call, and draws nothing. It has no effect if the
+    /// target does not exist.
+    pub fn sync_at_once(&mut self, target: &SyncTarget) {
+        let is_call = |undo: &Undo| !matches!(undo, Undo::Completed);
+        let last = self.undo_log.records.iter().rfind(|record| is_call(&record.undo));
+        self.sync_without_call(last.map_or(self.settled_at, |last| last.ended), target);
+    }
+
+    /// Makes the disk add this sync right after its call, as by [`sync_at_once`](Self::sync_at_once).
+    pub fn add_sync(&mut self, sync: AddedSync) {
+        self.added_sync = Some(sync);
+    }
+
+    /// Makes the added sync if it follows the last call. Doing so twice changes nothing.
+    #[cold]
+    pub(super) fn make_added_sync(&mut self, now: Instant) {
+        let due = self.added_sync.as_ref().filter(|sync| sync.after_call == self.undo_log.calls);
+        if let Some(target) = due.map(|sync| sync.target.clone()) {
+            self.sync_without_call(now, &target);
+        }
+    }
+
+    fn sync_without_call(&mut self, now: Instant, target: &SyncTarget) {
+        let commits = match target {
+            SyncTarget::File(number) => {
+                let mut files = self.tree.files().map(|(file, _)| file);
+                let Some(file) = files.find(|file| file.number() == *number) else { return };
+                drop(files);
+                let commits = self.sync_commits(now, file, self.tree.file(file).dirty());
+                self.write_back(now, file);
+                commits
+            }
+            SyncTarget::Directory(path) => {
+                let Ok(directory) = self.tree.find_directory(path) else { return };
+                if !self.has_journal() {
+                    self.undo_log.push(now, now, Undo::WriteBackNames(self.tree.sync(directory)));
+                }
+                self.has_journal()
+            }
+        };
+        if commits {
+            self.commit_journal((now, now), self.undo_log.calls, SyncOutcome::Durable);
+        }
+    }
+
+    pub(super) fn sync_file(&mut self, now: Instant, file: InodeId) -> TimedResult<()> {
+        self.note_effect(file, None, 0..0);
+        let call = self.begin_blocking_sync(now, Some(file));
+        let outcome = self.faults.sync_outcome(call.fault_draws());
+        if self.sync_commits(call.began, file, self.tree.file(file).dirty()) {
+            self.commit_journal((call.began, call.ended), self.undo_log.calls, outcome);
+        }
+        let spare = self.buffers.unsynced();
+        let content = self.tree.file_mut(file);
+        let old = match outcome {
+            SyncOutcome::Durable => content.sync(spare),
+            SyncOutcome::Failed => content.fail_sync(spare),
+            SyncOutcome::Lied => content.lying_sync(spare),
+        };
+        self.statistics.syncs += 1;
+        self.undo_log.push(call.began, call.ended, Undo::Sync(file, old));
+        call.timed(now, outcome.result())
+    }
+
+    pub(super) fn sync_names(&mut self, now: Instant, directory: InodeId) -> TimedResult<()> {
+        let call = self.begin_blocking_sync(now, None);
+        let outcome = self.faults.sync_outcome(call.fault_draws());
+        let undo = Undo::SyncDirectory(match outcome {
+            _ if self.has_journal() => {
+                self.commit_journal((call.began, call.ended), self.undo_log.calls, outcome);
+                None
+            }
+            SyncOutcome::Durable => Some(self.tree.sync(directory)),
+            SyncOutcome::Lied => Some(self.tree.lying_sync(directory)),
+            SyncOutcome::Failed => None,
+        });
+        self.statistics.syncs += 1;
+        self.undo_log.push(call.began, call.ended, undo);
+        call.timed(now, outcome.result())
+    }
+
+    /// Starts a sync when the device is free: all earlier syncs have ended by then.
+    fn begin_blocking_sync(&mut self, now: Instant, file: Option<InodeId>) -> DiskCall {
+        self.complete_syncs_until(now.max(self.device_free_at));
+        let dirty = file.map_or(0, |file| {
+            self.write_back_if_old(now, file);
+            self.tree.file(file).unsynced().sectors.len()
+        });
+        self.occupy_device(now, dirty)
+    }
+
+    /// Starts the sync of a file, or of the sectors with these bytes.
+    pub(super) fn start_background_sync(
+        &mut self,
+        now: Instant,
+        file: FileId,
+        range: Option<Range<u64>>,
+    ) -> (DiskTicket, Instant) {
+        self.count_call(now);
+        let ticket = DiskTicket::new(self.next_ticket);
+        self.next_ticket += 1;
+        let Some(&file) = self.open.get(&file) else {
+            self.sync_results.push((ticket, Err(DiskError::NotFound)));
+            return (ticket, now);
+        };
+        self.note_effect(file, None, range.clone().unwrap_or_default());
+        self.complete_syncs_until(now);
+        self.write_back_if_old(now, file);
+        let offset = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX);
+        let range = range.map_or(0..usize::MAX, |range| offset(range.start)..offset(range.end));
+        let capture =
+            self.tree.file(file).capture(self.undo_log.calls, range, self.buffers.capture());
+        let commits =
+            self.sync_commits(now, file, capture.sectors.entries().iter().map(|it| it.sector));
+        let sync = self.occupy_device(now, capture.sectors.len());
+        let outcome = self.faults.sync_outcome(sync.fault_draws());
+        let DiskCall { began, ended, .. } = sync;
+        let background = BackgroundSync {
+            ticket,
+            file,
+            called_at: now,
+            commits,
+            began,
+            ended,
+            outcome,
+            capture,
+        };
+        self.background_syncs.push_back(background);
+        self.statistics.syncs += 1;
+        self.undo_log.push(now, now, Undo::StartSync);
+        (ticket, ended)
+    }
+
+    /// Completes the background syncs that end by `now`, in order.
+    #[inline]
+    pub(super) fn complete_syncs_until(&mut self, now: Instant) {
+        while self.background_syncs.front().is_some_and(|background| background.ended <= now) {
+            self.complete_next_sync();
+        }
+    }
+
+    fn complete_next_sync(&mut self) {
+        let Some(background) = self.background_syncs.pop_front() else { return };
+        let BackgroundSync { ticket, file, ended, outcome, ref capture, .. } = background;
+        let spare = self.buffers.unsynced();
+        let content = self.tree.file_mut(file);
+        let old = match outcome {
+            _ if content.is_obsolete(capture) => content.skip_sync(spare),
+            SyncOutcome::Durable => {
+                let later = self.background_syncs.iter().filter(|later| later.file == file);
+                content.finish_background_sync(capture, &later.map(|later| &later.capture), spare)
+            }
+            SyncOutcome::Failed => content.fail_background_sync(capture, spare),
+            SyncOutcome::Lied => content.lying_sync(spare),
+        };
+        let journal = self.journal;
+        if background.commits {
+            self.journal.commit(capture.call, outcome);
+        }
+        if outcome == SyncOutcome::Failed {
+            self.failed_tickets.push(ticket.number);
+        }
+        self.sync_results.push((ticket, outcome.result()));
+        self.undo_log.completed.push((background, old, journal));
+        self.undo_log.push(ended, ended, Undo::Completed);
+    }
+}

@@ -1,0 +1,108 @@
+//! The ways in which pending changes of names reach the platter: a sync, a commit of the journal, or luck in a power failure.
+
+use std::mem;
+
+use crate::world::disk::tree::change::{DirectoryChange, NameChange, changes_made_durable};
+use crate::world::disk::tree::{FileTree, Inode, InodeId, set_name};
+
+/// The effects of a directory sync, for undoing it.
+#[derive(Clone, Debug)]
+pub struct DirectorySync {
+    pending: Vec<DirectoryChange>,
+    /// The names written on the platter; `before` is what the platter had.
+    written: Vec<NameChange>,
+}
+
+impl FileTree {
+    /// Makes the changes of a directory durable, with the earlier changes that they depend on.
+    pub fn sync(&mut self, directory: InodeId) -> DirectorySync {
+        let pending = mem::take(&mut self.pending);
+        let is_durable = changes_made_durable(&pending, directory);
+        let mut written = Vec::new();
+        for (change, is_durable) in pending.iter().zip(is_durable) {
+            if !is_durable {
+                self.pending.push(change.clone());
+                continue;
+            }
+            for entry in &change.names {
+                let names = &mut self.directory_mut(entry.directory).platter;
+                let before = set_name(names, &entry.name, entry.after);
+                self.unlinked += usize::from(before.is_some());
+                written.push(NameChange { before, ..entry.clone() });
+            }
+        }
+        DirectorySync { pending, written }
+    }
+
+    /// Makes nothing durable, though the sync of this directory reports success.
+    pub fn lying_sync(&mut self, directory: InodeId) -> DirectorySync {
+        let pending = self.pending.clone();
+        for (change, is_reported) in
+            self.pending.iter_mut().zip(changes_made_durable(&pending, directory))
+        {
+            change.is_reported_durable |= is_reported;
+        }
+        DirectorySync { pending, written: Vec::new() }
+    }
+
+    /// Undoes the last sync of a directory.
+    pub fn undo_sync(&mut self, sync: DirectorySync) {
+        for entry in sync.written.iter().rev() {
+            set_name(&mut self.directory_mut(entry.directory).platter, &entry.name, entry.before);
+        }
+        self.pending = sync.pending;
+    }
+
+    /// Moves the oldest pending changes to the platter, as long as they are durable. This cannot be undone.
+    pub fn settle(&mut self, is_durable: impl Fn(&DirectoryChange) -> bool) {
+        let mut pending = mem::take(&mut self.pending);
+        let count = pending.iter().take_while(|change| is_durable(change)).count();
+        for entry in pending.drain(..count).flat_map(|change| change.names) {
+            let names = &mut self.directory_mut(entry.directory).platter;
+            let before = set_name(names, &entry.name, entry.after);
+            assert!(
+                before == entry.before,
+                "a journal changes the platter in the order of the cache"
+            );
+            self.unlinked += usize::from(before.is_some());
+        }
+        self.pending = pending;
+    }
+
+    /// Drops the cache in a power failure: applies the surviving pending changes to the platter, and reloads the cache from it.
+    /// `survives` is called for each, in order.
+    pub fn lose_cache(&mut self, mut survives: impl FnMut(&DirectoryChange) -> bool) {
+        let mut lost_directory_move = false;
+        for change in mem::take(&mut self.pending) {
+            if !survives(&change) || (change.moves_directory && lost_directory_move) {
+                lost_directory_move |= change.moves_directory;
+                continue;
+            }
+            let is_rename = change.names.len() > 1;
+            for entry in change.names {
+                if let Some(file) = entry.after.filter(|_| is_rename) {
+                    self.remove_platter_names(file);
+                }
+                set_name(
+                    &mut self.directory_mut(entry.directory).platter,
+                    &entry.name,
+                    entry.after,
+                );
+            }
+        }
+        for inode in &mut self.inodes {
+            if let Inode::Directory(directory) = inode {
+                directory.cached.clone_from(&directory.platter);
+            }
+        }
+        self.unlinked = self.inodes.len();
+    }
+
+    fn remove_platter_names(&mut self, file: InodeId) {
+        for inode in &mut self.inodes {
+            if let Inode::Directory(directory) = inode {
+                directory.platter.retain(|_, &mut named| named != file);
+            }
+        }
+    }
+}

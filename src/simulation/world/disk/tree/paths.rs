@@ -1,0 +1,109 @@
+//! Walks of the whole tree: the paths of all inodes that a power failure could leave, and a digest of the cache.
+
+use std::hash::{Hash, Hasher};
+
+use elara_base::primitives::digest::Digest;
+
+use crate::world::disk::sectors::Sector;
+use crate::world::disk::tree::{Directory, FileTree, Inode, InodeId, ROOT};
+
+/// For each inode its name in the cache, or else the last one that it may get back.
+pub struct LastPaths<'a> {
+    names: Vec<Option<LastName<'a>>>,
+}
+
+#[derive(Clone, Copy)]
+struct LastName<'a> {
+    directory: InodeId,
+    name: &'a str,
+    /// The last call that has changed it; `u64::MAX` if it is in the cache.
+    until: u64,
+}
+
+impl LastPaths<'_> {
+    /// `None` if no power failure can leave the inode in the tree.
+    pub fn of(&self, mut inode: InodeId) -> Option<String> {
+        let mut parts = Vec::new();
+        while inode != ROOT {
+            let LastName { directory, name, .. } = self.names[inode.0 as usize]?;
+            parts.push(name);
+            inode = directory;
+            if parts.len() > self.names.len() {
+                return None; // names of different times may form a cycle
+            }
+        }
+        parts.reverse();
+        Some(parts.join("/"))
+    }
+
+    /// The path of a name in a directory; `None` as for [`of`](Self::of).
+    pub fn of_name(&self, directory: InodeId, name: &str) -> Option<String> {
+        self.of(directory)
+            .map(|it| if it.is_empty() { name.to_owned() } else { format!("{it}/{name}") })
+    }
+
+    /// The call by which an inode has lost its last name; `None` if it still has one.
+    pub fn unnamed_by(&self, inode: InodeId) -> Option<u64> {
+        self.names[inode.0 as usize].map(|it| it.until).filter(|&until| until != u64::MAX)
+    }
+}
+
+impl FileTree {
+    /// `committed` is the number of the oldest pending changes that cannot be lost any more.
+    pub fn last_paths(&self, committed: usize) -> LastPaths<'_> {
+        let mut names = vec![None; self.inodes.len()];
+        for change in &self.pending[committed..] {
+            for entry in &change.names {
+                let name = LastName {
+                    directory: entry.directory,
+                    name: &entry.name,
+                    until: change.stamp.call,
+                };
+                for inode in entry.before.into_iter().chain(entry.after) {
+                    names[self.follow(inode).0 as usize] = Some(name);
+                }
+            }
+        }
+        // A file's own name comes last, so that it is preferred to its links.
+        for is_link in [true, false] {
+            for (directory, Directory { cached, .. }) in self.directories() {
+                for (name, &entry) in
+                    cached.iter().filter(|it| (self.follow(*it.1) != *it.1) == is_link)
+                {
+                    names[self.follow(entry).0 as usize] =
+                        Some(LastName { directory, name, until: u64::MAX });
+                }
+            }
+        }
+        LastPaths { names }
+    }
+
+    pub(super) fn directories(&self) -> impl Iterator<Item = (InodeId, &Directory)> {
+        (0..).map(InodeId).zip(&self.inodes).filter_map(|(id, inode)| match inode {
+            Inode::Directory(directory) => Some((id, directory)),
+            _ => None,
+        })
+    }
+
+    /// A digest of the names, inode numbers, attributes and bytes in the cache.
+    pub fn digest(&self) -> u64 {
+        let mut digest = Digest::default();
+        let mut worklist = vec![ROOT];
+        while let Some(inode) = worklist.pop() {
+            (inode.0, self.is_directory(inode), self.attributes(inode)).hash(&mut digest);
+            if self.is_directory(inode) {
+                let names = &self.directory(inode).cached;
+                digest.write_usize(names.len());
+                names.keys().for_each(|name| name.hash(&mut digest));
+                worklist.extend(names.values().map(|&entry| self.follow(entry)));
+            } else {
+                let bytes = self.file(inode).bytes();
+                (bytes.len(), bytes.data_len()).hash(&mut digest);
+                for sector in bytes.stored_from(Sector(0)) {
+                    (sector.0, bytes.stored(sector)).hash(&mut digest);
+                }
+            }
+        }
+        digest.value()
+    }
+}
