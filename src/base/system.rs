@@ -33,6 +33,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::history::functions;
+use crate::node::unsynced::FileSystem;
 use crate::primitives::ids::NodeId;
 pub use crate::system::config::SystemConfig;
 pub use crate::system::lower_bound::{LowerBound, TooLow};
@@ -76,6 +77,8 @@ pub struct Description {
     /// For nodes that know their names and may compute with them: the number in the name of the first one, such as 0 for `n0`.
     /// Shrinking then leaves no gaps in the names. With `None`, the first node is `n1`, unless the scenario names it.
     pub first_node_number: Option<usize>,
+    /// The rules of its disks, unless the scenario states others.
+    pub file_system: FileSystem,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
     /// The checkers of the guarantees for clients. They check each run; if one of them has nothing to check, the run is
@@ -122,6 +125,7 @@ impl Description {
             arguments: &[],
             standard_functions: &functions::STANDARD,
             has_setup: false,
+            file_system: FileSystem::Posix,
             keys_max: u64::MAX,
             converges: false,
             first_node_number: None,

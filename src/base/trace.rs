@@ -18,6 +18,7 @@ use crate::history::HistoryEvent;
 use crate::node::Reply;
 use crate::node::disk::{DiskAction, DiskError, DiskFile};
 use crate::node::note::Note;
+use crate::node::unsynced::DiskLosses;
 use crate::primitives::digest::Digest;
 use crate::primitives::ids::{GroupId, NodeId, RequestId};
 use crate::primitives::sorted::SortedMap;
@@ -153,7 +154,7 @@ pub enum Fact {
         /// The file.
         file: Traced<DiskFile>,
     },
-    /// A power failure decided which unsynced sectors of a disk survived.
+    /// A power failure decided which unsynced sectors and changes of a disk survived.
     DiskLost {
         /// The number of unsynced sectors lost.
         lost: u64,
@@ -161,8 +162,12 @@ pub enum Fact {
         survived: u64,
         /// The number that were torn.
         torn: u64,
+        /// The number of changes of names and lengths that were lost.
+        changes: u64,
         /// Whether a sync had reported some of the lost data as durable.
         was_reported_durable: bool,
+        /// The losses themselves.
+        details: Traced<DiskLosses>,
     },
     /// A node made a claim.
     Claimed(Claim),

@@ -14,6 +14,7 @@
 mod claims;
 mod facts;
 mod logs;
+pub mod losses;
 pub mod operations;
 pub mod pictures;
 

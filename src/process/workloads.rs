@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use elara_base::history::functions;
 use elara_base::node::host::Host;
+use elara_base::node::unsynced::FileSystem;
 use elara_base::system::{Assumption, Description, OptionKind, OptionSchema, SystemConfig};
 use elara_checkers::Checker;
 use elara_checkers::histories::availability::EachFunctionSucceeds;
@@ -90,6 +91,7 @@ const fn program(name: &'static str, about: &'static str) -> Description {
         first_node_number: Some(0),
         standard_functions: &[],
         relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
+        file_system: FileSystem::Ext4,
         ..Description::new(name)
     }
 }

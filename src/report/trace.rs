@@ -140,9 +140,15 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
             fields.extend(error.map(|error| ("error", json!(error.to_string()))));
             fields
         }
-        Fact::DiskLost { lost, survived, torn, was_reported_durable } => {
-            let mut fields =
-                vec![("lost", json!(lost)), ("survived", json!(survived)), ("torn", json!(torn))];
+        Fact::DiskLost { lost, survived, torn, changes, was_reported_durable, details } => {
+            let mut fields = vec![
+                ("lost", json!(lost)),
+                ("survived", json!(survived)),
+                ("torn", json!(torn)),
+                ("changes", json!(changes)),
+            ];
+            let losses = details.get().map_or(&[][..], |details| &details.losses);
+            fields.push(("loses", json!(losses)));
             if *was_reported_durable {
                 fields.push(("was-reported-durable", json!(true)));
             }

@@ -236,6 +236,7 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
         cluster: scenario.cluster.clone(),
         network: scenario.network.clone(),
         disk: scenario.disk,
+        added_sync: options.added_sync.clone(),
         clock: scenario.clock,
         cpu: scenario.cpu,
         workload,

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use elara_base::node::unsynced::AddedSync;
+use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 
 /// Options of one run.
@@ -24,6 +26,8 @@ pub struct RunOptions {
     pub stop_at: Option<String>,
     /// Stops the run after this number of events, even if the `limits` of the scenario allow more.
     pub events_max: Option<u64>,
+    /// A sync that the disk of this node adds to the node's own, to prove that it is missing.
+    pub added_sync: Option<(NodeId, AddedSync)>,
     /// Updated during the run.
     pub progress: Progress,
 }

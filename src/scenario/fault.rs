@@ -23,6 +23,7 @@ use crate::fault_kind::find_spec;
 use crate::fault_objects::{clock_keys, cpu_keys, disk_keys, drop_keys, link_keys, point_keys};
 use crate::json::{Json, JsonContent};
 use crate::keys::{KeySchema, Keys, ObjectSchema};
+use crate::losses::LOSES;
 use crate::named::Named;
 use crate::nemesis;
 use crate::partition;
@@ -139,7 +140,7 @@ pub const FAULTS: [FaultSpec; 15] = [
             "lazyfs",
             "lose-unfsynced-writes",
         ],
-        about: "Machines lose power: each unsynced sector survives or not, and one may be torn.",
+        about: "Machines lose power: data, names and lengths that were not synced may be lost.",
         example: r#"{ "at": "20s", "power-failure": "all", "within": "5ms", "restart": { "uniform": ["0s", "30s"] } }"#,
         has_duration: false,
         default_fault: || {
@@ -335,6 +336,11 @@ fn power_keys(failure: &mut PowerFailure, keys: &mut Keys<'_>) {
         "power first fails again after exactly this many disk operations of the restarted node",
     )
     .optional(&mut failure.again_after_operations, ORDINAL);
+    keys.key("loses", "for some nodes, exactly what they lose, such as `rename count.new`; the seed draws it for the others")
+        .synonyms(&["losses", "lose", "lost"])
+        .omit_default(&mut failure.loses, LOSES);
+    keys.key("aim", "if its nodes have nothing unsynced, it waits at most this long for a moment at which one has; default 0s")
+        .omit_default(&mut failure.aim, DURATION);
 }
 
 const MEMBERS: Codec<Target> = Codec::new(

@@ -22,6 +22,7 @@ mod fault_objects;
 mod json;
 pub mod expectations;
 mod keys;
+mod losses;
 mod machine;
 mod messages;
 mod named;
@@ -186,10 +187,10 @@ impl Scenario {
             about: String::new(),
             seed: SEED_DEFAULT,
             quiet: system.description.quiet,
+            disk: DiskOptions::of(system.description.file_system),
             system,
             cluster,
             network: NetworkOptions::default(),
-            disk: DiskOptions::default(),
             clock: ClockOptions::default(),
             cpu: CpuOptions::default(),
             workload: Workload::default(),
@@ -361,6 +362,7 @@ impl Scenario {
             if json.get("quiet").is_none() {
                 self.quiet = self.system.description.quiet;
             }
+            self.disk = DiskOptions::of(self.system.description.file_system);
             context.end.set(Instant::ZERO + self.length());
             Ok(())
         });

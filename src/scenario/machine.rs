@@ -1,11 +1,13 @@
 //! The behaviour of each node's disk, clock and processor.
 
+use elara_base::node::unsynced::FileSystem;
 use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits};
 use serde_json::json;
 
-use crate::codec::{Codec, DURATION, FLAG, NANOS, ORDINAL, PROBABILITY, SIZE};
+use crate::codec::{Codec, DURATION, FLAG, NANOS, ORDINAL, PROBABILITY, SIZE, word};
 use crate::distribution::{DISTRIBUTION, value_or_range};
 use crate::keys::{Keys, Object};
+use crate::named::Named;
 use crate::schema::{self, reference};
 use crate::values::{integer, signed_duration, signed_duration_text};
 
@@ -24,6 +26,12 @@ const DRIFT_RANGE: Codec<(i64, i64)> = Codec::new(
     |(low, high), _| json!({ "uniform": [low, high] }),
 );
 
+impl Named for FileSystem {
+    const TYPE_NAME: &'static str = "file system";
+    const NAMES: &'static [(&'static str, Self)] =
+        &[(Self::Ext4.name(), Self::Ext4), (Self::Posix.name(), Self::Posix)];
+}
+
 impl Object for DiskOptions {
     fn blank() -> Self {
         Self::default()
@@ -39,14 +47,19 @@ impl Object for DiskOptions {
             .defaulted(&mut self.nanos_per_kib, NANOS);
         keys.key("capacity", "bytes on the disk; no limit if left out")
             .optional(&mut self.capacity, SIZE);
+        keys.publish(|context| self.file_system = context.system.get().file_system);
+        keys.key("file-system", "the rules for unsynced changes; default `ext4` for programs and services on tokio, else `posix`")
+            .synonyms(&["filesystem", "fs", "model"])
+            .defaulted(&mut self.file_system, word());
+        keys.publish(|_| self.tearing = Self::of(self.file_system).tearing);
         keys.key(
             "survival",
-            "the chance that an unsynced sector survives a power failure; default 0.5",
+            "the odds in favour of unsynced data in a power failure: with 0 none survive, with 1 all; default 0.5",
         )
         .defaulted(&mut self.survival, PROBABILITY);
         keys.key(
             "tearing",
-            "the chance that a power failure tears one of the unsynced sectors; default 0.5",
+            "the chance that a power failure tears one of the unsynced sectors; default 0 on `ext4`, 0.5 on `posix`",
         )
         .defaulted(&mut self.tearing, PROBABILITY);
     }

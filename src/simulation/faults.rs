@@ -41,6 +41,8 @@ struct InjectedFault {
     state: FaultState,
     /// Its effect on links. A flapping partition applies it repeatedly.
     effect: Option<LinkEffect>,
+    /// The nodes whose power it has cut.
+    struck: Vec<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,6 +136,7 @@ impl Simulation {
             nodes: nodes.clone(),
             state: FaultState::On,
             effect: None,
+            struck: Vec::new(),
         });
         if let Some(lasts) = self.options.faults[index as usize].lasts {
             self.queue.push(self.now + lasts, QueuedEvent::FaultEnds(fault_id));

@@ -107,6 +107,11 @@ impl SimulatedMachine {
     pub fn new(id: NodeId, options: &SimulationOptions) -> Self {
         let name = options.cluster.stream_name(id);
         let stream = |purpose| Stream::new(options.seed, purpose, name, 0);
+        let mut disk =
+            SimulatedDisk::new(options.disk, stream(Purpose::Disk), stream(Purpose::Power));
+        if let Some((_, sync)) = options.added_sync.as_ref().filter(|(node, _)| *node == id) {
+            disk.add_sync(sync.clone());
+        }
         Self {
             id,
             is_up: false,
@@ -114,7 +119,7 @@ impl SimulatedMachine {
             initialized: false,
             first_start: true,
             needs_boot: true,
-            disk: SimulatedDisk::new(options.disk, stream(Purpose::Disk), stream(Purpose::Power)),
+            disk,
             disk_calls: 0,
             last_disk_change: None,
             random: stream(Purpose::Node),

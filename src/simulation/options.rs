@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use elara_base::node::unsynced::AddedSync;
+use elara_base::primitives::ids::NodeId;
 use elara_base::system::SessionSupport;
 
 use crate::client::workload::Workload;
@@ -26,6 +28,8 @@ pub struct SimulationOptions {
     pub network: NetworkOptions,
     /// The disks.
     pub disk: DiskOptions,
+    /// A sync that the disk of this node adds to the node's own, to prove that it is missing.
+    pub added_sync: Option<(NodeId, AddedSync)>,
     /// The clocks.
     pub clock: ClockOptions,
     /// The processors.
@@ -67,6 +71,7 @@ impl Default for SimulationOptions {
             cluster: Cluster::of_size(3),
             network: NetworkOptions::default(),
             disk: DiskOptions::default(),
+            added_sync: None,
             clock: ClockOptions::default(),
             cpu: CpuOptions::default(),
             workload: Workload::default(),

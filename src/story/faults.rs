@@ -8,11 +8,15 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Interest;
 use elara_base::words::join_list;
+use elara_base::words::losses::{lost_amount, lost_parts};
 use elara_run::report::{Downtime, Event, Fact, FaultSpan, Overview};
 use elara_simulation::world::fault::{Fault, MachineFault};
 
 use crate::inquiry::{Draft, Inquiry, is_sync, loses_synced, loses_unsynced};
 use crate::{StepSeverity, StoryStep, words};
+
+/// A step names the losses of no more than so many disks.
+const DISKS_MAX: usize = 2;
 
 /// The faults before the violation that had an effect, with the data that disks lost.
 pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
@@ -88,7 +92,9 @@ fn describe_losses(inquiry: &Inquiry<'_>, losses: &[&Event], step: &mut StorySte
             plain.push(loss);
             continue;
         };
-        let (sentence, candidate) = (words.sentence(loss), words.node(candidate));
+        let amount = lost_amount(&loss.fact).unwrap_or_default();
+        let (sentence, candidate) =
+            (format!("{} {amount}", words.sentence(loss).subject), words.node(candidate));
         let vote_for = if inquiry.index.has_promises() { "promise to" } else { "vote for" };
         step.text +=
             &format!("; {sentence}, and had not synced its {vote_for} {candidate} in {generation}");
@@ -101,9 +107,25 @@ fn describe_losses(inquiry: &Inquiry<'_>, losses: &[&Event], step: &mut StorySte
         step.text += &match losses[..] {
             [] => String::new(),
             [loss] => format!("; {}", words.sentence(loss)),
-            _ => format!("; {} lose data that {data}", join_list(names)),
+            _ => format!(
+                "; {} lose data that {data}{}",
+                join_list(names),
+                worst_losses(inquiry, &losses)
+            ),
         };
     }
+}
+
+/// The worst loss of each of the first few disks.
+fn worst_losses(inquiry: &Inquiry<'_>, losses: &[&Event]) -> String {
+    let worst = |loss: &&Event| {
+        Some(format!(
+            "; on {}, {}",
+            inquiry.words.node(loss.node?),
+            lost_parts(&loss.fact).first()?
+        ))
+    };
+    losses.iter().filter_map(worst).take(DISKS_MAX).collect()
 }
 
 /// Adds the notes of nodes that a fault interrupted during a disk update.

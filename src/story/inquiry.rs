@@ -272,8 +272,8 @@ pub(super) const fn is_sync(event: &Event) -> bool {
 /// Whether a disk lost data in this event that was not synced, and only such data.
 pub(super) const fn loses_unsynced(event: &Event) -> bool {
     match event.fact {
-        Fact::DiskLost { lost, torn, was_reported_durable, .. } => {
-            !was_reported_durable && lost + torn > 0
+        Fact::DiskLost { lost, torn, changes, was_reported_durable, .. } => {
+            !was_reported_durable && lost + torn + changes > 0
         }
         _ => false,
     }

@@ -10,6 +10,7 @@ use elara::command_line::quoted;
 use elara::explore::testing::expect_ok_on;
 use elara::history::Operation;
 use elara::node::host::Host;
+use elara::node::unsynced::FileSystem;
 use elara::process::exit::Exit;
 use elara::process::program::ProgramSettings;
 use elara::run::systems::System;
@@ -28,6 +29,7 @@ const fn described(name: &'static str) -> Description {
     Description {
         about: "A service on tokio.",
         relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
+        file_system: FileSystem::Ext4,
         ..Description::new(name)
     }
 }

@@ -265,6 +265,17 @@ impl PendingFile {
     }
 }
 
+/// The outcome of one power failure on one disk, for explanations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DiskLosses {
+    /// All that it could have lost.
+    pub unsynced: Unsynced,
+    /// The [effective](Unsynced::effective) losses.
+    pub losses: Vec<Loss>,
+    /// The index of its fault in the schedule; `None` if the quiet phase has switched the node off.
+    pub fault: Option<u32>,
+}
+
 /// The effect of one disk call, for explanations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CallEffect {

@@ -6,7 +6,7 @@ use crate::node::Reply;
 use crate::node::disk::{DiskAction, DiskError};
 use crate::node::note::NoteKind;
 use crate::trace::{Event, Fact, LossReason, Stop};
-use crate::words::{Sentence, Words, operations};
+use crate::words::{Sentence, Words, losses, operations};
 
 impl Words<'_> {
     /// An event as a sentence.
@@ -83,14 +83,7 @@ impl Words<'_> {
                 format!("answers {}{reply}", self.endpoint(*to))
             }
             Fact::Disk { action, bytes, error, .. } => disk(*action, *bytes, *error),
-            Fact::DiskLost { was_reported_durable: true, .. } => {
-                "loses data that its disk had reported as synced".into()
-            }
-            Fact::DiskLost { lost, torn, .. } => match lost + torn {
-                0 => "loses no sector".into(),
-                1 => "loses 1 sector that it had not synced".into(),
-                sectors => format!("loses {sectors} sectors that it had not synced"),
-            },
+            Fact::DiskLost { .. } => losses::lost_predicate(fact),
             Fact::Claimed(claim) => {
                 detail = self.claim_detail(claim);
                 self.claim(claim)
@@ -153,7 +146,9 @@ impl Words<'_> {
             Fact::Wiped => "disk is emptied".into(),
             Fact::DiskSuspect => "disk may lose data".into(),
             Fact::DiskLost { was_reported_durable: true, .. } => "synced data is lost".into(),
-            Fact::DiskLost { lost, torn, .. } if lost + torn > 0 => "unsynced data is lost".into(),
+            Fact::DiskLost { lost, torn, changes, .. } if lost + torn + changes > 0 => {
+                "unsynced data is lost".into()
+            }
             Fact::Disk { action, error: Some(error), .. } if error.is_fault() => {
                 format!("cannot {}", disk_verb(*action))
             }

@@ -79,6 +79,10 @@ fn fault_without(scheduled: &ScheduledFault, removed: NodeId) -> Option<Schedule
             return None;
         }
     }
+    if let Fault::PowerFailure(failure) = &mut fault {
+        let renamed = |(node, losses)| Some((new_id(node, removed)?, losses));
+        failure.loses = failure.loses.drain(..).filter_map(renamed).collect();
+    }
     let mut trigger = scheduled.trigger;
     if let Some(Trigger::Action { node, .. }) = &mut trigger {
         *node = new_id(*node, removed)?;

@@ -55,7 +55,10 @@ pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
         edit(|it| it.network.regions.clear()),
         edit(|it| it.network.link.bandwidth = None),
         edit(|it| it.network.link.queue_bytes = None),
-        edit(|it| it.disk = DiskOptions { survival: it.disk.survival, ..DiskOptions::default() }),
+        edit(|it| {
+            it.disk =
+                DiskOptions { survival: it.disk.survival, ..DiskOptions::of(it.disk.file_system) }
+        }),
         edit(|it| it.disk = constant_disk_times(it.disk)),
         edit(|it| it.disk.tearing = Probability::NEVER),
         edit(|it| it.disk.survival = Probability::NEVER),

@@ -157,7 +157,14 @@ mod tests {
             disk(DiskAction::Rename, "a -> b", None, Some("manifest")),
             disk(DiskAction::Write, "log/0", Some(70), None),
             disk(DiskAction::Remove, "log/0", None, None),
-            Fact::DiskLost { lost: 1, survived: 0, torn: 0, was_reported_durable: false },
+            Fact::DiskLost {
+                lost: 1,
+                survived: 0,
+                torn: 0,
+                changes: 0,
+                was_reported_durable: false,
+                details: Traced::default(),
+            },
         ];
         let trace = sample::with_trace(facts.map(|fact| (0, 0, fact))).recording.trace;
         let file = |path: &str, bytes, state, durable| WrittenFile {

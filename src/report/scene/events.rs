@@ -277,7 +277,18 @@ mod tests {
             (1, 0, append(1)),
             (2, 1, Fact::Disk { action: DiskAction::Sync, bytes: 0, error: None, file }),
             (3, 2, append(2)),
-            (4, 0, Fact::DiskLost { lost: 1, survived: 0, torn: 0, was_reported_durable: false }),
+            (
+                4,
+                0,
+                Fact::DiskLost {
+                    lost: 1,
+                    survived: 0,
+                    torn: 0,
+                    changes: 0,
+                    was_reported_durable: false,
+                    details: Traced::default(),
+                },
+            ),
         ]);
         let blamed = |violation: &str| {
             let story = Story { violation: violation.into(), ..Story::default() };

@@ -67,9 +67,14 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
             let (error, file) = (Some(DiskError::Full), Traced::when(true, || file));
             Fact::Disk { action: DiskAction::Sync, bytes: 0, error, file }
         }
-        Fact::Disk { .. } => {
-            Fact::DiskLost { lost: 0, survived: 0, torn: 0, was_reported_durable: true }
-        }
+        Fact::Disk { .. } => Fact::DiskLost {
+            lost: 0,
+            survived: 0,
+            torn: 0,
+            changes: 0,
+            was_reported_durable: true,
+            details: Traced::default(),
+        },
         Fact::DiskLost { .. } => Fact::Marked("raft.elected"),
         Fact::Marked(_) => Fact::FaultBegan { index: 0, kind },
         Fact::FaultBegan { .. } => Fact::FaultEnded { index: 0, kind },

@@ -8,10 +8,12 @@
 use std::time::Duration;
 
 use elara_base::node::note::{Note, NoteKind};
+use elara_base::node::unsynced::{DiskLosses, LostPart};
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
+use elara_base::primitives::traced::Traced;
 use elara_base::system::RECOVERY_INTERRUPTED;
 use elara_base::trace::{Fact, Stop};
 
@@ -39,14 +41,13 @@ impl Simulation {
         }
         let was_recovering = !machine.recovering.is_empty();
         machine.end_pause(self.now);
-        let interruption = machine.interruption(self.now);
         let loss = if stop == Stop::PowerFailure {
-            machine.needs_boot = true;
-            Some(machine.disk.power_failure(interruption))
+            Some(self.drop_cache(node, fault_id))
         } else {
-            machine.disk.crash(interruption);
+            machine.disk.crash(machine.interruption(self.now));
             None
         };
+        let machine = &mut self.machines[node.index()];
         let crash_point = machine.crash_point().filter(|_| self.observer.trace.is_kept());
         machine.drop_process(&mut *self.host);
         self.keep_down(node, fault_id);
@@ -62,7 +63,7 @@ impl Simulation {
             self.observer.count_mark(RECOVERY_INTERRUPTED);
         }
         if let Some(loss) = loss {
-            self.record_loss(cause, node, &loss);
+            self.record_loss(cause, node, fault_id, loss);
         }
         true
     }
@@ -73,18 +74,54 @@ impl Simulation {
             return;
         }
         self.keep_down(node, Some(fault_id));
-        let machine = &mut self.machines[node.index()];
-        machine.needs_boot = true;
-        let loss = machine.disk.power_failure(machine.interruption(self.now));
-        self.record_loss(self.cause, node, &loss);
+        let loss = self.drop_cache(node, Some(fault_id));
+        self.record_loss(self.cause, node, Some(fault_id), loss);
     }
 
-    fn record_loss(&mut self, cause: u64, node: NodeId, loss: &PowerLoss) {
+    /// Lets a disk lose what the fault lists for it, or else what the seed draws.
+    fn drop_cache(&mut self, node: NodeId, fault_id: Option<FaultId>) -> PowerLoss {
+        let listed = fault_id.and_then(|fault_id| {
+            let injected = &mut self.faults.injected[fault_id as usize];
+            let Fault::PowerFailure(failure) = &self.options.faults[injected.index as usize].fault
+            else {
+                return None;
+            };
+            if injected.struck.contains(&node) {
+                return None;
+            }
+            injected.struck.push(node);
+            failure.loses.iter().find(|(listed, _)| *listed == node)
+        });
+        let machine = &mut self.machines[node.index()];
+        machine.needs_boot = true;
+        let interruption = machine.interruption(self.now);
+        match listed {
+            Some((_, losses)) => machine.disk.power_failure_with(interruption, losses),
+            None => machine.disk.power_failure(interruption),
+        }
+    }
+
+    fn record_loss(
+        &mut self,
+        cause: u64,
+        node: NodeId,
+        fault_id: Option<FaultId>,
+        loss: PowerLoss,
+    ) {
+        let PowerLoss { unsynced, losses, .. } = loss;
+        let fault = fault_id.map(|fault_id| self.faults.injected[fault_id as usize].index);
         let fact = Fact::DiskLost {
             lost: loss.lost_sectors,
             survived: loss.survived_sectors,
             torn: loss.torn_sectors,
+            changes: losses.iter().filter(|it| matches!(it.part, LostPart::Change(_))).count()
+                as u64,
             was_reported_durable: loss.was_reported_durable,
+            details: Traced::when(self.observer.trace.is_kept(), || DiskLosses {
+                unsynced,
+                losses,
+                fault,
+            }),
         };
         if loss.was_reported_durable {
             self.faults.silent_losses.push(SilentLoss { at: self.now, node });

@@ -67,7 +67,7 @@ mod tests;
 use std::collections::VecDeque;
 
 use elara_base::node::disk::{DiskError, DiskTicket, FileId};
-use elara_base::node::unsynced::{AddedSync, CallEffect, Loss, Unsynced};
+use elara_base::node::unsynced::{AddedSync, CallEffect, FileSystem, Loss, Unsynced};
 use elara_base::primitives::random::{Probability, Stream, scaled};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -217,6 +217,13 @@ impl SimulatedDisk {
     pub fn set_power_odds(&mut self, survival: Probability, tearing: Probability, stream: Stream) {
         (self.options.survival, self.options.tearing) = (survival, tearing);
         self.power_stream = stream;
+    }
+
+    /// Changes the rules of a disk on which nothing is unsynced: after a power failure, or after a sync of everything.
+    pub fn set_file_system(&mut self, file_system: FileSystem) {
+        self.commit();
+        self.tree.settle(|_| true);
+        self.options.file_system = file_system;
     }
 
     /// The counters so far.

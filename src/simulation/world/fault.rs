@@ -7,6 +7,7 @@ mod target;
 
 use std::time::Duration;
 
+use elara_base::node::unsynced::Loss;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
@@ -330,6 +331,10 @@ pub struct PowerFailure {
     /// If set, power always fails a second time: immediately after the k-th disk operation since the restart, from 1. So it
     /// can fail at each step of the recovery.
     pub again_after_operations: Option<u64>,
+    /// The losses of these nodes, when it first cuts their power. Those of other nodes, and of later failures, are drawn.
+    pub loses: Vec<(NodeId, Vec<Loss>)>,
+    /// If its nodes have nothing unsynced when it is due, it waits at most this long for a moment at which one of them has.
+    pub aim: Duration,
 }
 
 impl PowerFailure {
@@ -343,6 +348,8 @@ impl PowerFailure {
             again: Probability::NEVER,
             again_within: Duration::ZERO,
             again_after_operations: None,
+            loses: Vec::new(),
+            aim: Duration::ZERO,
         }
     }
 }

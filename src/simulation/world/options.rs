@@ -108,6 +108,19 @@ pub struct DiskOptions {
     pub tearing: Probability,
 }
 
+impl DiskOptions {
+    /// The defaults for this file system. On ext4 no sector is torn, because real devices write a sector atomically.
+    #[must_use]
+    pub fn of(file_system: FileSystem) -> Self {
+        match file_system {
+            FileSystem::Posix => Self::default(),
+            FileSystem::Ext4 => {
+                Self { file_system, tearing: Probability::NEVER, ..Self::default() }
+            }
+        }
+    }
+}
+
 impl Default for DiskOptions {
     fn default() -> Self {
         Self {

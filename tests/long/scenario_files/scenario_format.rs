@@ -177,6 +177,8 @@ fn power_failure() -> BoxedStrategy<Fault> {
                 again,
                 again_within,
                 again_after_operations,
+                loses: Vec::new(),
+                aim: Duration::ZERO,
             })
         })
         .boxed()
@@ -322,18 +324,23 @@ fn network() -> BoxedStrategy<NetworkOptions> {
 }
 
 fn machine() -> BoxedStrategy<(DiskOptions, ClockOptions, CpuOptions)> {
-    let disk =
-        (
-            distribution(),
-            distribution(),
-            0_u64..1 << 40,
-            of(1_u64..1 << 50),
-            probability(),
-            probability(),
-        )
-            .prop_map(|(access, sync, nanos_per_kib, capacity, survival, tearing)| {
-                DiskOptions { access, sync, nanos_per_kib, capacity, survival, tearing, ..DiskOptions::default() }
-            });
+    let disk = (
+        distribution(),
+        distribution(),
+        0_u64..1 << 40,
+        of(1_u64..1 << 50),
+        probability(),
+        probability(),
+    )
+        .prop_map(|(access, sync, nanos_per_kib, capacity, survival, tearing)| DiskOptions {
+            access,
+            sync,
+            nanos_per_kib,
+            capacity,
+            survival,
+            tearing,
+            ..DiskOptions::default()
+        });
     let clock =
         (any::<i32>(), any::<i32>(), -500_000_i64..=0, 0_i64..=500_000, of(span()), any::<bool>())
             .prop_map(|(a, b, slow, fast, bound, reset_on_boot)| ClockOptions {

@@ -25,8 +25,8 @@ fn a_hole_is_neither_stored_nor_dirty() {
     bench.set_len(file, 8 * GIB);
     assert_eq!(runs(&bench, file), [0..512, 5 * GIB..5 * GIB + 1024]);
     assert_eq!(bench.disk.metadata(DiskTarget::Open(file)).unwrap().data_bytes, 1536);
-    // Three sectors have data, and the last one carries the length.
-    assert_eq!(bench.disk.power_failure(bench.now).survived_sectors, 4);
+    // Only the two written sectors are unsynced.
+    assert_eq!(bench.disk.power_failure(bench.now).survived_sectors, 2);
     let (file, mut bytes) = (bench.open("a"), [1; 8]);
     bench.call(|disk, now| disk.read(now, file, 5 * GIB + 508, &mut bytes)).unwrap();
     assert_eq!(&bytes, b"\0\0tail\0\0");

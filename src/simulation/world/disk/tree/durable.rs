@@ -60,10 +60,6 @@ impl FileTree {
         for entry in pending.drain(..count).flat_map(|change| change.names) {
             let names = &mut self.directory_mut(entry.directory).platter;
             let before = set_name(names, &entry.name, entry.after);
-            assert!(
-                before == entry.before,
-                "a journal changes the platter in the order of the cache"
-            );
             self.unlinked += usize::from(before.is_some());
         }
         self.pending = pending;

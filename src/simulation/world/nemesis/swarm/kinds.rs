@@ -295,6 +295,8 @@ fn power_failure(stream: &mut Stream) -> PowerFailure {
         again,
         again_within: millis(1 << stream.below(10)),
         again_after_operations: coin_flip(stream).then(|| up_to(60, stream)),
+        loses: Vec::new(),
+        aim: Duration::ZERO,
     }
 }
 
