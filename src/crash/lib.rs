@@ -13,7 +13,21 @@
 //! Gu et al. 2025, *Scalable and Accurate Application-Level Crash-Consistency Testing via Representative Testing* (Pathfinder),
 //! for trying a few of each kind of crash point first.
 
+pub mod diagnosis;
+mod execution;
 pub mod export;
 pub mod finding;
+#[cfg_attr(
+    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
+    path = "no_kernel.rs"
+)]
+mod kernel;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod recorder;
+pub mod recording;
+mod sentences;
+pub mod states;
 pub mod step;
 pub mod subject;
+
+pub use crate::recording::Commands;

@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use elara_base::node::disk::{DiskAction, DiskError, DiskFile};
 use elara_base::node::unsynced::ChangeKind;
+use elara_base::words::losses::shown_path;
+use elara_base::words::{count_of, with_thousands_separators};
 use serde::{Deserialize, Serialize};
 
 /// One step.
@@ -67,6 +69,89 @@ impl DiskStep {
         })
     }
 
+    /// Whether it is a write or a sync, into which an error can be injected.
+    #[must_use]
+    pub const fn can_fail(&self) -> bool {
+        matches!(self.kind, DiskStepKind::Write | DiskStepKind::Sync | DiskStepKind::SyncDirectory)
+    }
+
+    /// The step as a clause in the past tense, such as "renamed a to b".
+    #[must_use]
+    pub fn clause(&self) -> String {
+        let (path, new_path) = (self.shown_path(), self.new_path.as_deref().map(shown_path));
+        let new_path = new_path.unwrap_or_default();
+        let size = count_of(self.bytes.end - self.bytes.start, "byte");
+        let offset = with_thousands_separators(self.bytes.start);
+        if let Some(error) = self.error {
+            let code = if error == DiskError::Full { "ENOSPC" } else { "EIO" };
+            return format!("got {code} from a {}", self.description());
+        }
+        match &self.kind {
+            DiskStepKind::Change(ChangeKind::Create) => format!("created {path}"),
+            DiskStepKind::Change(ChangeKind::MakeDirectory) => {
+                format!("created the directory {path}")
+            }
+            DiskStepKind::Change(ChangeKind::Link) => format!("created the link {path}"),
+            DiskStepKind::Change(ChangeKind::Rename) => format!("renamed {path} to {new_path}"),
+            DiskStepKind::Change(ChangeKind::Exchange) => {
+                format!("exchanged {path} and {new_path}")
+            }
+            DiskStepKind::Change(ChangeKind::Remove) => format!("removed {path}"),
+            DiskStepKind::Change(ChangeKind::Resize) => {
+                format!("set the length of {path} to {}", count_of(self.bytes.start, "byte"))
+            }
+            DiskStepKind::Write if self.bytes.start == 0 => format!("wrote {size} to {path}"),
+            DiskStepKind::Write => format!("wrote {size} to {path} at offset {offset}"),
+            DiskStepKind::Sync if self.bytes.is_empty() => format!("synced {path}"),
+            DiskStepKind::Sync => format!("synced only {size} of {path} at offset {offset}"),
+            DiskStepKind::SyncDirectory => format!("synced {}", directory_name(&self.path)),
+            DiskStepKind::Acknowledge(clause) => clause.clone(),
+        }
+    }
+
+    /// The kind of the step as a noun, such as "rename".
+    #[must_use]
+    pub const fn noun(&self) -> &'static str {
+        match self.kind {
+            DiskStepKind::Change(
+                ChangeKind::Create | ChangeKind::MakeDirectory | ChangeKind::Link,
+            ) => "creation",
+            DiskStepKind::Change(ChangeKind::Rename) => "rename",
+            DiskStepKind::Change(ChangeKind::Exchange) => "exchange",
+            DiskStepKind::Change(ChangeKind::Remove) => "removal",
+            DiskStepKind::Change(ChangeKind::Resize) => "change of length",
+            DiskStepKind::Write => "write",
+            DiskStepKind::Sync | DiskStepKind::SyncDirectory => "sync",
+            DiskStepKind::Acknowledge(_) => "acknowledgement",
+        }
+    }
+
+    /// The noun with its file, such as "write to db/log".
+    #[must_use]
+    pub fn description(&self) -> String {
+        match self.kind {
+            DiskStepKind::Acknowledge(_) => self.noun().to_owned(),
+            DiskStepKind::Write => format!("write to {}", self.shown_path()),
+            DiskStepKind::SyncDirectory => format!("sync of {}", directory_name(&self.path)),
+            _ => format!("{} of {}", self.noun(), self.shown_path()),
+        }
+    }
+
+    /// Equal for steps that the same code probably takes, at different times.
+    #[must_use]
+    pub fn signature(&self) -> String {
+        let path = self.new_path.as_ref().unwrap_or(&self.path);
+        format!("{} {}", self.noun(), masked(path)).trim_end().to_owned()
+    }
+
+    fn shown_path(&self) -> String {
+        if self.path.is_empty() {
+            "a file without a name".to_owned()
+        } else {
+            shown_path(&self.path)
+        }
+    }
+
     /// An acknowledgement that follows the disk call with this number.
     #[must_use]
     pub const fn acknowledgement(clause: String, call: u64) -> Self {
@@ -83,6 +168,40 @@ impl DiskStep {
     }
 }
 
+/// A directory in a sentence.
+pub(crate) fn directory_name(path: &str) -> String {
+    if path.is_empty() {
+        "the working directory".to_owned()
+    } else {
+        format!("the directory {}", shown_path(path))
+    }
+}
+
+/// A text without the parts that change from one occurrence to the next: numbers, digests, and the ends of temporary names.
+#[must_use]
+pub fn masked(text: &str) -> String {
+    let mask_name = |name: &str| {
+        let lower = name.to_ascii_lowercase();
+        let temporary = ["tmp", "temp"].iter().find_map(|it| Some(lower.find(it)? + it.len()));
+        let words = name[..temporary.unwrap_or(name.len())]
+            .split_inclusive(|it: char| !it.is_alphanumeric());
+        words.map(mask_word).collect::<String>()
+    };
+    text.split_inclusive(['/', ' ']).map(mask_name).collect()
+}
+
+/// Masks a word, which may end with a separator.
+fn mask_word(word: &str) -> String {
+    let letters = word.trim_end_matches(|it: char| !it.is_alphanumeric());
+    let separator = &word[letters.len()..];
+    let is_digest =
+        letters.chars().all(|it| it.is_ascii_hexdigit()) && (separator == "/" || letters.len() > 6);
+    let is_random =
+        letters.chars().skip(1).any(char::is_uppercase) && letters.chars().any(char::is_lowercase);
+    let varies = is_digest || is_random || letters.chars().any(|it| it.is_ascii_digit());
+    if varies && !letters.is_empty() { format!("#{separator}") } else { word.to_owned() }
+}
+
 /// A write or a sync that is made to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -91,4 +210,22 @@ pub struct InjectedError {
     pub step: usize,
     /// Whether the error is `ENOSPC`, not `EIO`.
     pub is_full: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_the_same_code_makes_are_masked_alike() {
+        for (one, other) in [
+            ("log/000012.sst", "log/000013.sst"),
+            ("objects/ab/tmp_obj_qwerty", "objects/0f/tmp_obj_X1yz"),
+            ("sedAbCdEf", "sed1bcdef"),
+        ] {
+            assert_eq!(masked(one), masked(other));
+        }
+        assert_ne!(masked("store/1.sst"), masked("store/1.log"));
+        assert_ne!(masked("MANIFEST"), masked("CURRENT"));
+    }
 }

@@ -1,0 +1,290 @@
+//! Finds the cause of a failure by experiments.
+//!
+//! 1. *Which loss matters?* The losses are reduced until none can be left out.
+//! 2. *Since when?* The power failure is moved back, with the same loss, as long as the recovery fails. The step before which it
+//!    passes is the one that relies on the lost data.
+//! 3. *Is a sync missing?* Only if the failure goes when the disk adds that sync before that step.
+//!
+//! ```text
+//!   steps       write 12.sst    write MANIFEST.new    sync it    rename it    print "ok 7"
+//!   12.sst lost     passes            passes           passes      FAILS         FAILS
+//!                                                                ^ a sync of 12.sst belongs here
+//! ```
+
+use elara_base::node::unsynced::{
+    AddedSync, ChangeKind, FileSystem, Loss, LostPart, SECTOR, SyncTarget, Unsynced,
+};
+
+use crate::finding::{CrashFinding, Mistake};
+use crate::sentences::Evidence;
+use crate::states::states;
+use crate::step::{DiskStep, DiskStepKind};
+use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject};
+
+/// The number of steps by which the power failure is moved back one at a time, before the distance doubles.
+const SINGLE_STEPS: usize = 8;
+
+/// The number of the latest losses that are tried alone, before the list is halved.
+const SINGLE_LOSSES: usize = 8;
+
+/// The cause of a failure.
+#[derive(Clone, Debug)]
+pub struct Diagnosis {
+    /// Its explanation.
+    pub finding: CrashFinding,
+    /// The first crash point with this failure.
+    pub point: CrashPoint,
+    /// The losses that it needs there: usually one, or none.
+    pub losses: Vec<Loss>,
+    /// The indices of the steps that the story names.
+    pub steps: Vec<usize>,
+}
+
+impl Diagnosis {
+    /// Adds the places in the source at which the subject takes the steps of the story.
+    #[must_use]
+    pub fn with_places(mut self, subject: &dyn Subject) -> Self {
+        let sentence = |&index: &usize| {
+            let step = &subject.steps()[index];
+            let is_call = !matches!(step.kind, DiskStepKind::Acknowledge(_));
+            let place = is_call.then(|| subject.place(index))??;
+            Some(format!("The {} is in {place}.", step.description()))
+        };
+        self.finding.places = self.steps.iter().filter_map(sentence).collect();
+        self
+    }
+}
+
+/// Explains the failure of a subject with these losses. `None` if it does not fail.
+#[must_use]
+pub fn diagnose(subject: &dyn Subject, point: &CrashPoint, losses: &[Loss]) -> Option<Diagnosis> {
+    let complaint = complaint(subject, point, losses)?;
+    let losses = subject.unsynced(point).effective(losses);
+    let mut failure = Failing { subject, point: point.clone(), losses, complaint };
+    failure.reduce_losses();
+    while failure.move_back() {
+        failure.reduce_losses();
+    }
+    Some(failure.explain())
+}
+
+fn complaint(subject: &dyn Subject, point: &CrashPoint, losses: &[Loss]) -> Option<Complaint> {
+    match subject.test(point, losses).verdict {
+        StateVerdict::Failed(complaint) => Some(complaint),
+        StateVerdict::Passed | StateVerdict::Unknown(_) => None,
+    }
+}
+
+/// The same losses in another view. Paths change from step to step, but calls and inodes do not.
+fn translate(losses: &[Loss], from: &Unsynced, to: &Unsynced) -> Vec<Loss> {
+    let translate = |loss: &Loss| {
+        if let Some(change) = from.change_of(loss) {
+            return Some(to.changes.iter().find(|it| it.call == change.call)?.loss());
+        }
+        let inode = from.file_of(loss)?.inode;
+        let file = to.files.iter().find(|it| it.inode == inode && it.loses(&loss.part))?;
+        Some(file.loss(loss.part.clone()))
+    };
+    losses.iter().filter_map(translate).collect()
+}
+
+/// Whether a loss has no end within a block that the file system writes as a whole. Tearing a sector is up to the device.
+fn is_aligned(loss: &Loss, view: &Unsynced) -> bool {
+    let Some(file) = view.file_of(loss) else { return true };
+    let is_end = |offset: &u64| {
+        !offset.is_multiple_of(SECTOR)
+            || view.boundary(file, *offset) == *offset
+            || file.lengths.contains(offset)
+            || *offset >= file.len
+    };
+    match &loss.part {
+        LostPart::Tail(from) => is_end(from),
+        LostPart::Bytes(bytes) => is_end(&bytes.start) && is_end(&bytes.end),
+        LostPart::Change(_) => true,
+    }
+}
+
+/// The file or the directory whose sync prevents a loss, and its path.
+fn sync_target(loss: &Loss, view: &Unsynced) -> Option<(SyncTarget, String)> {
+    let Some(change) = view.change_of(loss) else {
+        return Some((SyncTarget::File(view.file_of(loss)?.inode), loss.path.clone()));
+    };
+    if change.kind == ChangeKind::Resize {
+        return Some((SyncTarget::File(change.inode), loss.path.clone()));
+    }
+    let path = change.new_path.as_ref().unwrap_or(&change.path);
+    let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+    Some((SyncTarget::Directory(directory.to_owned()), directory.to_owned()))
+}
+
+/// The simplest failing state so far.
+struct Failing<'a> {
+    subject: &'a dyn Subject,
+    point: CrashPoint,
+    losses: Vec<Loss>,
+    complaint: Complaint,
+}
+
+impl Failing<'_> {
+    /// Takes these losses if the subject fails with them.
+    fn try_losses(&mut self, losses: Vec<Loss>) -> bool {
+        let complaint = complaint(self.subject, &self.point, &losses);
+        complaint.map(|complaint| (self.losses, self.complaint) = (losses, complaint)).is_some()
+    }
+
+    fn reduce_losses(&mut self) {
+        if self.losses.is_empty() || self.try_losses(Vec::new()) {
+            return;
+        }
+        // On ext4 a change takes the later ones with it, so the latest one that suffices is the one that matters.
+        let all = self.subject.unsynced(&self.point).effective(&self.losses);
+        if !all.iter().rev().take(SINGLE_LOSSES).any(|loss| self.try_losses(vec![loss.clone()])) {
+            self.losses = all;
+            self.remove_losses();
+        }
+        // "It is empty" is simpler than a range of bytes.
+        if let [loss @ Loss { part: LostPart::Tail(1..) | LostPart::Bytes(_), .. }] =
+            &self.losses[..]
+        {
+            self.try_losses(vec![Loss { part: LostPart::Tail(0), ..loss.clone() }]);
+        }
+    }
+
+    /// Removes ever smaller runs of losses, the oldest first.
+    fn remove_losses(&mut self) {
+        let mut size = self.losses.len();
+        while size > 1 {
+            size = size.div_ceil(2);
+            let mut start = 0;
+            while start < self.losses.len() {
+                let mut fewer = self.losses.clone();
+                fewer.drain(start..fewer.len().min(start + size));
+                if !self.try_losses(fewer) {
+                    start += size;
+                }
+            }
+        }
+    }
+
+    /// Moves the power failure back to a point with the same failure, directly after one without it. Returns whether it moved.
+    fn move_back(&mut self) -> bool {
+        let (start, losses) = (self.point.steps, self.losses.clone());
+        let view = self.subject.unsynced(&self.point);
+        let mut fails_at = |steps: usize| {
+            let point = CrashPoint { steps, ..self.point.clone() };
+            let losses = translate(&losses, &view, &self.subject.unsynced(&point));
+            let Some(complaint) = complaint(self.subject, &point, &losses) else { return false };
+            (self.point, self.losses, self.complaint) = (point, losses, complaint);
+            true
+        };
+        let (mut failing, mut passing) = (start, None);
+        while failing > passing.map_or(0, |passing| passing + 1) {
+            let next = match passing {
+                Some(passing) => usize::midpoint(passing, failing),
+                None if start - failing < SINGLE_STEPS => failing - 1,
+                None => failing.saturating_sub(start - failing),
+            };
+            if fails_at(next) { failing = next } else { passing = Some(next) }
+        }
+        assert_eq!(self.point.steps, failing, "the last failure is the earliest");
+        failing < start
+    }
+
+    fn explain(self) -> Diagnosis {
+        let steps = &self.subject.steps()[..self.point.steps];
+        let view = self.subject.unsynced(&self.point);
+        let missing = self.prove_missing_sync(&view);
+        let lost_file = self.losses.first().and_then(|loss| view.file_of(loss));
+        let is_lost_write = |step: &DiskStep| {
+            step.kind == DiskStepKind::Write && step.inode == lost_file.map(|file| file.inode)
+        };
+        let mistake = match steps.last().map(|step| (step, &step.kind)) {
+            _ if steps.iter().any(|step| step.error.is_some()) => Mistake::IgnoredError,
+            _ if missing.is_some() => Mistake::MissingSync,
+            Some((_, DiskStepKind::Acknowledge(_))) if self.losses.is_empty() => {
+                Mistake::EarlyAcknowledgement
+            }
+            _ if self.losses.is_empty() => Mistake::NotAtomic,
+            Some((step, _)) if is_lost_write(step) => Mistake::TornWrite,
+            _ => Mistake::Unexplained,
+        };
+        let evidence = Evidence {
+            name: self.subject.name(),
+            mistake,
+            steps,
+            view: &view,
+            losses: &self.losses,
+            missing,
+            passes_again: (mistake == Mistake::NotAtomic).then(|| self.passes_again()).flatten(),
+        };
+        let finding = CrashFinding {
+            mistake,
+            signature: evidence.signature(),
+            story: evidence.story(),
+            complaint: self.complaint.clone(),
+            conclusion: evidence.conclusion(),
+            places: Vec::new(),
+            file_systems: FileSystem::ALL
+                .into_iter()
+                .filter(|it| self.fails_on(*it, &view))
+                .collect(),
+        };
+        let steps = evidence.named_steps();
+        Diagnosis { finding, point: self.point, losses: self.losses, steps }
+    }
+
+    /// The sync before the last step with which the subject passes, and the path of its file or directory at that time.
+    fn prove_missing_sync(&self, view: &Unsynced) -> Option<(SyncTarget, String)> {
+        let steps = self.point.steps.checked_sub(1).filter(|_| !self.losses.is_empty())?;
+        let before = self.subject.unsynced(&CrashPoint { steps, ..self.point.clone() });
+        let last = &self.subject.steps()[steps];
+        let is_call = !matches!(last.kind, DiskStepKind::Acknowledge(_));
+        let after_call = last.call - u64::from(is_call);
+        let candidates = translate(&self.losses, view, &before);
+        let mut targets = candidates.iter().filter_map(|loss| sync_target(loss, &before));
+        targets.find(|(target, _)| {
+            let added_sync = Some(AddedSync { after_call, target: target.clone() });
+            let point = CrashPoint { added_sync, ..self.point.clone() };
+            let losses = translate(&self.losses, view, &self.subject.unsynced(&point));
+            self.subject.test(&point, &losses).verdict == StateVerdict::Passed
+        })
+    }
+
+    /// The step after which the subject passes again without losses, if that is soon.
+    fn passes_again(&self) -> Option<&DiskStep> {
+        let later = self.subject.steps().iter().enumerate().skip(self.point.steps);
+        let passes = |index: usize| {
+            let point = CrashPoint { steps: index + 1, ..self.point.clone() };
+            self.subject.test(&point, &[]).verdict == StateVerdict::Passed
+        };
+        later.take(4 * SINGLE_STEPS).find(|(index, _)| passes(*index)).map(|(_, step)| step)
+    }
+
+    /// Whether the same things can be lost on a file system, with a failure. It may allow other shapes of them.
+    fn fails_on(&self, file_system: FileSystem, view: &Unsynced) -> bool {
+        if file_system == self.point.file_system {
+            return true;
+        }
+        let point = CrashPoint { file_system, ..self.point.clone() };
+        let other = self.subject.unsynced(&point);
+        // Inodes are reused at other times on another file system, but the paths are the same.
+        let losses = view.effective(&self.losses);
+        if self
+            .losses
+            .iter()
+            .any(|loss| other.change_of(loss).is_none() && other.file_of(loss).is_none())
+        {
+            return false;
+        }
+        let mut candidates = vec![losses.clone()];
+        if !losses.iter().all(|loss| is_aligned(loss, &other)) && file_system == FileSystem::Ext4 {
+            let files: Vec<_> = losses.iter().filter_map(|loss| other.file_of(loss)).collect();
+            let is_same_file = |loss| other.file_of(loss).is_some_and(|it| files.contains(&it));
+            let all = states(&other, self.subject.steps()[..point.steps].last(), false);
+            let same =
+                all.iter().filter(|state| matches!(&state[..], [loss] if is_same_file(loss)));
+            candidates = same.cloned().collect();
+        }
+        candidates.iter().any(|losses| complaint(self.subject, &point, losses).is_some())
+    }
+}

@@ -1,0 +1,227 @@
+//! Runs one command to its end, on a machine of its own: a kernel, a clock and a disk.
+//!
+//! It needs no event queue, because only two things can be due: the kernel's next step, and the end of a sync.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use elara_base::node::context::{Machine, MachineParts};
+use elara_base::node::disk::{DiskAction, DiskFile, DiskTicket};
+use elara_base::node::effects::{Effect, Effects};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::printable::printable_line;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::{ClockLine, Instant};
+use elara_base::words::{count_of, format_duration};
+use elara_process::last_words::LastWords;
+use elara_process::{Kernel, StartError, Step, command};
+use elara_simulation::world::disk::SimulatedDisk;
+
+use crate::execution::{CommandRun, End, Execution, LoggedCall, StepMark};
+use crate::recorder::Recorder;
+use crate::step::{DiskStep, DiskStepKind};
+
+/// The limits of a recording, which is kept in memory.
+const BYTES_MAX: u64 = 1 << 30;
+const CALLS_MAX: u64 = 2_000_000;
+
+/// The number of bytes that are kept of all that a command prints, for a report.
+const TAIL_BYTES: usize = 16 << 10;
+
+/// The number of characters of a printed line that a step shows.
+const SHOWN_MAX: usize = 60;
+
+pub(crate) fn check_machine() -> Result<(), String> {
+    elara_process::check_machine().map(drop)
+}
+
+/// The place in the source of the disk call with this number, in the command that `rerun` executes.
+pub(crate) fn place_of_call(call: u64, rerun: impl FnOnce()) -> Option<String> {
+    drop((call, rerun));
+    None
+}
+
+pub(crate) fn execute(run: &CommandRun<'_>, disk: SimulatedDisk) -> Execution {
+    let mut machine = LoneMachine {
+        run,
+        disk: Recorder::new(disk, run.is_recorded, run.failing),
+        random: Stream::new(run.commands.seed, Purpose::Node, run.start.as_nanos(), 0),
+        effects: Effects { now: run.start, tracing: run.is_recorded, ..Effects::default() },
+        syncs: VecDeque::new(),
+        steps: Vec::new(),
+        marks: Vec::new(),
+        printed: Vec::new(),
+        tail: Vec::new(),
+        file_in_memory: None,
+    };
+    let end = machine.run_to_end();
+    let clause = if end == End::Succeeded { "exited with code 0" } else { "ended" };
+    machine.disk.begin_step(machine.effects.now);
+    machine.acknowledge(clause.to_owned(), machine.printed.len());
+    let LoneMachine { disk, effects, steps, marks, printed, tail, file_in_memory, .. } = machine;
+    let tail = String::from_utf8_lossy(&tail).into_owned();
+    let (log, ended) = (disk.log.unwrap_or_default(), effects.now);
+    Execution { end, ended, disk: disk.disk, log, steps, marks, printed, tail, file_in_memory }
+}
+
+struct LoneMachine<'a> {
+    run: &'a CommandRun<'a>,
+    disk: Recorder,
+    random: Stream,
+    effects: Effects,
+    /// The running background syncs, in the order in which they end.
+    syncs: VecDeque<(Instant, DiskTicket, Option<DiskFile>)>,
+    steps: Vec<DiskStep>,
+    marks: Vec<StepMark>,
+    printed: Vec<u8>,
+    /// The end of its standard output and standard error, mixed.
+    tail: Vec<u8>,
+    file_in_memory: Option<String>,
+}
+
+impl LoneMachine<'_> {
+    fn run_to_end(&mut self) -> End {
+        let CommandRun { commands, command, input, start, time_max, stop, .. } = *self.run;
+        // Output that waits in a buffer acknowledges nothing.
+        let environment = [&["PYTHONUNBUFFERED=1".to_owned()], &commands.environment[..]].concat();
+        let launch = command::launch(command, &commands.folder, &environment);
+        let mut kernel = match self.with_machine(|machine| Kernel::start(launch, machine)) {
+            Ok(kernel) => kernel,
+            Err(StartError::Disk(error)) => unreachable!("the disk has no fault yet: {error}"),
+            Err(StartError::Program(reason)) => return End::Aborted(reason),
+        };
+        kernel.write_input(input);
+        kernel.close_input();
+        let mut last_words = LastWords::default();
+        loop {
+            let Step { output, errors, next_after, end, refused, has_succeeded, .. } =
+                self.with_machine(|machine| kernel.step(machine));
+            self.add_output(&output, &errors);
+            let now = self.effects.now;
+            last_words.add(
+                ClockLine::default().local(now),
+                &String::from_utf8_lossy(&errors),
+                refused,
+            );
+            if let Some(end) = end {
+                self.file_in_memory = kernel.first_file_in_memory();
+                return if has_succeeded {
+                    End::Succeeded
+                } else {
+                    End::Failed(last_words.explain(&end))
+                };
+            }
+            let wake = next_after.map(|after| now + after);
+            let Some(next) = wake.into_iter().chain(self.syncs.front().map(|sync| sync.0)).min()
+            else {
+                return End::Failed(last_words.explain("it waits for ever"));
+            };
+            if next.since(start) > time_max {
+                let time = format_duration(time_max);
+                return End::Failed(format!("it did not end within {time} of virtual time"));
+            }
+            if let Some(excess) = self.excess().or_else(|| stop().then(|| "it was stopped".into()))
+            {
+                return End::Aborted(excess);
+            }
+            self.effects.now = next.max(now + Duration::from_nanos(1));
+            self.finish_syncs(&mut kernel);
+        }
+    }
+
+    /// A clause about the limit that the command has exceeded, if any.
+    fn excess(&self) -> Option<String> {
+        if self.disk.bytes + self.printed.len() as u64 > BYTES_MAX {
+            return Some(format!("it wrote more than {} GiB", BYTES_MAX >> 30));
+        }
+        let calls = self.disk.log.as_ref().map_or(0, Vec::len) as u64;
+        (calls > CALLS_MAX)
+            .then(|| format!("it made more than {}", count_of(CALLS_MAX, "disk call")))
+    }
+
+    /// Lets the kernel work, and records its disk operations.
+    fn with_machine<T>(&mut self, work: impl FnOnce(&mut Machine<'_>) -> T) -> T {
+        self.disk.begin_step(self.effects.now);
+        let result = work(&mut Machine::new(MachineParts {
+            node: NodeId(0),
+            nodes: 1,
+            clock: &ClockLine::default(),
+            random: &mut self.random,
+            disk: &mut self.disk,
+            effects: &mut self.effects,
+            first_start: true,
+            fault_points: &[],
+        }));
+        for (_, effect) in std::mem::take(&mut self.effects.list) {
+            match effect {
+                Effect::Disk { action, error, file, .. } => {
+                    if let Some(step) =
+                        file.get().and_then(|it| DiskStep::of_operation(action, error, it))
+                    {
+                        // The attributes that follow a call belong to it.
+                        let calls = self.log().partition_point(|call| call.number <= step.call);
+                        self.add_step(step, calls);
+                    }
+                }
+                Effect::Background(ticket, end, file) => {
+                    self.syncs.push_back((end, ticket, file.get().cloned()));
+                }
+                _ => {}
+            }
+        }
+        result
+    }
+
+    fn finish_syncs(&mut self, kernel: &mut Kernel) {
+        let now = self.effects.now;
+        while self.syncs.front().is_some_and(|sync| sync.0 <= now) {
+            let (_, ticket, file) = self.syncs.pop_front().expect("it has a front");
+            let result = self.disk.take_sync_result(now, ticket);
+            kernel.on_synced(ticket, result);
+            if let Some(step) =
+                file.and_then(|it| DiskStep::of_operation(DiskAction::Sync, result.err(), &it))
+            {
+                self.add_step(step, self.log().len());
+            }
+        }
+    }
+
+    fn log(&self) -> &[LoggedCall] {
+        self.disk.log.as_deref().unwrap_or_default()
+    }
+
+    fn add_step(&mut self, step: DiskStep, calls: usize) {
+        let last = self.marks.last().copied().unwrap_or_default();
+        assert!(last.calls <= calls, "steps are in the order of the log");
+        self.steps.push(step);
+        self.marks.push(StepMark { calls, ..last });
+    }
+
+    /// Only whole lines count as printed: a buffer may end in the middle of one, and no check should have to expect that.
+    fn add_output(&mut self, output: &[u8], errors: &[u8]) {
+        self.tail.extend(errors.iter().chain(output));
+        self.tail.drain(..self.tail.len().saturating_sub(TAIL_BYTES));
+        if !self.run.acknowledges {
+            return;
+        }
+        self.printed.extend(output);
+        let Some(rest) = output.iter().rev().position(|&byte| byte == b'\n') else { return };
+        let end = self.printed.len() - rest;
+        let new = &self.printed[self.marks.last().map_or(0, |mark| mark.printed)..end];
+        let line = String::from_utf8_lossy(new);
+        let line = line.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default();
+        self.acknowledge(format!("printed `{}`", printable_line(line, SHOWN_MAX)), end);
+    }
+
+    /// Of the acknowledgements between two disk operations, the first and the last are steps.
+    fn acknowledge(&mut self, clause: String, printed: usize) {
+        let is_output = |step: &DiskStep| matches!(step.kind, DiskStepKind::Acknowledge(_));
+        let is_third = self.steps.last_chunk::<2>().is_some_and(|last| last.iter().all(is_output));
+        if is_third && self.marks.last().is_some_and(|mark| mark.printed < printed) {
+            self.steps.pop();
+            self.marks.pop();
+        }
+        self.steps.push(DiskStep::acknowledgement(clause, self.disk.calls()));
+        self.marks.push(StepMark { calls: self.log().len(), printed });
+    }
+}

@@ -1,0 +1,20 @@
+//! The module `kernel` where elara cannot trace a program.
+
+use elara_simulation::world::disk::SimulatedDisk;
+
+use crate::execution::{CommandRun, Execution};
+
+const NEEDS_LINUX: &str =
+    "a crash test of a program needs Linux on x86-64 or arm64; see docs/docker.md";
+
+pub(crate) fn check_machine() -> Result<(), String> {
+    Err(NEEDS_LINUX.to_owned())
+}
+
+pub(crate) fn execute(_: &CommandRun<'_>, _: SimulatedDisk) -> Execution {
+    unreachable!("`check_machine` has refused")
+}
+
+pub(crate) fn place_of_call(_: u64, _: impl FnOnce()) -> Option<String> {
+    None
+}

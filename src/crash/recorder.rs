@@ -1,0 +1,262 @@
+//! A disk that keeps a log of its calls. Replaying a prefix of the log gives the disk of that moment, without the program.
+
+use std::ops::Range;
+
+use elara_base::node::disk::{
+    DiskDriver, DiskError, DiskResult, DiskTicket, FileId, OpenMode, TimedResult,
+};
+use elara_base::node::inodes::{DiskMetadata, DiskSpace, DiskTarget, InodeDriver};
+use elara_base::node::unsynced::CallEffect;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_simulation::world::disk::SimulatedDisk;
+use elara_simulation::world::fault::DiskFault;
+
+use crate::execution::{FailingCall, LoggedCall};
+
+/// A disk, and the log of all that was done to it.
+pub(crate) struct Recorder {
+    pub disk: SimulatedDisk,
+    /// `None` if nothing is recorded.
+    pub log: Option<Vec<LoggedCall>>,
+    /// The number of bytes in the logged writes.
+    pub bytes: u64,
+    failing: Option<FailingCall>,
+    /// The background sync that fails with a full disk.
+    full_ticket: Option<DiskTicket>,
+    now: Instant,
+}
+
+impl Recorder {
+    pub fn new(disk: SimulatedDisk, is_recording: bool, failing: Option<FailingCall>) -> Self {
+        let log = is_recording.then(Vec::new);
+        Self { disk, log, bytes: 0, failing, full_ticket: None, now: Instant::ZERO }
+    }
+
+    /// The number of the last call.
+    pub fn calls(&self) -> u64 {
+        self.disk.last_effect().call
+    }
+
+    /// Makes all calls so far final. They have ended by `now`.
+    pub fn begin_step(&mut self, now: Instant) {
+        self.now = now;
+        self.call(SimulatedDisk::begin_handler);
+    }
+
+    /// The result of a background sync that ends `now`.
+    pub fn take_sync_result(&mut self, now: Instant, ticket: DiskTicket) -> DiskResult {
+        self.now = now;
+        let result = self.call(move |disk| disk.take_sync_result(ticket));
+        result
+            .map_err(|error| if self.full_ticket == Some(ticket) { DiskError::Full } else { error })
+    }
+
+    /// Makes a call, and logs it.
+    fn call<T>(&mut self, call: impl Fn(&mut SimulatedDisk) -> T + Send + Sync + 'static) -> T {
+        let result = call(&mut self.disk);
+        self.push(move |disk| drop(call(disk)));
+        result
+    }
+
+    /// Makes a call that takes time, and logs it.
+    fn timed<T>(
+        &mut self,
+        now: Instant,
+        call: impl Fn(&mut SimulatedDisk) -> TimedResult<T> + Send + Sync + 'static,
+    ) -> TimedResult<T> {
+        let timed = call(&mut self.disk);
+        self.now = now + timed.took;
+        self.push(move |disk| drop(call(disk)));
+        timed
+    }
+
+    fn push(&mut self, repeat: impl Fn(&mut SimulatedDisk) + Send + Sync + 'static) {
+        if let Some(log) = &mut self.log {
+            let (ended, number) = (self.now, self.disk.last_effect().call);
+            assert!(log.last().is_none_or(|last| last.number <= number), "calls are in order");
+            log.push(LoggedCall { repeat: Box::new(repeat), ended, number });
+        }
+    }
+
+    /// Makes a write or a sync. If it is the one that is to fail, the disk has a fault for that call alone. Also returns whether
+    /// the error is to be that of a full disk.
+    fn fallible<T>(&mut self, now: Instant, call: impl FnOnce(&mut Self) -> T) -> (T, bool) {
+        let Some(failing) = self.failing.filter(|it| it.number == self.calls() + 1) else {
+            return (call(self), false);
+        };
+        let always = Some(Probability::ALWAYS);
+        let fault = DiskFault { write_error: always, sync_failure: always, ..DiskFault::default() };
+        self.call(move |disk| disk.begin_fault(0, 0, fault, Instant::MAX));
+        self.begin_step(now);
+        let result = call(self);
+        self.call(|disk| disk.end_fault(0));
+        self.begin_step(self.now);
+        (result, failing.is_full)
+    }
+
+    fn fallible_timed<T>(
+        &mut self,
+        now: Instant,
+        call: impl Fn(&mut SimulatedDisk) -> TimedResult<T> + Send + Sync + 'static,
+    ) -> TimedResult<T> {
+        let (timed, is_full) = self.fallible(now, |recorder| recorder.timed(now, call));
+        let result = timed.result.map_err(|error| if is_full { DiskError::Full } else { error });
+        TimedResult { result, took: timed.took }
+    }
+
+    fn background(
+        &mut self,
+        now: Instant,
+        call: impl Fn(&mut SimulatedDisk) -> (DiskTicket, Instant) + Send + Sync + 'static,
+    ) -> (DiskTicket, Instant) {
+        let (started, is_full) = self.fallible(now, |recorder| recorder.call(call));
+        self.full_ticket = self.full_ticket.or(is_full.then_some(started.0));
+        started
+    }
+}
+
+impl DiskDriver for Recorder {
+    fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId> {
+        let path = path.to_owned();
+        self.timed(now, move |disk| disk.open(now, &path, mode))
+    }
+
+    fn close(&mut self, file: FileId) {
+        self.call(move |disk| disk.close(file));
+    }
+
+    fn describe(&self, file: FileId) -> (String, u64) {
+        self.disk.describe(file)
+    }
+
+    fn last_effect(&self) -> CallEffect {
+        self.disk.last_effect()
+    }
+
+    fn len(&mut self, now: Instant, file: FileId) -> TimedResult<u64> {
+        self.timed(now, move |disk| disk.len(now, file))
+    }
+
+    fn read(
+        &mut self,
+        now: Instant,
+        file: FileId,
+        offset: u64,
+        buffer: &mut [u8],
+    ) -> TimedResult<usize> {
+        let timed = self.disk.read(now, file, offset, buffer);
+        // Bytes take no time on this disk, so a read of none has the same effect on it.
+        self.push(move |disk| _ = disk.read(now, file, offset, &mut []));
+        timed
+    }
+
+    fn write(&mut self, now: Instant, file: FileId, offset: u64, bytes: &[u8]) -> TimedResult<()> {
+        self.bytes += bytes.len() as u64;
+        let bytes = bytes.to_vec();
+        self.fallible_timed(now, move |disk| disk.write(now, file, offset, &bytes))
+    }
+
+    fn append(&mut self, now: Instant, file: FileId, bytes: &[u8]) -> TimedResult<u64> {
+        self.bytes += bytes.len() as u64;
+        let bytes = bytes.to_vec();
+        self.fallible_timed(now, move |disk| disk.append(now, file, &bytes))
+    }
+
+    fn set_len(&mut self, now: Instant, file: FileId, len: u64) -> TimedResult<()> {
+        self.timed(now, move |disk| disk.set_len(now, file, len))
+    }
+
+    fn sync(&mut self, now: Instant, file: FileId) -> TimedResult<()> {
+        self.fallible_timed(now, move |disk| disk.sync(now, file))
+    }
+
+    fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant) {
+        self.background(now, move |disk| disk.start_sync(now, file))
+    }
+
+    fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()> {
+        self.timed(now, move |disk| disk.finish_sync(now, ticket))
+    }
+
+    fn create_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
+        let path = path.to_owned();
+        self.timed(now, move |disk| disk.create_directory(now, &path))
+    }
+
+    fn list(&mut self, now: Instant, path: &str) -> TimedResult<Vec<String>> {
+        let path = path.to_owned();
+        self.timed(now, move |disk| disk.list(now, &path))
+    }
+
+    fn sync_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
+        let path = path.to_owned();
+        self.fallible_timed(now, move |disk| disk.sync_directory(now, &path))
+    }
+
+    fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()> {
+        let (from, to) = (from.to_owned(), to.to_owned());
+        self.timed(now, move |disk| disk.rename(now, &from, &to))
+    }
+
+    fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()> {
+        let path = path.to_owned();
+        self.timed(now, move |disk| disk.remove(now, &path))
+    }
+
+    fn power_failures(&self) -> u64 {
+        self.disk.power_failures()
+    }
+
+    fn inodes(&mut self) -> Option<&mut dyn InodeDriver> {
+        Some(self)
+    }
+}
+
+impl InodeDriver for Recorder {
+    fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()> {
+        let path = path.to_owned();
+        self.timed(now, move |disk| disk.link(now, file, &path))
+    }
+
+    fn exchange(&mut self, now: Instant, first: &str, second: &str) -> TimedResult<()> {
+        let (first, second) = (first.to_owned(), second.to_owned());
+        self.timed(now, move |disk| disk.exchange(now, &first, &second))
+    }
+
+    fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult {
+        let bytes = bytes.to_vec();
+        match target {
+            DiskTarget::Open(file) => {
+                self.call(move |disk| disk.set_attributes(now, DiskTarget::Open(file), &bytes))
+            }
+            DiskTarget::Path(path) => {
+                let path = path.to_owned();
+                self.call(move |disk| disk.set_attributes(now, DiskTarget::Path(&path), &bytes))
+            }
+        }
+    }
+
+    fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult {
+        self.bytes += content.map_or(0, |content| content.len() as u64);
+        let (path, attributes, content) =
+            (path.to_owned(), attributes.to_vec(), content.map(<[u8]>::to_vec));
+        self.call(move |disk| disk.install(&path, &attributes, content.as_deref()))
+    }
+
+    fn metadata(&self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata> {
+        self.disk.metadata(target)
+    }
+
+    fn names(&self, path: &str) -> DiskResult<Vec<String>> {
+        self.disk.names(path)
+    }
+
+    fn next_data(&self, file: FileId, offset: u64) -> Option<Range<u64>> {
+        self.disk.next_data(file, offset)
+    }
+
+    fn space(&self) -> DiskSpace {
+        self.disk.space()
+    }
+}

@@ -1,0 +1,268 @@
+//! A command as a [`Subject`]: it runs once, and only its check runs for each state.
+//!
+//! ```text
+//!   setup --> a durable disk --> run, recorded --> the log up to a step --> losses --> check
+//!                                                                                  `--> check, recorded: a subject again
+//! ```
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use elara_base::node::unsynced::{FileSystem, Loss, Unsynced};
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+use elara_simulation::world::disk::SimulatedDisk;
+use elara_simulation::world::options::DiskOptions;
+
+use crate::execution::{CommandRun, End, Execution, FailingCall};
+use crate::export::{Exported, export};
+use crate::kernel;
+use crate::step::{DiskStep, DiskStepKind, InjectedError};
+use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
+
+/// The time between the end of one command and the start of the next.
+const PAUSE: Duration = Duration::from_secs(10);
+
+/// The time of a sync. Other threads run meanwhile.
+const SYNC_TIME: Duration = Duration::from_millis(1);
+
+/// The greatest number of copies of the disk from which replays start, and the least number of calls between two.
+const CHECKPOINTS_MAX: usize = 16;
+const CHECKPOINT_CALLS_MIN: usize = 500;
+
+/// The commands of a crash test, as lines for a shell.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Commands {
+    /// It makes the first state, all of which is durable.
+    pub setup: Option<String>,
+    /// Power fails after each of its steps.
+    pub run: String,
+    /// It passes a state by exiting with 0. Its standard input has the lines that `run` had printed.
+    pub check: Option<String>,
+    /// The absolute path of the real directory in which they start. They cannot change it.
+    pub folder: PathBuf,
+    /// Their variables, as `NAME=value`.
+    pub environment: Vec<String>,
+    /// It decides their random numbers, and the order of their threads.
+    pub seed: u64,
+}
+
+/// The verdicts about all states so far. Most are met many times, and a second thread waits for the first.
+type Verdicts = Mutex<BTreeMap<u64, Arc<OnceLock<StateVerdict>>>>;
+
+/// All but the first disk that decides a recording.
+#[derive(Clone)]
+struct Origin {
+    commands: Arc<Commands>,
+    verdicts: Arc<Verdicts>,
+    file_system: FileSystem,
+    start: Instant,
+    /// For a recovery: the output of the run before it, which it reads, as its own checks do.
+    input: Option<Vec<u8>>,
+    failing: Option<FailingCall>,
+}
+
+impl Origin {
+    fn execute(&self, disk: SimulatedDisk, stop: &(dyn Fn() -> bool + Sync)) -> Execution {
+        let Self { commands, start, failing, .. } = self;
+        let run = match &self.input {
+            Some(input) => CommandRun::of_check(commands, input, *start),
+            None => CommandRun {
+                acknowledges: true,
+                ..CommandRun::new(commands, &commands.run, *start)
+            },
+        };
+        kernel::execute(&CommandRun { is_recorded: true, failing: *failing, stop, ..run }, disk)
+    }
+}
+
+/// The recorded execution of a command. To [test](Subject::test) it, its commands must have a check.
+pub struct Recording {
+    origin: Origin,
+    execution: Execution,
+    /// The disk after every `spacing` calls. The first one is the first state.
+    checkpoints: Vec<SimulatedDisk>,
+    spacing: usize,
+}
+
+impl Recording {
+    /// Runs the set-up, and records the run. `stop` is asked all the time whether to give up.
+    ///
+    /// # Errors
+    /// If this machine cannot run programs, or one of the two commands fails.
+    pub fn of_run(
+        commands: &Commands,
+        file_system: FileSystem,
+        stop: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Self, String> {
+        kernel::check_machine()?;
+        let sync = Distribution::Constant(SYNC_TIME);
+        let options = DiskOptions { file_system, sync, ..DiskOptions::default() };
+        let [faults, power] =
+            [Purpose::Disk, Purpose::Power].map(|it| Stream::new(commands.seed, it, 0, 0));
+        let (mut disk, mut start) = (SimulatedDisk::new(options, faults, power), Instant::ZERO);
+        if let Some(setup) = &commands.setup {
+            let run = CommandRun { stop, ..CommandRun::new(commands, setup, start) };
+            let done = kernel::execute(&run, disk).demand_success("setup")?;
+            (disk, start) = (done.disk, done.ended + PAUSE);
+            disk.power_failure_with(done.ended, &[]);
+        }
+        let origin = Origin {
+            commands: Arc::new(commands.clone()),
+            verdicts: Arc::default(),
+            file_system,
+            start,
+            input: None,
+            failing: None,
+        };
+        let mut recording = Self::record(origin, disk, stop);
+        recording.execution = recording.execution.demand_success("run")?;
+        Ok(recording)
+    }
+
+    /// The same run, in which a write or a sync fails. It may end in any way.
+    ///
+    /// # Errors
+    /// If that step is no write and no sync.
+    pub fn with_error(&self, error: InjectedError) -> Result<Self, String> {
+        let step = error.step.checked_sub(1).and_then(|index| self.steps().get(index));
+        let step = step.filter(|step| step.can_fail());
+        let step = step.ok_or_else(|| format!("step {} is no write and no sync", error.step))?;
+        let failing = Some(FailingCall { number: step.call, is_full: error.is_full });
+        Ok(Self::record(
+            Origin { failing, ..self.origin.clone() },
+            self.checkpoints[0].clone(),
+            &|| false,
+        ))
+    }
+
+    /// The recording of the check after this power failure.
+    ///
+    /// # Panics
+    /// If there is no check.
+    #[must_use]
+    pub fn of_recovery(&self, point: &CrashPoint, losses: &[Loss]) -> Self {
+        let (input, start) = (Some(self.printed(point).to_vec()), self.execution.ended + PAUSE);
+        let origin = Origin { input, start, failing: None, ..self.origin.clone() };
+        Self::record(origin, self.crashed_disk(point, losses), &|| false)
+    }
+
+    fn record(origin: Origin, first: SimulatedDisk, stop: &(dyn Fn() -> bool + Sync)) -> Self {
+        let execution = origin.execute(first.clone(), stop);
+        assert_eq!(execution.steps.len(), execution.marks.len(), "each step has its mark");
+        let spacing = execution.log.len().div_ceil(CHECKPOINTS_MAX).max(CHECKPOINT_CALLS_MIN);
+        let mut checkpoints = vec![first.clone()];
+        let mut disk = first;
+        for calls in execution.log.chunks(spacing) {
+            calls.iter().for_each(|call| (call.repeat)(&mut disk));
+            checkpoints.extend((calls.len() == spacing).then(|| disk.clone()));
+        }
+        assert_eq!(disk.digest(), execution.disk.digest(), "the log repeats the run");
+        Self { origin, execution, checkpoints, spacing }
+    }
+
+    /// The crash point after this number of steps.
+    #[must_use]
+    pub const fn point(&self, steps: usize) -> CrashPoint {
+        CrashPoint { steps, file_system: self.origin.file_system, added_sync: None }
+    }
+
+    /// The input of the check after a power failure at this point.
+    #[must_use]
+    pub fn printed(&self, point: &CrashPoint) -> &[u8] {
+        let mark = self.execution.marks[..point.steps].last().copied().unwrap_or_default();
+        self.origin.input.as_deref().unwrap_or(&self.execution.printed[..mark.printed])
+    }
+
+    /// A file that the command has changed in memory, such as one in `/tmp`: a power failure always loses it.
+    #[must_use]
+    pub fn file_in_memory(&self) -> Option<&str> {
+        self.execution.file_in_memory.as_deref()
+    }
+
+    /// Writes the folder that a power failure leaves to the real directory `to`.
+    ///
+    /// # Errors
+    /// If `to` cannot be written.
+    pub fn export(&self, point: &CrashPoint, losses: &[Loss], to: &Path) -> io::Result<Exported> {
+        export(&mut self.crashed_disk(point, losses), Some(&self.origin.commands.folder), to)
+    }
+
+    /// The disk at a crash point, and the time.
+    fn disk_at(&self, point: &CrashPoint) -> (SimulatedDisk, Instant) {
+        let end = self.execution.marks[..point.steps].last().map_or(0, |mark| mark.calls);
+        let log = &self.execution.log[..end];
+        let added = point.added_sync.as_ref();
+        let before_sync =
+            added.map_or(end, |it| log.partition_point(|call| call.number <= it.after_call));
+        let is_as_recorded = point.file_system == self.origin.file_system;
+        let index = if is_as_recorded { before_sync / self.spacing } else { 0 };
+        let mut disk = self.checkpoints[index].clone();
+        if !is_as_recorded {
+            disk.set_file_system(point.file_system);
+        }
+        log[index * self.spacing..before_sync].iter().for_each(|call| (call.repeat)(&mut disk));
+        if let Some(added) = added {
+            disk.sync_at_once(&added.target);
+        }
+        log[before_sync..].iter().for_each(|call| (call.repeat)(&mut disk));
+        (disk, log.last().map_or(self.origin.start, |call| call.ended))
+    }
+
+    fn crashed_disk(&self, point: &CrashPoint, losses: &[Loss]) -> SimulatedDisk {
+        let (mut disk, now) = self.disk_at(point);
+        disk.power_failure_with(now, losses);
+        disk.set_file_system(self.origin.file_system);
+        disk
+    }
+}
+
+impl Subject for Recording {
+    fn name(&self) -> String {
+        if self.origin.input.is_some() { "The recovery" } else { "The program" }.to_owned()
+    }
+
+    fn steps(&self) -> &[DiskStep] {
+        &self.execution.steps
+    }
+
+    fn unsynced(&self, point: &CrashPoint) -> Unsynced {
+        let (mut disk, now) = self.disk_at(point);
+        disk.unsynced(now)
+    }
+
+    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested {
+        let (disk, input) = (self.crashed_disk(point, losses), self.printed(point));
+        let start = self.execution.ended + PAUSE;
+        let state = Digest::of(&(disk.digest(), input, start));
+        let known = Arc::clone(
+            self.origin.verdicts.lock().expect("no holder panics").entry(state).or_default(),
+        );
+        let verdict = known.get_or_init(|| {
+            let check =
+                kernel::execute(&CommandRun::of_check(&self.origin.commands, input, start), disk);
+            match &check.end {
+                End::Succeeded => StateVerdict::Passed,
+                End::Aborted(reason) => StateVerdict::Unknown(reason.clone()),
+                End::Failed(reason) => StateVerdict::Failed(Complaint {
+                    message: format!("The check failed: {reason}."),
+                    output: check.last_lines(),
+                }),
+            }
+        });
+        Tested { state, verdict: verdict.clone() }
+    }
+
+    fn place(&self, step: usize) -> Option<String> {
+        let step = &self.steps()[step];
+        assert!(!matches!(step.kind, DiskStepKind::Acknowledge(_)), "only a disk call has a place");
+        kernel::place_of_call(step.call, || {
+            drop(self.origin.execute(self.checkpoints[0].clone(), &|| false))
+        })
+    }
+}

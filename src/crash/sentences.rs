@@ -1,0 +1,202 @@
+//! The words of a finding. Each sentence rests on an experiment of the diagnosis.
+
+use elara_base::node::unsynced::{Loss, LostPart, SyncTarget, Unsynced};
+use elara_base::words::losses::{loss_clause, loss_clauses, shown_path};
+use elara_base::words::{count_of, join_list};
+
+use crate::finding::Mistake;
+use crate::step::{DiskStep, DiskStepKind, directory_name, masked};
+
+/// The number of losses that a story names.
+const LOSSES_MAX: usize = 3;
+
+/// The results of a diagnosis.
+pub(crate) struct Evidence<'a> {
+    pub name: String,
+    pub mistake: Mistake,
+    /// The steps before the power failure. Before the last one, the same losses are harmless.
+    pub steps: &'a [DiskStep],
+    pub view: &'a Unsynced,
+    pub losses: &'a [Loss],
+    /// The sync that makes the failure go, and its path.
+    pub missing: Option<(SyncTarget, String)>,
+    /// The next step after which the recovery passes without losses.
+    pub passes_again: Option<&'a DiskStep>,
+}
+
+impl Evidence<'_> {
+    /// The indices of the steps in the story, in order.
+    pub fn named_steps(&self) -> Vec<usize> {
+        let origins =
+            self.losses.iter().take(LOSSES_MAX).filter_map(|it| self.origins(it).last().copied());
+        let last = self.steps.len().checked_sub(1);
+        let mut steps: Vec<usize> = origins.chain(self.failed_step()).chain(last).collect();
+        // A sync of the same file that missed the data would make the reader doubt the rest.
+        let first = steps.iter().min().copied().unwrap_or(0);
+        let is_futile = |&index: &usize| {
+            let step = &self.steps[index];
+            step.kind == DiskStepKind::Sync
+                && !step.bytes.is_empty()
+                && step.inode == self.steps[first].inode
+        };
+        steps.extend((first..self.steps.len()).rfind(is_futile));
+        steps.sort_unstable();
+        steps.dedup();
+        steps
+    }
+
+    fn failed_step(&self) -> Option<usize> {
+        self.steps.iter().rposition(|step| step.error.is_some())
+    }
+
+    /// The steps whose effect a loss undoes, in order.
+    fn origins(&self, loss: &Loss) -> Vec<usize> {
+        if let Some(change) = self.view.change_of(loss) {
+            return self.steps.iter().position(|it| it.call == change.call).into_iter().collect();
+        }
+        let Some(file) = self.view.file_of(loss) else { return Vec::new() };
+        let lost = match &loss.part {
+            LostPart::Bytes(bytes) => bytes.clone(),
+            LostPart::Tail(from) => *from..u64::MAX,
+            LostPart::Change(_) => return Vec::new(),
+        };
+        // If a sync before the last step helps, an earlier write is the one that matters.
+        let end = self.steps.len() - usize::from(self.missing.is_some());
+        let mut writes = Vec::new();
+        let steps = self.steps[..end].iter().enumerate().rev();
+        for (index, step) in steps.filter(|(_, step)| step.inode == Some(file.inode)) {
+            let bytes = step.bytes.start.max(lost.start)..step.bytes.end.min(lost.end);
+            match step.kind {
+                DiskStepKind::Write if file.loses(&LostPart::Bytes(bytes)) => writes.push(index),
+                DiskStepKind::Write => {}
+                DiskStepKind::Sync if writes.is_empty() || !step.bytes.is_empty() => {}
+                _ if writes.is_empty() => {}
+                _ => break,
+            }
+        }
+        writes.reverse();
+        writes
+    }
+
+    /// The clause of a step. The last of several lost writes to a file stands for all of them.
+    fn clause(&self, index: usize) -> String {
+        let step = &self.steps[index];
+        let mut origins = self.losses.iter().take(LOSSES_MAX).map(|loss| self.origins(loss));
+        match origins.find(|writes| writes.len() > 1 && writes.last() == Some(&index)) {
+            Some(writes) if self.mistake != Mistake::TornWrite && step.error.is_none() => {
+                let bytes =
+                    writes.iter().map(|&it| self.steps[it].bytes.end - self.steps[it].bytes.start);
+                let (size, count) =
+                    (count_of(bytes.sum(), "byte"), count_of(writes.len() as u64, "write"));
+                format!("wrote {size} to {} in {count}", shown_path(&step.path))
+            }
+            _ => step.clause(),
+        }
+    }
+
+    pub fn story(&self) -> Vec<String> {
+        let Some(last) = self.steps.last() else {
+            return vec!["Power failed before the first step.".to_owned()];
+        };
+        let named = self.named_steps();
+        let mut clauses: Vec<String> = named.iter().map(|&index| self.clause(index)).collect();
+        let final_clause = clauses.pop().expect("the last step is named");
+        let deeds = match clauses.len() {
+            0 => final_clause,
+            _ => format!("{}, and {final_clause}", clauses.join(", ")),
+        };
+        let is_survivor =
+            self.missing.is_some() && !matches!(last.kind, DiskStepKind::Acknowledge(_));
+        let outcome = match self.lost() {
+            None if self.mistake == Mistake::IgnoredError => {
+                "All that it had written without an error survived".to_owned()
+            }
+            None => "Nothing was lost, as if the process had been killed".to_owned(),
+            Some(lost) if is_survivor && last.kind == DiskStepKind::Write => {
+                format!("The last write survived, but {lost}")
+            }
+            Some(lost) if is_survivor => format!("The {} survived, but {lost}", last.noun()),
+            Some(lost) => format!("After it, {lost}"),
+        };
+        vec![format!("{} {deeds}.", self.name), format!("Power failed. {outcome}.")]
+    }
+
+    /// The losses as a clause; `None` if there are none.
+    fn lost(&self) -> Option<String> {
+        // The one loss that matters comes first, then those that the file system takes with it.
+        let mut clauses = match self.losses {
+            [loss] => vec![loss_clause(self.view, loss)],
+            losses => loss_clauses(self.view, losses).into_iter().take(LOSSES_MAX).collect(),
+        };
+        let others = self.view.effective(self.losses).len().saturating_sub(clauses.len());
+        if others > 0 {
+            let verb = if others == 1 { "is" } else { "are" };
+            clauses.push(format!("{} {verb} lost too", count_of(others as u64, "other change")));
+        }
+        (!clauses.is_empty()).then(|| clauses.join("; "))
+    }
+
+    pub fn conclusion(&self) -> String {
+        let noun = self.steps.last().map_or("step", DiskStep::noun);
+        match (self.mistake, &self.missing, self.passes_again) {
+            (Mistake::MissingSync, Some((target, path)), _) => {
+                let target = match target {
+                    SyncTarget::File(_) => shown_path(path),
+                    SyncTarget::Directory(_) => directory_name(path),
+                };
+                let which = if noun == "write" { "the last" } else { "that" };
+                format!("Missing: a sync of {target} before {which} {noun}.")
+            }
+            (Mistake::IgnoredError, ..) => self.ignored_error(),
+            (Mistake::TornWrite, ..) => "Broken rule: a write is not atomic, and no sync makes it so. The recovery must accept a part of \
+                 it, or it must go to a place that is not in use yet."
+                .to_owned(),
+            (Mistake::EarlyAcknowledgement, ..) => {
+                "Broken rule: acknowledge only what is on the disk. This had not even been written.".to_owned()
+            }
+            (Mistake::NotAtomic, _, Some(step)) => format!(
+                "Broken rule: the state after every step must be recoverable. This one is not until the {}, and no sync helps.",
+                step.description()
+            ),
+            (Mistake::NotAtomic, _, None) => {
+                "Broken rule: the state after every step must be recoverable. This one is not, and no sync helps.".to_owned()
+            }
+            (Mistake::MissingSync | Mistake::Unexplained, ..) => {
+                format!("A sync before that {noun} does not make the failure go, so its cause is not known.")
+            }
+        }
+    }
+
+    fn ignored_error(&self) -> String {
+        let failed = &self.steps[self.failed_step().expect("the mistake follows an error")];
+        match failed.kind {
+            DiskStepKind::Sync => "Broken rule: a failed sync drops the unsynced data, and a later sync does not bring them back. \
+                 Stop, or write them again.",
+            DiskStepKind::SyncDirectory => "Broken rule: after a failed sync of a directory, its changes are not durable.",
+            _ => "Broken rule: a write that fails may have written any part of its bytes, or none.",
+        }
+        .to_owned()
+    }
+
+    pub fn signature(&self) -> String {
+        let last = self.steps.last().map_or_else(String::new, DiskStep::signature);
+        let lost =
+            || join_list(self.losses.iter().take(1).map(|loss| masked(&loss.path)).collect());
+        match (self.mistake, &self.missing) {
+            (Mistake::MissingSync, Some((SyncTarget::File(_), path))) => {
+                format!("sync of {} before {last}", masked(path))
+            }
+            (Mistake::MissingSync, _) => {
+                format!("sync of the directory of {} before {last}", lost())
+            }
+            (Mistake::IgnoredError, _) => {
+                let failed = self.failed_step().map(|index| self.steps[index].signature());
+                format!("failed {}", failed.unwrap_or_default())
+            }
+            (Mistake::TornWrite, _) => format!("torn {last}"),
+            (Mistake::EarlyAcknowledgement, _) => format!("early {last}"),
+            (Mistake::NotAtomic, _) => format!("state after {last}"),
+            (Mistake::Unexplained, _) => format!("loss of {} after {last}", lost()),
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! The crash test of a command: its crash points, then those of its recoveries, then its errors.
+
+use std::path::{Path, PathBuf};
+
+use elara_base::node::unsynced::Loss;
+use elara_base::words::losses::{loss_clause, loss_clauses};
+use elara_base::words::{count_of, join_list};
+use elara_crash::Commands;
+use elara_crash::finding::Mistake;
+use elara_crash::recording::Recording;
+use elara_crash::step::{DiskStep, DiskStepKind, InjectedError};
+use elara_crash::subject::{StateVerdict, Subject};
+
+use crate::crash_test::groups::{self, Explained};
+use crate::crash_test::report::{ChosenCrash, Covered, CrashCase, CrashReport};
+use crate::crash_test::{CrashOptions, Tally, test_point};
+
+/// The number of acknowledgements after an injected error at which power fails, besides the end.
+const ACKNOWLEDGEMENTS_AFTER_ERROR: usize = 2;
+
+/// Tests a command at every crash point. Without a check, it lists what a power failure at the end could lose.
+///
+/// # Errors
+/// If this machine cannot run programs, the set-up or the run fails, or the check refuses the first state.
+pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<CrashReport, String> {
+    let run = Recording::of_run(commands, options.file_system, options.stop)?;
+    let mut tally = Tally::new(commands.run.clone(), options);
+    review(&run, &mut tally.report);
+    if commands.check.is_none() {
+        let unsynced = run.unsynced(&run.point(run.steps().len()));
+        // Each of them may be lost alone, which has other effects than the loss of all.
+        let sentence = |loss: &Loss| format!("{}.", loss_clause(&unsynced, loss));
+        tally.report.at_risk = Some(unsynced.all().iter().map(sentence).collect());
+        return Ok(tally.report);
+    }
+    check_first_state(&run)?;
+    let explain = |case: &CrashCase| explain(&run, case, options);
+    tally.visit_points(&run);
+    tally.explain(&explain);
+    let mistakes: Vec<Mistake> =
+        tally.groups.iter().map(|it| it.diagnosis.finding.mistake).collect();
+    if options.crashes_recovery {
+        crash_recoveries(&run, &mut tally);
+    }
+    if options.injects_errors {
+        inject_errors(&run, &mistakes, &mut tally);
+    }
+    tally.explain(&explain);
+    Ok(tally.finish(&|group| add_places(&run, group)))
+}
+
+/// Tests one state. With `export`, also writes its folder there, and the input of the check to [`printed_path`].
+///
+/// # Errors
+/// As [`crash_test`]; if the run has no such state; if the export fails.
+pub fn replay_case(
+    commands: &Commands,
+    options: &CrashOptions<'_>,
+    case: &CrashCase,
+    export: Option<&Path>,
+) -> Result<CrashReport, String> {
+    let run = Recording::of_run(commands, options.file_system, options.stop)?;
+    if commands.check.is_none() && case.recovery_crash.is_some() {
+        return Err("the recovery is the check command, and there is none".to_owned());
+    }
+    let mut tally = Tally::new(commands.run.clone(), options);
+    with_subject(&run, case, |subject, crash| {
+        let point = subject.point(crash.at);
+        if let Some(folder) = export {
+            let exported = subject.export(&point, &crash.loses, folder);
+            let exported =
+                exported.map_err(|error| format!("cannot write {}: {error}", folder.display()))?;
+            tally.report.remarks.extend(exported.notices());
+            let path = printed_path(folder);
+            let written = std::fs::write(&path, subject.printed(&point));
+            written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        }
+        if commands.check.is_some() {
+            tally.add((case.clone(), subject.test(&point, &crash.loses)));
+        } else {
+            let clauses = loss_clauses(&subject.unsynced(&point), &crash.loses);
+            tally.report.at_risk = Some(clauses.into_iter().map(|clause| clause + ".").collect());
+        }
+        Ok::<(), String>(())
+    })??;
+    tally.report.points = Covered { tested: 1, of: run.steps().len() as u64 };
+    tally.explain(&|case| explain(&run, case, options));
+    Ok(tally.finish(&|group| add_places(&run, group)))
+}
+
+/// The file beside an exported folder that has the input of the check.
+#[must_use]
+pub fn printed_path(folder: &Path) -> PathBuf {
+    let mut path = folder.as_os_str().to_owned();
+    path.push(".stdout");
+    path.into()
+}
+
+/// The steps of the run, each as a clause.
+///
+/// # Errors
+/// If this machine cannot run programs, or the set-up or the run fails.
+pub fn list_steps(commands: &Commands, options: &CrashOptions<'_>) -> Result<Vec<String>, String> {
+    let run = Recording::of_run(commands, options.file_system, options.stop)?;
+    Ok(run.steps().iter().map(DiskStep::clause).collect())
+}
+
+const fn is_acknowledgement(step: &DiskStep) -> bool {
+    matches!(step.kind, DiskStepKind::Acknowledge(_))
+}
+
+/// Notes the ways in which a run is not what its author probably thinks.
+fn review(run: &Recording, report: &mut CrashReport) {
+    let steps = run.steps();
+    let in_memory = run.file_in_memory().map(|path| {
+        format!("The program changed {path}, which is in memory here: every power failure loses it. Use the working directory.")
+    });
+    let Some(last_operation) = steps.iter().rposition(|step| !is_acknowledgement(step)) else {
+        report.doubts.push("The program changed nothing on the disk.".to_owned());
+        report.doubts.extend(in_memory);
+        return;
+    };
+    report.remarks.extend(in_memory);
+    let lines = |steps| run.printed(&run.point(steps)).split(|&byte| byte == b'\n').count() - 1;
+    if lines(last_operation + 1) == 0 && lines(steps.len()) > 1 {
+        report.remarks.push(
+            "The program printed all its lines after its last disk operation, so before that the check could demand none of \
+             them. If they are acknowledgements, flush standard output after each one."
+                .to_owned(),
+        );
+    }
+}
+
+fn check_first_state(run: &Recording) -> Result<(), String> {
+    let StateVerdict::Failed(complaint) = run.test(&run.point(0), &[]).verdict else {
+        return Ok(());
+    };
+    let lines: String = complaint.output.iter().flat_map(|line| ["\n  | ", line]).collect();
+    Err(format!(
+        "the check refuses the first state, which a power failure before the first step leaves. Make it accept that state, with \
+         nothing printed yet, or create another one with a setup command.\n{}{lines}",
+        complaint.message
+    ))
+}
+
+/// Calls `then` with the recording in which the last power failure of a case happens, and that failure.
+fn with_subject<T>(
+    run: &Recording,
+    case: &CrashCase,
+    then: impl FnOnce(&Recording, &ChosenCrash) -> T,
+) -> Result<T, String> {
+    let with_error = case.error.map(|error| run.with_error(error)).transpose()?;
+    let run = with_error.as_ref().unwrap_or(run);
+    validate(run, &case.crash)?;
+    let Some(crash) = &case.recovery_crash else { return Ok(then(run, &case.crash)) };
+    let recovery = run.of_recovery(&run.point(case.crash.at), &case.crash.loses);
+    validate(&recovery, crash)?;
+    Ok(then(&recovery, crash))
+}
+
+fn validate(subject: &Recording, ChosenCrash { at, loses }: &ChosenCrash) -> Result<(), String> {
+    let (name, steps) = (subject.name().to_lowercase(), subject.steps().len());
+    if *at > steps {
+        return Err(format!(
+            "there is no step {at}: {name} takes {}",
+            count_of(steps as u64, "step")
+        ));
+    }
+    let unsynced = subject.unsynced(&subject.point(*at));
+    let Some(loss) = loses.iter().find(|loss| unsynced.effective(&[(*loss).clone()]).is_empty())
+    else {
+        return Ok(());
+    };
+    let all: Vec<_> = unsynced.all().iter().take(10).map(|loss| format!("`{loss}`")).collect();
+    let possible = if all.is_empty() {
+        "all is durable then".to_owned()
+    } else {
+        format!("it can lose {}", join_list(all))
+    };
+    Err(format!("{name} cannot lose `{loss}` after step {at}; {possible}"))
+}
+
+fn explain(run: &Recording, case: &CrashCase, options: &CrashOptions<'_>) -> Option<Explained> {
+    let explained =
+        with_subject(run, case, |subject, crash| groups::explain(subject, case, crash, options));
+    let mut explained = explained.expect("the case was tested")?;
+    if case.recovery_crash.is_some() {
+        let ChosenCrash { at, loses } = &case.crash;
+        let after =
+            run.steps()[..*at].last().map_or_else(|| "started".to_owned(), DiskStep::clause);
+        let unsynced = run.unsynced(&run.point(*at));
+        let lost =
+            loss_clauses(&unsynced, loses).first().map(|clause| format!(" After it, {clause}."));
+        let first = format!(
+            "The program {after}, and power failed for the first time.{}",
+            lost.unwrap_or_default()
+        );
+        let finding = &mut explained.diagnosis.finding;
+        finding.story.insert(0, first);
+        finding.signature.insert_str(0, "recovery: ");
+    }
+    Some(explained)
+}
+
+fn add_places(run: &Recording, group: &mut Explained) {
+    let case = group.case.clone();
+    with_subject(run, &case, |subject, _| groups::add_places(subject, group))
+        .expect("the case was tested");
+}
+
+/// Visits the crash points of the check, on each state that has passed.
+fn crash_recoveries(run: &Recording, tally: &mut Tally<'_>) {
+    let (options, passed) = (tally.options, std::mem::take(&mut tally.passed));
+    let tested = tally.work(&passed, &|first| {
+        let recovery = (!(options.stop)())
+            .then(|| run.of_recovery(&run.point(first.crash.at), &first.crash.loses))?;
+        let case = |crash| CrashCase { recovery_crash: Some(crash), ..first.clone() };
+        // The last step is the end, which adds nothing to the one before it.
+        let points =
+            (1..recovery.steps().len()).map(|steps| test_point(&recovery, steps, options, &case));
+        let trials: Vec<_> = points.collect::<Option<_>>()?;
+        Some((trials.len() as u64, trials.concat()))
+    });
+    tally.report.recovery_points = Some(Covered { tested, of: tested });
+}
+
+/// Lets each write and each sync fail, and then power. `mistakes` are those that the run makes without an error.
+fn inject_errors(run: &Recording, mistakes: &[Mistake], tally: &mut Tally<'_>) {
+    let options = tally.options;
+    let steps = (1..).zip(run.steps()).filter(|(_, step)| step.can_fail());
+    let errors: Vec<_> = steps
+        .flat_map(|(step, _)| [false, true].map(|is_full| InjectedError { step, is_full }))
+        .collect();
+    let of = errors.len() as u64;
+    tally.report.errors = Some(Covered { tested: 0, of });
+    // A failure that needs no error must not be blamed on one.
+    if mistakes.iter().any(|it| matches!(it, Mistake::NotAtomic | Mistake::EarlyAcknowledgement)) {
+        tally
+            .report
+            .remarks
+            .push("No errors were injected, because the check fails without any.".to_owned());
+        return;
+    }
+    let tested = tally.work(&options.share(errors), &|&error| {
+        let run =
+            (!(options.stop)()).then(|| run.with_error(error).expect("that step can fail"))?;
+        let later =
+            (1..).zip(run.steps()).skip(error.step).filter(|(_, step)| is_acknowledgement(step));
+        let points =
+            later.map(|(at, _)| at).take(ACKNOWLEDGEMENTS_AFTER_ERROR).chain([run.steps().len()]);
+        let mut trials = Vec::new();
+        for at in points {
+            let all = mistakes.is_empty().then(|| run.unsynced(&run.point(at)).all());
+            for loses in [Vec::new()].into_iter().chain(all) {
+                let tested = run.test(&run.point(at), &loses);
+                let crash = ChosenCrash { at, loses };
+                trials
+                    .push((CrashCase { error: Some(error), crash, recovery_crash: None }, tested));
+            }
+        }
+        Some((1, trials))
+    });
+    tally.report.errors = Some(Covered { tested, of });
+}
