@@ -46,6 +46,8 @@ pub struct Scene {
     pub story: Vec<SceneStep>,
     /// The two steps of the story that contradict each other, in a sentence; empty if there are none.
     pub contradiction: String,
+    /// The sentences about the loss of data that the violation needs, if it needs one.
+    pub diagnosis: Vec<String>,
     /// The violation, in a sentence; empty if there is none.
     pub violation: String,
     /// The checker that found it.
@@ -160,6 +162,7 @@ impl Scene {
             expectation: expectation(run),
             story: steps.collect(),
             contradiction: story.map(|story| story.contradiction.clone()).unwrap_or_default(),
+            diagnosis: story.map(|story| story.diagnosis.clone()).unwrap_or_default(),
             violation: story.map(|story| story.violation.clone()).unwrap_or_default(),
             checker: story.map(|story| story.checker.clone()).unwrap_or_default(),
             is_seen: story.is_some_and(|story| story.is_seen),

@@ -103,7 +103,10 @@ pub fn render(run: &RunReport, story: Option<&Story>, next: Option<&str>, style:
     if style.detail == Detail::Quiet {
         return quiet(run, story, style.colors);
     }
-    let (head, tail) = (head(run, story, style), tail(run, next, style));
+    let head = head(run, story, style);
+    let diagnosis = story.filter(|it| !it.diagnosis.is_empty());
+    let diagnosis = diagnosis.map(|it| story_text(&it.diagnosis, style.width) + "\n");
+    let tail = diagnosis.unwrap_or_default() + &tail(run, next, style);
     let middle = match story {
         _ if style.detail == Detail::Verbose => everything(run, story, style),
         Some(story) => {

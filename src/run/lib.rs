@@ -25,6 +25,7 @@ use std::ops::ControlFlow;
 
 use elara_base::node::Detached;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_checkers::registry;
 use elara_scenario::expectations::Expectation;
@@ -32,6 +33,7 @@ use elara_scenario::{Scenario, ScenarioError, name_hint};
 use elara_simulation::Simulation;
 use elara_simulation::options::{RecordingLevel, SimulationOptions};
 use elara_simulation::world::assumptions::{Assumptions, Budget};
+use elara_simulation::world::disk::SimulatedDisk;
 
 use crate::checker_selection::RunCheckers;
 pub use crate::nemesis::{expand, resolve_swarm};
@@ -164,6 +166,22 @@ pub fn detach_at(
 ) -> Result<Option<Detached>, RunError> {
     with_simulation(system, scenario, &RunOptions::default(), |simulation, _| {
         simulation.detach_at(node, time)
+    })
+}
+
+/// Runs a valid scenario up to a time. Returns the disk of each node that has lost power by then, as its last power failure has
+/// left it.
+///
+/// # Errors
+/// As [`run_valid`].
+pub fn disks_after_power_failure(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+    time: Instant,
+) -> Result<SortedMap<NodeId, SimulatedDisk>, RunError> {
+    with_simulation(system, scenario, options, |simulation, _| {
+        simulation.disks_after_power_failure(time)
     })
 }
 

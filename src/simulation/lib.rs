@@ -25,7 +25,8 @@
 //!
 //! `machine` holds the state of one node; `handlers` runs node code and performs its effects; `delivery` moves messages; `links`
 //! keeps connections between nodes; `faults` executes the fault schedule; `clients` runs the clients; `observe` passes facts to
-//! trace and checkers; `limits` stops a run that would not end; `outcome` is the result of a run.
+//! trace and checkers; `limits` stops a run that would not end; `outcome` is the result of a run; `inspection` runs a part
+//! of it, to look inside the machines.
 
 use std::ops::ControlFlow;
 
@@ -35,6 +36,7 @@ mod clients;
 mod delivery;
 mod faults;
 mod handlers;
+mod inspection;
 pub mod latency;
 mod limits;
 mod links;
@@ -45,7 +47,6 @@ pub mod outcome;
 mod panics;
 pub mod world;
 
-use elara_base::node::Detached;
 use elara_base::node::Node;
 use elara_base::node::disk::DiskTicket;
 use elara_base::node::effects::Effects;
@@ -226,27 +227,6 @@ impl Simulation {
             self.observer.record_panic(self.now, &panic);
         }
         self.finish()
-    }
-
-    /// Runs all events up to a time, and then gives up the real processes of a node for a debugger. `None` if the node has none
-    /// then, or if the run ends before.
-    #[must_use]
-    pub fn detach_at(mut self, node: NodeId, time: Instant) -> Option<Detached> {
-        let detached = catch_node_panic(|| {
-            self.begin();
-            while !self.ended && !self.observer.stopped {
-                let (at, event) = self.queue.pop()?;
-                if at > time {
-                    return self.host.detach(node);
-                }
-                self.now = at;
-                self.events += 1;
-                self.dispatch(event);
-            }
-            None
-        });
-        self.drop_nodes();
-        detached.ok()?
     }
 
     fn run_events(&mut self, on_progress: &mut dyn FnMut(Instant) -> ControlFlow<()>) {

@@ -139,6 +139,9 @@ pub struct Story {
     pub contradiction: String,
     /// The number of steps that are not shown.
     pub omitted: usize,
+    /// If the violation needs data that a power failure has lost: sentences about that loss, and the sync that is missing. Only
+    /// further runs can prove them, so they are added by `elara::explore::diagnosis`.
+    pub diagnosis: Vec<String>,
 }
 
 impl Story {
@@ -174,6 +177,7 @@ impl Story {
             contradiction: pair.map(|pair| contradiction(&steps, pair)).unwrap_or_default(),
             steps,
             omitted,
+            diagnosis: Vec::new(),
         };
         let is_in_time =
             story.root_cause().is_none_or(|cause| cause.at <= inquiry.first_broken_at());
@@ -209,10 +213,16 @@ impl Story {
         [violation].into_iter().chain(self.off.iter().cloned()).collect()
     }
 
-    /// The summary, and then the steps as numbered sentences.
+    /// The summary, the steps, and the diagnosis.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
-        let mut lines = self.summary();
+        [self.summary(), self.step_lines(), self.diagnosis.clone()].concat()
+    }
+
+    /// The steps as numbered sentences, and then the remarks about them.
+    #[must_use]
+    pub fn step_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
         for (index, step) in self.steps.iter().enumerate() {
             let marker = if step.severity == StepSeverity::RootCause { ", root cause" } else { "" };
             let (at, text) = (format_time(step.at), step.sentence());

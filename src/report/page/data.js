@@ -29,7 +29,7 @@ import { firstWhere } from "./dom.js";
  *   causes: number[], off: string[], faults: Fault[], absences: Absence[], roles: Role[], disks: Files[],
  *   operations: Operation[], events: Event[], checker: string, "is-seen": boolean, "around-ns": number,
  *   missing: [number, number][], evidence: [string, number | null][], "also-violated": [number, string][],
- *   activity: Activity }} Scene
+ *   diagnosis?: string[], activity: Activity }} Scene
  * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[] }} Violation
  * @typedef {{ elara: string, scenario: string, system: string, seed: number | string, without: string[], verdict: string,
  *   "as-expected": boolean, violations: Violation[], "unknown-because": string[], held: string[],

@@ -124,6 +124,8 @@ export function story(known, select) {
     );
   }
   if (steps.length > 0) element.append(make("h2", {}, "What happened"), make("ol", {}, ...steps));
+  const diagnosis = (scene.diagnosis ?? []).map((sentence) => make("li", {}, make("span", {}, sentence)));
+  if (diagnosis.length > 0) element.append(make("h2", {}, "The loss that matters"), make("ul", {}, ...diagnosis));
   const others = scene["also-violated"].map(([at, text]) => {
     const [index, time] = [known.after(at), make("time", {}, `${moment(at)} s`)];
     return index === events.length ? make("li", {}, make("span", {}, time, " ", text)) : line(index, time, " ", text);

@@ -13,7 +13,7 @@ const ROWS_MIN: usize = 10;
 
 /// The most important steps that fit in `rows_max` rows, the number of the others, and an empty line.
 pub(super) fn render(run: &RunReport, story: &Story, rows_max: usize, width: usize) -> String {
-    let lines = &story.lines()[story.summary().len()..];
+    let lines = &story.step_lines();
     let whole = story_text(lines, width);
     let rows_max = rows_max.max(ROWS_MIN);
     if whole.is_empty() {

@@ -1,0 +1,58 @@
+//! Runs a simulation up to a time, to look inside its machines instead of judging them.
+
+use elara_base::node::Detached;
+use elara_base::node::disk::DiskDriver;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+
+use crate::Simulation;
+use crate::panics::catch_node_panic;
+use crate::world::disk::SimulatedDisk;
+
+impl Simulation {
+    /// Runs all events up to a time, and then gives up the real processes of a node for a debugger. `None` if the node has none
+    /// then, or if the run ends before.
+    #[must_use]
+    pub fn detach_at(mut self, node: NodeId, time: Instant) -> Option<Detached> {
+        let detached =
+            catch_node_panic(|| self.run_to(time, &mut |_| {}).then(|| self.host.detach(node))?);
+        self.drop_nodes();
+        detached.ok()?
+    }
+
+    /// Runs all events up to a time. Returns the disk of each node that has lost power by then, as its last power failure has
+    /// left it.
+    #[must_use]
+    pub fn disks_after_power_failure(mut self, time: Instant) -> SortedMap<NodeId, SimulatedDisk> {
+        let mut disks: SortedMap<NodeId, SimulatedDisk> = SortedMap::new();
+        let mut keep_disks = |simulation: &Self| {
+            for machine in &simulation.machines {
+                let known = disks.get(&machine.id).map_or(0, DiskDriver::power_failures);
+                if machine.disk.power_failures() > known {
+                    disks.insert(machine.id, machine.disk.clone());
+                }
+            }
+        };
+        // A node that panics ends the run, and is often the reason why somebody wants its disk.
+        let _ = catch_node_panic(|| self.run_to(time, &mut keep_disks));
+        self.drop_nodes();
+        disks
+    }
+
+    /// Runs all events up to a time, and calls `watch` between them. Returns whether the run goes on after that time.
+    fn run_to(&mut self, time: Instant, watch: &mut dyn FnMut(&Self)) -> bool {
+        self.begin();
+        loop {
+            watch(self);
+            let has_ended = self.ended || self.observer.stopped;
+            let Some((at, event)) = self.queue.pop().filter(|_| !has_ended) else { return false };
+            if at > time {
+                return true;
+            }
+            self.now = at;
+            self.events += 1;
+            self.dispatch(event);
+        }
+    }
+}
