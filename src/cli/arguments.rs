@@ -231,6 +231,9 @@ pub struct OutputArguments {
     /// Show all events around this moment in the page, instead of those around the failure or the first fault
     #[arg(long, value_name = "TIME", requires = "report", value_parser = parse_instant)]
     pub at: Option<Instant>,
+    /// Write each node's disk into this folder, as the last power failure before the violation left it
+    #[arg(long, value_name = "FOLDER")]
+    pub export: Option<PathBuf>,
     /// Run twice and compare
     #[arg(long)]
     pub check_determinism: bool,

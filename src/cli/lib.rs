@@ -16,6 +16,7 @@ mod compare;
 mod completions;
 mod debugging;
 mod explain;
+mod export;
 mod files;
 mod interrupt;
 pub mod maelstrom;

@@ -23,7 +23,7 @@ use crate::arguments::{Format, OutputArguments, ReplayArguments, RunArguments, T
 use crate::next::{self, ScenarioSource};
 use crate::program::Program;
 use crate::terminal::Terminal;
-use crate::{Failure, debugging, files, interrupt, other_program, progress};
+use crate::{Failure, debugging, export, files, interrupt, other_program, progress};
 
 /// A scenario, and how to run it.
 struct Job<'a> {
@@ -112,6 +112,7 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
 
 /// Checks the output files before the run, so that its result is not lost.
 fn check_writable(output: &OutputArguments, drawn: Option<&Path>) -> Result<(), Failure> {
+    output.export.as_deref().map_or(Ok(()), export::check)?;
     let trace = output.trace.as_ref().map(|trace| &trace.path);
     let files = [trace, output.history.as_ref(), output.diagram.as_ref(), output.report.as_ref()];
     let mut files = files.into_iter().flatten().map(PathBuf::as_path).chain(drawn);
@@ -140,7 +141,8 @@ fn check_single_run(arguments: &RunArguments) -> Result<(), Failure> {
     let RunArguments { program, scenarios, .. } = arguments;
     let runs = if program.is_given() { program.test_count } else { scenarios.len() as u64 };
     let output = &arguments.output;
-    let files = [&output.history, &output.diagram, &output.report, &arguments.drawn];
+    let files =
+        [&output.history, &output.diagram, &output.report, &output.export, &arguments.drawn];
     let writes_files = output.trace.is_some() || files.iter().any(|file| file.is_some());
     if runs > 1 && writes_files {
         let message = "a file holds one run; name one scenario, or write no files";
@@ -235,6 +237,10 @@ fn run_and_report(
         debugging::name_functions(&mut report);
     }
     write_files(job, &report, story.as_ref(), output)?;
+    if let Some(folder) = &output.export {
+        let run = (job.system, &job.scenario, &job.options);
+        export::write_disks(run, &report, folder, &program.terminal)?;
+    }
     if output.format == Format::Text {
         let style = program.terminal.style(output.verbosity.detail());
         let next = next::command(job.origin, &job.scenario, &report, program);

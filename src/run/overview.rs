@@ -320,6 +320,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         required_but_not_reached: unreached.cloned().collect(),
         faults: take(&mut outcome.faults),
         held_back: take(&mut outcome.held_back),
+        power_losses: take(&mut outcome.power_losses),
         downtimes: take(&mut outcome.downtimes),
         replayed: take(&mut outcome.replayed),
         leaders: take(&mut outcome.leaders),

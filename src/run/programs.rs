@@ -23,6 +23,10 @@ impl System for Workload {
         Self::checkers(self)
     }
 
+    fn event_cost(&self) -> u64 {
+        20
+    }
+
     fn check_options(&self, config: &SystemConfig) -> Result<(), String> {
         elara_process::command::check(&config.text(PROGRAM))
     }

@@ -28,7 +28,8 @@ pub use elara_base::words::Words;
 pub use elara_checkers::{Actor, Evidence, FigureValue, Observation, Severity, Violation};
 pub use elara_scenario::expectations::Expectation;
 pub use elara_simulation::outcome::{
-    Downtime, FaultSpan, HeldBackFault, LeaderSpan, OperationCounts, RunPhase, TimelineStep,
+    Downtime, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, OperationCounts, RunPhase,
+    TimelineStep,
 };
 use elara_simulation::world::cluster::Cluster;
 pub use elara_simulation::world::disk::DiskStatistics;
@@ -211,6 +212,8 @@ pub struct Overview {
     pub core: Option<Vec<NodeId>>,
     /// The faults that were held back, in order.
     pub held_back: Vec<HeldBackFault>,
+    /// The outcome of each power failure for each disk, in order.
+    pub power_losses: Vec<NodePowerLoss>,
     /// The times when nodes did not run.
     pub downtimes: Vec<Downtime>,
     /// The nodes that started with a log on their disk, and when they last finished replaying it.

@@ -28,6 +28,12 @@ pub trait System: Sync {
         Vec::new()
     }
 
+    /// The processor time of one of its events, roughly, as a multiple of that of a node in Rust. It limits the runs that are made
+    /// only to explain a failure.
+    fn event_cost(&self) -> u64 {
+        1
+    }
+
     /// Checks before a run that this machine can run the nodes.
     ///
     /// # Errors

@@ -18,7 +18,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Fact, Stop};
 
 use crate::faults::trigger::ArmedFault;
-use crate::outcome::{FaultSpan, HeldBackFault, MissedFault};
+use crate::outcome::{FaultSpan, HeldBackFault, MissedFault, NodePowerLoss};
 use crate::world::assumptions::SilentLoss;
 use crate::world::fault::{Fault, MachineFault, ScheduledFault, Target};
 use crate::world::network::effect::LinkEffect;
@@ -66,6 +66,7 @@ pub(super) struct Faults {
     took_effect: SortedMap<ScheduleIndex, bool>,
     pub held_back: Vec<HeldBackFault>,
     pub silent_losses: Vec<SilentLoss>,
+    pub power_losses: Vec<NodePowerLoss>,
     /// The nodes that the quiet phase heals; `None`: all.
     pub core: Option<Vec<NodeId>>,
 }

@@ -371,6 +371,7 @@ impl Simulation {
             missed,
             held_back: self.faults.held_back,
             silent_losses: self.faults.silent_losses,
+            power_losses: self.faults.power_losses,
             core: self.faults.core,
             waiting,
             ..self.observer.into_outcome(self.now, self.network.statistics())

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::latency::Latencies;
 use crate::world::assumptions::SilentLoss;
-use crate::world::disk::DiskStatistics;
+use crate::world::disk::{DiskStatistics, PowerLoss};
 use crate::world::fault::{Fault, MachineFault};
 use crate::world::network::NetworkStatistics;
 
@@ -62,6 +62,8 @@ pub struct Outcome {
     pub held_back: Vec<HeldBackFault>,
     /// Power failures that lost data which a sync had reported as durable.
     pub silent_losses: Vec<SilentLoss>,
+    /// The outcome of each power failure for each disk, in order.
+    pub power_losses: Vec<NodePowerLoss>,
     /// The nodes that the quiet phase healed; `None`: all.
     pub core: Option<Vec<NodeId>>,
     /// The number of final reads that did not end `ok`, by the nodes' reason. Each client that did not finish adds one.
@@ -222,6 +224,19 @@ impl FaultSpan {
                 | Fault::Machine { effect: MachineFault::Pause, .. }
         )
     }
+}
+
+/// The outcome of a power failure for the disk of one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodePowerLoss {
+    /// The index of the fault in the schedule.
+    pub index: u32,
+    /// The node.
+    pub node: NodeId,
+    /// When it lost power.
+    pub at: Instant,
+    /// All that it could have lost, and has lost.
+    pub loss: PowerLoss,
 }
 
 /// A scheduled fault that never took effect before the quiet phase. For example, there was no leader to target, its nodes were

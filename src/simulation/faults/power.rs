@@ -19,6 +19,7 @@ use elara_base::trace::{Fact, Stop};
 
 use crate::faults::{FaultId, FaultState};
 use crate::machine::{Outage, PowerCountdown, SimulatedMachine};
+use crate::outcome::NodePowerLoss;
 use crate::world::assumptions::SilentLoss;
 use crate::world::disk::PowerLoss;
 use crate::world::fault::{Fault, PowerFailure};
@@ -127,6 +128,9 @@ impl Simulation {
             self.faults.silent_losses.push(SilentLoss { at: self.now, node });
         }
         self.record(cause, Some(node), fact);
+        let fault = self.machines[node.index()].stopped_by.expect("only a fault cuts the power");
+        let (index, at) = (self.faults.injected[fault as usize].index, self.now);
+        self.faults.power_losses.push(NodePowerLoss { index, node, at, loss: loss.clone() });
     }
 
     /// Records that this fault keeps the node down. Restarts and power failures that earlier stops scheduled become stale.
