@@ -30,8 +30,8 @@ pub struct BackgroundSync {
     pub ticket: DiskTicket,
     pub file: InodeId,
     pub called_at: Instant,
-    /// Whether it commits the journal, up to its call.
-    pub commits: bool,
+    /// The call up to which it commits the journal, if it does.
+    pub commits: Option<u64>,
     /// When the device started it.
     pub began: Instant,
     pub ended: Instant,

@@ -15,8 +15,11 @@
 mod edit;
 mod loss;
 
+use std::collections::BTreeSet;
 use std::mem;
 use std::ops::Range;
+
+use elara_base::node::unsynced::BLOCK;
 
 use crate::world::disk::differences::{Capture, Differences, cut_by};
 pub use crate::world::disk::file::edit::{FileEdit, Overwritten};
@@ -229,15 +232,30 @@ impl FileContent {
         written.max(self.unsynced.resized_len(&self.unsynced.history))
     }
 
-    /// Whether a sync of these sectors changes the inode too: they lengthen the file, or fill a hole.
-    pub fn allocates(&self, mut sectors: impl Iterator<Item = Sector>) -> bool {
+    /// The last call that changes the inode if these bytes are synced: a resize, a write to them that lengthens the file, or the
+    /// first write to one of their blocks that is a hole.
+    pub fn last_change_of_inode(&self, range: &Range<usize>) -> Option<u64> {
+        const BLOCK_BYTES: usize = BLOCK as usize;
         let list = &self.unsynced.sectors;
-        let len = self.unsynced.resized_len(&self.unsynced.history);
-        let cut = cut_by(&self.unsynced.history);
-        sectors.any(|sector| {
-            let image = list.find(sector).map(|entry| sector.before(list.bytes_of(entry), cut));
-            len < sector.end().min(self.bytes.len()) || image.is_some_and(<[u8]>::is_empty)
-        })
+        let is_empty = |sector: Sector| match list.find(sector) {
+            Some(entry) => list.bytes_of(entry).is_empty(),
+            None => self.bytes.stored(sector).is_empty(),
+        };
+        let is_hole =
+            |block| Sector::covering(block * BLOCK_BYTES..(block + 1) * BLOCK_BYTES).all(is_empty);
+        let (mut last, mut written) = (None, BTreeSet::new());
+        for edit in &self.unsynced.history {
+            let bytes = edit.bytes.start.max(range.start)..edit.bytes.end.min(range.end);
+            let mut changes = edit.is_resize();
+            if !bytes.is_empty() {
+                changes = bytes.end > edit.len_before;
+                for block in bytes.start / BLOCK_BYTES..bytes.end.div_ceil(BLOCK_BYTES) {
+                    changes |= written.insert(block) && !changes && is_hole(block);
+                }
+            }
+            last = changes.then_some(edit.stamp.call).or(last);
+        }
+        last
     }
 
     /// The sectors that a sync would write now.

@@ -4,16 +4,16 @@
 //! of their calls, and a commit only moves a mark. Time is lazy too: a change is durable if it is old when somebody asks, and old
 //! data are written back before the next operation on their file. All of this does nothing on `posix`.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use elara_base::node::unsynced::FileSystem;
+use elara_base::node::unsynced::{ChangeKind, FileSystem};
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::SimulatedDisk;
 use crate::world::disk::background::SyncOutcome;
 use crate::world::disk::differences::CallStamp;
-use crate::world::disk::sectors::Sector;
-use crate::world::disk::tree::InodeId;
+use crate::world::disk::tree::{DirectoryChange, InodeId};
 use crate::world::disk::undo_log::Undo;
 
 /// ext4 commits its journal this often: the default of its mount option `commit`.
@@ -62,24 +62,28 @@ impl SimulatedDisk {
         self.has_journal() && self.journal.has_committed(stamp, now)
     }
 
-    /// Whether a sync that writes these sectors of a file commits the journal, because the file's inode needs it.
+    /// The call up to which a sync of a file commits the journal, if it does: the last change of the file's inode. Later changes may
+    /// stay pending, because the timer may have committed the journal right after that one.
+    ///
+    /// With a range it is a sync of data, such as `fdatasync`, for which a rename or a link of the file does not count.
     pub(super) fn sync_commits(
         &self,
         now: Instant,
         file: InodeId,
-        sectors: impl Iterator<Item = Sector>,
-    ) -> bool {
+        range: Option<&Range<usize>>,
+    ) -> Option<u64> {
         if !self.has_journal() {
-            return false;
+            return None;
         }
-        let content = self.tree.file(file);
-        let is_pending = |stamp| !self.journal.has_committed(stamp, now);
-        let changes =
-            self.tree.pending().iter().rev().take_while(|change| is_pending(change.stamp));
-        let mut named = changes.flat_map(|change| &change.names).filter_map(|entry| entry.after);
-        content.allocates(sectors)
-            || content.unsynced().history.iter().any(|it| it.is_resize() && is_pending(it.stamp))
-            || named.any(|entry| self.tree.follow(entry) == file)
+        let names_it = |change: &&DirectoryChange| {
+            let mut named = change.names.iter().filter_map(|entry| entry.after);
+            (range.is_none() || change.kind == ChangeKind::Create)
+                && named.any(|entry| self.tree.follow(entry) == file)
+        };
+        let changes = self.tree.pending().iter().rev();
+        let mut pending = changes.take_while(|it| !self.journal.has_committed(it.stamp, now));
+        let named = pending.find(names_it).map(|change| change.stamp.call);
+        named.max(self.tree.file(file).last_change_of_inode(range.unwrap_or(&(0..usize::MAX))))
     }
 
     /// Commits the journal up to this call, during this span of the current one.

@@ -88,12 +88,21 @@ impl Coins<'_> {
                 None => self.holes(file, cuts),
             },
             1 => self.zeros(file, &cuts),
-            _ => self.holes(file, cuts),
+            _ => {
+                let end = self.prefix(file, &cuts).filter(|_| self.stream.below(4) == 0);
+                let end = end.filter(|&end| end >= file.durable_len).map(LostPart::Tail);
+                self.holes(file, cuts).into_iter().chain(end).collect()
+            }
         }
     }
 
-    /// A place within the unsynced data at which a write has ended, or a boundary: each as often as the other.
+    /// A place within the unsynced data at which a write has ended, or a boundary: each as often as the other. Now and then it is the
+    /// durable length: the overwritten bytes have survived, but not the growth.
     fn prefix(&mut self, file: &PendingFile, cuts: &[u64]) -> Option<u64> {
+        let Range { start, end } = span(file);
+        if (start + 1..end).contains(&file.durable_len) && self.stream.below(8) == 0 {
+            return Some(file.durable_len);
+        }
         let at_write = cuts.is_empty() || (!file.lengths.is_empty() && self.stream.below(2) == 0);
         self.stream.pick(if at_write { &file.lengths } else { cuts }).copied()
     }

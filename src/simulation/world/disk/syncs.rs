@@ -41,7 +41,7 @@ impl SimulatedDisk {
                 let mut files = self.tree.files().map(|(file, _)| file);
                 let Some(file) = files.find(|file| file.number() == *number) else { return };
                 drop(files);
-                let commits = self.sync_commits(now, file, self.tree.file(file).dirty());
+                let commits = self.sync_commits(now, file, None);
                 self.write_back(now, file);
                 commits
             }
@@ -50,11 +50,11 @@ impl SimulatedDisk {
                 if !self.has_journal() {
                     self.undo_log.push(now, now, Undo::WriteBackNames(self.tree.sync(directory)));
                 }
-                self.has_journal()
+                self.has_journal().then_some(self.undo_log.calls)
             }
         };
-        if commits {
-            self.commit_journal((now, now), self.undo_log.calls, SyncOutcome::Durable);
+        if let Some(last) = commits {
+            self.commit_journal((now, now), last, SyncOutcome::Durable);
         }
     }
 
@@ -62,8 +62,8 @@ impl SimulatedDisk {
         self.note_effect(file, None, 0..0);
         let call = self.begin_blocking_sync(now, Some(file));
         let outcome = self.faults.sync_outcome(call.fault_draws());
-        if self.sync_commits(call.began, file, self.tree.file(file).dirty()) {
-            self.commit_journal((call.began, call.ended), self.undo_log.calls, outcome);
+        if let Some(last) = self.sync_commits(call.began, file, None) {
+            self.commit_journal((call.began, call.ended), last, outcome);
         }
         let spare = self.buffers.unsynced();
         let content = self.tree.file_mut(file);
@@ -122,11 +122,11 @@ impl SimulatedDisk {
         self.complete_syncs_until(now);
         self.write_back_if_old(now, file);
         let offset = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX);
-        let range = range.map_or(0..usize::MAX, |range| offset(range.start)..offset(range.end));
+        let range = range.map(|range| offset(range.start)..offset(range.end));
+        let commits = self.sync_commits(now, file, range.as_ref());
+        let range = range.unwrap_or(0..usize::MAX);
         let capture =
             self.tree.file(file).capture(self.undo_log.calls, range, self.buffers.capture());
-        let commits =
-            self.sync_commits(now, file, capture.sectors.entries().iter().map(|it| it.sector));
         let sync = self.occupy_device(now, capture.sectors.len());
         let outcome = self.faults.sync_outcome(sync.fault_draws());
         let DiskCall { began, ended, .. } = sync;
@@ -169,8 +169,8 @@ impl SimulatedDisk {
             SyncOutcome::Lied => content.lying_sync(spare),
         };
         let journal = self.journal;
-        if background.commits {
-            self.journal.commit(capture.call, outcome);
+        if let Some(last) = background.commits {
+            self.journal.commit(last, outcome);
         }
         if outcome == SyncOutcome::Failed {
             self.failed_tickets.push(ticket.number);
