@@ -109,7 +109,7 @@ impl Simulation {
         fault_id: Option<FaultId>,
         loss: PowerLoss,
     ) {
-        let PowerLoss { unsynced, losses, .. } = loss;
+        let PowerLoss { unsynced, losses, .. } = &loss;
         let fault = fault_id.map(|fault_id| self.faults.injected[fault_id as usize].index);
         let fact = Fact::DiskLost {
             lost: loss.lost_sectors,
@@ -119,8 +119,8 @@ impl Simulation {
                 as u64,
             was_reported_durable: loss.was_reported_durable,
             details: Traced::when(self.observer.trace.is_kept(), || DiskLosses {
-                unsynced,
-                losses,
+                unsynced: unsynced.clone(),
+                losses: losses.clone(),
                 fault,
             }),
         };
@@ -128,9 +128,8 @@ impl Simulation {
             self.faults.silent_losses.push(SilentLoss { at: self.now, node });
         }
         self.record(cause, Some(node), fact);
-        let fault = self.machines[node.index()].stopped_by.expect("only a fault cuts the power");
-        let (index, at) = (self.faults.injected[fault as usize].index, self.now);
-        self.faults.power_losses.push(NodePowerLoss { index, node, at, loss: loss.clone() });
+        let index = fault.expect("only a fault cuts the power");
+        self.faults.power_losses.push(NodePowerLoss { index, node, at: self.now, loss });
     }
 
     /// Records that this fault keeps the node down. Restarts and power failures that earlier stops scheduled become stale.
