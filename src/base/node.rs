@@ -151,7 +151,7 @@ pub struct StackFrame {
     pub file: String,
     /// The address, as the symbols of the file count it.
     pub address: u64,
-    /// Whether it was found by a search of the stack, which may still hold addresses of calls that have returned.
+    /// Whether the way to it led through a frame pointer, which not all code keeps.
     pub is_guess: bool,
     /// The function and the line of source code, if they were looked up.
     pub source: Option<String>,

@@ -1,7 +1,5 @@
 //! The options that look inside the program of a node.
 
-use std::collections::BTreeMap;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{io, thread};
 
@@ -9,8 +7,8 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_report::Exit;
 use elara_run::detach_at;
-use elara_run::programs::with_call_notes;
-use elara_run::report::{Event, Fact, RunReport, StackFrame};
+use elara_run::programs::{name_frames, with_call_notes};
+use elara_run::report::{Event, Fact, RunReport};
 use elara_run::systems::System;
 use elara_scenario::{Scenario, name_hint};
 
@@ -48,31 +46,8 @@ pub fn print_system_calls(
 
 /// Looks up the functions in the backtraces of a report. That is slow, so a run itself records only files and addresses.
 pub fn name_functions(report: &mut RunReport) {
-    let mut by_file: BTreeMap<String, Vec<&mut StackFrame>> = BTreeMap::new();
     let threads = report.symptoms.iter_mut().flat_map(|node| &mut node.symptoms.threads);
-    for frame in threads.flat_map(|thread| &mut thread.backtrace) {
-        by_file.entry(frame.file.clone()).or_default().push(frame);
-    }
-    for (file, frames) in by_file {
-        let mut command = Command::new("addr2line");
-        command.args(["--functions", "--demangle", "--basenames", "--exe", &file]);
-        command.args(frames.iter().map(|frame| format!("{:#x}", frame.address)));
-        // Without binutils, the report shows the addresses.
-        let Ok(output) = command.stdin(Stdio::null()).output() else { return };
-        let text = String::from_utf8_lossy(&output.stdout);
-        let lines: Vec<&str> = text.lines().collect();
-        for (frame, [function, line]) in frames.into_iter().zip(lines.as_chunks().0) {
-            let line = line.split(" (discriminator").next().unwrap_or(line);
-            frame.source = match *function {
-                "??" => None,
-                // A stripped file has only its exported names, and the nearest may be that of another function.
-                _ if line.starts_with("??") || line.ends_with('?') => {
-                    Some(format!("{file}+{:#x}, near {function}", frame.address))
-                }
-                _ => Some(format!("{function} ({line})")),
-            };
-        }
-    }
+    name_frames(threads.flat_map(|thread| &mut thread.backtrace).collect());
 }
 
 /// Runs a scenario up to a time, and keeps the processes of a node stopped until the user has finished with them.

@@ -1,10 +1,10 @@
 //! The kernel of one node, and its interface to the simulation.
 
 mod debugging;
+mod launch;
 mod turn;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -15,13 +15,14 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::LocalTime;
 
+pub use self::debugging::WatchedCall;
+pub use self::launch::{Launch, LaunchKind};
 use crate::call::{Call, Progress};
-use crate::calls::exec;
 use crate::calls::futex::Futexes;
 use crate::calls::shared_memory::Segments;
 use crate::clock::Clock;
-use crate::files::{Files, HOME, PageCache, working_directory};
-use crate::identity::{Identity, USER_NAME};
+use crate::files::{Files, working_directory};
+use crate::identity::Identity;
 use crate::network::{Network, Packet};
 use crate::pipes::StandardStreams;
 use crate::processes::{End, Pid, Process, Thread};
@@ -31,53 +32,11 @@ use crate::timers::Alarms;
 use crate::transport::Tracer;
 use crate::wait_queue::WaitQueue;
 
-/// The environment of every program. It makes language runtimes deterministic.
-const ENVIRONMENT: [(&str, &str); 7] = [
-    ("HOME", HOME),
-    ("USER", USER_NAME),
-    ("LANG", "C.UTF-8"),
-    ("GOMAXPROCS", "1"),
-    ("GODEBUG", "asyncpreemptoff=1"),
-    ("PYTHONHASHSEED", "0"),
-    ("PYTHONDONTWRITEBYTECODE", "1"),
-];
-
 /// How far the program's clocks may run ahead of the node's before a step ends.
 const LEAD_MAX: Duration = Duration::from_millis(1);
 
 /// The number of bytes that a program may write to its standard streams without ever being idle.
 const OUTPUT_MAX: usize = 64 << 20;
-
-/// The program of a node, and its surroundings.
-#[derive(Clone, Debug)]
-pub struct Launch {
-    /// The path of the program, and its arguments.
-    pub arguments: Vec<String>,
-    /// Variables, as `NAME=value`. The kernel adds those that make language runtimes deterministic, unless they are here.
-    pub environment: Vec<String>,
-    /// The host names of all nodes, by id.
-    pub host_names: Rc<[String]>,
-    /// The memory that the node has kept from its earlier starts.
-    pub page_cache: PageCache,
-    /// Whether the trace gets a note about each system call.
-    pub notes_calls: bool,
-    /// Whether it is a node of a cluster, or a command.
-    pub kind: LaunchKind,
-}
-
-/// The two ways to run a program.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LaunchKind {
-    /// A node of a cluster. It starts in `/node`.
-    Node,
-    /// The command of a crash test. Its effects are in their exact order: the standard output of a [`Step`] was written after all
-    /// its calls of the disk. Stores to a shared mapping are written to the disk, unsynced, before the next change of the disk,
-    /// the next sync, the next output, and the end.
-    Command {
-        /// The real directory in which it starts. That is the root of the simulated disk: its real files show, and never change.
-        folder: PathBuf,
-    },
-}
 
 /// Why a program did not start.
 #[derive(Debug)]
@@ -150,6 +109,7 @@ pub struct Kernel {
     busy_output: usize,
     notes_calls: bool,
     is_command: bool,
+    watched_call: Option<Rc<WatchedCall>>,
 }
 
 impl Kernel {
@@ -163,7 +123,7 @@ impl Kernel {
         let seed = machine.random().word();
         let [mut boot, entropy, scheduling, networking] =
             [0, 1, 2, 3].map(|part| Stream::new(seed, Purpose::Kernel, part, 0));
-        let identity = Identity { node: machine.id(), names: launch.host_names };
+        let identity = Identity { node: machine.id(), names: Rc::clone(&launch.host_names) };
         let resets = launch.page_cache.resets();
         let folder = match &launch.kind {
             LaunchKind::Node => None,
@@ -171,7 +131,7 @@ impl Kernel {
                 Some(working_directory(folder).map_err(StartError::Program)?)
             }
         };
-        let files = Files::mount(machine, launch.page_cache, folder.as_deref())
+        let files = Files::mount(machine, launch.page_cache.clone(), folder.as_deref())
             .map_err(StartError::Disk)?;
         let (tracer, tracee) = Tracer::start().map_err(StartError::Program)?;
         let (streams, descriptions) = StandardStreams::new([2, 3, 4]);
@@ -208,18 +168,12 @@ impl Kernel {
             busy_output: 0,
             notes_calls: launch.notes_calls,
             is_command: launch.kind != LaunchKind::Node,
+            watched_call: launch.watched_call.clone(),
         };
         kernel.add_thread(Thread::new(pid, pid, tracee));
-        let environment = with_defaults(&launch.environment);
-        let arguments = launch.arguments.iter().map(|word| word.as_bytes().to_vec()).collect();
-        exec::first_program(
-            &mut kernel.call(pid, Progress::default(), machine),
-            arguments,
-            environment,
-        )
-        .map_err(|error| {
-            StartError::Program(format!("`{}` did not start: {error}", launch.arguments.join(" ")))
-        })?;
+        launch
+            .load(&mut kernel.call(pid, Progress::default(), machine))
+            .map_err(StartError::Program)?;
         Ok(kernel)
     }
 
@@ -352,11 +306,4 @@ impl Kernel {
         let words = std::iter::repeat_with(|| self.entropy.word().to_le_bytes());
         words.flatten().take(count).collect()
     }
-}
-
-/// The variables, and those of [`ENVIRONMENT`]. Of several with one name, the last one counts, as in a shell.
-fn with_defaults(variables: &[String]) -> Vec<Vec<u8>> {
-    let defaults = ENVIRONMENT.map(|(name, value)| format!("{name}={value}"));
-    let named = defaults.iter().chain(variables).map(|it| (it.split('=').next(), it.as_bytes()));
-    named.collect::<BTreeMap<_, _>>().into_values().map(<[u8]>::to_vec).collect()
 }

@@ -43,7 +43,7 @@ mod transport;
 mod wait_queue;
 
 pub use crate::files::PageCache;
-pub use crate::kernel::{Kernel, Launch, LaunchKind, StartError, Step};
+pub use crate::kernel::{Kernel, Launch, LaunchKind, StartError, Step, WatchedCall};
 pub use crate::network::{Packet, address_of};
 pub use crate::table::system_calls_page;
-pub use crate::transport::check_machine;
+pub use crate::transport::{check_machine, has_symbol_table};

@@ -4,8 +4,8 @@
 //! elara decides which real calls a thread makes: `mmap` of a file, `clone`, `execveat`, `exit` and those for a signal's frame.
 //! It makes them in the [stub](stub), a few pages that every process has.
 //!
-//! A real process has two descriptors: a socket over which elara lends it a file for one call, and the stub's memory. Its real
-//! parent is elara, it blocks no real signal, and all processes of a node are in one real process group.
+//! A real process has three descriptors: a socket over which elara lends it files, the last such file, and the stub's memory. Its
+//! real parent is elara, it blocks no real signal, and all processes of a node are in one real process group.
 
 mod arch;
 mod debugging;
@@ -15,9 +15,10 @@ mod signal_frame;
 mod spinning;
 mod start;
 mod stub;
+mod unwinding;
 mod watchdog;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixDatagram;
 
 use nix::libc::{self, siginfo_t, user_regs_struct as Registers};
@@ -32,11 +33,12 @@ pub use self::start::check_machine;
 pub(crate) use self::start::{STACK_BYTES, set_limit};
 use self::stub::Stub;
 pub(crate) use self::stub::{ARGUMENTS_MAX, ClockPage};
+pub use self::unwinding::has_symbol_table;
 use self::watchdog::Watch;
 use crate::errno::{ESRCH, Errno, Result};
 use crate::memory::{Memory, Pointer};
 
-/// The real descriptors of every process: the socket, the stub's memory, and a file while it is lent.
+/// The real descriptors of every process: the socket, the stub's memory, and the file that was last lent.
 const CONTROL_FD: u64 = 0;
 const STUB_FD: u64 = 1;
 const LENT_FD: u64 = 2;
@@ -123,6 +125,8 @@ pub(crate) struct Tracer {
     group: RealPid,
     /// The processes that have not been reaped. Only their ids are sure not to be somebody else's.
     living: BTreeSet<RealPid>,
+    /// The file that each process still has as [`LENT_FD`]. A library is mapped in several parts, and lent only for the first.
+    lent: BTreeMap<RealPid, real_calls::FileKey>,
     /// A new thread whose first stop came before its parent's report.
     newborn: Option<RealPid>,
     control: UnixDatagram,
@@ -196,6 +200,7 @@ impl Tracer {
                     match status {
                         WaitStatus::Exited(id, _) | WaitStatus::Signaled(id, ..) => {
                             self.living.remove(&id);
+                            self.lent.remove(&id);
                         }
                         WaitStatus::Stopped(id, Signal::SIGSTOP) => self.newborn = Some(id),
                         _ => {}
@@ -234,8 +239,13 @@ impl Tracer {
     ) -> Result<u64> {
         let mut request = Request { number, arguments: [0; 6] };
         request.arguments[..arguments.len()].copy_from_slice(arguments);
+        // This saves the stop at the entry of the real call.
+        let in_place =
+            arch::in_place_of_call(tracee.registers, gadget + arch::CALL_LENGTH, &request);
+        let in_place = in_place.filter(|_| tracee.is_in_call);
         self.leave_call(tracee)?;
-        ptrace::setregs(tracee.id, arch::with_request(tracee.registers, gadget, &request))?;
+        let from_gadget = || arch::with_request(tracee.registers, gadget, &request);
+        ptrace::setregs(tracee.id, in_place.unwrap_or_else(from_gadget))?;
         let registers = self.run_to_trap(tracee, Some(&request), None)?;
         match arch::result(&registers) {
             error @ -4_095..0 => Err(Errno::from_number(-error as i32)),
@@ -258,6 +268,7 @@ impl Tracer {
                 WaitStatus::PtraceEvent(id, _, libc::PTRACE_EVENT_EXEC) => {
                     assert_eq!(id, tracee.leader, "only the running thread loads a program");
                     (tracee.id, tracee.stub) = (id, Pointer::NULL);
+                    self.lent.remove(&id);
                     return Ok(arch::with_result(ptrace::getregs(id)?, 0));
                 }
                 WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_SECCOMP)

@@ -10,27 +10,55 @@ use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use elara_base::command_line::quoted;
+use elara_base::primitives::ids::NodeId;
 use elara_linux::{Launch, LaunchKind, PageCache};
 
-use crate::call_notes;
 use crate::protocol::excerpt;
+use crate::{call_notes, source};
 
 /// The number of bytes in which Linux looks for the line `#!interpreter`; see execve(2).
 const FIRST_LINE_MAX: u64 = 255;
+
+/// The commands of a shell that are also programs, with another behaviour.
+const BUILT_IN: [&str; 6] = ["echo", "kill", "printf", "pwd", "test", "time"];
 
 /// The launch of a shell's command line on a machine of its own, for a crash test. It starts in the real directory `folder`.
 /// It gets the user's `PATH`, and `environment`, whose entries are `NAME=value`.
 #[must_use]
 pub fn launch(command: &str, folder: &Path, environment: &[String]) -> Launch {
     Launch {
-        arguments: ["/bin/sh", "-c", command].map(str::to_owned).into(),
+        arguments: in_shell(command),
+        plain_words: without_shell(command),
         environment: search_path().into_iter().chain(environment.iter().cloned()).collect(),
         host_names: ["n0".to_owned()].into(),
         page_cache: PageCache::default(),
         notes_calls: call_notes::are_enabled(),
         kind: LaunchKind::Command { folder: folder.to_owned() },
+        watched_call: source::watched_call(NodeId(0)),
+    }
+}
+
+/// The launch of a node's program.
+pub(crate) fn launch_node(
+    command: &str,
+    node: NodeId,
+    host_names: Rc<[String]>,
+    page_cache: PageCache,
+) -> Launch {
+    let command = with_absolute_paths(command, &env::current_dir().unwrap_or_default());
+    Launch {
+        arguments: in_shell(&format!("exec env {command}")),
+        plain_words: without_shell(&command),
+        // `elara-claims` does nothing without this variable, and `elara-tokio` sets it to the name of a service.
+        environment: search_path().into_iter().chain(["ELARA_NODE=".to_owned()]).collect(),
+        host_names,
+        page_cache,
+        notes_calls: call_notes::are_enabled(),
+        kind: LaunchKind::Node,
+        watched_call: source::watched_call(node),
     }
 }
 
@@ -39,12 +67,21 @@ fn search_path() -> Option<String> {
     env::var_os("PATH").map(|path| format!("PATH={}", path.to_string_lossy()))
 }
 
-/// The arguments that run a command in a shell, and the variables that the program gets from elara's user.
-pub(crate) fn in_shell(command: &str) -> (Vec<String>, Vec<String>) {
-    let command = with_absolute_paths(command, &env::current_dir().unwrap_or_default());
-    let arguments = vec!["/bin/sh".to_owned(), "-c".to_owned(), format!("exec env {command}")];
-    // `elara-claims` does nothing without this variable, and `elara-tokio` sets it to the name of a service.
-    (arguments, search_path().into_iter().chain(["ELARA_NODE=".to_owned()]).collect())
+fn in_shell(command: &str) -> Vec<String> {
+    ["/bin/sh", "-c", command].map(str::to_owned).into()
+}
+
+/// The words of a command if a shell would only execute them; otherwise none. A shell's start takes longer than many a program.
+fn without_shell(command: &str) -> Vec<String> {
+    let (words, is_complete) = plain_words(command);
+    let is_variable = |word: &&String| {
+        let name = word.split_once('=').map_or("", |(name, _)| name);
+        name.starts_with(|it: char| !it.is_ascii_digit())
+            && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_')
+    };
+    let program = words.iter().find(|word| !is_variable(word));
+    let is_program = program.is_some_and(|it| !it.contains('=') && !BUILT_IN.contains(&&**it));
+    if is_complete && is_program { words } else { Vec::new() }
 }
 
 /// Converts file names in a command to absolute paths, because the program runs in another folder. A name within quotes is taken
@@ -83,7 +120,7 @@ pub fn check(command: &str) -> Result<(), String> {
         return Err("no command was given; set `system.options.program`".to_owned());
     }
     let mut search_path = env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
-    for word in plain_words(command) {
+    for word in plain_words(command).0 {
         match word.split_once('=') {
             Some(("PATH", value)) => search_path = value.into(),
             Some(_) => {}
@@ -98,21 +135,22 @@ pub fn check(command: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The words of a command without their quotes, up to the first one that a shell would expand or interpret.
-fn plain_words(command: &str) -> Vec<String> {
-    let (mut words, mut word, mut open_quote) = (Vec::new(), String::new(), None);
+/// The words of a command without their quotes, up to the first one that a shell would expand or interpret; and whether that is all.
+fn plain_words(command: &str) -> (Vec<String>, bool) {
+    let (mut words, mut word, mut open_quote) = (Vec::new(), None::<String>, None);
     for character in command.chars().chain([' ']) {
         match (open_quote, character) {
             (Some(quote), _) if quote == character => open_quote = None,
-            (None, '\'' | '"') => open_quote = Some(character),
-            (None, ' ' | '\t') if word.is_empty() => {}
-            (None, ' ' | '\t') => words.push(std::mem::take(&mut word)),
-            (None | Some('"'), '$' | '`' | '\\') => break,
-            (None, _) if "~*?[{(<>;|&#\n".contains(character) => break,
-            _ => word.push(character),
+            (None, '\'' | '"') => {
+                (open_quote, word) = (Some(character), word.or(Some(String::new())))
+            }
+            (None, ' ' | '\t') => words.extend(word.take()),
+            (None | Some('"'), '$' | '`' | '\\') => return (words, false),
+            (None, _) if "~*?[{()<>;|&#\n".contains(character) => return (words, false),
+            _ => word.get_or_insert_default().push(character),
         }
     }
-    words
+    (words, open_quote.is_none())
 }
 
 fn is_executable(file: &Path) -> bool {
@@ -185,9 +223,18 @@ mod tests {
 
     #[test]
     fn words_are_read_until_only_a_shell_could_go_on() {
-        assert_eq!(plain_words(r#" A='b $c'  "my node"x last"#), ["A=b $c", "my nodex", "last"]);
-        assert_eq!(plain_words("A=b $HOME/node"), ["A=b"]);
-        assert_eq!(plain_words("node|cat"), [""; 0]);
+        assert_eq!(plain_words(r#" A='b $c'  "my node"x last"#).0, ["A=b $c", "my nodex", "last"]);
+        assert_eq!(plain_words("A=b $HOME/node").0, ["A=b"]);
+        assert_eq!(plain_words("node|cat").0, [""; 0]);
+    }
+
+    #[test]
+    fn only_a_plain_command_needs_no_shell() {
+        assert_eq!(without_shell("A_1=b tool '' x=y"), ["A_1=b", "tool", "", "x=y"]);
+        for command in ["", "A=b", "a/b=c tool", "tool 'open", "tool > file", "tool $A", "echo -e"]
+        {
+            assert_eq!(without_shell(command), [""; 0], "{command}");
+        }
     }
 
     #[test]

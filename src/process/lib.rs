@@ -10,7 +10,7 @@
 //! - [`program`]: the node. It runs the program on the kernel of `elara-linux`. [`command`]: how it is started.
 //!   [`last_words`]: why it has ended.
 //! - [`services`]: the key-value stores and the timestamp oracle that programs can use.
-//! - [`call_notes`]: names the system call at which two runs differ.
+//! - [`call_notes`]: names the system call at which two runs differ. [`source`]: places in a program's code.
 //! - `claims`: what programs report to elara's checkers.
 
 #![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
@@ -25,6 +25,7 @@ pub mod operations;
 pub mod program;
 pub mod protocol;
 pub mod services;
+pub mod source;
 pub mod topology;
 pub mod workloads;
 

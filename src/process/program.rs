@@ -19,8 +19,9 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::count_of;
-use elara_linux::{Kernel, Launch, LaunchKind, Packet, PageCache, StartError, Step};
+use elara_linux::{Kernel, Packet, PageCache, StartError, Step};
 
+use crate::command;
 use crate::last_words::LastWords;
 use crate::names::NodeNames;
 use crate::program::output::Output;
@@ -29,7 +30,6 @@ use crate::protocol::checker::REJECTED;
 use crate::protocol::{Message, Protocol, excerpt};
 use crate::services::Services;
 use crate::topology::TOPOLOGIES;
-use crate::{call_notes, command};
 
 /// The prefix of the stop reason if a program has ended. [`Exit`](crate::exit::Exit) checks it.
 pub(crate) const ENDED: &str = "the program ended: ";
@@ -293,11 +293,8 @@ impl Node for Program {
         shared.first_stages.add(self.id, &self.stage);
         let page_cache = shared.page_caches.entry(self.id).or_default().clone();
         drop(shared);
-        let (arguments, environment) = command::in_shell(&self.settings.command);
         let host_names = ctx.nodes().map(|node| self.settings.names.name(node)).collect();
-        let notes_calls = call_notes::are_enabled();
-        let kind = LaunchKind::Node;
-        let launch = Launch { arguments, environment, host_names, page_cache, notes_calls, kind };
+        let launch = command::launch_node(&self.settings.command, self.id, host_names, page_cache);
         match Kernel::start(launch, ctx.machine()) {
             Ok(kernel) => self.kernel = Some(kernel),
             Err(StartError::Disk(error)) => {

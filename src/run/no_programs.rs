@@ -1,5 +1,6 @@
 //! The module `programs` where elara cannot trace a program: there is no system that runs one.
 
+use elara_base::node::StackFrame;
 use elara_base::trace::Event;
 use serde_json::Value;
 
@@ -21,6 +22,9 @@ pub fn operations_of(_: &str) -> Option<Value> {
 pub fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
     run()
 }
+
+/// Does nothing: there are no backtraces on this platform.
+pub fn name_frames(_: Vec<&mut StackFrame>) {}
 
 pub(crate) fn explain_divergence(_: [(&[Event], &Event); 2]) -> Option<String> {
     None

@@ -5,6 +5,7 @@ use elara_base::system::{Description, SystemConfig};
 use elara_base::trace::{Event, Fact};
 use elara_checkers::Checker;
 pub use elara_process::call_notes::with_call_notes;
+pub use elara_process::source::name_frames;
 use elara_process::workloads::{PROGRAM, WORKLOADS, Workload};
 use serde_json::Value;
 

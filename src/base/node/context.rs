@@ -2,6 +2,7 @@
 //!
 //! Why this file is long: most of it is the documentation for authors of nodes.
 
+use std::panic::Location;
 use std::time::Duration;
 
 use crate::claim::{Claim, Role};
@@ -321,6 +322,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `NotFound` or `Exists`, depending on `mode`; `WrongKind` for a directory; `Full`, `Write`.
+    #[track_caller]
     pub fn open(&mut self, path: &str, mode: OpenMode) -> Result<FileId, DiskError> {
         let timed = self.driver.open(self.effects.now, path, mode);
         self.complete(DiskAction::Open, 0, timed, Subject::Path(path))
@@ -335,6 +337,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `Read`.
+    #[track_caller]
     pub fn len(&mut self, file: FileId) -> Result<u64, DiskError> {
         let timed = self.driver.len(self.effects.now, file);
         self.complete(DiskAction::Read, 0, timed, Subject::Open(file))
@@ -344,6 +347,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `Read`.
+    #[track_caller]
     pub fn read(
         &mut self,
         file: FileId,
@@ -359,6 +363,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `NotFound`, `WrongKind`, `Read`.
+    #[track_caller]
     pub fn read_all(&mut self, path: &str) -> Result<Vec<u8>, DiskError> {
         let file = self.open(path, OpenMode::Existing)?;
         let result = self.len(file).and_then(|len| {
@@ -375,6 +380,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `Full`, `Write`; a prefix of the bytes may have been written.
+    #[track_caller]
     pub fn write(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> Result<(), DiskError> {
         let timed = self.driver.write(self.effects.now, file, offset, bytes);
         self.complete(DiskAction::Write, bytes.len() as u64, timed, Subject::Open(file))
@@ -384,6 +390,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `Full`, `Write`; a prefix of the bytes may have been written.
+    #[track_caller]
     pub fn append(&mut self, file: FileId, bytes: &[u8]) -> Result<u64, DiskError> {
         let timed = self.driver.append(self.effects.now, file, bytes);
         self.complete(DiskAction::Write, bytes.len() as u64, timed, Subject::Open(file))
@@ -393,6 +400,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `Full`, `Write`.
+    #[track_caller]
     pub fn set_len(&mut self, file: FileId, len: u64) -> Result<(), DiskError> {
         let timed = self.driver.set_len(self.effects.now, file, len);
         self.complete(DiskAction::SetLength, 0, timed, Subject::Open(file))
@@ -402,12 +410,14 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `Sync`: the unsynced writes are lost, and no later sync brings them back.
+    #[track_caller]
     pub fn sync(&mut self, file: FileId) -> Result<(), DiskError> {
         let timed = self.driver.sync(self.effects.now, file);
         self.complete(DiskAction::Sync, 0, timed, Subject::Open(file))
     }
 
     /// Starts a background sync of all earlier writes to the file. `on_disk` reports the completion.
+    #[track_caller]
     pub fn start_sync(&mut self, file: FileId) -> DiskTicket {
         let (ticket, end) = self.driver.start_sync(self.effects.now, file);
         let ticket = DiskTicket { group: self.group, ..ticket };
@@ -433,6 +443,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `Exists`, `NotFound`, `WrongKind`, `Full`, `Write`.
+    #[track_caller]
     pub fn create_directory(&mut self, path: &str) -> Result<(), DiskError> {
         let timed = self.driver.create_directory(self.effects.now, path);
         self.complete(DiskAction::Directory, 0, timed, Subject::Path(path))
@@ -442,6 +453,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `NotFound`, `WrongKind`, `Read`.
+    #[track_caller]
     pub fn list(&mut self, path: &str) -> Result<Vec<String>, DiskError> {
         let timed = self.driver.list(self.effects.now, path);
         self.complete(DiskAction::Directory, 0, timed, Subject::Path(path))
@@ -451,6 +463,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `NotFound`, `WrongKind`, `Sync`.
+    #[track_caller]
     pub fn sync_directory(&mut self, path: &str) -> Result<(), DiskError> {
         let timed = self.driver.sync_directory(self.effects.now, path);
         self.complete(DiskAction::SyncDirectory, 0, timed, Subject::Path(path))
@@ -460,6 +473,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `NotFound`, `WrongKind`, `Write`.
+    #[track_caller]
     pub fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
         let timed = self.driver.rename(self.effects.now, from, to);
         self.complete(DiskAction::Rename, 0, timed, Subject::Renamed(from, to))
@@ -469,6 +483,7 @@ impl<'a> Disk<'a> {
     ///
     /// # Errors
     /// `NotFound`, `WrongKind`, `Write`.
+    #[track_caller]
     pub fn remove(&mut self, path: &str) -> Result<(), DiskError> {
         let timed = self.driver.remove(self.effects.now, path);
         self.complete(DiskAction::Remove, 0, timed, Subject::Path(path))
@@ -484,6 +499,7 @@ impl<'a> Disk<'a> {
         self.effects.note(self.group, note);
     }
 
+    #[track_caller]
     pub(super) fn complete<T>(
         &mut self,
         action: DiskAction,
@@ -499,7 +515,9 @@ impl<'a> Disk<'a> {
     }
 
     /// Describes a file for the trace, if one is kept.
+    #[track_caller]
     fn describe(&self, file: Subject<'_>) -> Traced<DiskFile> {
+        let caller = Some(Location::caller());
         Traced::when(self.effects.tracing, || {
             let (path, length, new_path) = match file {
                 Subject::Path(path) => (path.into(), None, None),
@@ -509,7 +527,7 @@ impl<'a> Disk<'a> {
                 }
                 Subject::Renamed(from, to) => (from.into(), None, Some(to.into())),
             };
-            DiskFile { path, length, new_path, effect: self.driver.last_effect() }
+            DiskFile { path, length, new_path, effect: self.driver.last_effect(), caller }
         })
     }
 }

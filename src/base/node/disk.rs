@@ -9,6 +9,7 @@
 //! - after a failed `sync`, the unsynced writes may be lost, even if a later `sync` succeeds.
 
 use std::fmt;
+use std::panic::Location;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -158,6 +159,8 @@ pub struct DiskFile {
     pub new_path: Option<String>,
     /// Its effect on the disk.
     pub effect: CallEffect,
+    /// The code that has called the disk. For a program, that is elara's kernel.
+    pub caller: Option<&'static Location<'static>>,
 }
 
 /// The outcome of a disk operation and the virtual time that it took.

@@ -88,6 +88,7 @@ impl Disk<'_> {
     ///
     /// # Errors
     /// `NotFound`, `Exists`, `WrongKind`, `Full`, `Write`.
+    #[track_caller]
     pub fn link(&mut self, file: FileId, path: &str) -> DiskResult {
         let now = self.effects.now;
         let timed = self.inodes().link(now, file, path);
@@ -98,6 +99,7 @@ impl Disk<'_> {
     ///
     /// # Errors
     /// `NotFound`; `WrongKind` if one contains the other; `Write`.
+    #[track_caller]
     pub fn exchange(&mut self, first: &str, second: &str) -> DiskResult {
         let now = self.effects.now;
         let timed = self.inodes().exchange(now, first, second);
@@ -150,6 +152,12 @@ impl Disk<'_> {
     /// The size of the disk, and its use. It is [free](self).
     pub fn space(&mut self) -> DiskSpace {
         self.inodes().space()
+    }
+
+    /// The number of the last call. It is [free](self).
+    #[must_use]
+    pub fn last_call(&self) -> u64 {
+        self.driver.last_effect().call
     }
 
     fn inodes(&mut self) -> &mut dyn InodeDriver {

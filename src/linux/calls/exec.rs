@@ -58,13 +58,13 @@ pub(crate) fn execveat(
     load(call, file, path, arguments, environment)
 }
 
-/// Loads the first program of a node. Its first argument is its path.
+/// Loads the first program of a node.
 pub(crate) fn first_program(
     call: &mut Call<'_>,
+    path: Vec<u8>,
     arguments: Strings,
     environment: Strings,
 ) -> Result {
-    let path = arguments.first().cloned().unwrap_or_default();
     let file = files::open_executable(call, Fd::WORKING_DIRECTORY, &path, 0)?;
     load(call, file, path, arguments, environment)
 }

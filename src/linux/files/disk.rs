@@ -42,7 +42,7 @@ pub(super) fn perform<T>(
     }
     // No crash can undo a store to a mapping. So the program must not run on before the operation has happened.
     call.kernel.must_end_step |= files.page_cache.is_written_by_stores();
-    let result = operation(&mut call.machine.disk());
+    let result = call.watching_disk(operation);
     call.kernel.clock.update(&call.machine);
     result.map_err(|error| fail(call, error))
 }

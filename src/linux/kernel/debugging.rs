@@ -1,8 +1,12 @@
 //! Where the threads of a program are, for the person who debugs it. Nothing here may reach a trace or a program.
 
-use elara_base::node::{Detached, ThreadPlace};
+use std::cell::RefCell;
+
+use elara_base::node::context::Disk;
+use elara_base::node::{Detached, StackFrame, ThreadPlace};
 use nix::libc;
 
+use crate::call::Call;
 use crate::kernel::Kernel;
 use crate::processes::{End, Pid, ThreadState};
 use crate::table;
@@ -12,6 +16,31 @@ const CRASHES: [i32; 5] = [libc::SIGSEGV, libc::SIGABRT, libc::SIGILL, libc::SIG
 
 /// The number of threads that a report shows.
 const THREADS_MAX: usize = 4;
+
+/// The number of frames that a report shows, and that are searched for a program's own code.
+const FRAMES_MAX: (usize, usize) = (8, 128);
+
+/// A call of a node's disk, and the place of the thread that has caused it.
+#[derive(Debug)]
+pub struct WatchedCall {
+    /// The number of the call.
+    pub number: u64,
+    /// It stays empty if no system call has asked for the call, as for the write of a store to a mapping.
+    pub backtrace: RefCell<Vec<StackFrame>>,
+}
+
+impl Call<'_> {
+    /// Executes an operation on the disk, and takes a backtrace if that makes the watched call.
+    pub fn watching_disk<T>(&mut self, operation: impl FnOnce(&mut Disk<'_>) -> T) -> T {
+        let mut disk = self.machine.disk();
+        let Some(watched) = &self.kernel.watched_call else { return operation(&mut disk) };
+        let (before, result) = (disk.last_call(), operation(&mut disk));
+        if (before + 1..=disk.last_call()).contains(&watched.number) {
+            watched.backtrace.replace(self.thread().tracee.backtrace(FRAMES_MAX.1));
+        }
+        result
+    }
+}
 
 impl Kernel {
     /// The places of the program's oldest threads. If it has ended: that of the thread which is to blame, if one is.
@@ -61,6 +90,6 @@ impl Kernel {
         let thread = self.thread(tid);
         let name = thread.name.escape_ascii();
         let state = format!("thread {tid} ({name}) {state}");
-        ThreadPlace { state, backtrace: thread.tracee.backtrace() }
+        ThreadPlace { state, backtrace: thread.tracee.backtrace(FRAMES_MAX.0) }
     }
 }

@@ -4,9 +4,11 @@ use std::io::IoSlice;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd};
 
+use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 use nix::sys::ptrace::{self, AddressType};
 use nix::sys::signal::Signal;
+use nix::sys::stat::fstat;
 use nix::sys::wait::WaitStatus;
 use nix::unistd::Pid as RealPid;
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
@@ -16,14 +18,20 @@ use crate::identity::{GROUP, USER};
 use crate::memory::{Pointer, Structure};
 use crate::transport::{CONTROL_FD, LENT_FD, Mapping, STUB_FD, Tracee, Tracer, arch, stub};
 
+/// The device, the inode and the flags of a real file. While it is open, no other file has them.
+pub(super) type FileKey = (u64, u64, i32);
+
 impl Tracer {
-    /// Gives a thread's process a file as [`LENT_FD`], for one call.
-    fn lend<T>(
-        &mut self,
-        tracee: &mut Tracee,
-        file: BorrowedFd<'_>,
-        using: impl FnOnce(&mut Self, &mut Tracee) -> Result<T>,
-    ) -> Result<T> {
+    /// Gives a thread's process a file as [`LENT_FD`], until it gets another one or loads a program.
+    fn lend(&mut self, tracee: &mut Tracee, file: BorrowedFd<'_>) -> Result {
+        let status = fstat(file)?;
+        let key = (status.st_dev, status.st_ino, fcntl(file, FcntlArg::F_GETFL)?);
+        if self.lent.get(&tracee.leader) == Some(&key) {
+            return Ok(());
+        }
+        if self.lent.remove(&tracee.leader).is_some() {
+            self.execute(tracee, libc::SYS_close, &[LENT_FD])?;
+        }
         let (files, mut space) =
             ([file], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
         let mut rights = SendAncillaryBuffer::new(&mut space);
@@ -41,11 +49,8 @@ impl Tracer {
             .write_scratch(&Structure::zeroed(56).set(32, (header + 56).0).set(40, 24_u64).0)?;
         let flags = (libc::MSG_CMSG_CLOEXEC | libc::MSG_DONTWAIT) as u64;
         self.execute(tracee, libc::SYS_recvmsg, &[CONTROL_FD, header.0, flags])?;
-        let result = using(self, tracee);
-        if !tracee.stub.is_null() {
-            self.execute(tracee, libc::SYS_close, &[LENT_FD])?;
-        }
-        result
+        self.lent.insert(tracee.leader, key);
+        Ok(())
     }
 
     pub fn map(
@@ -57,8 +62,8 @@ impl Tracer {
         let Mapping { address, length, protection, flags, offset } = mapping;
         let arguments =
             [address.0, length as u64, protection as u64, flags as u64, LENT_FD, offset];
-        self.lend(tracee, file, |tracer, tracee| tracer.execute(tracee, libc::SYS_mmap, &arguments))
-            .map(Pointer)
+        self.lend(tracee, file)?;
+        self.execute(tracee, libc::SYS_mmap, &arguments).map(Pointer)
     }
 
     pub fn unmap(&mut self, tracee: &mut Tracee, address: Pointer, length: usize) -> Result {
@@ -92,6 +97,7 @@ impl Tracer {
         }
         if !is_thread {
             self.living.insert(id);
+            self.lent.extend(self.lent.get(&parent.leader).map(|&key| (id, key)));
         }
         Ok(Tracee {
             id,
@@ -111,14 +117,13 @@ impl Tracer {
         [arguments, environment]: [&[Vec<u8>]; 2],
         random: &[u8],
     ) -> Result {
-        self.lend(tracee, file, |tracer, tracee| {
-            let vectors = tracee.stub + stub::SCRATCH;
-            tracer.stub.write_scratch(&stub::string_vectors(vectors, arguments, environment))?;
-            // The zero that ends the first vector is also the empty path.
-            let path = vectors + 8 * arguments.len();
-            let call = [LENT_FD, path.0, vectors.0, (path + 8).0, libc::AT_EMPTY_PATH as u64];
-            tracer.execute(tracee, libc::SYS_execveat, &call)
-        })?;
+        self.lend(tracee, file)?;
+        let vectors = tracee.stub + stub::SCRATCH;
+        self.stub.write_scratch(&stub::string_vectors(vectors, arguments, environment))?;
+        // The zero that ends the first vector is also the empty path.
+        let path = vectors + 8 * arguments.len();
+        let call = [LENT_FD, path.0, vectors.0, (path + 8).0, libc::AT_EMPTY_PATH as u64];
+        self.execute(tracee, libc::SYS_execveat, &call)?;
         tracee.registers = arch::with_result(ptrace::getregs(tracee.id)?, 0);
         self.map_stub(tracee)?;
         // The stack has the number of arguments, the two vectors with their zeros, and then the auxiliary vector.

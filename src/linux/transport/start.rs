@@ -4,7 +4,7 @@
 //! has it make the calls that confine it. It never executes another instruction of its own.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
 use std::os::unix::process::CommandExt;
@@ -77,8 +77,15 @@ impl Tracer {
         let id =
             RealPid::from_raw(shell.spawn().map_err(failed("the start of /bin/sh"))?.id() as i32);
         let living = BTreeSet::from([id]);
-        let mut tracer =
-            Self { group: id, living, newborn: None, control, stub, watch: Watch::new() };
+        let mut tracer = Self {
+            group: id,
+            living,
+            lent: BTreeMap::new(),
+            newborn: None,
+            control,
+            stub,
+            watch: Watch::new(),
+        };
         let tracee = tracer.trace(id).map_err(failed("`ptrace`"))?;
         Ok((tracer, tracee))
     }

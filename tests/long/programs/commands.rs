@@ -12,6 +12,7 @@ use elara::node::effects::{Effect, Effects};
 use elara::primitives::ids::NodeId;
 use elara::primitives::random::{Probability, Purpose, Stream};
 use elara::primitives::time::{ClockLine, Instant};
+use elara::process::source::place_of_disk_call;
 use elara::process::{Kernel, command};
 use elara::world::disk::SimulatedDisk;
 use elara::world::options::DiskOptions;
@@ -262,4 +263,52 @@ fn no_name_leads_an_export_out_of_its_folder() {
     export(&mut bench.disk, None, &bench.folder.child("out")).unwrap();
     let files = bench.natively("find . -type f | LC_ALL=C sort");
     assert_eq!(files, "./empty/%2E\n./empty/%2E%2E/escaped\n./empty/%root\n./empty/100%\n");
+}
+
+/// The places of the write and the sync of a command, after a real one has built it. An unknown one is empty.
+fn places(build: &str, line: &str) -> Vec<String> {
+    needs::tool("addr2line");
+    let mut bench = Bench::new();
+    bench
+        .natively(&format!("cp {}/tests/programs/places/* .; {build}", env!("CARGO_MANIFEST_DIR")));
+    let disk = bench.disk.clone();
+    let effects = bench.run(line).effects.into_iter();
+    let place = |(_, call)| {
+        bench.disk = disk.clone();
+        place_of_disk_call(NodeId(0), call, || drop(bench.run(line))).unwrap_or_default()
+    };
+    effects.map(place).collect()
+}
+
+#[test]
+fn the_place_of_a_call_is_in_the_programs_own_code() {
+    needs::tool("cc");
+    needs::tool("go");
+    let in_c = ["save at save.c:8", "save at save.c:9"];
+    for (build, expected) in [
+        ("cc -g -O0 save.c -o save", in_c),
+        ("cc -g -O2 save.c -o save", in_c),
+        ("cc -g -O2 -static save.c -o save", in_c),
+        ("cc -O1 save.c -o save", ["save", "save"]),
+        ("rustc -g save.rs", ["save::save at save.rs:9", "save::save at save.rs:10"]),
+        ("rustc save.rs", ["save::save", "save::save"]),
+        ("go build save.go", ["main.main at save.go:13", "main.main at save.go:14"]),
+    ] {
+        assert_eq!(places(build, "./save"), expected, "{build}");
+    }
+}
+
+#[test]
+fn a_place_that_is_not_certain_or_not_the_users_is_not_given() {
+    needs::tool("cc");
+    let script = "-c 'import os; file = os.open(\"file\", 0o101); os.write(file, b\"text\"); os.fsync(file)'";
+    for (build, line) in [
+        ("cc -s -rdynamic save.c -o save", "./save".to_owned()),
+        ("cc -static save.c -o save", "./save".to_owned()),
+        ("true", super::runnable(&format!("python3 {script}"))),
+    ] {
+        assert_eq!(places(build, &line), ["", ""], "{build}");
+    }
+    let build = format!("cc -g {}/tests/programs/stores.c -o stores", env!("CARGO_MANIFEST_DIR"));
+    assert_eq!(places(&build, "./stores")[..3], ["main at stores.c:10", "", "main at stores.c:13"]);
 }

@@ -100,6 +100,15 @@ pub(crate) fn with_request(
     with_program_counter(registers, gadget)
 }
 
+/// No register holds the number of a call that has begun, so it cannot become another one.
+pub(crate) const fn in_place_of_call(
+    _: Registers,
+    _trap: Pointer,
+    _: &Request,
+) -> Option<Registers> {
+    None
+}
+
 /// Cancels the call at whose entry a thread has stopped. Returns the registers with which it must first run to `trap`, if any.
 pub(crate) const fn skip_call(registers: &mut Registers, trap: Pointer) -> Option<Registers> {
     let mut marked = with_program_counter(*registers, trap);
@@ -128,8 +137,12 @@ pub(crate) const fn with_program_counter(registers: Registers, at: Pointer) -> R
     Registers { pc: at.0, ..registers }
 }
 
-pub(crate) const fn frame_pointer(registers: &Registers) -> Pointer {
-    Pointer(registers.regs[29])
+/// The numbers that DWARF gives the stack pointer and the frame pointer.
+pub(crate) const DWARF_POINTERS: [u16; 2] = [31, 29];
+
+/// The registers from which a caller is found, with their numbers in DWARF.
+pub(crate) const fn for_unwinding(registers: &Registers) -> [(u16, u64); 3] {
+    [(31, registers.sp), (29, registers.regs[29]), (30, registers.regs[30])]
 }
 
 pub(crate) const fn stack_pointer(registers: &Registers) -> Pointer {

@@ -85,6 +85,15 @@ pub(crate) const fn with_request(
     with_program_counter(Registers { rax, rdi, rsi, rdx, r10, r8, r9, ..registers }, gadget)
 }
 
+/// The registers that turn the call at whose entry a thread has stopped into this one, which then returns to `trap`.
+pub(crate) const fn in_place_of_call(
+    registers: Registers,
+    trap: Pointer,
+    request: &Request,
+) -> Option<Registers> {
+    Some(Registers { orig_rax: request.number as u64, ..with_request(registers, trap, request) })
+}
+
 /// Cancels the call at whose entry a thread has stopped. Returns the registers with which it must first run to `trap`, if any.
 pub(crate) const fn skip_call(registers: &mut Registers, _trap: Pointer) -> Option<Registers> {
     registers.orig_rax = u64::MAX;
@@ -112,8 +121,12 @@ pub(crate) const fn with_program_counter(registers: Registers, at: Pointer) -> R
     Registers { rip: at.0, orig_rax: u64::MAX, ..registers }
 }
 
-pub(crate) const fn frame_pointer(registers: &Registers) -> Pointer {
-    Pointer(registers.rbp)
+/// The numbers that DWARF gives the stack pointer and the frame pointer.
+pub(crate) const DWARF_POINTERS: [u16; 2] = [7, 6];
+
+/// The registers from which a caller is found, with their numbers in DWARF.
+pub(crate) const fn for_unwinding(registers: &Registers) -> [(u16, u64); 3] {
+    [(7, registers.rsp), (6, registers.rbp), (3, registers.rbx)]
 }
 
 pub(crate) const fn stack_pointer(registers: &Registers) -> Pointer {

@@ -1,0 +1,102 @@
+//! The first program of a kernel, and its environment.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::rc::Rc;
+
+use crate::call::Call;
+use crate::calls::exec::first_program;
+use crate::errno::ENOENT;
+use crate::files::{HOME, PageCache};
+use crate::identity::USER_NAME;
+use crate::kernel::WatchedCall;
+
+/// The environment of every program. It makes language runtimes deterministic.
+const ENVIRONMENT: [(&str, &str); 7] = [
+    ("HOME", HOME),
+    ("USER", USER_NAME),
+    ("LANG", "C.UTF-8"),
+    ("GOMAXPROCS", "1"),
+    ("GODEBUG", "asyncpreemptoff=1"),
+    ("PYTHONHASHSEED", "0"),
+    ("PYTHONDONTWRITEBYTECODE", "1"),
+];
+
+/// The program of a node, and its surroundings.
+#[derive(Clone, Debug)]
+pub struct Launch {
+    /// The path of the program, and its arguments.
+    pub arguments: Vec<String>,
+    /// If `arguments` start a shell for a command of plain words: these words, which may begin with variables. The kernel then
+    /// saves the shell, unless it cannot execute them. Otherwise there are none.
+    pub plain_words: Vec<String>,
+    /// Variables, as `NAME=value`. The kernel adds those that make language runtimes deterministic, unless they are here.
+    pub environment: Vec<String>,
+    /// The host names of all nodes, by id.
+    pub host_names: Rc<[String]>,
+    /// The memory that the node has kept from its earlier starts.
+    pub page_cache: PageCache,
+    /// Whether the trace gets a note about each system call.
+    pub notes_calls: bool,
+    /// Whether it is a node of a cluster, or a command.
+    pub kind: LaunchKind,
+    /// A call of the disk for which a backtrace is wanted.
+    pub watched_call: Option<Rc<WatchedCall>>,
+}
+
+/// The two ways to run a program.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LaunchKind {
+    /// A node of a cluster. It starts in `/node`.
+    Node,
+    /// The command of a crash test. Its effects are in their exact order: the standard output of a [`Step`] was written after all
+    /// its calls of the disk. Stores to a shared mapping are written to the disk, unsynced, before the next change of the disk,
+    /// the next sync, the next output, and the end.
+    Command {
+        /// The real directory in which it starts. That is the root of the simulated disk: its real files show, and never change.
+        folder: PathBuf,
+    },
+}
+
+impl Launch {
+    /// Loads the program into the first process. An error is a clause.
+    pub(super) fn load(self, call: &mut Call<'_>) -> Result<(), String> {
+        let directory = call.process().directories.working.path().expect("it was just mounted");
+        let defaults = ENVIRONMENT.map(|(name, value)| format!("{name}={value}").into_bytes());
+        let mut variables = [&defaults[..], &bytes(&self.environment)].concat();
+        variables.push([b"PWD=", &directory[..]].concat());
+        if load_plain(call, &self.plain_words, &variables).is_some() {
+            return Ok(());
+        }
+        let arguments = bytes(&self.arguments);
+        let path = arguments.first().cloned().unwrap_or_default();
+        first_program(call, path, arguments, latest(&variables))
+            .map_err(|error| format!("`{}` did not start: {error}", self.arguments.join(" ")))
+    }
+}
+
+/// Does what a shell would do with plain words. `None` at the first difficulty: the shell knows what to say about it.
+fn load_plain(call: &mut Call<'_>, words: &[String], variables: &[Vec<u8>]) -> Option<()> {
+    let (assignments, arguments) = words.split_at(words.iter().position(|it| !it.contains('='))?);
+    let environment = latest(&[variables, &bytes(assignments)].concat());
+    let name = arguments[0].as_bytes();
+    let candidates = if name.contains(&b'/') {
+        vec![name.to_vec()]
+    } else {
+        let folders = environment.iter().find_map(|it| it.strip_prefix(b"PATH="))?;
+        let folders = folders.split(|&byte| byte == b':');
+        folders.map(|it| [if it.is_empty() { b"." } else { it }, b"/", name].concat()).collect()
+    };
+    let load = |path| first_program(call, path, bytes(arguments), environment.clone());
+    candidates.into_iter().map(load).find(|result| *result != Err(ENOENT))?.ok()
+}
+
+/// Of several variables with one name, the last one counts.
+fn latest(variables: &[Vec<u8>]) -> Vec<Vec<u8>> {
+    let named = variables.iter().map(|it| (it.split(|&byte| byte == b'=').next(), it));
+    named.collect::<BTreeMap<_, _>>().into_values().cloned().collect()
+}
+
+fn bytes(words: &[String]) -> Vec<Vec<u8>> {
+    words.iter().map(|word| word.as_bytes().to_vec()).collect()
+}

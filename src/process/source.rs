@@ -1,0 +1,158 @@
+//! Places in the source code of a program. A run records only files and addresses, because looking them up is slow.
+
+mod symbols;
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::rc::Rc;
+
+use elara_base::node::StackFrame;
+use elara_base::primitives::ids::NodeId;
+use elara_linux::{WatchedCall, has_symbol_table};
+
+use self::symbols::{Symbol, look_up};
+
+thread_local!(static WATCHED: RefCell<Option<(NodeId, Rc<WatchedCall>)>> = const { RefCell::new(None) });
+
+/// Files by their names, without `lib`, a version and an ending.
+const SYSTEM_LIBRARIES: [&str; 7] = ["c", "c++", "stdc++", "pthread", "ld", "musl", "std"];
+const INTERPRETERS: [&str; 15] = [
+    "python", "pypy", "ruby", "perl", "php", "lua", "luajit", "tcl", "beam", "java", "jvm", "nio",
+    "bash", "dash", "deno",
+];
+
+/// The beginnings of the names of Node.js's functions. Its file does not tell: many a program is called `node`.
+const NODE_JS: [&str; 3] = ["uv_", "node::", "v8::"];
+
+/// The beginnings of the names of functions that only pass a request on to the kernel: in Rust and C++, and in Go.
+const LIBRARY_FUNCTIONS: [&str; 19] = [
+    "std::",
+    "core::",
+    "alloc::",
+    "tokio::",
+    "libc::",
+    "nix::",
+    "rustix::",
+    "memmap2::",
+    "runtime.",
+    "runtime/",
+    "internal/",
+    "syscall.",
+    "os.",
+    "io.",
+    "io/",
+    "bufio.",
+    "fmt.",
+    "encoding/",
+    "golang.org/x/sys/",
+];
+
+/// Parts of the paths of their sources. An inlined function has no full name.
+const LIBRARY_SOURCES: [&str; 10] = [
+    "/rustc/",
+    "library/std/",
+    "library/core/",
+    "library/alloc/",
+    "/tokio-1.",
+    "/nix-0.",
+    "/rustix-",
+    "/memmap2-",
+    "/usr/include/",
+    "/sysdeps/",
+];
+
+/// Parts of the names of functions that call a program's code. Those beyond are never its own.
+const STARTERS: [&str; 5] =
+    ["lang_start", "__rust_begin_short_backtrace", "__libc_start", "start_thread", "runtime.main"];
+
+/// Executes `rerun`, in which the program of a node on this thread must cause the call of its disk with this number. Returns the
+/// innermost place in the program's own code that has led to the call, as `function at file:line`, or else as `function`.
+///
+/// `None` unless that is certain: without symbols or `addr2line`, in an interpreter, or if no system call has caused it.
+pub fn place_of_disk_call(node: NodeId, call: u64, rerun: impl FnOnce()) -> Option<String> {
+    let watched = Rc::new(WatchedCall { number: call, backtrace: RefCell::default() });
+    let before = WATCHED.replace(Some((node, Rc::clone(&watched))));
+    rerun();
+    WATCHED.set(before);
+    own_place(&watched.backtrace.take())
+}
+
+pub(crate) fn watched_call(node: NodeId) -> Option<Rc<WatchedCall>> {
+    WATCHED.with_borrow(Clone::clone).filter(|it| it.0 == node).map(|it| it.1)
+}
+
+/// Gives frames their functions and lines, as far as those can be found.
+pub fn name_frames(frames: Vec<&mut StackFrame>) {
+    let symbols = look_up(&frames.iter().map(|it| &**it).collect::<Vec<_>>());
+    for (frame, symbols) in frames.into_iter().zip(symbols) {
+        frame.source = symbols.first().map(|Symbol { function, line }| match line {
+            Some(line) => format!("{function} ({})", short(line)),
+            None if has_symbol_table(&frame.file) => function.clone(),
+            // A stripped file has only its exported names, and the nearest may be that of another function.
+            None => format!("{}+{:#x}, near {function}", frame.file, frame.address),
+        });
+    }
+}
+
+fn own_place(backtrace: &[StackFrame]) -> Option<String> {
+    let is_ours = |frame: &&StackFrame| !SYSTEM_LIBRARIES.contains(&stem(&frame.file));
+    let frames = backtrace.iter().filter(is_ours);
+    // An interpreter's frames would tell nothing about the script.
+    let frames: Vec<_> = frames.take_while(|frame| !is_interpreter(&frame.file)).collect();
+    for (frame, symbols) in frames.iter().zip(look_up(&frames)) {
+        for Symbol { function, line } in symbols {
+            let name = function.trim_start_matches(['<', '&']).trim_start_matches("mut ");
+            let begins = |names: &[&str]| names.iter().any(|it| name.starts_with(it));
+            let source = line.as_deref().and_then(|it| it.rsplit_once(':')).map_or("", |it| it.0);
+            if name == "_start" || begins(&NODE_JS) || STARTERS.iter().any(|it| name.contains(it)) {
+                return None;
+            }
+            if begins(&LIBRARY_FUNCTIONS) || LIBRARY_SOURCES.iter().any(|it| source.contains(it)) {
+                continue;
+            }
+            // Go always keeps frame pointers.
+            if frame.is_guess && Path::new(source).extension().is_none_or(|it| it != "go") {
+                return None;
+            }
+            // The file that has made the system call contains the C library, whose functions have no lines.
+            let may_be_library = frame.file == backtrace[0].file && !name.contains("::");
+            match line {
+                Some(line) => return Some(format!("{function} at {}", short(&line))),
+                None if !may_be_library && has_symbol_table(&frame.file) => return Some(function),
+                None => {}
+            }
+        }
+    }
+    None
+}
+
+fn is_interpreter(file: &str) -> bool {
+    INTERPRETERS.contains(&stem(file)) || file.contains("/lib-dynload/") || file.contains("/ruby/")
+}
+
+/// The name of a file without `lib`, a version and an ending.
+fn stem(file: &str) -> &str {
+    let name = file.rsplit('/').next().unwrap_or(file);
+    let is_library = name.contains(".so");
+    let name = name.strip_prefix("lib").filter(|_| is_library).unwrap_or(name);
+    let name = name.split(|it| it == '.' || it == '-' && is_library).next().unwrap_or(name);
+    name.trim_end_matches(|it: char| it.is_ascii_digit())
+}
+
+/// A path without the part that depends on the machine: from the last `src` on, or else only its last name.
+fn short(path: &str) -> &str {
+    let start = path.rfind("/src/").or_else(|| path.rfind('/'));
+    start.map_or(path, |at| &path[at + 1..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_known_by_its_name_without_a_version() {
+        let files =
+            ["/lib/libc.so.6", "/lib/ld-linux.so.2", "/bin/python3.11", "/a/c-store", "/a/library"];
+        assert_eq!(files.map(stem), ["c", "ld", "python", "c-store", "library"]);
+    }
+}

@@ -1,0 +1,15 @@
+// Writes a file through a buffer, and syncs it.
+package main
+
+import (
+	"bufio"
+	"os"
+)
+
+func main() {
+	file, _ := os.Create("file")
+	buffer := bufio.NewWriter(file)
+	buffer.WriteString("text")
+	buffer.Flush()
+	file.Sync()
+}
