@@ -224,6 +224,15 @@ impl InodeDriver for Recorder {
         self.timed(now, move |disk| disk.exchange(now, &first, &second))
     }
 
+    fn start_range_sync(
+        &mut self,
+        now: Instant,
+        file: FileId,
+        bytes: Range<u64>,
+    ) -> (DiskTicket, Instant) {
+        self.background(now, move |disk| disk.start_range_sync(now, file, bytes.clone()))
+    }
+
     fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult {
         let bytes = bytes.to_vec();
         match target {

@@ -1,5 +1,6 @@
 //! Executes the fault schedule: resolves the targets when a fault begins, and applies the fault.
 
+mod aim;
 mod budget;
 mod machine;
 mod network;
@@ -58,6 +59,8 @@ pub(super) struct Faults {
     /// All faults that have begun, in order. Ended ones are not removed, so that ids stay valid.
     injected: Vec<InjectedFault>,
     pub armed: Vec<ArmedFault>,
+    /// The nodes of each aimed power failure whose time to wait has not ended.
+    aimed: SortedMap<ScheduleIndex, Vec<NodeId>>,
     /// The node at which the trigger of the current fault occurred.
     trigger_node: Option<NodeId>,
     newest_leader_generation: Option<Generation>,
@@ -105,7 +108,10 @@ impl Simulation {
         let ScheduledFault { at, trigger, .. } = self.options.faults[index as usize];
         if let Some(trigger) = trigger {
             self.faults.armed.push(ArmedFault::new(index, trigger));
-        } else if !self.begin_fault(index) && self.now.since(at) < TARGET_RETRY_TIMEOUT {
+        } else if !self.takes_aim(index)
+            && !self.begin_fault(index)
+            && self.now.since(at) < TARGET_RETRY_TIMEOUT
+        {
             self.queue.push(self.now + TARGET_RETRY_INTERVAL, QueuedEvent::FaultDue(index));
         }
     }

@@ -14,6 +14,7 @@ use crate::node::note::Note;
 use crate::node::{Node, Reply, ReplyToken};
 use crate::primitives::ids::{Generation, GroupId, NodeId};
 use crate::primitives::random::Stream;
+use crate::primitives::time::Instant;
 use crate::primitives::time::{ClockLine, LocalTime, WallReading};
 use crate::primitives::traced::Traced;
 
@@ -419,7 +420,15 @@ impl<'a> Disk<'a> {
     /// Starts a background sync of all earlier writes to the file. `on_disk` reports the completion.
     #[track_caller]
     pub fn start_sync(&mut self, file: FileId) -> DiskTicket {
-        let (ticket, end) = self.driver.start_sync(self.effects.now, file);
+        let started = self.driver.start_sync(self.effects.now, file);
+        self.continue_in_background(file, started)
+    }
+
+    pub(super) fn continue_in_background(
+        &mut self,
+        file: FileId,
+        (ticket, end): (DiskTicket, Instant),
+    ) -> DiskTicket {
         let ticket = DiskTicket { group: self.group, ..ticket };
         let file = self.describe(Subject::Open(file));
         self.effects.push(Effect::Background(ticket, end, file));

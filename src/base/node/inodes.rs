@@ -15,7 +15,7 @@
 use std::ops::Range;
 
 use crate::node::context::{Disk, Machine, Subject};
-use crate::node::disk::{DiskAction, DiskResult, FileId, TimedResult};
+use crate::node::disk::{DiskAction, DiskResult, DiskTicket, FileId, TimedResult};
 use crate::primitives::time::Instant;
 
 /// The greatest length of a file, in bytes. A longer one is reported as a full disk.
@@ -66,6 +66,13 @@ pub trait InodeDriver {
     fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()>;
     /// See [`Disk::exchange`].
     fn exchange(&mut self, now: Instant, first: &str, second: &str) -> TimedResult<()>;
+    /// See [`Disk::start_range_sync`]. Also returns the time at which `on_disk` is due.
+    fn start_range_sync(
+        &mut self,
+        now: Instant,
+        file: FileId,
+        bytes: Range<u64>,
+    ) -> (DiskTicket, Instant);
     /// See [`Disk::set_attributes`].
     fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult;
     /// See [`Disk::install`].
@@ -104,6 +111,14 @@ impl Disk<'_> {
         let now = self.effects.now;
         let timed = self.inodes().exchange(now, first, second);
         self.complete(DiskAction::Exchange, 0, timed, Subject::Renamed(first, second))
+    }
+
+    /// Like [`start_sync`](Self::start_sync), but only for the sectors with these bytes, and for the length that is needed to read
+    /// them. Other writes stay unsynced.
+    pub fn start_range_sync(&mut self, file: FileId, bytes: Range<u64>) -> DiskTicket {
+        let now = self.effects.now;
+        let started = self.inodes().start_range_sync(now, file, bytes);
+        self.continue_in_background(file, started)
     }
 
     /// Replaces the attributes of an inode by at most [`ATTRIBUTE_BYTES_MAX`] bytes. It is [free](self).

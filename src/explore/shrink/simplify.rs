@@ -236,10 +236,11 @@ fn duration_edits(index: usize, scheduled: &ScheduledFault) -> Vec<ScenarioEdit>
 
 /// Edits that remove a fault's properties one by one, or make them constant.
 fn property_edits(index: usize) -> Vec<ScenarioEdit> {
-    let changes: [fn(&mut Fault); 5] = [
+    let changes: [fn(&mut Fault); 6] = [
         never_restart,
         restart_after_constant_time,
         single_power_failure,
+        without_aim,
         keep_main_effect,
         plain_partition,
     ];
@@ -284,6 +285,12 @@ fn single_power_failure(fault: &mut Fault) {
         failure.again_within = Duration::from_secs(1);
         failure.again_after_operations = None;
         failure.within = Duration::ZERO;
+    }
+}
+
+fn without_aim(fault: &mut Fault) {
+    if let Fault::PowerFailure(failure) = fault {
+        failure.aim = Duration::ZERO;
     }
 }
 

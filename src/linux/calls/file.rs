@@ -1,5 +1,6 @@
 //! The calls that change the size of a file, make it durable, or give advice about it.
 
+use std::ops::Range;
 use std::rc::Rc;
 
 use nix::libc;
@@ -67,20 +68,28 @@ pub(crate) fn fallocate(
     if keeps_size || end <= inode.size() { Ok(()) } else { resize(call, &inode, end) }
 }
 
-/// Also `fdatasync`: the disk always syncs a file's length with its content, and attributes are durable at once.
 pub(crate) fn fsync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
+    sync_descriptor(call, fd, None)
+}
+
+/// It syncs the data and the length. Unlike `fsync` on ext4, it does not make a rename of the file durable.
+pub(crate) fn fdatasync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
+    sync_descriptor(call, fd, Some(0..u64::MAX))
+}
+
+fn sync_descriptor(call: &mut Call<'_>, fd: Fd, bytes: Option<Range<u64>>) -> Result<usize> {
     let description = call.description(fd)?;
-    let result = files::resume_sync(call).unwrap_or_else(|| begin_sync(call, fd));
+    let result = files::resume_sync(call).unwrap_or_else(|| begin_sync(call, fd, bytes));
     let file = description.downcast::<OpenFile>().filter(|_| result != Err(BLOCKED));
     if file.is_some_and(OpenFile::take_failed_sync) { result.and(Err(EIO)) } else { result }
 }
 
-fn begin_sync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
+fn begin_sync(call: &mut Call<'_>, fd: Fd, bytes: Option<Range<u64>>) -> Result<usize> {
     let inode = at_descriptor(call, fd)?;
     ensure(inode.volume != Volume::System, EINVAL)?;
     match inode.kind() {
         libc::S_IFDIR => files::sync_directory(call, &inode).map(|()| 0),
-        _ => files::sync_file(call, &inode, 0),
+        _ => files::sync_file(call, &inode, bytes, 0),
     }
 }
 

@@ -37,44 +37,51 @@ pub(crate) fn mmap(
     }
 }
 
-/// Syncs the whole of each file that has a shared mapping in the range.
+/// Syncs the pages of the shared mappings in the range.
 pub(crate) fn msync(
     call: &mut Call<'_>,
     address: Pointer,
     length: usize,
     flags: i32,
 ) -> Result<usize> {
-    // The value of each sync is the number of files that are done.
+    // The value of each sync is the number of mappings that are done.
     let done = files::resume_sync(call).transpose()?.unwrap_or(0);
     ensure(flags & !(libc::MS_SYNC | libc::MS_ASYNC | libc::MS_INVALIDATE) == 0, EINVAL)?;
     ensure(flags & libc::MS_SYNC == 0 || flags & libc::MS_ASYNC == 0, EINVAL)?;
     ensure(address.0.is_multiple_of(PAGE), EINVAL)?;
-    let range = address.0..address.0.checked_add(length as u64).ok_or(ENOMEM)?;
+    let end =
+        address.0.checked_add(length as u64).and_then(|end| end.checked_next_multiple_of(PAGE));
+    let range = address.0..end.ok_or(ENOMEM)?;
     let maps = std::fs::read(format!("/proc/{}/maps", call.memory.0))?;
     let shared = shared_inodes(&String::from_utf8_lossy(&maps), range).ok_or(ENOMEM)?;
-    match shared.into_iter().filter_map(|number| files::mapped_file(call, number)).nth(done) {
-        Some(inode) if flags & libc::MS_SYNC != 0 => files::sync_file(call, &inode, done + 1),
+    let mapped = |(number, bytes)| Some((files::mapped_file(call, number)?, bytes));
+    match shared.into_iter().filter_map(mapped).nth(done) {
+        Some((inode, bytes)) if flags & libc::MS_SYNC != 0 => {
+            files::sync_file(call, &inode, Some(bytes), done + 1)
+        }
         _ => Ok(0),
     }
 }
 
-/// The real inode numbers of the shared mappings in a range, from the text of `/proc/PID/maps`. `None` if the range has a gap.
-fn shared_inodes(maps: &str, mut range: Range<u64>) -> Option<Vec<u64>> {
-    let (mut lines, mut numbers) = (maps.lines(), Vec::new());
+/// The shared mappings in a range, from the text of `/proc/PID/maps`: for each the real inode number, and the bytes of the file.
+/// `None` if the range has a gap.
+fn shared_inodes(maps: &str, mut range: Range<u64>) -> Option<Vec<(u64, Range<u64>)>> {
+    let (mut lines, mut shared) = (maps.lines(), Vec::new());
     while !range.is_empty() {
         let mut fields = lines.next()?.split(' ');
         let (start, end) = fields.next()?.split_once('-')?;
         let (start, end) =
             (u64::from_str_radix(start, 16).ok()?, u64::from_str_radix(end, 16).ok()?);
         if (start..end).contains(&range.start) {
-            range.start = end;
             if fields.next()?.ends_with('s') {
-                numbers.push(fields.nth(2)?.parse().ok()?);
+                let offset = u64::from_str_radix(fields.next()?, 16).ok()?;
+                let bytes = offset + (range.start - start)..offset + (end.min(range.end) - start);
+                shared.push((fields.nth(1)?.parse().ok()?, bytes));
             }
+            range.start = end;
         }
     }
-    numbers.dedup();
-    Some(numbers)
+    Some(shared)
 }
 
 #[cfg(test)]
@@ -85,8 +92,11 @@ mod tests {
     fn a_range_has_the_files_of_its_shared_mappings() {
         let maps = "1000-2000 rw-s 00000000 00:01 7 /a\n2000-3000 r--s 00001000 00:01 7 /a\n\
                     3000-4000 rw-p 00000000 00:01 8 /b\n5000-6000 rw-s 00000000 00:01 9 /c\n";
-        assert_eq!(shared_inodes(maps, 0x1000..0x3001), Some(vec![7]));
-        assert_eq!(shared_inodes(maps, 0x5000..0x6000), Some(vec![9]));
+        assert_eq!(
+            shared_inodes(maps, 0x1000..0x3001),
+            Some(vec![(7, 0..0x1000), (7, 0x1000..0x2000)])
+        );
+        assert_eq!(shared_inodes(maps, 0x5000..0x6000), Some(vec![(9, 0..0x1000)]));
         assert_eq!(shared_inodes(maps, 0x3000..0x6000), None);
     }
 }

@@ -1,6 +1,7 @@
 //! An open inode: a regular file, a directory, a simple device, or anything that was opened with `O_PATH`.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 use std::rc::Rc;
 
 use elara_base::primitives::digest::Digest;
@@ -159,7 +160,7 @@ impl OpenFile {
         Ok(count)
     }
 
-    fn write_content(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<usize> {
+    fn write_content(&self, call: &mut Call<'_>, transfer: &Transfer<'_>) -> Result<Range<u64>> {
         self.inode.prepare_change(call)?;
         let appends = transfer.flags & libc::O_APPEND != 0;
         let offset = if appends { self.inode.size() } else { self.offset(transfer)? };
@@ -181,7 +182,7 @@ impl OpenFile {
         if transfer.offset.is_none() {
             self.position.set(offset + count);
         }
-        Ok(count as usize)
+        Ok(offset..offset + count)
     }
 
     fn offset(&self, transfer: &Transfer<'_>) -> Result<u64> {
@@ -243,12 +244,13 @@ impl File for OpenFile {
         if transfer.buffers.len() == 0 {
             return Ok(0);
         }
-        let count = self.write_content(call, transfer)?;
+        let written = self.write_content(call, transfer)?;
+        let count = (written.end - written.start) as usize;
         // `O_SYNC` includes this bit.
         if transfer.flags & libc::O_DSYNC == 0 {
             Ok(count)
         } else {
-            sync_file(call, &self.inode, count)
+            sync_file(call, &self.inode, Some(written), count)
         }
     }
 

@@ -1,6 +1,7 @@
 //! Making data durable. The sync of a file blocks one thread; that of a directory or of the whole disk blocks the node.
 
 use std::cell::Cell;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -38,12 +39,23 @@ pub(crate) fn resume_sync(call: &mut Call<'_>) -> Option<Result<usize>> {
     Some(result.map(|()| sync.value).map_err(|error| disk::fail(call, error)))
 }
 
-/// Syncs a regular file, and then returns `value`. The handler must begin with [`resume_sync`].
-pub(crate) fn sync_file(call: &mut Call<'_>, inode: &Inode, value: usize) -> Result<usize> {
+/// Syncs a regular file, or only the data in these bytes, and then returns `value`.
+/// The handler must begin with [`resume_sync`].
+pub(crate) fn sync_file(
+    call: &mut Call<'_>,
+    inode: &Inode,
+    bytes: Option<Range<u64>>,
+    value: usize,
+) -> Result<usize> {
     let Some(file) = inode.disk_file(call)? else { return Ok(value) };
     call.kernel.files.write_stores(&mut call.machine);
     inode.write_back(call)?;
-    let ticket = disk::perform(call, |disk| Ok(disk.start_sync(file)))?;
+    let ticket = disk::perform(call, |disk| {
+        Ok(match bytes {
+            Some(bytes) => disk.start_range_sync(file, bytes),
+            None => disk.start_sync(file),
+        })
+    })?;
     let failed_syncs = Rc::clone(&inode.failed_syncs);
     let sync = Rc::new(RunningSync { failed_syncs, value, ..RunningSync::default() });
     let earlier = call.kernel.files.syncs.insert(ticket.number, Rc::clone(&sync));

@@ -143,7 +143,7 @@ pub(super) static SECTIONS: &[(&str, &[Row])] = sections! {
         fadvise64: emulated(file::fadvise64),
         readahead: emulated(file::readahead),
         fsync: emulated(file::fsync),
-        fdatasync: emulated(file::fsync),
+        fdatasync: emulated(file::fdatasync),
         sync: emulated(file::sync),
         syncfs: emulated(file::syncfs),
         sync_file_range: emulated(file::sync_file_range),

@@ -128,8 +128,10 @@ impl Simulation {
             self.faults.silent_losses.push(SilentLoss { at: self.now, node });
         }
         self.record(cause, Some(node), fact);
-        let index = fault.expect("only a fault cuts the power");
-        self.faults.power_losses.push(NodePowerLoss { index, node, at: self.now, loss });
+        // The quiet phase switches nodes off without a fault.
+        if let Some(index) = fault {
+            self.faults.power_losses.push(NodePowerLoss { index, node, at: self.now, loss });
+        }
     }
 
     /// Records that this fault keeps the node down. Restarts and power failures that earlier stops scheduled become stale.
@@ -207,10 +209,14 @@ impl Simulation {
         fault_id: FaultId,
         stream: &mut Stream,
     ) {
+        let is_aimed =
+            self.faults.aimed.contains_key(&self.faults.injected[fault_id as usize].index);
         for &node in nodes {
             self.machines[node.index()].repeated_outages = 0;
             let after = stream.duration(Duration::ZERO, failure.within);
-            if after.is_zero() && self.faults.trigger_node.is_some() {
+            let is_at_once =
+                after.is_zero() || (is_aimed && self.faults.trigger_node == Some(node));
+            if is_at_once && self.faults.trigger_node.is_some() {
                 self.power_off(node, fault_id, None); // power fails between the trigger and the node's next action
             } else {
                 self.queue.push(

@@ -15,8 +15,9 @@ use crate::{Simulation, SimulationPhase};
 /// A fault that waits for its trigger.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ArmedFault {
-    index: ScheduleIndex,
-    trigger: Trigger,
+    pub(super) index: ScheduleIndex,
+    /// `None` for an [aimed](super::aim) power failure.
+    trigger: Option<Trigger>,
     /// The number of disk operations or actions until it begins, if it waits for one.
     operations_left: u64,
 }
@@ -27,11 +28,12 @@ impl ArmedFault {
             Trigger::DiskOperation(nth) | Trigger::Action { nth, .. } => nth,
             _ => 0,
         };
-        Self { index, trigger, operations_left }
+        Self { index, trigger: Some(trigger), operations_left }
     }
 
-    fn counts_actions_of(&self, actor: NodeId) -> bool {
-        matches!(self.trigger, Trigger::Action { node, .. } if node == actor)
+    /// An aimed power failure, which strikes at its moment with this number.
+    pub const fn aimed(index: ScheduleIndex, nth: u64) -> Self {
+        Self { index, trigger: None, operations_left: nth }
     }
 }
 
@@ -53,7 +55,7 @@ impl Simulation {
             _ => return,
         };
         if !self.faults.armed.is_empty() {
-            self.begin_triggered(node, |_, armed| armed.trigger == trigger);
+            self.begin_triggered(node, |_, armed| armed.trigger == Some(trigger));
         }
     }
 
@@ -62,8 +64,10 @@ impl Simulation {
     pub(crate) fn check_disk_triggers(&mut self, node: NodeId) {
         if !self.faults.armed.is_empty() {
             self.count_action(node, |simulation, armed| match armed.trigger {
-                Trigger::DiskOperation(_) => simulation.counts_operations_of(armed.index, node),
-                _ => armed.counts_actions_of(node),
+                Some(Trigger::DiskOperation(_)) => {
+                    simulation.counts_operations_of(armed.index, node)
+                }
+                _ => simulation.counts_actions_of(armed, node),
             });
         }
     }
@@ -72,7 +76,7 @@ impl Simulation {
     #[inline]
     pub(crate) fn check_send_triggers(&mut self, node: NodeId) {
         if !self.faults.armed.is_empty() {
-            self.count_action(node, |_, armed| armed.counts_actions_of(node));
+            self.count_action(node, |simulation, armed| simulation.counts_actions_of(armed, node));
         }
     }
 
@@ -87,6 +91,13 @@ impl Simulation {
         self.begin_triggered(node, |simulation, armed| {
             armed.operations_left == 0 && counts(simulation, armed)
         });
+    }
+
+    fn counts_actions_of(&self, armed: &ArmedFault, actor: NodeId) -> bool {
+        match armed.trigger {
+            Some(trigger) => matches!(trigger, Trigger::Action { node, .. } if node == actor),
+            None => self.is_moment_of(armed.index, actor),
+        }
     }
 
     /// Whether a fault counts this node's disk operations, because its first target may include the node.

@@ -23,6 +23,9 @@ use crate::world::fault::{Fault, ScheduledFault, Trigger};
 /// The maximum number of faults that a generator may draw for one run.
 pub const FAULTS_PER_GENERATOR_MAX: u64 = 100_000;
 
+/// A random power failure waits at most this long for something unsynced.
+const AIM_MAX: Duration = Duration::from_secs(1);
+
 /// The shortest duration that a schedule can express.
 const DURATION_MIN: Duration = Duration::from_nanos(1);
 
@@ -134,21 +137,33 @@ pub fn draw(
             count += 1;
             let mut stream = Stream::new(seed, Purpose::Nemesis, index as u64, count);
             let lasts = generator.lasts.map(|lasts| lasts.draw(&mut stream).max(DURATION_MIN));
+            let gap = generator.every.draw(&mut gaps);
             schedule.push(ScheduledFault {
                 at,
                 lasts,
-                fault: generator.fault.clone(),
+                fault: maybe_aimed(generator, gap, &mut stream),
                 trigger: generator.trigger,
                 stream_id: Some((index as u64 + 1) * STREAM_IDS_PER_GENERATOR + count),
                 can_be_held_back: true,
             });
-            at = at
-                + lasts.filter(|_| generator.in_turn).unwrap_or_default()
-                + generator.every.draw(&mut gaps);
+            at = at + lasts.filter(|_| generator.in_turn).unwrap_or_default() + gap;
         }
     }
     schedule.sort_by_key(|scheduled| (scheduled.at, scheduled.stream_id));
     Ok(schedule)
+}
+
+/// The generator's fault. Three of four power failures are aimed, for less than the `gap` before the next one.
+fn maybe_aimed(generator: &Generator, gap: Duration, stream: &mut Stream) -> Fault {
+    let mut fault = generator.fault.clone();
+    if let Fault::PowerFailure(failure) = &mut fault
+        && generator.trigger.is_none()
+        && failure.aim.is_zero()
+        && stream.below(4) > 0
+    {
+        failure.aim = (gap / 2).min(AIM_MAX);
+    }
+    fault
 }
 
 #[cfg(test)]

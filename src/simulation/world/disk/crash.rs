@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use crate::world::disk::SimulatedDisk;
 use crate::world::disk::background::BackgroundSync;
+use crate::world::disk::differences::{CallStamp, Differences};
 use crate::world::disk::file::FileEdit;
-use crate::world::disk::tree::InodeId;
+use crate::world::disk::journal::Journal;
+use crate::world::disk::tree::{DirectoryChange, InodeId};
 use crate::world::disk::undo_log::{Interruption, Undo};
 
 impl SimulatedDisk {
@@ -51,6 +53,43 @@ impl SimulatedDisk {
         self.device_free_at =
             self.background_syncs.back().map_or(interruption.at, |background| background.ended);
         self.commit();
+    }
+
+    /// Whether something is unsynced at this point of the handler. It changes nothing, and is much cheaper than
+    /// [`unsynced`](Self::unsynced); in return it also counts a few edits that no power failure could show.
+    #[must_use]
+    pub fn may_lose(&self, interruption: Interruption) -> bool {
+        let undone = self.undo_log.records.iter().skip_while(|it| it.is_complete(interruption));
+        let completed =
+            self.undo_log.completed.iter().filter(|(it, ..)| it.ended > interruption.at);
+        let journals = undone.clone().filter_map(|record| match record.undo {
+            Undo::Commit(old) => Some(old),
+            _ => None,
+        });
+        let journal = journals
+            .chain(completed.clone().map(|(.., old)| *old))
+            .fold(self.journal, Journal::min);
+        let has_happened = |stamp: &CallStamp| stamp.call <= interruption.completed_calls;
+        let is_pending = |stamp: CallStamp| {
+            has_happened(&stamp)
+                && !(self.has_journal() && journal.has_committed(stamp, interruption.at))
+        };
+        let has_names =
+            |changes: &[DirectoryChange]| changes.iter().rev().any(|it| is_pending(it.stamp));
+        let has_edits = |differences: &Differences| {
+            let mut history = differences.history.iter();
+            history.any(
+                |it| if it.is_resize() { is_pending(it.stamp) } else { has_happened(&it.stamp) },
+            )
+        };
+        has_names(self.tree.pending())
+            || self.tree.files().any(|(_, content)| has_edits(content.unsynced()))
+            || completed.into_iter().any(|(_, old, _)| has_edits(old))
+            || undone.into_iter().any(|record| match &record.undo {
+                Undo::Sync(_, old) => has_edits(old),
+                Undo::SyncDirectory(Some(sync)) => has_names(&sync.pending),
+                _ => false,
+            })
     }
 
     /// Undoes the operations that had not happened at the interruption. Returns the file whose sync was running, if any.

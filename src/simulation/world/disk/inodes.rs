@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use elara_base::node::disk::{DiskError, DiskResult, FileId, TimedResult};
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket, FileId, TimedResult};
 use elara_base::node::inodes::{
     ATTRIBUTE_BYTES_MAX, DiskMetadata, DiskSpace, DiskTarget, InodeDriver,
 };
@@ -27,6 +27,15 @@ impl InodeDriver for SimulatedDisk {
 
     fn exchange(&mut self, now: Instant, first: &str, second: &str) -> TimedResult<()> {
         self.change_names(now, |tree| tree.plan_exchange(first, second))
+    }
+
+    fn start_range_sync(
+        &mut self,
+        now: Instant,
+        file: FileId,
+        bytes: Range<u64>,
+    ) -> (DiskTicket, Instant) {
+        self.start_background_sync(now, file, Some(bytes))
     }
 
     fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult {

@@ -23,7 +23,7 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 const WRITE_BACK_AFTER: Duration = Duration::from_secs(30);
 
 /// The marks of the journal. Each is the number of a call.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Journal {
     /// The changes up to this call are durable.
     committed: u64,

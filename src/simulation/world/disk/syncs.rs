@@ -118,7 +118,11 @@ impl SimulatedDisk {
             self.sync_results.push((ticket, Err(DiskError::NotFound)));
             return (ticket, now);
         };
-        self.note_effect(file, None, range.clone().unwrap_or_default());
+        self.note_effect(
+            file,
+            None,
+            range.clone().filter(|it| *it != (0..u64::MAX)).unwrap_or_default(),
+        );
         self.complete_syncs_until(now);
         self.write_back_if_old(now, file);
         let offset = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX);

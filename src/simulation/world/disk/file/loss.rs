@@ -38,7 +38,7 @@ impl FileContent {
 
     /// The runs of bytes that unsynced writes have set, without those that were cut off or abandoned since.
     fn written(&self) -> Vec<Range<usize>> {
-        let (mut runs, mut cut) = (Vec::new(), usize::MAX);
+        let (mut runs, mut cut) = (Vec::new(), self.bytes.len());
         for edit in self.unsynced.history.iter().rev() {
             if edit.is_resize() {
                 cut = cut.min(edit.bytes.end);

@@ -8,7 +8,8 @@ use crate::world::disk::tree::{FileTree, Inode, InodeId, set_name};
 /// The effects of a directory sync, for undoing it.
 #[derive(Clone, Debug)]
 pub struct DirectorySync {
-    pending: Vec<DirectoryChange>,
+    /// The changes that were pending before it.
+    pub pending: Vec<DirectoryChange>,
     /// The names written on the platter; `before` is what the platter had.
     written: Vec<NameChange>,
 }

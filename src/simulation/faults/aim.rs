@@ -1,0 +1,59 @@
+//! Aimed power failures: they wait for a moment at which one of their nodes has something to lose.
+//!
+//! A node that syncs has unsynced data only for a small part of its time, so a power failure at a random time mostly tests nothing.
+//! An aimed one is armed like a fault with a trigger. Its *moments* are the actions of its nodes (disk operations, messages and
+//! replies) after which something is unsynced. It lets a random number of them pass, so that it hits every phase of an update.
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+
+use crate::faults::ScheduleIndex;
+use crate::faults::trigger::ArmedFault;
+use crate::world::fault::{Fault, ScheduledFault};
+use crate::{QueuedEvent, Simulation};
+
+/// It strikes at one of so many moments. An update by a rename has five to seven.
+const MOMENTS_MAX: u64 = 8;
+
+impl Simulation {
+    /// Whether a fault that is due waits, or has begun while it waited. At the end of its time it is due again, and waits no more.
+    pub(super) fn takes_aim(&mut self, index: ScheduleIndex) -> bool {
+        if self.faults.aimed.remove(&index).is_some() {
+            let position = self.faults.armed.iter().position(|armed| armed.index == index);
+            return position.map(|position| self.faults.armed.remove(position)).is_none();
+        }
+        let ScheduledFault { fault: Fault::PowerFailure(failure), .. } =
+            &self.options.faults[index as usize]
+        else {
+            return false;
+        };
+        let last_chance = Instant::from_nanos(
+            (Instant::ZERO + self.options.duration).as_nanos().saturating_sub(1),
+        );
+        let until = (self.now + failure.aim).min(last_chance);
+        if until <= self.now {
+            return false;
+        }
+        let Some((_, nodes)) = self.resolve_targets(index) else { return false };
+        if nodes.iter().any(|&node| self.has_unsynced(node)) {
+            return false;
+        }
+        let mut stream = Stream::new(self.options.seed, Purpose::Fault, self.stream_id(index), 2);
+        self.faults.armed.push(ArmedFault::aimed(index, 1 + stream.below(MOMENTS_MAX)));
+        self.faults.aimed.insert(index, nodes);
+        self.queue.push(until, QueuedEvent::FaultDue(index));
+        true
+    }
+
+    /// Whether the last action of this node is one of the moments of an aimed fault.
+    pub(super) fn is_moment_of(&self, index: ScheduleIndex, node: NodeId) -> bool {
+        self.faults.aimed.get(&index).is_some_and(|nodes| nodes.contains(&node))
+            && self.has_unsynced(node)
+    }
+
+    fn has_unsynced(&self, node: NodeId) -> bool {
+        let machine = &self.machines[node.index()];
+        machine.disk.may_lose(machine.interruption(self.now))
+    }
+}
