@@ -3,6 +3,7 @@
 pub mod ablate;
 pub mod check;
 pub mod compare;
+pub mod crash_test;
 pub mod program;
 pub mod shrink;
 pub mod sweep;
@@ -20,6 +21,7 @@ use elara_scenario::seed;
 use crate::arguments::ablate::AblateArguments;
 use crate::arguments::check::CheckArguments;
 use crate::arguments::compare::CompareArguments;
+use crate::arguments::crash_test::CrashTestArguments;
 use crate::arguments::program::ProgramArguments;
 use crate::arguments::shrink::ShrinkArguments;
 use crate::arguments::sweep::{MergeArguments, SweepArguments};
@@ -44,6 +46,7 @@ Examples:
   elara ablate majority-quorum               see what breaks without a pattern
   elara replay failure.json                  run a recorded failure again
   elara check history.edn --model register   check a recorded history
+  elara crash-test --run CMD --check CMD     pull the plug on a program at every step
   elara list                                 list systems, patterns, checkers ...
   elara explain majority-quorum              what a pattern is for
 ";
@@ -98,7 +101,9 @@ pub enum Command {
     Replay(ReplayArguments),
     /// Run scenarios under many seeds, on all cores
     Sweep(SweepArguments),
-    /// Merge the results of a sweep's shards
+    /// Let power fail at every step of a command, check what is left, and name the missing sync
+    CrashTest(CrashTestArguments),
+    /// Merge the results of the shards of a sweep or a crash test
     Merge(MergeArguments),
     /// Cut a failure down to its cause, and write it to a file
     Shrink(ShrinkArguments),
@@ -139,6 +144,7 @@ impl Command {
             Self::Run(args) => (&args.output.report, args.output.browser),
             Self::Replay(args) => (&args.output.report, args.output.browser),
             Self::Sweep(args) => (&args.output.report, args.output.browser),
+            Self::CrashTest(args) => (&args.output.report, args.output.browser),
             Self::Merge(args) => (&args.output.report, args.output.browser),
             Self::Shrink(args) => (&args.report, args.browser),
             Self::Compare(args) => (&args.report, args.browser),

@@ -14,6 +14,7 @@ mod browser;
 mod check;
 mod compare;
 mod completions;
+mod crash_test;
 mod debugging;
 mod explain;
 mod export;
@@ -189,6 +190,7 @@ fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
         Command::Watch(arguments) => watch::watch(&arguments.run, program),
         Command::Replay(arguments) => run::replay(&arguments, program),
         Command::Sweep(arguments) => sweep::sweep(&arguments, program),
+        Command::CrashTest(arguments) => crash_test::crash_test(&arguments, program),
         Command::Merge(arguments) => merge::merge(&arguments, program),
         Command::Shrink(arguments) => shrink::shrink(&arguments, program),
         Command::Compare(arguments) => compare::compare(&arguments, program),

@@ -1,20 +1,31 @@
-//! `elara merge`: merges the results of a sweep's shards.
+//! `elara merge`: merges the results of the shards of a sweep or a crash test.
 
+use std::fmt::Display;
 use std::path::Path;
 
+use elara_explore::crash_test::report::CrashReport;
 use elara_explore::merge::{self, ShardReport};
-use elara_explore::summary::SweepReport;
 use elara_report::Exit;
+use elara_report::crash_test::CrashAdvice;
 use serde_json::Value;
 
 use crate::arguments::sweep::MergeArguments;
 use crate::program::Program;
-use crate::{Failure, files, sweep};
+use crate::{Failure, crash_test, files, sweep};
+
+/// The kinds of results: a noun, and the command that writes one.
+const SWEEP: (&str, &str) = ("sweep", "sweep");
+const CRASH_TEST: (&str, &str) = ("crash test", "crash-test");
 
 /// Merges files. A sweep over several scenarios has a list of documents, so the n-th documents of all files belong together.
 pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, Failure> {
+    let files: Vec<ShardFile> =
+        arguments.files.iter().map(|path| ShardFile::read(path)).collect::<Result<_, _>>()?;
+    if files[0].documents[0].get("points").is_some() {
+        return merge_crash_tests(files, arguments, program);
+    }
     let files: Vec<Vec<ShardReport>> =
-        arguments.files.iter().map(|path| read(path)).collect::<Result<_, _>>()?;
+        files.into_iter().map(ShardFile::into_sweeps).collect::<Result<_, _>>()?;
     let scenario_count = files[0].len();
     if let Some(other) = files.iter().position(|shards| shards.len() != scenario_count) {
         let [one, other] = [0, other].map(|index| arguments.files[index].display());
@@ -33,32 +44,64 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     sweep::finish(&merged, &[], &arguments.output)
 }
 
-fn read(path: &Path) -> Result<Vec<ShardReport>, Failure> {
-    let file = path.display().to_string();
-    let invalid = |problem: String| {
-        let hint = "name a file that `elara sweep --out FILE` wrote";
-        Failure::Other(format!("{file} is not the result of a sweep: {problem}; {hint}"))
-    };
-    let text = files::read_text(path)?;
-    let value: Value = serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
-    let documents = match value {
-        Value::Array(documents) => documents,
-        document => vec![document],
-    };
-    if documents.is_empty() {
-        return Err(invalid("the list is empty".into()));
+fn merge_crash_tests(
+    files: Vec<ShardFile>,
+    arguments: &MergeArguments,
+    program: &Program<'_>,
+) -> Result<Exit, Failure> {
+    let mut reports = Vec::new();
+    for ShardFile { name, documents } in files {
+        for mut document in documents {
+            // The document has these two besides the report.
+            if let Some(members) = document.as_object_mut() {
+                members.retain(|key, _| key != "elara" && key != "verdict");
+            }
+            let report = serde_json::from_value(document);
+            reports.push(report.map_err(|error| invalid(&name, CRASH_TEST, &error))?);
+        }
     }
-    let parse_shard = |document: Value| {
+    let report = CrashReport::merge(reports).map_err(Failure::Other)?;
+    crash_test::finish(&report, &CrashAdvice::default(), &arguments.output, program)
+}
+
+/// The documents in a file: at least one, and none of another version.
+struct ShardFile {
+    name: String,
+    documents: Vec<Value>,
+}
+
+impl ShardFile {
+    fn read(path: &Path) -> Result<Self, Failure> {
+        let name = path.display().to_string();
+        let value = serde_json::from_str(&files::read_text(path)?);
+        let documents = match value.map_err(|error| invalid(&name, SWEEP, &error))? {
+            Value::Array(documents) => documents,
+            document => vec![document],
+        };
+        if documents.is_empty() {
+            return Err(invalid(&name, SWEEP, &"the list is empty"));
+        }
         // Another version may use the same names for other data.
         let own_version = env!("CARGO_PKG_VERSION");
-        match document.get("elara").and_then(Value::as_str) {
-            Some(version) if version != own_version => Err(Failure::Other(format!(
-                "{file} was written by elara {version}, this is {own_version}; merge it with that version"
-            ))),
-            _ => serde_json::from_value::<SweepReport>(document)
-                .map(|report| ShardReport { file: file.clone(), report })
-                .map_err(|error| invalid(error.to_string())),
+        let mut versions = documents.iter().filter_map(|it| it.get("elara")?.as_str());
+        if let Some(version) = versions.find(|version| *version != own_version) {
+            return Err(Failure::Other(format!(
+                "{name} was written by elara {version}, this is {own_version}; merge it with that version"
+            )));
         }
-    };
-    documents.into_iter().map(parse_shard).collect()
+        Ok(Self { name, documents })
+    }
+
+    fn into_sweeps(self) -> Result<Vec<ShardReport>, Failure> {
+        let parse = |document| match serde_json::from_value(document) {
+            Ok(report) => Ok(ShardReport { file: self.name.clone(), report }),
+            Err(error) => Err(invalid(&self.name, SWEEP, &error)),
+        };
+        self.documents.into_iter().map(parse).collect()
+    }
+}
+
+fn invalid(file: &str, (noun, command): (&str, &str), problem: &dyn Display) -> Failure {
+    let hint = format!("name a file that `elara {command} --out FILE` wrote");
+    Failure::Other(format!("{file} is not the result of a {noun}: {problem}; {hint}"))
 }

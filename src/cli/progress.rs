@@ -8,6 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant as WallClock};
 
 use elara_base::primitives::time::nanos;
+use elara_explore::crash_test::CrashProgress;
 use elara_explore::shrink::ShrinkProgress;
 use elara_run::options::Progress;
 use indicatif::{HumanDuration, ProgressBar, ProgressStyle};
@@ -94,6 +95,33 @@ impl SweepBar {
 
     pub fn clear(&self) {
         self.bar.finish_and_clear();
+    }
+}
+
+/// The progress of a crash test.
+pub struct CrashBar(ProgressBar);
+
+impl CrashBar {
+    pub fn new() -> Self {
+        if !stderr().is_terminal() {
+            return Self(ProgressBar::hidden());
+        }
+        let style = ProgressStyle::with_template("[{bar:30}] {pos} of {len}, {msg}, {eta} left")
+            .expect("the template is well formed");
+        Self(ProgressBar::no_length().with_style(style))
+    }
+
+    pub fn show(&self, progress: CrashProgress) {
+        let CrashProgress { done, total, states, failed_states } = progress;
+        self.0.update(|bar| {
+            bar.set_len(total);
+            bar.set_pos(done);
+        });
+        self.0.set_message(format!("{states} states, {failed_states} failed"));
+    }
+
+    pub fn clear(&self) {
+        self.0.finish_and_clear();
     }
 }
 

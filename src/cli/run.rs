@@ -387,7 +387,7 @@ pub fn scene(scenario: &Scenario, report: &RunReport) -> Scene {
     Scene::of(report, Story::of_first(scenario, report).as_ref())
 }
 
-fn has_extension(path: &Path, expected: &str) -> bool {
+pub fn has_extension(path: &Path, expected: &str) -> bool {
     path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(expected))
 }
 

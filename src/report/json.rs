@@ -1,9 +1,10 @@
 //! Reports as JSON documents.
 
 use elara_explore::ablate::AblationReport;
+use elara_explore::crash_test::report::CrashReport;
 use elara_explore::summary::SweepReport;
 use elara_run::check::CheckReport;
-use elara_run::report::RunReport;
+use elara_run::report::{RunReport, RunVerdict};
 use serde::Serialize;
 
 use crate::compare::Comparison;
@@ -36,6 +37,19 @@ pub fn render_comparison(comparison: &Comparison<'_>) -> String {
 #[must_use]
 pub fn render_checks(checks: &[CheckReport]) -> String {
     document(checks)
+}
+
+/// A crash test as a JSON object, with the version of elara in front.
+#[must_use]
+pub fn render_crash_test(report: &CrashReport) -> String {
+    #[derive(Serialize)]
+    struct Document<'a> {
+        elara: &'static str,
+        verdict: RunVerdict,
+        #[serde(flatten)]
+        report: &'a CrashReport,
+    }
+    document(&[Document { elara: env!("CARGO_PKG_VERSION"), verdict: report.verdict(), report }])
 }
 
 fn document<T: Serialize>(reports: &[T]) -> String {

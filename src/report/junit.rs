@@ -10,11 +10,13 @@
 use elara_explore::ablate::AblationReport;
 use elara_explore::account::Account;
 use elara_explore::causes::CauseReport;
+use elara_explore::crash_test::report::CrashReport;
 use elara_explore::failure::Failure;
 use elara_explore::summary::SweepReport;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_story::Story;
 
+use crate::crash_test::{check_output, conditions, headline, safe, sentences, subject};
 use crate::xml::escaped;
 
 const HEAD: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n";
@@ -82,6 +84,40 @@ pub fn render_ablation(report: &AblationReport) -> String {
         };
         xml += ">\n";
         problem(("failure", "ablation"), &message, &message, &mut xml);
+    }
+    xml + "  </testsuite>\n</testsuites>\n"
+}
+
+/// The test suite of a crash test: one case for all states together, and one for each mistake.
+#[must_use]
+pub fn render_crash_test(report: &CrashReport) -> String {
+    let title = format!("{} {}", subject(report), conditions(report));
+    let head = |name: &str| {
+        let name = escaped(&format!("{title}: {name}"));
+        format!("    <testcase classname=\"{}\" name=\"{name}\"", class("crash-test"))
+    };
+    let (mistakes, verdict) = (report.groups.len(), report.verdict());
+    let failures = mistakes + usize::from(verdict == RunVerdict::Violation);
+    let (tests, errors) = (mistakes + 1, usize::from(verdict == RunVerdict::Unknown));
+    let totals = format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\"");
+    let mut xml = format!("{HEAD}<testsuites {totals}>\n");
+    xml += &format!("  <testsuite name=\"{}\" {totals}>\n{}", escaped(&title), head("all states"));
+    if verdict == RunVerdict::Ok {
+        xml += "/>\n";
+    } else {
+        xml += ">\n";
+        let failed = (mistakes > 0).then(|| "each mistake is a case below".to_owned());
+        let reasons = failed.into_iter().chain(report.doubts.iter().map(|doubt| safe(doubt)));
+        let message = format!("{}: {}", report.coverage(), reasons.collect::<Vec<_>>().join("; "));
+        let tag = if mistakes > 0 { "failure" } else { "error" };
+        problem((tag, "crash-test"), &message, &message, &mut xml);
+    }
+    for group in &report.groups {
+        xml += &format!("{}>\n", head(&safe(&group.finding.signature)));
+        let (before, after) = sentences(group);
+        let lines = [vec![headline(group)], before, check_output(group).collect(), after].concat();
+        let text = format!("{}\nreplay: {}", lines.join("\n"), group.replay);
+        problem(("failure", "crash-test"), &safe(&group.finding.conclusion), &text, &mut xml);
     }
     xml + "  </testsuite>\n</testsuites>\n"
 }

@@ -9,6 +9,7 @@ pub mod ablate;
 mod chaos;
 pub mod check;
 pub mod compare;
+pub mod crash_test;
 pub mod diagram;
 pub mod history;
 pub mod json;
@@ -63,7 +64,13 @@ impl Exit {
     /// The exit code for a check.
     #[must_use]
     pub const fn of_check(check: &CheckReport) -> Self {
-        match check.verdict {
+        Self::of_verdict(check.verdict)
+    }
+
+    /// The exit code for a verdict, where no violation is expected.
+    #[must_use]
+    pub const fn of_verdict(verdict: RunVerdict) -> Self {
+        match verdict {
             RunVerdict::Ok => Self::AsExpected,
             RunVerdict::Violation => Self::Unexpected,
             RunVerdict::Unknown => Self::Unknown,

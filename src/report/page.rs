@@ -17,7 +17,7 @@ use crate::scene::{Rank, Scene, SceneEvent};
 use crate::trace::{EXACT_INTEGER_MAX, Record};
 
 const TEMPLATE: &str = include_str!("page/page.html");
-const STYLE: &str = include_str!("page/style.css");
+pub(crate) const STYLE: &str = include_str!("page/style.css");
 
 /// The modules of the script, each after those that it imports.
 const MODULES: [&str; 18] = [

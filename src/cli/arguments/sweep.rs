@@ -72,7 +72,7 @@ pub struct SweepArguments {
 #[derive(Args, Debug)]
 #[command(before_help = MERGE_EXAMPLES)]
 pub struct MergeArguments {
-    /// The results of all shards of a sweep, as --out or --format json wrote them
+    /// The results of all shards of a sweep or a crash test, as --out or --format json wrote them
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
     #[command(flatten)]

@@ -1,0 +1,169 @@
+//! The arguments of `crash-test`.
+
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use elara_base::command_line::quoted;
+use elara_base::node::unsynced::{FileSystem, Loss};
+use elara_explore::crash_test::report::{ChosenCrash, CrashCase, InjectedError};
+
+use crate::arguments::parse_seed;
+use crate::arguments::sweep::{SweepOutput, parse_jobs, parse_time};
+use crate::shard::ShardChoice;
+
+const EXAMPLES: &str = "\
+Examples:
+  elara crash-test --run './tool import data.csv' --check './tool verify'
+  elara crash-test --setup './tool init' --run './tool add 7' --check './tool verify' --errors
+  elara crash-test --run 'make install'                     list what a power failure at the end would lose
+  elara crash-test --run ./save --steps                     number the steps
+  elara crash-test --run ./save --check ./load --at 3 --lose 'writes data' --export crashed
+
+The commands see the current folder as it is, but all their writes go to a simulated disk.
+";
+
+/// The heading of the options that choose one state.
+const ONE_STATE: &str = "One state";
+
+/// The names of the errors of `--fail`, by [`InjectedError::is_full`].
+const ERRORS: [&str; 2] = ["EIO", "ENOSPC"];
+
+#[derive(Args, Debug)]
+#[command(before_help = EXAMPLES)]
+#[allow(clippy::struct_excessive_bools, reason = "each is an option of the command line")]
+pub struct CrashTestArguments {
+    /// The shell command to test; power fails after each of its steps
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command)]
+    pub run: String,
+    /// The shell command that judges each state: it reads what --run had printed by then, and exits with 0 if all is well
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command)]
+    pub check: Option<String>,
+    /// A shell command that runs first; all that it writes is durable
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command)]
+    pub setup: Option<String>,
+    /// Set an environment variable for the commands (repeatable)
+    #[arg(long = "env", value_name = "NAME=VALUE", value_parser = parse_variable)]
+    pub environment: Vec<String>,
+    /// The seed of the commands' random numbers and threads: a number, or a git commit hash
+    #[arg(long, value_name = "N", value_parser = parse_seed, allow_negative_numbers = true)]
+    pub seed: Option<u64>,
+    /// The rules of the disk: those of ext4 (the default), or only the promises of POSIX
+    #[arg(long, value_name = "NAME", value_parser = file_system_parser())]
+    pub file_system: Option<FileSystem>,
+    /// Also tear writes inside a sector
+    #[arg(long)]
+    pub torn_sectors: bool,
+    /// Also let power fail at each step of the check, and check again
+    #[arg(long, requires = "check")]
+    pub crash_recovery: bool,
+    /// Also fail each write and sync in turn, with EIO and with ENOSPC
+    #[arg(long, requires = "check")]
+    pub errors: bool,
+    /// Only list the steps of --run, with their numbers
+    #[arg(long, conflicts_with_all = ["at", "export", "format", "out", "report"])]
+    pub steps: bool,
+    /// Stop after this time, such as 10m
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
+    pub time: Option<Duration>,
+    /// How many checks in parallel; default: one for each core
+    #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
+    pub jobs: Option<NonZeroUsize>,
+    /// Test one of N shards of the crash points; auto as in `sweep`
+    #[arg(long, value_name = "I/N|auto", value_parser = ShardChoice::parse, requires = "check")]
+    pub shard: Option<ShardChoice>,
+    /// Write the crashed folder to the real disk: that of --at, or else that of the first failure
+    #[arg(long, value_name = "FOLDER")]
+    pub export: Option<PathBuf>,
+    #[command(flatten)]
+    pub output: SweepOutput,
+    #[command(flatten)]
+    pub case: CaseArguments,
+}
+
+#[derive(Args, Debug)]
+#[command(next_help_heading = ONE_STATE)]
+pub struct CaseArguments {
+    /// Test only one state: power fails after this step
+    #[arg(long, value_name = "STEP", conflicts_with_all = ["crash_recovery", "errors", "shard"])]
+    at: Option<usize>,
+    /// A loss of that power failure (repeatable), such as 'rename count.new' or 'writes log'; all else survives
+    #[arg(long, value_name = "LOSS", requires = "at")]
+    lose: Vec<Loss>,
+    /// Power fails again after this step of the check
+    #[arg(long, value_name = "STEP", requires_all = ["at", "check"])]
+    recovery_at: Option<usize>,
+    /// A loss of the second power failure (repeatable)
+    #[arg(long, value_name = "LOSS", requires = "recovery_at")]
+    recovery_lose: Vec<Loss>,
+    /// The write or sync of this step fails, as in 3:EIO or 3:ENOSPC
+    #[arg(long, value_name = "STEP:ERROR", value_parser = parse_error, requires = "at")]
+    fail: Option<InjectedError>,
+}
+
+impl CrashTestArguments {
+    /// The arguments that say what is tested, on which disk, quoted for a shell.
+    pub fn subject(&self) -> String {
+        let mut words = Vec::new();
+        let mut add = |name: &str, value: &str| words.push(format!("--{name} {}", quoted(value)));
+        self.setup.iter().for_each(|setup| add("setup", setup));
+        add("run", &self.run);
+        self.check.iter().for_each(|check| add("check", check));
+        self.environment.iter().for_each(|variable| add("env", variable));
+        self.seed.iter().for_each(|seed| add("seed", &seed.to_string()));
+        words.join(" ")
+    }
+}
+
+impl CaseArguments {
+    /// The state that they choose, if any.
+    pub fn case(&self) -> Option<CrashCase> {
+        let crash = |at, loses: &[Loss]| ChosenCrash { at, loses: loses.to_vec() };
+        Some(CrashCase {
+            error: self.fail,
+            crash: crash(self.at?, &self.lose),
+            recovery_crash: self.recovery_at.map(|at| crash(at, &self.recovery_lose)),
+        })
+    }
+
+    /// The arguments that choose this state, quoted for a shell, each after a space.
+    pub fn text_of(case: &CrashCase) -> String {
+        let crash = |prefix: &str, ChosenCrash { at, loses }: &ChosenCrash| {
+            let lose = |loss: &Loss| format!(" --{prefix}lose {}", quoted(&loss.to_string()));
+            format!(" --{prefix}at {at}{}", loses.iter().map(lose).collect::<String>())
+        };
+        let error = case.error.map(|InjectedError { step, is_full }| {
+            format!(" --fail {step}:{}", ERRORS[usize::from(is_full)])
+        });
+        let second = case.recovery_crash.as_ref().map(|second| crash("recovery-", second));
+        [error, Some(crash("", &case.crash)), second].into_iter().flatten().collect()
+    }
+}
+
+fn file_system_parser() -> impl TypedValueParser<Value = FileSystem> {
+    PossibleValuesParser::new(FileSystem::ALL.map(FileSystem::name)).map(|name| {
+        FileSystem::ALL.into_iter().find(|it| it.name() == name).expect("clap has checked the name")
+    })
+}
+
+/// An empty check would pass every state. It usually comes from a variable of the shell that is not set.
+fn parse_command(text: &str) -> Result<String, String> {
+    if text.trim().is_empty() { Err("the command is empty".into()) } else { Ok(text.to_owned()) }
+}
+
+fn parse_variable(text: &str) -> Result<String, String> {
+    match text.split_once('=') {
+        Some((name, _)) if !name.is_empty() => Ok(text.to_owned()),
+        _ => Err("expected a name and a value, as in `LANG=C`".into()),
+    }
+}
+
+fn parse_error(text: &str) -> Result<InjectedError, String> {
+    let error = text.split_once(':').and_then(|(step, name)| {
+        let step = step.parse::<NonZeroUsize>().ok()?.get();
+        Some(InjectedError { step, is_full: ERRORS.iter().position(|it| *it == name)? == 1 })
+    });
+    error.ok_or_else(|| "expected a step, from 1, and an error: `3:EIO` or `3:ENOSPC`".into())
+}

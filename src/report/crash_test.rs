@@ -1,0 +1,160 @@
+//! The report of a crash test as text. The first line has the verdict and the coverage. Each mistake follows, with the story of
+//! one state that shows it, and the command that replays that state.
+
+pub mod page;
+
+use elara_base::primitives::printable::printable_line;
+use elara_crash::finding::Mistake;
+use elara_explore::crash_test::report::{CrashReport, FailureGroup};
+use elara_run::report::RunVerdict;
+
+use crate::text::{Detail, Page, Style, TextColor, count_of, one_line};
+
+/// The maximal number of mistakes, and of things at risk, in a report that is not verbose.
+const LISTED_MAX: usize = 20;
+/// The maximal number of characters that are shown of a line of the check, and of the tested command.
+const QUOTED_MAX: usize = 200;
+
+/// The commands with which a reader can go on.
+#[derive(Clone, Debug, Default)]
+pub struct CrashAdvice {
+    /// The one that runs the check on the exported folder, without elara.
+    pub native: Option<String>,
+    /// The one that the reader most likely wants next.
+    pub next: Option<String>,
+}
+
+/// The report of a crash test.
+#[must_use]
+pub fn render(report: &CrashReport, advice: &CrashAdvice, style: Style) -> String {
+    let color = match report.verdict() {
+        RunVerdict::Violation => TextColor::Red,
+        RunVerdict::Ok if report.at_risk.as_ref().is_none_or(Vec::is_empty) => TextColor::Green,
+        RunVerdict::Ok | RunVerdict::Unknown => TextColor::Yellow,
+    };
+    let text = format!("{}\n", style.colors.paint(color, &answer(report)));
+    let mut page = Page { text, colors: style.colors, width: style.width };
+    if style.detail == Detail::Quiet {
+        let replay = report.groups.first().map(|first| format!("  replay: {}\n", first.replay));
+        let native = advice.native.as_ref().map(|native| format!("  natively: {native}\n"));
+        return [Some(page.text), replay, native].into_iter().flatten().collect();
+    }
+    let name = style.colors.paint(TextColor::Bold, &subject(report));
+    page.text += &format!("{name}  {}\n", conditions(report));
+    let listed = if style.detail == Detail::Verbose { usize::MAX } else { LISTED_MAX };
+    list("At risk", report.at_risk.as_deref().unwrap_or_default(), listed, &mut page);
+    // The first line has the first doubt, unless a state has failed.
+    let doubts = report.doubts.get(usize::from(report.groups.is_empty())..);
+    list("Unknown", doubts.unwrap_or_default(), listed, &mut page);
+    list("Note", &report.remarks, listed, &mut page);
+    for (index, group) in report.groups.iter().take(listed).enumerate() {
+        mistake(index + 1, group, &mut page);
+    }
+    if report.groups.len() > listed {
+        page.line(&format!("and {} more (-v lists all)", report.groups.len() - listed));
+    }
+    if advice.native.is_some() || advice.next.is_some() {
+        page.text.push('\n');
+    }
+    for (name, command) in [("Natively", &advice.native), ("Next", &advice.next)] {
+        if let Some(command) = command {
+            page.field(name, &style.colors.paint(TextColor::Bold, command));
+        }
+    }
+    page.text
+}
+
+/// The steps of a run, each with the number by which options name it.
+#[must_use]
+pub fn render_steps(steps: &[String]) -> String {
+    let width = steps.len().to_string().len();
+    let line = |(index, step): (usize, &String)| format!("{:>width$} {}\n", index + 1, safe(step));
+    steps.iter().enumerate().map(line).collect()
+}
+
+/// The verdict and the coverage, in one line.
+fn answer(report: &CrashReport) -> String {
+    let (finding, coverage) = (finding(report), report.coverage());
+    match report.verdict() {
+        RunVerdict::Violation => format!("Violation: {finding} ({coverage})."),
+        RunVerdict::Unknown => format!("Unknown ({coverage}): {finding}"),
+        RunVerdict::Ok if report.at_risk.is_some() => format!("Not checked: {finding}."),
+        RunVerdict::Ok => format!("Ok: {finding} ({coverage})."),
+    }
+}
+
+/// The result in a few words; a doubt is a whole sentence.
+fn finding(report: &CrashReport) -> String {
+    match (&report.groups[..], report.doubts.first(), report.at_risk.as_deref()) {
+        ([only], ..) => mistake_name(only.finding.mistake).to_owned(),
+        ([_, _, ..], ..) => count_of(report.groups.len() as u64, "mistake"),
+        ([], Some(doubt), _) => safe(&one_line(doubt)),
+        ([], None, Some([])) => "a power failure at the end would lose nothing".to_owned(),
+        ([], None, Some(_)) => "a power failure at the end could lose data".to_owned(),
+        ([], None, None) => "every state passed the check".to_owned(),
+    }
+}
+
+pub(crate) fn subject(report: &CrashReport) -> String {
+    printable_line(&one_line(&report.subject), QUOTED_MAX)
+}
+
+/// The file system and the shard.
+pub(crate) fn conditions(report: &CrashReport) -> String {
+    let shard = report.shard.map(|shard| format!(" · shard {shard}"));
+    format!("on {}{}", report.file_system.name(), shard.unwrap_or_default())
+}
+
+const fn mistake_name(mistake: Mistake) -> &'static str {
+    match mistake {
+        Mistake::MissingSync => "a missing sync",
+        Mistake::TornWrite => "a torn write",
+        Mistake::EarlyAcknowledgement => "an early acknowledgement",
+        Mistake::NotAtomic => "an update that is not atomic",
+        Mistake::IgnoredError => "an ignored error",
+        Mistake::Unexplained => "a loss that no single sync prevents",
+    }
+}
+
+/// The kind of a mistake, and how many states show it.
+pub(crate) fn headline(group: &FailureGroup) -> String {
+    format!("{}, in {}", mistake_name(group.finding.mistake), count_of(group.states, "state"))
+}
+
+/// The sentences about a mistake: those before the output of the check, and those after it. The latter begin with the conclusion.
+pub(crate) fn sentences(group: &FailureGroup) -> (Vec<String>, Vec<String>) {
+    let mut before: Vec<String> = group.finding.lines(true).iter().map(|it| safe(it)).collect();
+    let after = before.split_off(group.finding.story.len() + 1);
+    (before, after)
+}
+
+/// The last lines of the check.
+pub(crate) fn check_output(group: &FailureGroup) -> impl Iterator<Item = String> {
+    group.finding.complaint.output.iter().map(|line| printable_line(line, QUOTED_MAX))
+}
+
+/// Sentences quote the names of files and the output of programs, which must not even choose colours.
+pub(crate) fn safe(text: &str) -> String {
+    printable_line(text, usize::MAX)
+}
+
+fn mistake(number: usize, group: &FailureGroup, page: &mut Page) {
+    page.text.push('\n');
+    page.field(&format!("Mistake {number}"), &page.colors.paint(TextColor::Red, &headline(group)));
+    let (before, after) = sentences(group);
+    before.iter().for_each(|sentence| page.wrapped_line(sentence));
+    for line in check_output(group) {
+        page.line(&page.colors.paint(TextColor::Dim, format!("  | {line}").trim_end()));
+    }
+    after.iter().for_each(|sentence| page.wrapped_line(sentence));
+    page.field("Replay", &group.replay);
+}
+
+fn list(name: &str, sentences: &[String], listed: usize, page: &mut Page) {
+    for (index, sentence) in sentences.iter().take(listed).enumerate() {
+        page.wrapped_field(if index == 0 { name } else { "" }, &safe(sentence));
+    }
+    if sentences.len() > listed {
+        page.line(&format!("and {} more (-v lists all)", sentences.len() - listed));
+    }
+}

@@ -1,0 +1,106 @@
+//! The page of a crash test: one HTML file in the style of the other pages. It needs no script.
+
+use elara_explore::crash_test::report::{Covered, CrashReport, FailureGroup};
+use elara_run::report::RunVerdict;
+
+use crate::crash_test::{check_output, conditions, finding, headline, safe, sentences, subject};
+use crate::page::STYLE;
+use crate::text::with_thousands_separators;
+use crate::xml::escaped;
+
+/// The page.
+#[must_use]
+pub fn render(report: &CrashReport) -> String {
+    let verdict = match report.verdict() {
+        RunVerdict::Ok => "ok",
+        RunVerdict::Violation => "violation",
+        RunVerdict::Unknown => "unknown",
+    };
+    let title = capitalized(&finding(report));
+    let (subject, conditions) = (escaped(&subject(report)), conditions(report));
+    let mut body = format!(
+        "<header class=\"{verdict}\">\n\
+         <p class=\"verdict\"><strong>{verdict}</strong> · <code>{subject}</code> {conditions}</p>\n\
+         <h1>{}</h1>\n</header>\n",
+        marked(&title)
+    );
+    body += &figures(report);
+    body += &list("At risk", report.at_risk.as_deref().unwrap_or_default());
+    body += &list("Not checked", &report.doubts);
+    body += &list("Notes", &report.remarks);
+    body.extend(report.groups.iter().map(mistake));
+    format!(
+        "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
+         <meta name=\"viewport\" content=\"width=device-width\">\n<title>{} · elara</title>\n<style>{STYLE}</style>\n</head>\n\
+         <body style=\"margin: 0\">\n<div class=\"elara\"><div class=\"page crashes\">\n{body}</div></div>\n</body>\n</html>\n",
+        escaped(&title)
+    )
+}
+
+/// The coverage. Without a check there is none.
+fn figures(report: &CrashReport) -> String {
+    if report.at_risk.is_some() {
+        return String::new();
+    }
+    let share = |Covered { tested, of }| [tested, of].map(with_thousands_separators).join(" of ");
+    let figures = [
+        ("crash points", Some(share(report.points))),
+        ("crash points of recoveries", report.recovery_points.map(share)),
+        ("injected errors", report.errors.map(share)),
+        ("different states", Some(with_thousands_separators(report.states))),
+        ("failed states", Some(with_thousands_separators(report.failed_states))),
+    ];
+    let row = |(name, value): (&str, Option<String>)| {
+        Some(format!("<div><dt>{name}</dt><dd>{}</dd></div>\n", value?))
+    };
+    let rows: String = figures.into_iter().filter_map(row).collect();
+    format!("<dl class=\"figures\">\n{rows}</dl>\n")
+}
+
+fn list(title: &str, sentences: &[String]) -> String {
+    if sentences.is_empty() {
+        return String::new();
+    }
+    let sentences: Vec<String> = sentences.iter().map(|sentence| safe(sentence)).collect();
+    format!("<section class=\"part\">\n<h2>{title}</h2>\n{}</section>\n", paragraphs(&sentences))
+}
+
+fn mistake(group: &FailureGroup) -> String {
+    let (before, after) = sentences(group);
+    let (conclusion, notes) = after.split_first().expect("a finding has a conclusion");
+    let mut text = paragraphs(&before);
+    let output: Vec<String> = check_output(group).collect();
+    if !output.is_empty() {
+        text += &format!("<pre>{}</pre>\n", escaped(&output.join("\n")));
+    }
+    text += &format!("<p class=\"conclusion\">{}</p>\n{}", marked(conclusion), paragraphs(notes));
+    format!(
+        "<section class=\"part\">\n<h2>{}</h2>\n<div class=\"mistake\">\n<div>\n{text}</div>\n</div>\n\
+         <p class=\"command\"><span>Run it again</span><code>{}</code></p>\n</section>\n",
+        capitalized(&headline(group)),
+        escaped(&group.replay)
+    )
+}
+
+fn paragraphs(sentences: &[String]) -> String {
+    sentences.iter().map(|sentence| ["<p>", &marked(sentence), "</p>\n"].concat()).collect()
+}
+
+/// A sentence as HTML, with the names between backticks as code.
+fn marked(sentence: &str) -> String {
+    let parts: Vec<String> = sentence.split('`').map(escaped).collect();
+    // A backtick without a partner is part of a program's text.
+    if parts.len().is_multiple_of(2) {
+        return escaped(sentence);
+    }
+    let tagged = |(index, part): (usize, &String)| match index % 2 {
+        0 => part.clone(),
+        _ => format!("<code>{part}</code>"),
+    };
+    parts.iter().enumerate().map(tagged).collect()
+}
+
+fn capitalized(text: &str) -> String {
+    let mut characters = text.chars();
+    characters.next().into_iter().flat_map(char::to_uppercase).chain(characters).collect()
+}
