@@ -95,13 +95,16 @@ fn test_commands(
         let report = engine::replay_case(commands, options, &case, export.as_deref());
         return Ok((report.map_err(Failure::Other)?, native));
     }
-    let report = engine::crash_test(commands, options).map_err(Failure::Other)?;
+    let mut report = engine::crash_test(commands, options).map_err(Failure::Other)?;
     let Some(folder) = &export else { return Ok((report, None)) };
     // The result of a long test is worth more than its export, so a problem here is only a notice.
     let options = CrashOptions { stop: &|| false, shard: None, ..*options };
     let first = report.groups.first().ok_or_else(|| "no state has failed".to_owned());
     match first.and_then(|it| engine::replay_case(commands, &options, &it.case, Some(folder))) {
-        Ok(_) => Ok((report, native)),
+        Ok(exported) => {
+            report.remarks.extend(exported.remarks);
+            Ok((report, native))
+        }
         Err(problem) => {
             program.terminal.notice(&format!("{} was not exported: {problem}", folder.display()));
             Ok((report, None))
