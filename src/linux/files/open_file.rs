@@ -50,6 +50,12 @@ pub(crate) struct DirectoryEntry {
     pub kind: u32,
 }
 
+impl DirectoryEntry {
+    pub(super) fn new(name: Vec<u8>, inode: &Inode) -> Self {
+        Self { name, number: inode.number, kind: inode.kind() }
+    }
+}
+
 /// Applies `RLIMIT_FSIZE` to a file that is to grow to `size`.
 pub(crate) fn check_size_limit(call: &mut Call<'_>, size: u64) -> Result {
     if size <= call.process().limits.soft(libc::RLIMIT_FSIZE) {
@@ -106,16 +112,12 @@ impl OpenFile {
             let mut entries = self.inode.list(call)?;
             if directory.real.is_none() && self.inode.volume != Volume::System {
                 let order = call.kernel.files.listing_order;
-                entries.sort_by_cached_key(|(name, _)| Digest::of(&(order, name)));
+                entries.sort_by_cached_key(|entry| Digest::of(&(order, &entry.name)));
             }
-            let dot = |name: &[u8]| Some((name.to_vec(), self.inode.look_up(call, name)?));
-            let entries = dot(b".").into_iter().chain(dot(b"..")).chain(entries);
-            let entry = |(name, it): (_, Rc<Inode>)| DirectoryEntry {
-                name,
-                number: it.number,
-                kind: it.kind(),
+            let dot = |name: &[u8]| {
+                Some(DirectoryEntry::new(name.to_vec(), &*self.inode.look_up(call, name)?))
             };
-            self.entries.replace(entries.map(entry).collect());
+            self.entries.replace(dot(b".").into_iter().chain(dot(b"..")).chain(entries).collect());
         }
         Ok(Rc::clone(&self.entries.borrow()))
     }

@@ -19,6 +19,7 @@ use nix::libc;
 use crate::errno::{EACCES, Result, ensure};
 use crate::files::content::{Content, Store};
 use crate::files::inode::{Body, Directory, Inode, Volume, number_of_path};
+use crate::files::open_file::DirectoryEntry;
 
 /// The times of everything that has none of its own, such as a real directory: a day before each run begins.
 pub(super) const INSTALLED_AT: Duration = Duration::from_secs(1_699_913_600);
@@ -60,9 +61,18 @@ pub(super) fn directory(path: PathBuf, volume: Volume, directory: Directory) -> 
     inode
 }
 
-/// The names in a real directory, in any order.
-pub(super) fn names(directory: &Path) -> impl Iterator<Item = Vec<u8>> {
-    fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.file_name().into_vec())
+/// The entries of a real directory, in any order. They need no inodes: an interpreter lists hundreds at each start.
+pub(super) fn entries(directory: &Path) -> impl Iterator<Item = DirectoryEntry> + use<> {
+    fs::read_dir(directory).into_iter().flatten().flatten().filter_map(|entry| {
+        let kind = match entry.file_type().ok()? {
+            it if it.is_dir() => libc::S_IFDIR,
+            it if it.is_file() => libc::S_IFREG,
+            it if it.is_symlink() => libc::S_IFLNK,
+            _ => return None,
+        };
+        let number = number_of_path(entry.path().as_os_str().as_bytes());
+        Some(DirectoryEntry { name: entry.file_name().into_vec(), number, kind })
+    })
 }
 
 pub(super) fn open(path: &Path) -> Result<File> {

@@ -1,6 +1,6 @@
 //! From a path to an inode. See `path_resolution`(7).
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use nix::libc;
@@ -10,6 +10,7 @@ use crate::call::Call;
 use crate::errno::{ELOOP, ENAMETOOLONG, ENOENT, ENOTDIR, Result, ensure};
 use crate::files::generated::{self, Generated};
 use crate::files::inode::{Body, Inode, Volume};
+use crate::files::open_file::DirectoryEntry;
 use crate::files::{inode_of, real};
 
 /// The greatest length of a name.
@@ -153,21 +154,26 @@ impl Inode {
     }
 
     /// The entries of this directory, sorted, without `.` and `..`.
-    pub(super) fn list(self: &Rc<Self>, call: &Call<'_>) -> Result<Vec<(Vec<u8>, Rc<Self>)>> {
+    pub(super) fn list(self: &Rc<Self>, call: &Call<'_>) -> Result<Vec<DirectoryEntry>> {
         let directory = self.directory()?;
         // The real `/tmp` is full of the files of other programs. They can be opened, but are not listed.
         let hides_real = directory.is_mount_point && self.volume == Volume::Memory;
-        let mut names: BTreeSet<_> = directory.entries.borrow().keys().cloned().collect();
-        if let Some(real) = directory.real.as_ref().filter(|_| !hides_real) {
-            names.extend(real::names(real));
-        }
+        let real = directory.real.iter().filter(|_| !hides_real).flat_map(|it| real::entries(it));
+        let real = real.filter(|it| !directory.removed.borrow().contains(&it.name));
+        let mut entries: BTreeMap<_, _> = real.map(|it| (it.name.clone(), it)).collect();
+        let mut names: Vec<_> = directory.entries.borrow().keys().cloned().collect();
         if directory.has_generated {
             names.extend(generated::names(call, self));
         }
-        let entries = names.into_iter().filter_map(|name| Some((self.look_up(call, &name)?, name)));
-        // A real file that was renamed has been copied, but a real directory has not.
-        let is_own = |it: &Self, name: &[u8]| it.is_stored.get() || self.real_entry(name).is_none();
-        let entries = entries.filter(|(inode, name)| !hides_real || is_own(inode, name));
-        Ok(entries.map(|(inode, name)| (name, inode)).collect())
+        for name in names {
+            // A real file that was renamed has been copied, but a real directory has not.
+            let is_listed = |it: &Rc<Self>| {
+                !hides_real || it.is_stored.get() || self.real_entry(&name).is_none()
+            };
+            if let Some(inode) = self.look_up(call, &name).filter(is_listed) {
+                entries.insert(name.clone(), DirectoryEntry::new(name, &inode));
+            }
+        }
+        Ok(entries.into_values().collect())
     }
 }
