@@ -68,8 +68,15 @@ pub(super) fn disks(events: &[&Event], end: Instant) -> Vec<NodeFiles> {
             Fact::DiskLost { was_reported_durable: true, .. } => {
                 files.values_mut().for_each(|file| file.state = FileState::Lost);
             }
-            Fact::DiskLost { lost, torn, .. } if lost + torn > 0 => {
-                files.values_mut().for_each(WrittenFile::lose_unsynced);
+            Fact::DiskLost { lost, torn, details, .. } if lost + torn > 0 => {
+                // Without the details, any file may be the one.
+                let is_hit = |path: &str| {
+                    details.get().is_none_or(|it| it.losses.iter().any(|loss| loss.path == path))
+                };
+                files
+                    .iter_mut()
+                    .filter(|(path, _)| is_hit(path))
+                    .for_each(|(_, file)| file.lose_unsynced());
             }
             Fact::Wiped => files.clear(),
             _ => {}

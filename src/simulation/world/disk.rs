@@ -2,10 +2,27 @@
 //!
 //! # Guarantees
 //!
-//! The disk gives the guarantees of POSIX, and no more. A write goes into the cache; a sync of the file moves it to the platter.
-//! A name also goes into the cache; a sync of its directory moves it to the platter. When power fails, each dirty 512-byte sector
-//! and each pending name change survives or is lost, independently. One of the sectors being written may be torn: its first bytes
-//! are new, the rest old.
+//! A write goes into the cache; a sync of the file, or of a range of it, moves it to the platter. Changes of names and lengths wait
+//! in the cache too, by the rules of the [`FileSystem`]:
+//!
+//! | | a change is durable after | in a power failure |
+//! |---|---|---|
+//! | `posix` | a sync of its directory (for a rename: the new one), or of the resized file | each survives or not |
+//! | `ext4` | a commit: any directory's sync, a file's sync if its inode has changed, or 5 s | the oldest ones survive |
+//!
+//! On `ext4`, a file is also written back when it has been dirty for 30 s.
+//!
+//! # Power failures
+//!
+//! ```text
+//!   unsynced()  --- drawn in shapes, or listed --->  [Loss]  --- applied exactly --->  the disk after the failure
+//! ```
+//!
+//! Of each file's unsynced data there survives nothing, a prefix, the length with zeros at the end, all but some holes, or all. One
+//! of the sectors being written may be torn: its first bytes are new, the rest old. A sector has only two versions, on the platter
+//! and in the cache, so no failure brings back data that were overwritten or cut off before they were synced.
+//!
+//! # Holes and attributes
 //!
 //! A write beyond the end of a file, or an extension, leaves a hole. Holes are never dirty, take no time to sync, and do not rot.
 //! They do count against the capacity, as if their space were reserved. [`elara_base::node::inodes`] has the rules for

@@ -7,13 +7,18 @@ mod faults;
 mod handlers;
 mod holes;
 mod inodes;
+mod journal;
+mod losses;
 mod model;
 mod power;
+mod ranges;
 mod replay;
+mod shapes;
 
 use std::time::Duration;
 
 use elara_base::node::disk::{DiskDriver, DiskError, FileId, OpenMode, TimedResult};
+use elara_base::node::unsynced::{FileSystem, Loss};
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::primitives::time::Instant;
@@ -41,6 +46,10 @@ fn lossy() -> DiskOptions {
 /// Power failures lose no operation that had ended.
 fn lossless() -> DiskOptions {
     DiskOptions { survival: Probability::ALWAYS, tearing: Probability::NEVER, ..options() }
+}
+
+fn ext4() -> DiskOptions {
+    DiskOptions { file_system: FileSystem::Ext4, tearing: Probability::NEVER, ..options() }
 }
 
 /// A disk, and the node's current time.
@@ -114,6 +123,25 @@ impl DiskBench {
     fn content(&mut self, path: &str) -> Vec<u8> {
         let file = self.call(|disk, now| disk.open(now, path, OpenMode::Existing)).unwrap();
         self.read(file).unwrap()
+    }
+
+    fn rename(&mut self, from: &str, to: &str) {
+        self.call(|disk, now| disk.rename(now, from, to)).unwrap();
+    }
+
+    fn sync_directory(&mut self, path: &str) {
+        self.call(|disk, now| disk.sync_directory(now, path)).unwrap();
+    }
+
+    /// All that a power failure could lose now, as text.
+    fn at_risk(&mut self) -> Vec<String> {
+        self.disk.unsynced(self.now).all().iter().map(Loss::to_string).collect()
+    }
+
+    /// Lets power fail now with these losses, and returns the effective ones.
+    fn lose(&mut self, losses: &[&str]) -> Vec<String> {
+        let losses: Vec<Loss> = losses.iter().map(|loss| loss.parse().unwrap()).collect();
+        self.disk.power_failure_with(self.now, &losses).losses.iter().map(Loss::to_string).collect()
     }
 
     fn names(&mut self) -> Vec<String> {

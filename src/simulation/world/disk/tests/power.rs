@@ -62,9 +62,9 @@ fn a_rename_without_a_directory_sync_is_lost() {
 }
 
 #[test]
-fn unsynced_sectors_survive_independently() {
-    // One write of four sectors: over the seeds, each of the 16 subsets survives. The last survivor determines the
-    // file's length; lost sectors before it are holes.
+fn any_set_of_unsynced_sectors_may_survive() {
+    // One write of four sectors: over the seeds, each of the 16 subsets survives. Lost sectors are zeros, or
+    // beyond the end.
     let no_tearing = DiskOptions { tearing: Probability::NEVER, ..options() };
     let mut seen = [false; 16];
     for seed in 0..400 {
@@ -134,8 +134,6 @@ fn an_unsynced_truncation_may_survive() {
         let file = bench.durable("log", b"durable");
         bench.set_len(file, 2);
         bench.disk.power_failure(millis(END));
-        assert_eq!(bench.content("log")[..2], expected[..2]);
-        // The truncated sector is dirty. If it survived without the truncation, its rest would be zeros.
         assert_eq!(bench.content("log"), expected);
     }
 }

@@ -6,17 +6,18 @@ use elara_base::node::disk::{DiskDriver, FileId, OpenMode};
 use elara_base::node::inodes::{DiskTarget, InodeDriver};
 use proptest::prelude::*;
 
-use super::{DiskBench, lossy, options};
+use super::{DiskBench, ext4, lossy, options};
 use crate::world::disk::SimulatedDisk;
 
 #[derive(Clone, Debug)]
-enum Step {
+pub(super) enum Step {
     Open(&'static str),
     Write(usize, u64, usize),
     Append(usize, usize),
     SetLen(usize, u64),
     Sync(usize),
     StartSync(usize),
+    StartRangeSync(usize, u64, u64),
     SyncDirectory(&'static str),
     Rename(&'static str, &'static str),
     Remove(&'static str),
@@ -26,7 +27,7 @@ enum Step {
     SetAttributes(&'static str),
 }
 
-fn step() -> impl Strategy<Value = Step> {
+pub(super) fn step() -> impl Strategy<Value = Step> {
     let path = || prop::sample::select(&["a", "b", "d/a", "d/b"][..]);
     let directory = prop::sample::select(&["", "d"][..]);
     let file = || 0..4_usize;
@@ -37,6 +38,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (file(), 0..6_000_u64).prop_map(|(f, n)| Step::SetLen(f, n)),
         3 => file().prop_map(Step::Sync),
         2 => file().prop_map(Step::StartSync),
+        1 => (file(), 0..3_000_u64, 1..2_000_u64).prop_map(|(f, at, n)| Step::StartRangeSync(f, at, n)),
         1 => directory.prop_map(Step::SyncDirectory),
         2 => (path(), path()).prop_map(|(from, to)| Step::Rename(from, to)),
         1 => path().prop_map(Step::Remove),
@@ -54,7 +56,7 @@ fn opened(bench: &DiskBench, number: usize) -> FileId {
 }
 
 /// Runs a step, which may fail. Its bytes are unique to it.
-fn apply_step(bench: &mut DiskBench, step: &Step, number: usize) {
+pub(super) fn apply_step(bench: &mut DiskBench, step: &Step, number: usize) {
     let bytes = |len| vec![number as u8 + 1; len];
     let now = bench.now;
     let file = |number| opened(bench, number);
@@ -68,6 +70,9 @@ fn apply_step(bench: &mut DiskBench, step: &Step, number: usize) {
         }
         Step::Sync(f) => drop(bench.sync(file(f))),
         Step::StartSync(f) => drop(bench.disk.start_sync(now, file(f))),
+        Step::StartRangeSync(f, at, len) => {
+            bench.disk.start_range_sync(now, file(f), at..at + len);
+        }
         Step::SyncDirectory(path) => drop(bench.call(|disk, now| disk.sync_directory(now, path))),
         Step::Rename(from, to) => drop(bench.call(|disk, now| disk.rename(now, from, to))),
         Step::Remove(path) => drop(bench.call(|disk, now| disk.remove(now, path))),
@@ -86,7 +91,7 @@ fn apply_step(bench: &mut DiskBench, step: &Step, number: usize) {
 /// The disk's whole state: cache, platter, and their differences.
 fn whole_state(disk: &mut SimulatedDisk) -> Vec<String> {
     disk.collect_garbage();
-    let mut found = vec![disk.tree.describe()];
+    let mut found = vec![disk.tree.describe(), format!("{:?}", disk.journal)];
     for (inode, content) in disk.tree.files_mut() {
         let unsynced = content.unsynced();
         let sectors: Vec<_> = unsynced
@@ -113,8 +118,8 @@ fn whole_state(disk: &mut SimulatedDisk) -> Vec<String> {
 }
 
 /// A disk with files and a directory, at the start of a new handler.
-fn begin() -> DiskBench {
-    let mut bench = DiskBench::new(options());
+fn begin(is_ext4: bool) -> DiskBench {
+    let mut bench = DiskBench::new(if is_ext4 { ext4() } else { options() });
     bench.call(|disk, now| disk.create_directory(now, "d")).unwrap();
     for path in ["a", "b", "d/a"] {
         let file = bench.open(path);
@@ -135,9 +140,10 @@ proptest! {
     fn a_crash_undoes_exactly_the_operations_that_had_not_begun(
         steps in prop::collection::vec(step(), 1..25),
         kept in 0..25_usize,
+        is_ext4 in any::<bool>(),
     ) {
         let kept = kept.min(steps.len());
-        let (mut crashed, mut replayed) = (begin(), begin());
+        let (mut crashed, mut replayed) = (begin(is_ext4), begin(is_ext4));
         for (number, step) in steps[..kept].iter().enumerate() {
             apply_step(&mut crashed, step, number);
             apply_step(&mut replayed, step, number);
@@ -158,7 +164,7 @@ proptest! {
         steps in prop::collection::vec(step(), 1..25),
         at in 0..400_u64,
     ) {
-        let mut bench = begin();
+        let mut bench = begin(false);
         bench.disk.options = lossy();
         for (number, step) in steps.iter().enumerate() {
             apply_step(&mut bench, step, number);
