@@ -71,6 +71,7 @@ impl DiskDriver for RealDisk {
             OpenMode::Existing => &mut options,
             OpenMode::New => options.create_new(true),
             OpenMode::Any => options.create(true),
+            OpenMode::Unnamed => unreachable!("the test opens files by name"),
         };
         timed(done(options.open(path)).map(|file| {
             let id = FileId(self.next_file);
