@@ -42,6 +42,8 @@ pub mod prelude;
 
 #[doc(inline)]
 pub use elara_base::{claim, command_line, history, node, primitives, system, trace, words};
+#[doc(inline)]
+pub use elara_explore::crash_test;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #[doc(inline)]
 pub use elara_process as process;

@@ -6,21 +6,27 @@
 //!
 //! So the report does not depend on the number of threads, and a test that is stopped early has seen every kind of step.
 
+mod closures;
 mod commands;
 mod groups;
+mod phase;
 pub mod report;
+mod store;
 
 use std::ops::ControlFlow;
 
-use elara_base::node::unsynced::{FileSystem, Loss};
+pub use elara_base::node::unsynced::FileSystem;
+use elara_base::node::unsynced::Loss;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::count_of;
 use elara_crash::states::states;
 use elara_crash::step::DiskStep;
 use elara_crash::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
 
+pub use crate::crash_test::closures::{ClosureResult, CrashTest};
 pub use crate::crash_test::commands::{crash_test, list_steps, printed_path, replay_case};
 use crate::crash_test::report::{ChosenCrash, Covered, CrashCase, CrashReport};
+pub use crate::crash_test::store::{KeyValueStore, StoreEntries, StoreResult, StoreWorkload};
 use crate::pool::Pool;
 use crate::seeds::Shard;
 

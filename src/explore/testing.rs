@@ -19,8 +19,9 @@
 
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::{fmt, fs, io, process, thread};
+use std::{env, fmt, fs, io, process, thread};
 
+use elara_base::command_line::quoted;
 use elara_base::system::Description;
 use elara_run::options::RunOptions;
 use elara_run::repeat::explain_replay_mismatch;
@@ -224,7 +225,7 @@ fn record_failure(scenario: &Scenario, run: &mut RunReport) {
     let file = path.display();
     let is_custom = !is_built_in(scenario.system.description);
     let command = if is_custom {
-        format!("cargo test{}", test_name_argument())
+        test_name().map_or_else(|| "cargo test".to_owned(), |test| format!("cargo test {test}"))
     } else {
         format!("elara run {file}")
     };
@@ -239,12 +240,24 @@ fn record_failure(scenario: &Scenario, run: &mut RunReport) {
     };
 }
 
-/// The current test, as an argument for `cargo test`: the harness names threads after their tests.
-fn test_name_argument() -> String {
-    match thread::current().name() {
-        Some(name) if name != "main" => format!(" {name}"),
-        _ => String::new(),
+/// The name of the current test: the harness names threads after their tests. `None` in the `main` of a program.
+pub(crate) fn test_name() -> Option<String> {
+    thread::current().name().filter(|name| *name != "main").map(str::to_owned)
+}
+
+/// The command line with which this program comes here again: to the current test alone, or into `main` with the same arguments.
+#[must_use]
+pub fn command_of_this_test() -> String {
+    let program = env::current_exe().expect("a running program has a path");
+    let mut words = vec![program.to_string_lossy().into_owned()];
+    match test_name() {
+        Some(test) => {
+            let only = [&test, "--exact", "--nocapture", "--include-ignored", "--test-threads=1"];
+            words.extend(only.map(str::to_owned));
+        }
+        None => words.extend(env::args().skip(1)),
     }
+    words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
 }
 
 /// Writes atomically, because another test may write the same file.

@@ -3,11 +3,10 @@
 use std::env;
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
-use std::thread;
 
 use elara::checkers::Checker;
 use elara::command_line::quoted;
-use elara::explore::testing::expect_ok_on;
+use elara::explore::testing::{command_of_this_test, expect_ok_on};
 use elara::history::Operation;
 use elara::node::host::Host;
 use elara::node::unsynced::FileSystem;
@@ -67,23 +66,14 @@ impl<T: Debug, S: AsyncFnOnce(Node) -> T> Service<S> {
         if env::var(NODE).is_ok_and(|name| name == description.name) {
             guest::run(serve, client);
         }
-        Cluster { description, functions, arguments: arguments(), nodes: 3, set: Vec::new() }
-    }
-}
-
-/// The path and the arguments with which this program comes here again.
-fn arguments() -> Vec<String> {
-    let program = env::current_exe().expect("a running program has a path");
-    let mut words = vec![program.to_string_lossy().into_owned()];
-    match thread::current().name() {
-        // The harness names its threads after their tests.
-        Some(test) if test != "main" => {
-            let only = [test, "--exact", "--nocapture", "--include-ignored", "--test-threads=1"];
-            words.extend(only.map(str::to_owned));
+        Cluster {
+            description,
+            functions,
+            program: command_of_this_test(),
+            nodes: 3,
+            set: Vec::new(),
         }
-        _ => words.extend(env::args().skip(1)),
     }
-    words
 }
 
 /// A service on the nodes of a cluster, with its clients. It is a [`System`], so a program with `elara::cli::main` has the whole
@@ -92,7 +82,7 @@ fn arguments() -> Vec<String> {
 pub struct Cluster {
     description: &'static Description,
     functions: &'static [&'static str],
-    arguments: Vec<String>,
+    program: String,
     nodes: u32,
     set: Vec<String>,
 }
@@ -105,9 +95,7 @@ impl Cluster {
     }
 
     fn command(&self) -> String {
-        let name = self.description.name;
-        let words: Vec<String> = self.arguments.iter().map(|word| quoted(word)).collect();
-        format!("{NODE}={} {}", quoted(name), words.join(" "))
+        format!("{NODE}={} {}", quoted(self.description.name), self.program)
     }
 
     /// Changes the scenario, as `--set` does on the command line: `duration=20s`, or `nemesis="swarm"`.

@@ -1,3 +1,7 @@
-//! The stories of failures.
+//! The stories of failures, and crash tests in Rust.
 
 mod explanations;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod closures;
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+mod stores;

@@ -130,9 +130,8 @@ impl CrashReport {
             lines.push(String::new());
             lines.extend(finding.lines(true));
             lines.extend(finding.complaint.output.iter().map(|line| format!("  | {line}")));
-            lines.push(
-                format!("It fails {}. {replay}", count_of(*states, "state")).trim_end().to_owned(),
-            );
+            lines.push(format!("It fails {}.", count_of(*states, "state")));
+            lines.extend((!replay.is_empty()).then(|| format!("replay: {replay}")));
         }
         lines.extend(
             self.at_risk.iter().flatten().chain(&self.doubts).chain(&self.remarks).cloned(),

@@ -1,0 +1,27 @@
+//! atomic-write-file: replaces a file atomically.
+use std::{fs, io::Write};
+
+use atomic_write_file::AtomicWriteFile;
+use elara::crash_test::{CrashTest, StoreResult};
+
+fn replace(content: &[u8]) -> StoreResult<()> {
+    let mut file = AtomicWriteFile::open("file")?;
+    file.write_all(content)?;
+    Ok(file.commit()?)
+}
+
+fn crash_test() -> CrashTest<'static> {
+    let run = || (1..=3).try_for_each(|n| replace(&[n; 10_000]).map(|()| println!("wrote {n}")));
+    let check = |acknowledged: &[&str]| {
+        let content = fs::read("file").expect("the file exists");
+        let is_version = |n: usize| content == [n as u8; 10_000];
+        assert!((0..=3).any(is_version), "the file is damaged");
+        assert!((acknowledged.len()..=3).any(is_version), "an acknowledged write is lost");
+    };
+    CrashTest::new(run, check).setup(|| fs::write("file", [0; 10_000]))
+}
+
+#[test]
+fn power_failures() {
+    crash_test().expect_ok();
+}

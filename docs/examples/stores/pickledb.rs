@@ -1,0 +1,45 @@
+//! pickledb: it dumps all keys after each change, "in a crash-safe manner". It does not promise that a change is durable.
+use elara::crash_test::*;
+use pickledb::{PickleDb, PickleDbDumpPolicy::AutoDump};
+
+struct Store(PickleDb);
+
+impl KeyValueStore for Store {
+    fn open(folder: &std::path::Path) -> StoreResult<Self> {
+        let path = folder.join("data");
+        Ok(Self(if path.exists() {
+            PickleDb::load_json(path, AutoDump)?
+        } else {
+            PickleDb::new_json(path, AutoDump)
+        }))
+    }
+    fn get(&mut self, key: &[u8]) -> StoreResult<Option<Vec<u8>>> {
+        Ok(self.0.get(str::from_utf8(key)?))
+    }
+    fn commit(&mut self, puts: StoreEntries, deletes: Vec<Vec<u8>>) -> StoreResult<()> {
+        for (key, value) in puts {
+            self.0.set(str::from_utf8(&key)?, &value)?;
+        }
+        for key in deletes {
+            self.0.rem(str::from_utf8(&key)?)?;
+        }
+        Ok(())
+    }
+    fn scan(&mut self) -> StoreResult<StoreEntries> {
+        self.0
+            .iter()
+            .map(|it| Ok((it.get_key().into(), it.get_value().ok_or("no value")?)))
+            .collect()
+    }
+}
+
+#[test]
+fn power_failures() {
+    CrashTest::of_store::<Store>(StoreWorkload {
+        batch_size: 1,
+        value_bytes_max: 512,
+        is_durable: false,
+        ..StoreWorkload::default()
+    })
+    .expect_ok();
+}
