@@ -16,7 +16,7 @@ use elara_base::node::unsynced::{
 };
 
 use crate::finding::{CrashFinding, Mistake};
-use crate::sentences::Evidence;
+use crate::sentences::{Evidence, ProvedSync};
 use crate::states::states;
 use crate::step::{DiskStep, DiskStepKind};
 use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject};
@@ -224,6 +224,7 @@ impl Failing<'_> {
             complaint: self.complaint.clone(),
             conclusion: evidence.conclusion(),
             places: Vec::new(),
+            steps: evidence.shown_steps(),
             file_systems: FileSystem::ALL
                 .into_iter()
                 .filter(|it| self.fails_on(*it, &view))
@@ -233,21 +234,36 @@ impl Failing<'_> {
         Diagnosis { finding, point: self.point, losses: self.losses, steps }
     }
 
-    /// The sync before the last step with which the subject passes, and the path of its file or directory at that time.
-    fn prove_missing_sync(&self, view: &Unsynced) -> Option<(SyncTarget, String)> {
-        let steps = self.point.steps.checked_sub(1).filter(|_| !self.losses.is_empty())?;
-        let before = self.subject.unsynced(&CrashPoint { steps, ..self.point.clone() });
-        let last = &self.subject.steps()[steps];
-        let is_call = !matches!(last.kind, DiskStepKind::Acknowledge(_));
-        let after_call = last.call - u64::from(is_call);
+    /// The sync with which the subject passes. A file that was renamed needs it before that: with a later one, the same code
+    /// would fail as soon as the rename replaces something.
+    fn prove_missing_sync(&self, view: &Unsynced) -> Option<ProvedSync> {
+        let last = self.point.steps.checked_sub(1).filter(|_| !self.losses.is_empty())?;
+        let renames_lost_file = |step: &DiskStep| match &self.losses[..] {
+            [loss] if loss.back == 0 && view.file_of(loss).is_some() => {
+                step.new_path.as_ref() == Some(&loss.path)
+                    && step.kind == DiskStepKind::Change(ChangeKind::Rename)
+            }
+            _ => false,
+        };
+        let rename = self.subject.steps()[..=last].iter().rposition(renames_lost_file);
+        let earlier = rename.filter(|rename| *rename < last);
+        earlier.into_iter().chain([last]).find_map(|index| self.prove_sync_before(index, view))
+    }
+
+    fn prove_sync_before(&self, index: usize, view: &Unsynced) -> Option<ProvedSync> {
+        let before = self.subject.unsynced(&CrashPoint { steps: index, ..self.point.clone() });
+        let step = &self.subject.steps()[index];
+        let is_call = !matches!(step.kind, DiskStepKind::Acknowledge(_));
+        let after_call = step.call - u64::from(is_call);
         let candidates = translate(&self.losses, view, &before);
         let mut targets = candidates.iter().filter_map(|loss| sync_target(loss, &before));
-        targets.find(|(target, _)| {
+        let (target, path) = targets.find(|(target, _)| {
             let added_sync = Some(AddedSync { after_call, target: target.clone() });
             let point = CrashPoint { added_sync, ..self.point.clone() };
             let losses = translate(&self.losses, view, &self.subject.unsynced(&point));
             self.subject.test(&point, &losses).verdict == StateVerdict::Passed
-        })
+        })?;
+        Some(ProvedSync { target, path, before: index })
     }
 
     /// The step after which the subject passes again without losses, if that is soon.

@@ -41,6 +41,22 @@ pub struct CrashFinding {
     pub places: Vec<String>,
     /// The file systems on which the failure was seen. The others were tried.
     pub file_systems: Vec<FileSystem>,
+    /// The steps of the story, the lost ones, and the last few before the power failure, in order.
+    pub steps: Vec<ShownStep>,
+}
+
+/// A step near a failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct ShownStep {
+    /// Its number, from 1.
+    pub number: usize,
+    /// The step in words.
+    pub clause: String,
+    /// Whether the power failure has undone it, or a part of it.
+    pub is_lost: bool,
+    /// Whether the missing sync belongs directly before it.
+    pub follows_missing_sync: bool,
 }
 
 impl CrashFinding {

@@ -4,11 +4,24 @@ use elara_base::node::unsynced::{Loss, LostPart, SyncTarget, Unsynced};
 use elara_base::words::losses::{loss_clause, loss_clauses, shown_path};
 use elara_base::words::{count_of, join_list};
 
-use crate::finding::Mistake;
+use crate::finding::{Mistake, ShownStep};
 use crate::step::{DiskStep, DiskStepKind, directory_name, masked};
 
 /// The number of losses that a story names.
 const LOSSES_MAX: usize = 3;
+
+/// The number of the last steps before a power failure that a finding lists, and the most that it lists in all.
+const LAST_STEPS: usize = 8;
+const SHOWN_STEPS_MAX: usize = 24;
+
+/// A sync that makes a failure go.
+pub(crate) struct ProvedSync {
+    pub target: SyncTarget,
+    /// The path of its file or directory at that time.
+    pub path: String,
+    /// The index of the step before which it belongs: the last one, or the rename of its file.
+    pub before: usize,
+}
 
 /// The results of a diagnosis.
 pub(crate) struct Evidence<'a> {
@@ -18,8 +31,7 @@ pub(crate) struct Evidence<'a> {
     pub steps: &'a [DiskStep],
     pub view: &'a Unsynced,
     pub losses: &'a [Loss],
-    /// The sync that makes the failure go, and its path.
-    pub missing: Option<(SyncTarget, String)>,
+    pub missing: Option<ProvedSync>,
     /// The next step after which the recovery passes without losses.
     pub passes_again: Option<&'a DiskStep>,
 }
@@ -31,12 +43,13 @@ impl Evidence<'_> {
             self.losses.iter().take(LOSSES_MAX).filter_map(|it| self.origins(it).last().copied());
         let last = self.steps.len().checked_sub(1);
         let mut steps: Vec<usize> = origins.chain(self.failed_step()).chain(last).collect();
+        steps.extend(self.missing.as_ref().map(|sync| sync.before));
         // A sync of the same file that missed the data would make the reader doubt the rest.
         let first = steps.iter().min().copied().unwrap_or(0);
         let is_futile = |&index: &usize| {
             let step = &self.steps[index];
             step.kind == DiskStepKind::Sync
-                && !step.bytes.is_empty()
+                && (!step.bytes.is_empty() || self.steps[first].error.is_some())
                 && step.inode == self.steps[first].inode
         };
         steps.extend((first..self.steps.len()).rfind(is_futile));
@@ -45,12 +58,41 @@ impl Evidence<'_> {
         steps
     }
 
+    /// The steps of the story, and the latest of those that are lost or directly before the power failure.
+    pub fn shown_steps(&self) -> Vec<ShownStep> {
+        let (named, count) = (self.named_steps(), self.steps.len());
+        let losses = self.view.effective(self.losses);
+        let lost: Vec<usize> = losses.iter().flat_map(|it| self.origins_before(it, count)).collect();
+        let is_near = |index: &usize| index + LAST_STEPS >= count || lost.contains(index);
+        let mut shown: Vec<usize> = (0..count).rev().filter(is_near).take(SHOWN_STEPS_MAX).collect();
+        shown.extend(named);
+        shown.sort_unstable();
+        shown.dedup();
+        let step = |index: usize| ShownStep {
+            number: index + 1,
+            clause: self.steps[index].clause(),
+            is_lost: lost.contains(&index),
+            follows_missing_sync: self.missing.as_ref().is_some_and(|sync| sync.before == index),
+        };
+        shown.into_iter().map(step).collect()
+    }
+
+    /// The step that relies on the lost data.
+    fn relying_step(&self) -> Option<&DiskStep> {
+        self.missing.as_ref().map_or(self.steps.last(), |sync| self.steps.get(sync.before))
+    }
+
     fn failed_step(&self) -> Option<usize> {
         self.steps.iter().rposition(|step| step.error.is_some())
     }
 
-    /// The steps whose effect a loss undoes, in order.
+    /// The steps that matter of those whose effect a loss undoes. If a sync helps, these are the ones before it.
     fn origins(&self, loss: &Loss) -> Vec<usize> {
+        self.origins_before(loss, self.missing.as_ref().map_or(self.steps.len(), |it| it.before))
+    }
+
+    /// The steps whose effect a loss undoes, in order; of writes, only those before the index `end`.
+    fn origins_before(&self, loss: &Loss, end: usize) -> Vec<usize> {
         if let Some(change) = self.view.change_of(loss) {
             return self.steps.iter().position(|it| it.call == change.call).into_iter().collect();
         }
@@ -60,8 +102,6 @@ impl Evidence<'_> {
             LostPart::Tail(from) => *from..u64::MAX,
             LostPart::Change(_) => return Vec::new(),
         };
-        // If a sync before the last step helps, an earlier write is the one that matters.
-        let end = self.steps.len() - usize::from(self.missing.is_some());
         let mut writes = Vec::new();
         let steps = self.steps[..end].iter().enumerate().rev();
         for (index, step) in steps.filter(|(_, step)| step.inode == Some(file.inode)) {
@@ -105,18 +145,19 @@ impl Evidence<'_> {
             0 => final_clause,
             _ => format!("{}, and {final_clause}", clauses.join(", ")),
         };
-        let is_survivor =
-            self.missing.is_some() && !matches!(last.kind, DiskStepKind::Acknowledge(_));
-        let outcome = match self.lost() {
-            None if self.mistake == Mistake::IgnoredError => {
-                "All that it had written without an error survived".to_owned()
+        let is_call = |step: &&DiskStep| !matches!(step.kind, DiskStepKind::Acknowledge(_));
+        let survivor = Some(last).filter(is_call).or_else(|| self.relying_step().filter(is_call));
+        let survivor = survivor.filter(|_| self.missing.is_some());
+        let outcome = match (self.lost(), survivor) {
+            (None, _) if self.mistake == Mistake::IgnoredError => {
+                "That lost nothing; only the error has done harm".to_owned()
             }
-            None => "Nothing was lost, as if the process had been killed".to_owned(),
-            Some(lost) if is_survivor && last.kind == DiskStepKind::Write => {
+            (None, _) => "Nothing was lost, as if the process had been killed".to_owned(),
+            (Some(lost), Some(step)) if step.kind == DiskStepKind::Write => {
                 format!("The last write survived, but {lost}")
             }
-            Some(lost) if is_survivor => format!("The {} survived, but {lost}", last.noun()),
-            Some(lost) => format!("After it, {lost}"),
+            (Some(lost), Some(step)) => format!("The {} survived, but {lost}", step.noun()),
+            (Some(lost), None) => format!("After it, {lost}"),
         };
         vec![format!("{} {deeds}.", self.name), format!("Power failed. {outcome}.")]
     }
@@ -139,12 +180,18 @@ impl Evidence<'_> {
     pub fn conclusion(&self) -> String {
         let noun = self.steps.last().map_or("step", DiskStep::noun);
         match (self.mistake, &self.missing, self.passes_again) {
-            (Mistake::MissingSync, Some((target, path)), _) => {
+            (Mistake::MissingSync, Some(ProvedSync { target, path, before }), _) => {
                 let target = match target {
                     SyncTarget::File(_) => shown_path(path),
                     SyncTarget::Directory(_) => directory_name(path),
                 };
-                let which = if noun == "write" { "the last" } else { "that" };
+                let (is_last, last_noun) = (before + 1 == self.steps.len(), noun);
+                let noun = self.steps[*before].noun();
+                let which = match noun {
+                    "write" => "the last",
+                    _ if !is_last && noun == last_noun => "its",
+                    _ => "that",
+                };
                 format!("Missing: a sync of {target} before {which} {noun}.")
             }
             (Mistake::IgnoredError, ..) => self.ignored_error(),
@@ -179,11 +226,11 @@ impl Evidence<'_> {
     }
 
     pub fn signature(&self) -> String {
-        let last = self.steps.last().map_or_else(String::new, DiskStep::signature);
+        let last = self.relying_step().map_or_else(String::new, DiskStep::signature);
         let lost =
             || join_list(self.losses.iter().take(1).map(|loss| masked(&loss.path)).collect());
         match (self.mistake, &self.missing) {
-            (Mistake::MissingSync, Some((SyncTarget::File(_), path))) => {
+            (Mistake::MissingSync, Some(ProvedSync { target: SyncTarget::File(_), path, .. })) => {
                 format!("sync of {} before {last}", masked(path))
             }
             (Mistake::MissingSync, _) => {

@@ -110,7 +110,7 @@ const fn mistake_name(mistake: Mistake) -> &'static str {
         Mistake::MissingSync => "a missing sync",
         Mistake::TornWrite => "a torn write",
         Mistake::EarlyAcknowledgement => "an early acknowledgement",
-        Mistake::NotAtomic => "an update that is not atomic",
+        Mistake::NotAtomic => "an unrecoverable step",
         Mistake::IgnoredError => "an ignored error",
         Mistake::Unexplained => "a loss that no single sync prevents",
     }

@@ -1,5 +1,6 @@
 //! The page of a crash test: one HTML file in the style of the other pages. It needs no script.
 
+use elara_crash::finding::ShownStep;
 use elara_explore::crash_test::report::{Covered, CrashReport, FailureGroup};
 use elara_run::report::RunVerdict;
 
@@ -75,11 +76,32 @@ fn mistake(group: &FailureGroup) -> String {
     }
     text += &format!("<p class=\"conclusion\">{}</p>\n{}", marked(conclusion), paragraphs(notes));
     format!(
-        "<section class=\"part\">\n<h2>{}</h2>\n<div class=\"mistake\">\n<div>\n{text}</div>\n</div>\n\
+        "<section class=\"part\">\n<h2>{}</h2>\n<div class=\"mistake\">\n<div>\n{text}</div>\n{}</div>\n\
          <p class=\"command\"><span>Run it again</span><code>{}</code></p>\n</section>\n",
         capitalized(&headline(group)),
+        steps(&group.finding.steps),
         escaped(&group.replay)
     )
+}
+
+/// The steps up to the power failure, with a mark where some are left out.
+fn steps(steps: &[ShownStep]) -> String {
+    let row = |class: &str, number: &str, text: &str| {
+        format!("<li class=\"{class}\"><small>{number}</small><span>{text}</span></li>\n")
+    };
+    let (mut rows, mut previous) = (String::new(), 0);
+    for ShownStep { number, clause, is_lost, follows_missing_sync } in steps {
+        if *number != previous + 1 {
+            rows += &row("gap", "⋮", "");
+        }
+        if *follows_missing_sync {
+            rows += &row("absent", "", "the sync belongs here");
+        }
+        let (class, mark) = if *is_lost { ("undone", " <b>lost</b>") } else { ("kept", "") };
+        rows += &row(class, &number.to_string(), &(marked(&safe(clause)) + mark));
+        previous = *number;
+    }
+    format!("<ol>\n{rows}{}</ol>\n", row("outage", "", "Power fails."))
 }
 
 fn paragraphs(sentences: &[String]) -> String {
