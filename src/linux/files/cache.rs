@@ -108,6 +108,9 @@ impl Cache {
             old.resize(length, 0);
             self.file.read_exact_at(&mut new, offset)?;
             clean.read(offset, &mut old);
+            if new == old {
+                continue;
+            }
             let sectors =
                 (offset..).step_by(SECTOR).zip(new.chunks(SECTOR).zip(old.chunks(SECTOR)));
             for (start, (sector, _)) in sectors.filter(|(_, (new, old))| new != old) {

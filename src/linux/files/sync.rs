@@ -64,12 +64,13 @@ pub(crate) fn sync_file(
     resume_sync(call).expect("it has just begun")
 }
 
-pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Inode) -> Result {
-    if inode.volume != Volume::Disk || !inode.is_stored.get() || !inode.is_linked() {
+pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Rc<Inode>) -> Result {
+    if inode.volume != Volume::Disk || !inode.is_linked() {
         return Ok(());
     }
     call.end_step_first()?;
-    call.kernel.files.write_stores(&mut call.machine);
+    // Even the sync of a real directory that has not changed commits the journal of ext4. This also writes the stores.
+    inode.prepare_change(call)?;
     let path = disk::path(inode)?;
     disk::perform(call, |disk| disk.sync_directory(&path))
 }
@@ -87,7 +88,9 @@ pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
     let mut result = Ok(());
     while let Some(inode) = pending.pop() {
         if let Ok(directory) = inode.directory() {
-            result = result.and(sync_directory(call, &inode));
+            if inode.is_stored.get() {
+                result = result.and(sync_directory(call, &inode));
+            }
             let entries = directory.entries.borrow();
             pending.extend(entries.values().filter(|it| it.volume == Volume::Disk).cloned());
         } else if let Some(file) = inode.disk_file(call).transpose() {
