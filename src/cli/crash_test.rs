@@ -66,8 +66,8 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
 
 fn commands(arguments: &CrashTestArguments) -> Result<Commands, Failure> {
     let folder = std::env::current_dir();
-    let folder =
-        folder.map_err(|error| Failure::Other(format!("cannot read the current folder: {error}")))?;
+    let folder = folder
+        .map_err(|error| Failure::Other(format!("cannot read the current folder: {error}")))?;
     Ok(Commands {
         setup: arguments.setup.clone(),
         run: arguments.run.clone(),
@@ -114,7 +114,8 @@ fn test_commands(
 
 fn check_export(folder: &Path, arguments: &CrashTestArguments) -> Result<(), Failure> {
     if arguments.check.is_none() && arguments.case.case().is_none() {
-        let message = "--export needs a state: add --check to find one that fails, or choose one with --at";
+        let message =
+            "--export needs a state: add --check to find one that fails, or choose one with --at";
         return Err(Failure::Other(message.into()));
     }
     files::check_absent(folder)?;

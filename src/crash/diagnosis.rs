@@ -62,7 +62,7 @@ pub fn diagnose(subject: &dyn Subject, point: &CrashPoint, losses: &[Loss]) -> O
     let losses = subject.unsynced(point).effective(losses);
     let mut failure = Failing { subject, point: point.clone(), losses, complaint };
     failure.reduce_losses();
-    while failure.move_back() {
+    while failure.move_back() || failure.fails_before_without_losses() {
         failure.reduce_losses();
     }
     Some(failure.explain())
@@ -188,6 +188,18 @@ impl Failing<'_> {
         }
         assert_eq!(self.point.steps, failing, "the last failure is the earliest");
         failing < start
+    }
+
+    /// Moves to the step before, if the subject fails there when all survives. A sync at that place would only swap one failure
+    /// for another: two writes that must happen together are not cured by an order.
+    fn fails_before_without_losses(&mut self) -> bool {
+        let steps = self.point.steps.checked_sub(1).filter(|_| !self.losses.is_empty());
+        let Some(point) = steps.map(|steps| CrashPoint { steps, ..self.point.clone() }) else {
+            return false;
+        };
+        let Some(complaint) = complaint(self.subject, &point, &[]) else { return false };
+        (self.point, self.losses, self.complaint) = (point, Vec::new(), complaint);
+        true
     }
 
     fn explain(self) -> Diagnosis {

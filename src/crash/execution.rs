@@ -71,6 +71,8 @@ pub(crate) struct Execution {
     pub ended: Instant,
     pub disk: SimulatedDisk,
     pub log: Vec<LoggedCall>,
+    /// The number of bytes that it has written to files.
+    pub bytes: u64,
     /// The last one is the end.
     pub steps: Vec<DiskStep>,
     /// One for each step.

@@ -60,7 +60,18 @@ pub(crate) fn execute(run: &CommandRun<'_>, disk: SimulatedDisk) -> Execution {
     let LoneMachine { disk, effects, steps, marks, printed, tail, file_in_memory, .. } = machine;
     let tail = String::from_utf8_lossy(&tail).into_owned();
     let (log, ended) = (disk.log.unwrap_or_default(), effects.now);
-    Execution { end, ended, disk: disk.disk, log, steps, marks, printed, tail, file_in_memory }
+    Execution {
+        end,
+        ended,
+        bytes: disk.bytes,
+        disk: disk.disk,
+        log,
+        steps,
+        marks,
+        printed,
+        tail,
+        file_in_memory,
+    }
 }
 
 struct LoneMachine<'a> {

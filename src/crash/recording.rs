@@ -19,7 +19,7 @@ use elara_base::primitives::time::Instant;
 use elara_simulation::world::disk::SimulatedDisk;
 use elara_simulation::world::options::DiskOptions;
 
-use crate::execution::{CommandRun, End, Execution, FailingCall};
+use crate::execution::{CommandRun, End, Execution, FailingCall, LoggedCall};
 use crate::export::{Exported, export};
 use crate::kernel;
 use crate::step::{DiskStep, DiskStepKind, InjectedError};
@@ -32,8 +32,11 @@ const PAUSE: Duration = Duration::from_secs(10);
 const SYNC_TIME: Duration = Duration::from_millis(1);
 
 /// The greatest number of copies of the disk from which replays start, and the least number of calls between two.
-const CHECKPOINTS_MAX: usize = 16;
+const CHECKPOINTS_MAX: u64 = 16;
 const CHECKPOINT_CALLS_MIN: usize = 500;
+
+/// The memory for those copies, in bytes.
+const CHECKPOINT_BYTES_MAX: u64 = 256 << 20;
 
 /// The commands of a crash test, as lines for a shell.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -155,11 +158,12 @@ impl Recording {
     fn record(origin: Origin, first: SimulatedDisk, stop: &(dyn Fn() -> bool + Sync)) -> Self {
         let execution = origin.execute(first.clone(), stop);
         assert_eq!(execution.steps.len(), execution.marks.len(), "each step has its mark");
-        let spacing = execution.log.len().div_ceil(CHECKPOINTS_MAX).max(CHECKPOINT_CALLS_MIN);
+        let copies = (CHECKPOINT_BYTES_MAX / (execution.bytes + 1)).clamp(1, CHECKPOINTS_MAX);
+        let spacing = (execution.log.len() / copies as usize + 1).max(CHECKPOINT_CALLS_MIN);
         let mut checkpoints = vec![first.clone()];
         let mut disk = first;
         for calls in execution.log.chunks(spacing) {
-            calls.iter().for_each(|call| (call.repeat)(&mut disk));
+            repeat(calls, &mut disk);
             checkpoints.extend((calls.len() == spacing).then(|| disk.clone()));
         }
         assert_eq!(disk.digest(), execution.disk.digest(), "the log repeats the run");
@@ -206,11 +210,11 @@ impl Recording {
         if !is_as_recorded {
             disk.set_file_system(point.file_system);
         }
-        log[index * self.spacing..before_sync].iter().for_each(|call| (call.repeat)(&mut disk));
+        repeat(&log[index * self.spacing..before_sync], &mut disk);
         if let Some(added) = added {
             disk.sync_at_once(&added.target);
         }
-        log[before_sync..].iter().for_each(|call| (call.repeat)(&mut disk));
+        repeat(&log[before_sync..], &mut disk);
         (disk, log.last().map_or(self.origin.start, |call| call.ended))
     }
 
@@ -219,6 +223,12 @@ impl Recording {
         disk.power_failure_with(now, losses);
         disk.set_file_system(self.origin.file_system);
         disk
+    }
+}
+
+fn repeat(calls: &[LoggedCall], disk: &mut SimulatedDisk) {
+    for call in calls {
+        (call.repeat)(disk);
     }
 }
 
@@ -262,7 +272,7 @@ impl Subject for Recording {
         let step = &self.steps()[step];
         assert!(!matches!(step.kind, DiskStepKind::Acknowledge(_)), "only a disk call has a place");
         kernel::place_of_call(step.call, || {
-            drop(self.origin.execute(self.checkpoints[0].clone(), &|| false))
+            drop(self.origin.execute(self.checkpoints[0].clone(), &|| false));
         })
     }
 }

@@ -150,16 +150,16 @@ impl Evidence<'_> {
         let survivor = survivor.filter(|_| self.missing.is_some());
         let outcome = match (self.lost(), survivor) {
             (None, _) if self.mistake == Mistake::IgnoredError => {
-                "That lost nothing; only the error has done harm".to_owned()
+                ". That lost nothing; only the error has done harm".to_owned()
             }
-            (None, _) => "Nothing was lost, as if the process had been killed".to_owned(),
+            (None, _) => ". Nothing was lost, as if the process had been killed".to_owned(),
             (Some(lost), Some(step)) if step.kind == DiskStepKind::Write => {
-                format!("The last write survived, but {lost}")
+                format!(". The last write survived, but {lost}")
             }
-            (Some(lost), Some(step)) => format!("The {} survived, but {lost}", step.noun()),
-            (Some(lost), None) => format!("After it, {lost}"),
+            (Some(lost), Some(step)) => format!(". The {} survived, but {lost}", step.noun()),
+            (Some(lost), None) => format!(", and {lost}"),
         };
-        vec![format!("{} {deeds}.", self.name), format!("Power failed. {outcome}.")]
+        vec![format!("{} {deeds}.", self.name), format!("Power failed{outcome}.")]
     }
 
     /// The losses as a clause; `None` if there are none.

@@ -109,12 +109,28 @@ pub fn visit(subject: &dyn Subject, options: &CrashOptions<'_>) -> CrashReport {
 }
 
 /// A tested state, and the way to it.
-type Trial = (CrashCase, Tested);
+#[derive(Clone)]
+struct Trial {
+    case: CrashCase,
+    /// The signature of the last step.
+    step: String,
+    tested: Tested,
+}
+
+impl Trial {
+    /// Tests a case whose last power failure is one of this subject.
+    fn of(subject: &dyn Subject, case: CrashCase, options: &CrashOptions<'_>) -> Self {
+        let ChosenCrash { at, loses } = case.last_crash();
+        let step = subject.steps()[..*at].last().map(DiskStep::signature).unwrap_or_default();
+        Self { tested: subject.test(&options.point(*at), loses), step, case }
+    }
+}
 
 /// A state that has failed.
 struct FailedState {
     state: u64,
     case: CrashCase,
+    step: String,
     complaint: Complaint,
 }
 
@@ -153,7 +169,7 @@ impl<'a> Tally<'a> {
     fn visit_points(&mut self, subject: &dyn Subject) {
         let (options, all) = (self.options, order_of_points(subject.steps()));
         let of = all.len() as u64;
-        let tested = self.work(&options.share(all), &|&steps| {
+        let tested = self.work(&options.share(all), |&steps| {
             let case = |crash| CrashCase { crash, ..CrashCase::default() };
             Some((1, test_point(subject, steps, options, &case)?))
         });
@@ -164,7 +180,7 @@ impl<'a> Tally<'a> {
     fn work<T: Sync>(
         &mut self,
         items: &[T],
-        test: &(dyn Fn(&T) -> Option<(u64, Vec<Trial>)> + Sync),
+        test: impl Fn(&T) -> Option<(u64, Vec<Trial>)> + Sync,
     ) -> u64 {
         self.progress.total += items.len() as u64;
         let (mut covered, pool) = (0, self.options.pool);
@@ -173,7 +189,9 @@ impl<'a> Tally<'a> {
         };
         let end = pool.in_order(items.len() as u64, work, |_, (count, trials)| {
             covered += count;
-            trials.into_iter().for_each(|trial| self.add(trial));
+            for trial in trials {
+                self.add(trial);
+            }
             self.progress.done += 1;
             (self.options.watch)(self.progress);
             ControlFlow::Continue(())
@@ -182,7 +200,7 @@ impl<'a> Tally<'a> {
         covered
     }
 
-    fn add(&mut self, (case, Tested { state, verdict }): Trial) {
+    fn add(&mut self, Trial { case, step, tested: Tested { state, verdict } }: Trial) {
         if self.seen.contains_key(&state) {
             return;
         }
@@ -193,7 +211,7 @@ impl<'a> Tally<'a> {
             StateVerdict::Passed => {}
             StateVerdict::Failed(complaint) => {
                 self.progress.failed_states += 1;
-                self.unexplained.push(FailedState { state, case, complaint });
+                self.unexplained.push(FailedState { state, case, step, complaint });
             }
             StateVerdict::Unknown(reason) => self.unknown.get_or_insert((0, reason)).0 += 1,
         }
@@ -231,8 +249,8 @@ fn test_point(
     let point = options.point(steps);
     let last = subject.steps()[..steps].last();
     let test = |loses: Vec<Loss>| {
-        let tested = (!(options.stop)()).then(|| subject.test(&point, &loses))?;
-        Some((case(ChosenCrash { at: steps, loses }), tested))
+        (!(options.stop)())
+            .then(|| Trial::of(subject, case(ChosenCrash { at: steps, loses }), options))
     };
     states(&subject.unsynced(&point), last, options.tears_sectors).into_iter().map(test).collect()
 }

@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use elara_base::node::unsynced::Loss;
+use elara_base::node::unsynced::{LostPart, PendingChange, Unsynced};
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::losses::{loss_clause, loss_clauses};
 use elara_base::words::{count_of, join_list};
 use elara_crash::Commands;
@@ -13,7 +14,7 @@ use elara_crash::subject::{StateVerdict, Subject};
 
 use crate::crash_test::groups::{self, Explained};
 use crate::crash_test::report::{ChosenCrash, Covered, CrashCase, CrashReport};
-use crate::crash_test::{CrashOptions, Tally, test_point};
+use crate::crash_test::{CrashOptions, Tally, Trial, test_point};
 
 /// The number of acknowledgements after an injected error at which power fails, besides the end.
 const ACKNOWLEDGEMENTS_AFTER_ERROR: usize = 2;
@@ -27,10 +28,7 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
     let mut tally = Tally::new(commands.run.clone(), options);
     review(&run, &mut tally.report);
     if commands.check.is_none() {
-        let unsynced = run.unsynced(&run.point(run.steps().len()));
-        // Each of them may be lost alone, which has other effects than the loss of all.
-        let sentence = |loss: &Loss| format!("{}.", loss_clause(&unsynced, loss));
-        tally.report.at_risk = Some(unsynced.all().iter().map(sentence).collect());
+        tally.report.at_risk = Some(at_risk(&run.unsynced(&run.point(run.steps().len()))));
         return Ok(tally.report);
     }
     check_first_state(&run)?;
@@ -76,7 +74,7 @@ pub fn replay_case(
             written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
         }
         if commands.check.is_some() {
-            tally.add((case.clone(), subject.test(&point, &crash.loses)));
+            tally.add(Trial::of(subject, case.clone(), options));
         } else {
             let clauses = loss_clauses(&subject.unsynced(&point), &crash.loses);
             tally.report.at_risk = Some(clauses.into_iter().map(|clause| clause + ".").collect());
@@ -129,6 +127,22 @@ fn review(run: &Recording, report: &mut CrashReport) {
                 .to_owned(),
         );
     }
+}
+
+/// All that could be lost, each by itself. Files that have been removed or replaced are left out.
+fn at_risk(unsynced: &Unsynced) -> Vec<String> {
+    let data = unsynced.files.iter().filter(|it| it.back == 0).map(|it| it.loss(LostPart::Tail(0)));
+    let mut counts: SortedMap<String, (usize, u64)> = SortedMap::new();
+    for (index, loss) in data.chain(unsynced.changes.iter().map(PendingChange::loss)).enumerate() {
+        counts.entry(loss_clause(unsynced, &loss)).or_insert_with(|| (index, 0)).1 += 1;
+    }
+    let mut clauses: Vec<_> = counts.into_iter().collect();
+    clauses.sort_by_key(|(_, (first, _))| *first);
+    let sentence = |(clause, (_, count))| match count {
+        1 => format!("{clause}."),
+        _ => format!("{clause} ({}).", count_of(count, "time")),
+    };
+    clauses.into_iter().map(sentence).collect()
 }
 
 fn check_first_state(run: &Recording) -> Result<(), String> {
@@ -189,10 +203,9 @@ fn explain(run: &Recording, case: &CrashCase, options: &CrashOptions<'_>) -> Opt
         let after =
             run.steps()[..*at].last().map_or_else(|| "started".to_owned(), DiskStep::clause);
         let unsynced = run.unsynced(&run.point(*at));
-        let lost =
-            loss_clauses(&unsynced, loses).first().map(|clause| format!(" After it, {clause}."));
+        let lost = loss_clauses(&unsynced, loses).first().map(|clause| format!(", and {clause}"));
         let first = format!(
-            "The program {after}, and power failed for the first time.{}",
+            "The program {after}. Power failed for the first time{}.",
             lost.unwrap_or_default()
         );
         let finding = &mut explained.diagnosis.finding;
@@ -211,7 +224,7 @@ fn add_places(run: &Recording, group: &mut Explained) {
 /// Visits the crash points of the check, on each state that has passed.
 fn crash_recoveries(run: &Recording, tally: &mut Tally<'_>) {
     let (options, passed) = (tally.options, std::mem::take(&mut tally.passed));
-    let tested = tally.work(&passed, &|first| {
+    let tested = tally.work(&passed, |first| {
         let recovery = (!(options.stop)())
             .then(|| run.of_recovery(&run.point(first.crash.at), &first.crash.loses))?;
         let case = |crash| CrashCase { recovery_crash: Some(crash), ..first.clone() };
@@ -241,7 +254,7 @@ fn inject_errors(run: &Recording, mistakes: &[Mistake], tally: &mut Tally<'_>) {
             .push("No errors were injected, because the check fails without any.".to_owned());
         return;
     }
-    let tested = tally.work(&options.share(errors), &|&error| {
+    let tested = tally.work(&options.share(errors), |&error| {
         let run =
             (!(options.stop)()).then(|| run.with_error(error).expect("that step can fail"))?;
         let later =
@@ -252,10 +265,9 @@ fn inject_errors(run: &Recording, mistakes: &[Mistake], tally: &mut Tally<'_>) {
         for at in points {
             let all = mistakes.is_empty().then(|| run.unsynced(&run.point(at)).all());
             for loses in [Vec::new()].into_iter().chain(all) {
-                let tested = run.test(&run.point(at), &loses);
                 let crash = ChosenCrash { at, loses };
-                trials
-                    .push((CrashCase { error: Some(error), crash, recovery_crash: None }, tested));
+                let case = CrashCase { error: Some(error), crash, recovery_crash: None };
+                trials.push(Trial::of(&run, case, options));
             }
         }
         Some((1, trials))

@@ -1,8 +1,12 @@
 //! Groups the failed states by their mistakes.
 //!
-//! One mistake fails thousands of states, and a diagnosis takes dozens of tests. So failures with the same kinds of losses and the
-//! same complaint form a class, of which only the first, the middle and the last are diagnosed. Each of the others counts for the
-//! diagnosed one before it.
+//! One mistake fails thousands of states, and a diagnosis takes dozens of tests. So failures that probably have the same diagnosis
+//! form a class, of which only the first, the middle and the last are diagnosed. Each of the others counts for the diagnosed one
+//! before it. A failure is in the class of
+//!
+//! 1. one at the same crash point that needs only some of its losses; or else
+//! 2. one at the crash point before, with the same kinds of losses and the same complaint; or else
+//! 3. all others with these kinds of losses and this complaint that begin after the same kind of step.
 
 use std::ops::ControlFlow;
 
@@ -47,29 +51,58 @@ pub(super) fn add_places(subject: &dyn Subject, group: &mut Explained) {
     group.diagnosis = group.diagnosis.clone().with_places(subject);
 }
 
-fn class(FailedState { case, complaint, .. }: &FailedState) -> (Vec<String>, String) {
+/// The kinds of the losses of a state, and of its complaint.
+fn symptoms(FailedState { case, complaint, .. }: &FailedState) -> (Vec<String>, String) {
     let kind = |loss: &Loss| match loss.part {
         LostPart::Change(kind) => format!("{kind:?} {}", masked(&loss.path)),
         LostPart::Tail(_) | LostPart::Bytes(_) => masked(&loss.path),
     };
-    let crash = case.recovery_crash.as_ref().unwrap_or(&case.crash);
-    let mut kinds: Vec<String> = crash.loses.iter().map(kind).collect();
+    let mut kinds: Vec<String> = case.last_crash().loses.iter().map(kind).collect();
     kinds.sort_unstable();
     kinds.dedup();
     (kinds, masked(&complaint.message))
+}
+
+/// The number of steps by which the last power failure of a case follows that of another; `None` if they differ before it.
+fn distance(earlier: &CrashCase, later: &CrashCase) -> Option<usize> {
+    let first = |case: &CrashCase| case.recovery_crash.as_ref().map(|_| case.crash.clone());
+    let is_same_run = earlier.error == later.error && first(earlier) == first(later);
+    later.last_crash().at.checked_sub(earlier.last_crash().at).filter(|_| is_same_run)
+}
+
+/// The classes of failures that are sorted by their positions, and there by the numbers of their losses.
+fn classes(failed: &[FailedState]) -> Vec<Vec<&FailedState>> {
+    let (mut classes, mut class_of): (Vec<Vec<&FailedState>>, Vec<usize>) = Default::default();
+    let (mut by_start, mut latest) = (SortedMap::new(), SortedMap::<_, usize>::new());
+    for (index, state) in failed.iter().enumerate() {
+        let steps_since = |other: &usize| distance(&failed[*other].case, &state.case);
+        let loses = |other: usize| &failed[other].case.last_crash().loses;
+        let here = (0..index).rev().take_while(|other| steps_since(other) == Some(0));
+        let simpler =
+            here.filter(|&other| loses(other).iter().all(|it| loses(index).contains(it))).last();
+        let symptoms = symptoms(state);
+        let continued = latest
+            .insert(symptoms.clone(), index)
+            .filter(|it| matches!(steps_since(it), Some(0 | 1)));
+        let class = match simpler.or(continued) {
+            Some(other) => class_of[other],
+            None => *by_start.entry((symptoms, &state.step)).or_insert_with(|| classes.len()),
+        };
+        classes.resize_with(classes.len().max(class + 1), Vec::new);
+        classes[class].push(state);
+        class_of.push(class);
+    }
+    classes
 }
 
 impl Tally<'_> {
     /// Assigns the states that have failed since the last call to groups.
     pub(super) fn explain(&mut self, explain: &(dyn Fn(&CrashCase) -> Option<Explained> + Sync)) {
         let mut failed = std::mem::take(&mut self.unexplained);
-        failed.sort_by_key(|failed| (failed.case.position(), failed.case.crash.loses.len()));
-        let mut classes: SortedMap<_, Vec<&FailedState>> = SortedMap::new();
-        for state in &failed {
-            classes.entry(class(state)).or_default().push(state);
-        }
+        failed.sort_by_key(|it| (it.case.position(), it.case.last_crash().loses.len()));
+        let classes = classes(&failed);
         let mut parts: Vec<&[&FailedState]> = Vec::new();
-        for members in classes.values() {
+        for members in &classes {
             let (rest, last) = members.split_at(members.len() - 1);
             let (first, middle) = rest.split_at(rest.len() / 2);
             parts.extend([first, middle, last].into_iter().filter(|part| !part.is_empty()));

@@ -220,6 +220,12 @@ impl CrashReport {
 }
 
 impl CrashCase {
+    /// The power failure after which the check runs.
+    #[must_use]
+    pub fn last_crash(&self) -> &ChosenCrash {
+        self.recovery_crash.as_ref().unwrap_or(&self.crash)
+    }
+
     /// The order in which a test meets the cases.
     pub(super) fn position(&self) -> impl Ord + use<> {
         let recovery = self.recovery_crash.as_ref().map(|crash| crash.at);
