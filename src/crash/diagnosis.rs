@@ -126,10 +126,23 @@ struct Failing<'a> {
 }
 
 impl Failing<'_> {
-    /// Takes these losses if the subject fails with them.
+    /// Moves to another state if the subject has this failure there.
+    ///
+    /// One mistake has many symptoms, so the complaint may change. But where the subject fails even without losses, a second
+    /// mistake is at work, and then only the same complaint counts.
+    fn try_state(&mut self, point: CrashPoint, losses: Vec<Loss>) -> bool {
+        let Some(other) = complaint(self.subject, &point, &losses) else { return false };
+        let is_same = self.losses.is_empty()
+            || self.subject.is_same_failure(&self.complaint, &other)
+            || complaint(self.subject, &point, &[]).is_none();
+        if is_same {
+            (self.point, self.losses, self.complaint) = (point, losses, other);
+        }
+        is_same
+    }
+
     fn try_losses(&mut self, losses: Vec<Loss>) -> bool {
-        let complaint = complaint(self.subject, &self.point, &losses);
-        complaint.map(|complaint| (self.losses, self.complaint) = (losses, complaint)).is_some()
+        self.try_state(self.point.clone(), losses)
     }
 
     fn reduce_losses(&mut self) {
@@ -173,9 +186,7 @@ impl Failing<'_> {
         let mut fails_at = |steps: usize| {
             let point = CrashPoint { steps, ..self.point.clone() };
             let losses = translate(&losses, &view, &self.subject.unsynced(&point));
-            let Some(complaint) = complaint(self.subject, &point, &losses) else { return false };
-            (self.point, self.losses, self.complaint) = (point, losses, complaint);
-            true
+            self.try_state(point, losses)
         };
         let (mut failing, mut passing) = (start, None);
         while failing > passing.map_or(0, |passing| passing + 1) {
@@ -190,13 +201,16 @@ impl Failing<'_> {
         failing < start
     }
 
-    /// Moves to the step before, if the subject fails there when all survives. A sync at that place would only swap one failure
-    /// for another: two writes that must happen together are not cured by an order.
+    /// Moves to the step before, if the subject fails there without losses, and only the last step cures that. A sync would
+    /// only swap one failure for another: two writes that must happen together are not cured by an order.
     fn fails_before_without_losses(&mut self) -> bool {
         let steps = self.point.steps.checked_sub(1).filter(|_| !self.losses.is_empty());
         let Some(point) = steps.map(|steps| CrashPoint { steps, ..self.point.clone() }) else {
             return false;
         };
+        if complaint(self.subject, &self.point, &[]).is_some() {
+            return false;
+        }
         let Some(complaint) = complaint(self.subject, &point, &[]) else { return false };
         (self.point, self.losses, self.complaint) = (point, Vec::new(), complaint);
         true
@@ -210,8 +224,12 @@ impl Failing<'_> {
         let is_lost_write = |step: &DiskStep| {
             step.kind == DiskStepKind::Write && step.inode == lost_file.map(|file| file.inode)
         };
+        // A sync that has failed is not missing. After a failed write, one may be.
+        let is_to_blame = |step: &DiskStep| {
+            step.error.is_some() && (missing.is_none() || step.kind != DiskStepKind::Write)
+        };
         let mistake = match steps.last().map(|step| (step, &step.kind)) {
-            _ if steps.iter().any(|step| step.error.is_some()) => Mistake::IgnoredError,
+            _ if steps.iter().any(is_to_blame) => Mistake::IgnoredError,
             _ if missing.is_some() => Mistake::MissingSync,
             Some((_, DiskStepKind::Acknowledge(_))) if self.losses.is_empty() => {
                 Mistake::EarlyAcknowledgement
@@ -273,7 +291,15 @@ impl Failing<'_> {
             let added_sync = Some(AddedSync { after_call, target: target.clone() });
             let point = CrashPoint { added_sync, ..self.point.clone() };
             let losses = translate(&self.losses, view, &self.subject.unsynced(&point));
-            self.subject.test(&point, &losses).verdict == StateVerdict::Passed
+            match self.subject.test(&point, &losses).verdict {
+                StateVerdict::Passed => true,
+                StateVerdict::Unknown(_) => false,
+                // Only a failure that needs no loss may be left.
+                StateVerdict::Failed(left) => {
+                    !self.subject.is_same_failure(&self.complaint, &left)
+                        && complaint(self.subject, &self.point, &[]) == Some(left)
+                }
+            }
         })?;
         Some(ProvedSync { target, path, before: index })
     }

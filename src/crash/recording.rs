@@ -268,6 +268,10 @@ impl Subject for Recording {
         Tested { state, verdict: verdict.clone() }
     }
 
+    fn is_same_failure(&self, one: &Complaint, other: &Complaint) -> bool {
+        one.kind() == other.kind()
+    }
+
     fn place(&self, step: usize) -> Option<String> {
         let step = &self.steps()[step];
         assert!(!matches!(step.kind, DiskStepKind::Acknowledge(_)), "only a disk call has a place");

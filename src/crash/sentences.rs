@@ -62,9 +62,11 @@ impl Evidence<'_> {
     pub fn shown_steps(&self) -> Vec<ShownStep> {
         let (named, count) = (self.named_steps(), self.steps.len());
         let losses = self.view.effective(self.losses);
-        let lost: Vec<usize> = losses.iter().flat_map(|it| self.origins_before(it, count)).collect();
+        let lost: Vec<usize> =
+            losses.iter().flat_map(|it| self.origins_before(it, count)).collect();
         let is_near = |index: &usize| index + LAST_STEPS >= count || lost.contains(index);
-        let mut shown: Vec<usize> = (0..count).rev().filter(is_near).take(SHOWN_STEPS_MAX).collect();
+        let mut shown: Vec<usize> =
+            (0..count).rev().filter(is_near).take(SHOWN_STEPS_MAX).collect();
         shown.extend(named);
         shown.sort_unstable();
         shown.dedup();
@@ -199,7 +201,7 @@ impl Evidence<'_> {
                  it, or it must go to a place that is not in use yet."
                 .to_owned(),
             (Mistake::EarlyAcknowledgement, ..) => {
-                "Broken rule: acknowledge only what is on the disk. This had not even been written.".to_owned()
+                "Broken rule: acknowledge only what is done. The check does not find it even in the cache, so no sync helps.".to_owned()
             }
             (Mistake::NotAtomic, _, Some(step)) => format!(
                 "Broken rule: the state after every step must be recoverable. This one is not until the {}, and no sync helps.",

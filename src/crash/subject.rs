@@ -3,7 +3,7 @@
 use elara_base::node::unsynced::{AddedSync, FileSystem, Loss, Unsynced};
 use serde::{Deserialize, Serialize};
 
-use crate::step::DiskStep;
+use crate::step::{DiskStep, masked};
 
 /// A moment at which power fails, and the disk's rules until then.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,14 @@ pub struct Complaint {
     pub message: String,
     /// The last lines that the check has printed.
     pub output: Vec<String>,
+}
+
+impl Complaint {
+    /// Equal for complaints that differ only in numbers and names.
+    #[must_use]
+    pub fn kind(&self) -> String {
+        masked(&format!("{} {}", self.message, self.output.last().map_or("", String::as_str)))
+    }
 }
 
 /// The result of testing one state.
@@ -60,6 +68,11 @@ pub trait Subject: Sync {
 
     /// Lets power fail at this point with these losses, and tests the recovery.
     fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested;
+
+    /// Whether two complaints are about the same failure. A subject that reports only one kind of failure leaves this as it is.
+    fn is_same_failure(&self, _: &Complaint, _: &Complaint) -> bool {
+        true
+    }
 
     /// The place in the source at which it takes the step with this index, such as `save at src/store.rs:41`. It may be slow.
     fn place(&self, step: usize) -> Option<String>;

@@ -4,7 +4,7 @@
 //! form a class, of which only the first, the middle and the last are diagnosed. Each of the others counts for the diagnosed one
 //! before it. A failure is in the class of
 //!
-//! 1. one at the same crash point that needs only some of its losses; or else
+//! 1. one at the same crash point with the same complaint, which needs only some of its losses; or else
 //! 2. one at the crash point before, with the same kinds of losses and the same complaint; or else
 //! 3. all others with these kinds of losses and this complaint that begin after the same kind of step.
 
@@ -60,7 +60,7 @@ fn symptoms(FailedState { case, complaint, .. }: &FailedState) -> (Vec<String>, 
     let mut kinds: Vec<String> = case.last_crash().loses.iter().map(kind).collect();
     kinds.sort_unstable();
     kinds.dedup();
-    (kinds, masked(&complaint.message))
+    (kinds, complaint.kind())
 }
 
 /// The number of steps by which the last power failure of a case follows that of another; `None` if they differ before it.
@@ -78,8 +78,11 @@ fn classes(failed: &[FailedState]) -> Vec<Vec<&FailedState>> {
         let steps_since = |other: &usize| distance(&failed[*other].case, &state.case);
         let loses = |other: usize| &failed[other].case.last_crash().loses;
         let here = (0..index).rev().take_while(|other| steps_since(other) == Some(0));
-        let simpler =
-            here.filter(|&other| loses(other).iter().all(|it| loses(index).contains(it))).last();
+        let is_simpler = |&other: &usize| {
+            loses(other).iter().all(|it| loses(index).contains(it))
+                && failed[other].complaint.kind() == state.complaint.kind()
+        };
+        let simpler = here.filter(is_simpler).last();
         let symptoms = symptoms(state);
         let continued = latest
             .insert(symptoms.clone(), index)
