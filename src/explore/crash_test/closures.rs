@@ -170,6 +170,7 @@ impl<'a> CrashTest<'a> {
         report.subject = format!("the crash test at {}", self.place);
         for group in &mut report.groups {
             group.replay = replay_command(number, &group.case);
+            group.finding.complaint.output.retain(|line| line != "running 1 test");
         }
         Ok(report)
     }

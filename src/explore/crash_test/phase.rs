@@ -6,7 +6,7 @@
 //!     crash test 2: starts --->      crash test 2, in line 41: executes `check`, and exits
 //! ```
 //!
-//! The harness and the test print too, but only the lines of `run` are acknowledgements. So a process starts with its standard
+//! The harness and the test print too, but only the lines of `run` are acknowledgements. So its process starts with its standard
 //! output sent to `/dev/null`, and gets it back just before the closure.
 
 use std::io::{self, Write};
@@ -16,7 +16,7 @@ use std::{env, process};
 use elara_crash::Commands;
 
 use super::report::CrashReport;
-use crate::testing::command_of_this_test;
+use crate::testing::{command_of_this_test, test_name};
 
 /// The variable that tells a process its closure, the number of its crash test, and the line of that test.
 const PHASE: &str = "ELARA_PHASE";
@@ -48,6 +48,7 @@ pub(super) fn commands(
 ) -> Result<Commands, String> {
     let (program, number, line) = (command_of_this_test(), earlier.len() + 1, place.line());
     let phase = |name: &str| format!("{PHASE}='{name} {number} {line}'");
+    let quiet = if test_name().is_some() { " --quiet" } else { "" };
     let not_reached = "echo 'the test has not come to its crash test again; call it on the thread of the test, and \
                        let nothing before it depend on environment variables' >&2";
     Ok(Commands {
@@ -57,7 +58,8 @@ pub(super) fn commands(
         )),
         // Standard input keeps the real output, because it is a descriptor that safe Rust can name.
         run: format!("{} exec {program} 0>&1 >/dev/null", phase("run")),
-        check: Some(format!("{} exec {program} >/dev/null", phase("check"))),
+        // It runs for each state, and without a redirection it needs no shell.
+        check: Some(format!("{} {program}{quiet}", phase("check"))),
         folder: env::current_dir().map_err(|error| format!("no working directory: {error}"))?,
         environment: (1..).zip(earlier).flat_map(|(number, it)| variables(number, it)).collect(),
         seed,
@@ -129,10 +131,12 @@ impl Request {
     }
 
     fn execute(&self, closures: Closures) -> Option<String> {
-        restore_output(self.phase == "run").expect("a process can duplicate its descriptors");
         match self.phase.as_str() {
             "setup" => (closures.setup)(),
-            "run" => (closures.run)(),
+            "run" => {
+                restore_output().expect("a process can duplicate its descriptors");
+                (closures.run)()
+            }
             _ => {
                 let printed = io::read_to_string(io::stdin()).expect("`run` has printed UTF-8");
                 (closures.check)(&printed.lines().collect::<Vec<_>>())
@@ -154,21 +158,18 @@ fn short_paths(panic: &str) -> String {
     rest.map_or_else(|| panic.to_owned(), |rest| format!("panicked at {rest}"))
 }
 
-/// Gives `run` its standard output. The other closures print to standard error, which a report shows.
+/// Gives `run` its standard output.
 #[cfg(target_os = "linux")]
-fn restore_output(is_run: bool) -> io::Result<()> {
+fn restore_output() -> io::Result<()> {
     use nix::unistd::{dup2_stdin, dup2_stdout};
 
     io::stdout().flush()?;
-    if !is_run {
-        return Ok(dup2_stdout(io::stderr())?);
-    }
     dup2_stdout(io::stdin())?;
     Ok(dup2_stdin(std::fs::File::open("/dev/null")?)?)
 }
 
 #[cfg(not(target_os = "linux"))]
-fn restore_output(_: bool) -> io::Result<()> {
+fn restore_output() -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
