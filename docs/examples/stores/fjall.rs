@@ -7,7 +7,7 @@ struct Store(Keyspace, Database);
 impl KeyValueStore for Store {
     fn open(folder: &std::path::Path) -> StoreResult<Self> {
         let store = Database::builder(folder).open()?;
-        let options = || KeyspaceCreateOptions::default().max_memtable_size(32 << 10);
+        let options = || KeyspaceCreateOptions::default().max_memtable_size(16 << 10);
         Ok(Self(store.keyspace("k", options)?, store))
     }
     fn get(&mut self, key: &[u8]) -> StoreResult<Option<Vec<u8>>> {

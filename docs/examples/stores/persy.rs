@@ -30,9 +30,5 @@ impl KeyValueStore for Store {
 
 #[test]
 fn power_failures() {
-    CrashTest::of_store::<Store>(StoreWorkload {
-        value_bytes_max: 8192,
-        ..StoreWorkload::default()
-    })
-    .expect_ok();
+    CrashTest::of_store::<Store>(StoreWorkload::default()).expect_ok();
 }

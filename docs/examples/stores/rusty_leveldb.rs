@@ -6,7 +6,7 @@ struct Store(DB);
 
 impl KeyValueStore for Store {
     fn open(folder: &std::path::Path) -> StoreResult<Self> {
-        Ok(Self(DB::open(folder, Options { write_buffer_size: 32 << 10, ..Options::default() })?))
+        Ok(Self(DB::open(folder, Options { write_buffer_size: 16 << 10, ..Options::default() })?))
     }
     fn get(&mut self, key: &[u8]) -> StoreResult<Option<Vec<u8>>> {
         Ok(self.0.get(key).map(|value| value.to_vec()))

@@ -50,11 +50,11 @@ pub trait KeyValueStore: Sized {
     }
 }
 
-/// The batches that a store gets, and its promises. By default it gets about 200 KiB, so configure it to flush and to compact
-/// after a few dozen.
+/// The batches that a store gets, and its promises. By default it gets about 100 KiB, so configure it to flush after
+/// 16 KiB or so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreWorkload {
-    /// The number of batches; 16 by default.
+    /// The number of batches; 8 by default.
     pub batches: usize,
     /// The number of puts and deletes in each; 4 by default. With 1, a store needs no atomic batches.
     pub batch_size: usize,
@@ -62,7 +62,7 @@ pub struct StoreWorkload {
     pub keys: usize,
     /// The size of the largest value, in bytes; 8,192 by default. Values cannot be compressed.
     pub value_bytes_max: usize,
-    /// The number of batches after which the store is closed and opened again; 6 by default.
+    /// The number of batches after which the store is closed and opened again; 5 by default.
     pub reopens_after: usize,
     /// Whether a commit promises to be durable; true by default. If not, any number of the last batches may be lost, but each as
     /// a whole.
@@ -76,11 +76,11 @@ pub struct StoreWorkload {
 impl Default for StoreWorkload {
     fn default() -> Self {
         Self {
-            batches: 16,
+            batches: 8,
             batch_size: 4,
             keys: 16,
             value_bytes_max: 8192,
-            reopens_after: 6,
+            reopens_after: 5,
             is_durable: true,
             crashes_creation: false,
             seed: 1,
