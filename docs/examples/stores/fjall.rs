@@ -29,5 +29,6 @@ impl KeyValueStore for Store {
 
 #[test]
 fn power_failures() {
-    CrashTest::of_store::<Store>(StoreWorkload::default()).expect_ok();
+    let workload = StoreWorkload { batches: 4, reopens_after: 3, ..Default::default() };
+    CrashTest::of_store::<Store>(workload).expect_ok();
 }

@@ -30,5 +30,6 @@ impl KeyValueStore for Store {
 
 #[test]
 fn power_failures() {
-    CrashTest::of_store::<Store>(StoreWorkload::default()).expect_ok();
+    let workload = StoreWorkload { batches: 4, reopens_after: 2, ..Default::default() };
+    CrashTest::of_store::<Store>(workload).expect_ok();
 }

@@ -1,4 +1,4 @@
-//! pickledb: it dumps all keys after each change, "in a crash-safe manner". It does not promise that a change is durable.
+//! pickledb: it dumps all keys after each change, "in a crash-safe manner". Durability is not demanded here.
 use elara::crash_test::*;
 use pickledb::{PickleDb, PickleDbDumpPolicy::AutoDump};
 
@@ -7,11 +7,8 @@ struct Store(PickleDb);
 impl KeyValueStore for Store {
     fn open(folder: &std::path::Path) -> StoreResult<Self> {
         let path = folder.join("data");
-        Ok(Self(if path.exists() {
-            PickleDb::load_json(path, AutoDump)?
-        } else {
-            PickleDb::new_json(path, AutoDump)
-        }))
+        let create = || PickleDb::new_json(&path, AutoDump);
+        Ok(Self(if path.exists() { PickleDb::load_json(&path, AutoDump)? } else { create() }))
     }
     fn get(&mut self, key: &[u8]) -> StoreResult<Option<Vec<u8>>> {
         Ok(self.0.get(str::from_utf8(key)?))
@@ -35,11 +32,6 @@ impl KeyValueStore for Store {
 
 #[test]
 fn power_failures() {
-    CrashTest::of_store::<Store>(StoreWorkload {
-        batch_size: 1,
-        value_bytes_max: 512,
-        is_durable: false,
-        ..StoreWorkload::default()
-    })
-    .expect_ok();
+    let sizes = StoreWorkload { batches: 3, batch_size: 1, ..Default::default() };
+    CrashTest::of_store::<Store>(StoreWorkload { is_durable: false, ..sizes }).expect_ok();
 }

@@ -7,7 +7,7 @@ struct Store(Tree, tokio::runtime::Runtime);
 impl KeyValueStore for Store {
     fn open(folder: &std::path::Path) -> StoreResult<Self> {
         let runtime = tokio::runtime::Runtime::new()?;
-        let builder = TreeBuilder::new().with_path(folder.into()).with_max_memtable_size(40 << 10);
+        let builder = TreeBuilder::new().with_path(folder.into()).with_max_memtable_size(32 << 10);
         Ok(Self(runtime.block_on(async { builder.build() })?, runtime))
     }
     fn get(&mut self, key: &[u8]) -> StoreResult<Option<Vec<u8>>> {
@@ -37,5 +37,6 @@ impl KeyValueStore for Store {
 
 #[test]
 fn power_failures() {
-    CrashTest::of_store::<Store>(StoreWorkload::default()).expect_ok();
+    let workload = StoreWorkload { batches: 3, ..Default::default() };
+    CrashTest::of_store::<Store>(workload).expect_ok();
 }
