@@ -2,7 +2,7 @@
 use std::{fs, io::Write};
 
 use atomic_write_file::AtomicWriteFile;
-use elara::crash_test::{CrashTest, StoreResult};
+use elara::crash_test::{CrashTest, FileSystem, StoreResult};
 
 fn replace(content: &[u8]) -> StoreResult<()> {
     let mut file = AtomicWriteFile::open("file")?;
@@ -10,7 +10,8 @@ fn replace(content: &[u8]) -> StoreResult<()> {
     Ok(file.commit()?)
 }
 
-fn crash_test() -> CrashTest<'static> {
+#[test]
+fn power_failures() {
     let run = || (1..=3).try_for_each(|n| replace(&[n; 10_000]).map(|()| println!("wrote {n}")));
     let check = |acknowledged: &[&str]| {
         let content = fs::read("file").expect("the file exists");
@@ -18,10 +19,9 @@ fn crash_test() -> CrashTest<'static> {
         assert!((0..=3).any(is_version), "the file is damaged");
         assert!((acknowledged.len()..=3).any(is_version), "an acknowledged write is lost");
     };
-    CrashTest::new(run, check).setup(|| fs::write("file", [0; 10_000]))
-}
-
-#[test]
-fn power_failures() {
-    crash_test().expect_ok();
+    CrashTest::new(run, check)
+        .setup(|| fs::write("file", [0; 10_000]))
+        .file_system(FileSystem::Posix)
+        .inject_errors()
+        .expect_ok();
 }

@@ -2,13 +2,14 @@
 use std::{fs, io::Write};
 
 use atomicwrites::{AllowOverwrite, AtomicFile};
-use elara::crash_test::{CrashTest, StoreResult};
+use elara::crash_test::{CrashTest, FileSystem, StoreResult};
 
 fn replace(content: &[u8]) -> StoreResult<()> {
     Ok(AtomicFile::new("file", AllowOverwrite).write(|file| file.write_all(content))?)
 }
 
-fn crash_test() -> CrashTest<'static> {
+#[test]
+fn power_failures() {
     let run = || (1..=3).try_for_each(|n| replace(&[n; 10_000]).map(|()| println!("wrote {n}")));
     let check = |acknowledged: &[&str]| {
         let content = fs::read("file").expect("the file exists");
@@ -16,10 +17,9 @@ fn crash_test() -> CrashTest<'static> {
         assert!((0..=3).any(is_version), "the file is damaged");
         assert!((acknowledged.len()..=3).any(is_version), "an acknowledged write is lost");
     };
-    CrashTest::new(run, check).setup(|| fs::write("file", [0; 10_000]))
-}
-
-#[test]
-fn power_failures() {
-    crash_test().expect_ok();
+    CrashTest::new(run, check)
+        .setup(|| fs::write("file", [0; 10_000]))
+        .file_system(FileSystem::Posix)
+        .inject_errors()
+        .expect_ok();
 }

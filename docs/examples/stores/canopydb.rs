@@ -29,5 +29,14 @@ impl KeyValueStore for Store {
 #[test]
 fn power_failures() {
     let workload = StoreWorkload { batches: 4, reopens_after: 2, ..Default::default() };
+    CrashTest::of_store::<Store>(workload)
+        .file_system(FileSystem::Posix)
+        .inject_errors()
+        .expect_ok();
+}
+
+#[test]
+fn power_failures_during_the_creation() {
+    let workload = StoreWorkload { batches: 1, crashes_creation: true, ..Default::default() };
     CrashTest::of_store::<Store>(workload).expect_ok();
 }

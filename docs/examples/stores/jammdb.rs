@@ -1,6 +1,5 @@
 //! jammdb: every commit is durable.
 use elara::crash_test::*;
-
 struct Store(jammdb::DB);
 
 impl KeyValueStore for Store {
@@ -25,6 +24,7 @@ impl KeyValueStore for Store {
 }
 
 #[test]
+#[should_panic(expected = "Missing: a sync of test-store/data before")]
 fn power_failures() {
     CrashTest::of_store::<Store>(StoreWorkload::default()).expect_ok();
 }

@@ -27,6 +27,7 @@ impl KeyValueStore for Store {
 }
 
 #[test]
+#[should_panic(expected = "No entries found in an existing transaction log")]
 fn power_failures() {
     let workload = StoreWorkload { batches: 4, reopens_after: 2, ..Default::default() };
     CrashTest::of_store::<Store>(workload).expect_ok();

@@ -39,6 +39,7 @@ fn check(acknowledged: &[&str]) -> io::Result<()> {
 }
 
 #[test]
+#[should_panic(expected = "crc check failed")]
 fn power_failures() {
     CrashTest::new(run, check)
         .setup(|| WriteAheadLog::recover("log", LogVoid)?.shutdown())

@@ -31,6 +31,7 @@ impl KeyValueStore for Store {
 }
 
 #[test]
+#[should_panic(expected = "before that rename")]
 fn power_failures() {
     let sizes = StoreWorkload { batches: 3, batch_size: 1, ..Default::default() };
     CrashTest::of_store::<Store>(StoreWorkload { is_durable: false, ..sizes }).expect_ok();

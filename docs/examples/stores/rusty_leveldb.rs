@@ -1,7 +1,6 @@
 //! rusty-leveldb: `write` with `sync`, and a write buffer that is small enough to be flushed.
 use elara::crash_test::*;
 use rusty_leveldb::{DB, LdbIterator, Options, WriteBatch};
-
 struct Store(DB);
 
 impl KeyValueStore for Store {
@@ -24,6 +23,7 @@ impl KeyValueStore for Store {
 }
 
 #[test]
+#[should_panic(expected = "Missing: a sync of test-store/000003.log before")]
 fn power_failures() {
     let workload = StoreWorkload { batches: 2, ..Default::default() };
     CrashTest::of_store::<Store>(workload).expect_ok();

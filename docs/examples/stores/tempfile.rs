@@ -11,7 +11,9 @@ fn replace(content: &[u8]) -> StoreResult<()> {
     Ok(())
 }
 
-fn crash_test() -> CrashTest<'static> {
+#[test]
+#[should_panic(expected = "before that rename")]
+fn power_failures() {
     let run = || (1..=3).try_for_each(|n| replace(&[n; 10_000]).map(|()| println!("wrote {n}")));
     let check = |acknowledged: &[&str]| {
         let content = fs::read("file").expect("the file exists");
@@ -19,10 +21,5 @@ fn crash_test() -> CrashTest<'static> {
         assert!((0..=3).any(is_version), "the file is damaged");
         assert!((acknowledged.len()..=3).any(is_version), "an acknowledged write is lost");
     };
-    CrashTest::new(run, check).setup(|| fs::write("file", [0; 10_000]))
-}
-
-#[test]
-fn power_failures() {
-    crash_test().expect_ok();
+    CrashTest::new(run, check).setup(|| fs::write("file", [0; 10_000])).expect_ok();
 }
