@@ -1,8 +1,8 @@
 //! Holds the disk's model `ext4` to real ext4: each state that ext4 leaves must be one that the model can leave.
 //!
 //! `ext4/real.py` performs sequences of operations on a loop device, and cuts the file system off from it. That needs root. So
-//! `ext4/recorded.txt` keeps the states of one such run, against which the model is checked everywhere. `ELARA_WRITE_EXT4=1` makes
-//! the test on real ext4 write that file.
+//! `ext4/recorded.txt` keeps the states of one such run, against which the model is checked everywhere. `ELARA_WRITE_EXT4=1`
+//! makes the test on real ext4 write that file.
 
 mod model;
 mod operations;
