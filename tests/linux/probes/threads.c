@@ -211,6 +211,8 @@ static void probe_timer_overrun(void) {
     siginfo_t information;
     MUST(sigwaitinfo(&set, &information));
     say_whether("it counts the others", information.si_overrun > 10 && timer_getoverrun(timer) > 10);
+    // Under elara the probe lives on after its end, and the timer would expire a million times.
+    MUST(timer_delete(timer));
 }
 
 // Even a poll that does not wait takes a signal that its mask lets in. ppoll(2)
