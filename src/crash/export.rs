@@ -165,7 +165,7 @@ impl Writer<'_> {
             }
             Some(it) if it.kind() != REGULAR_FILE => self.exported.omitted.push(to.to_owned()),
             _ if self.files.contains_key(&metadata.inode) => {
-                fs::hard_link(&self.files[&metadata.inode], to)?
+                fs::hard_link(&self.files[&metadata.inode], to)?;
             }
             _ => {
                 let mut file = File::create_new(to)?;

@@ -108,7 +108,7 @@ pub struct Kernel {
     busy_calls: u64,
     busy_output: usize,
     notes_calls: bool,
-    is_command: bool,
+    kind: LaunchKind,
     watched_call: Option<Rc<WatchedCall>>,
 }
 
@@ -167,7 +167,7 @@ impl Kernel {
             busy_calls: 0,
             busy_output: 0,
             notes_calls: launch.notes_calls,
-            is_command: launch.kind != LaunchKind::Node,
+            kind: launch.kind.clone(),
             watched_call: launch.watched_call.clone(),
         };
         kernel.add_thread(Thread::new(pid, pid, tracee));
@@ -255,7 +255,7 @@ impl Kernel {
     fn may_go_on(&self, machine: &Machine<'_>) -> bool {
         self.end.is_none()
             && !self.must_end_step
-            && !(self.is_command && self.streams.has_output())
+            && (self.kind == LaunchKind::Node || !self.streams.has_output())
             && self.clock.now().since(machine.now()) <= LEAD_MAX
     }
 

@@ -135,14 +135,15 @@ pub fn check(command: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The words of a command without their quotes, up to the first one that a shell would expand or interpret; and whether that is all.
+/// The words of a command without their quotes, up to the first one that a shell would expand or interpret. Also whether that is
+/// the whole command.
 fn plain_words(command: &str) -> (Vec<String>, bool) {
     let (mut words, mut word, mut open_quote) = (Vec::new(), None::<String>, None);
     for character in command.chars().chain([' ']) {
         match (open_quote, character) {
             (Some(quote), _) if quote == character => open_quote = None,
             (None, '\'' | '"') => {
-                (open_quote, word) = (Some(character), word.or(Some(String::new())))
+                (open_quote, word) = (Some(character), word.or(Some(String::new())));
             }
             (None, ' ' | '\t') => words.extend(word.take()),
             (None | Some('"'), '$' | '`' | '\\') => return (words, false),
