@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant as WallClock;
 
 use elara_base::primitives::time::nanos;
+use elara_explore::diagnosis::{DiagnosisEffort, add_diagnosis};
 use elara_report::page::RunPage;
 use elara_report::scene::Scene;
 use elara_report::{Exit, history, page};
@@ -15,6 +16,7 @@ use elara_run::report::{RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
 use elara_run::{repeat, resolve_swarm, run_until};
 use elara_scenario::Scenario;
+use elara_simulation::world::fault::Fault;
 use elara_story::Story;
 use serde::Serialize;
 
@@ -334,8 +336,23 @@ fn build_story(
         let (replay, wall_ns) = (std::mem::take(&mut report.replay), report.wall_ns);
         *report = RunReport { wall_ns, replay, ..traced };
     }
-    let first = Story::of_first(&job.scenario, report);
-    Ok(first.or_else(|| Story::of_excused(&job.scenario, report)))
+    let Some(mut story) = Story::of_first(&job.scenario, report) else {
+        return Ok(Story::of_excused(&job.scenario, report));
+    };
+    // Losses are listed in the records of `shrink` and `crash-test`, which are short.
+    let is_reduced =
+        job.scenario.faults.iter().any(
+            |it| matches!(&it.fault, Fault::PowerFailure(failure) if !failure.loses.is_empty()),
+        );
+    let effort = if is_reduced { DiagnosisEffort::Whole } else { DiagnosisEffort::Brief };
+    add_diagnosis(
+        job.system,
+        &job.scenario,
+        report,
+        &mut story,
+        (effort, &interrupt::is_interrupted),
+    );
+    Ok(Some(story))
 }
 
 fn write_files(

@@ -13,6 +13,7 @@ use elara_explore::pool::Pool;
 use elara_explore::shrink::{OtherProgram, ShrinkOptions, Shrunk, shrink as shrink_failure};
 use elara_report::Exit;
 use elara_report::page::RunPage;
+use elara_report::scene::Scene;
 use elara_report::shrink::{SavedRecord, json, text};
 use elara_report::text::Detail;
 use elara_run::options::RunOptions;
@@ -44,7 +45,7 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
     let path_text = file.display().to_string();
     let replay = program.replay_command(&path_text);
     if let Some(page) = &arguments.report {
-        write_failure_page(system, &shrunk.scenario, &replay, page)?;
+        write_failure_page(system, &shrunk, &replay, page)?;
     }
     let saved = SavedRecord { file: path_text, replay, wall_ns: nanos(elapsed) };
     let detail = if arguments.quiet { Detail::Quiet } else { Detail::Normal };
@@ -58,7 +59,7 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
 /// Runs the shorter failure again, with its trace, and writes its page.
 fn write_failure_page(
     system: &dyn System,
-    scenario: &Scenario,
+    Shrunk { scenario, story, .. }: &Shrunk,
     replay: &str,
     page: &Path,
 ) -> Result<(), Failure> {
@@ -66,7 +67,8 @@ fn write_failure_page(
     let report = run_on(system, scenario, &options)
         .map_err(|error| Failure::cannot_run(&scenario.name, &error))?;
     let run = &RunReport { replay: replay.to_owned(), ..report };
-    let (scene, scenario) = (&scene(scenario, run), &scenario.to_json());
+    let scene = &Scene { diagnosis: story.diagnosis.clone(), ..scene(scenario, run) };
+    let scenario = &scenario.to_json();
     write_page(page, &RunPage { run, scene, scenario })
 }
 

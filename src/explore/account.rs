@@ -10,6 +10,7 @@ use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_story::Story;
 
+use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
 use crate::failure::{first_broken, violations_by_harm};
 
 /// The problem of a run that was expected to have a violation.
@@ -24,6 +25,8 @@ pub struct Account {
     pub first_broken: Option<String>,
     /// The sentences of the story, then the other checkers that found violations, and why the run was stopped, if it was.
     pub story: Vec<String>,
+    /// Those among them that name the loss which the violation needs, and the missing sync.
+    pub diagnosis: Vec<String>,
 }
 
 impl Account {
@@ -32,7 +35,11 @@ impl Account {
     #[must_use]
     pub fn repeating(system: &dyn System, scenario: &Scenario, run: &RunReport) -> Self {
         let Some(traced) = traced(system, scenario, run) else { return Self::of(run, None) };
-        Self::of(&traced, Story::of_first(scenario, &traced).as_ref())
+        let mut story = Story::of_first(scenario, &traced);
+        if let Some(story) = &mut story {
+            add_diagnosis(system, scenario, &traced, story, (DiagnosisEffort::Brief, &|| false));
+        }
+        Self::of(&traced, story.as_ref())
     }
 
     /// The account of a run with its trace and its story. Without a story, it has the checkers' own words.
@@ -41,7 +48,7 @@ impl Account {
         let violations = violations_by_harm(run);
         let Some((worst, first)) = violations.first().zip(first_broken(run)) else {
             let story = vec![NOT_FOUND.to_owned()];
-            return Self { message: NOT_FOUND.to_owned(), first_broken: None, story };
+            return Self { message: NOT_FOUND.to_owned(), story, ..Self::default() };
         };
         let words = |violation: &ViolationReport| match story {
             Some(_) => run.words().resolve(&violation.found.message),
@@ -58,7 +65,8 @@ impl Account {
         lines.extend(run.stopped.as_ref().map(|stop| format!("Note: {stop}.")));
         let first_broken =
             (first.checker != *checker).then(|| format!("{}: {}", first.checker, words(first)));
-        Self { message, first_broken, story: lines }
+        let diagnosis = story.map(|story| story.diagnosis.clone()).unwrap_or_default();
+        Self { message, first_broken, story: lines, diagnosis }
     }
 }
 

@@ -49,14 +49,25 @@ pub struct CauseReport {
     pub first_broken: Option<String>,
     /// The story of the example, one sentence each.
     pub story: Vec<String>,
+    /// Those among them that name the loss which the violation needs, and the missing sync.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub diagnosis: Vec<String>,
 }
 
 impl CauseReport {
     /// The cause of this many runs, with an example and its account.
     #[must_use]
     pub fn new(runs: u64, example: Failure, account: Account) -> Self {
-        let Account { message, first_broken, story } = account;
-        Self { cause: example.cause.clone(), runs, example, message, first_broken, story }
+        let Account { message, first_broken, story, diagnosis } = account;
+        Self {
+            cause: example.cause.clone(),
+            runs,
+            example,
+            message,
+            first_broken,
+            story,
+            diagnosis,
+        }
     }
 
     /// The violation of the example, and its checker.

@@ -11,6 +11,7 @@ mod commands;
 mod groups;
 mod phase;
 pub mod report;
+pub mod scenario;
 mod store;
 
 use std::ops::ControlFlow;

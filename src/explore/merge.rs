@@ -41,9 +41,10 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
     for cause in reports.iter().flat_map(|shard| &shard.report.causes) {
         causes.add(cause.runs, &cause.example, || cause.clone());
     }
-    merged.causes = causes.into_reports(|CauseReport { message, first_broken, story, .. }| {
-        Account { message, first_broken, story }
-    });
+    merged.causes =
+        causes.into_reports(|CauseReport { message, first_broken, story, diagnosis, .. }| {
+            Account { message, first_broken, story, diagnosis }
+        });
     Ok(merged)
 }
 

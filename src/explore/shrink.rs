@@ -10,7 +10,7 @@
 //!        ^                                                                            |
 //!        +------------------------- until nothing changes any more -------------------+
 //!                                                     |
-//!                    fix lost messages and targets, round times, remove faults and operations once more -> record, story
+//!       fix lost data, lost messages and targets, round times, remove faults and operations once more -> record, story
 //! ```
 //!
 //! All simplifications work the same way: make a simpler candidate, run it, and keep it if the same checker finds a violation
@@ -26,20 +26,22 @@
 //! *Test-Case Reduction via Test-Case Generation*, for repeating all passes until nothing changes.
 
 mod error;
-mod explicit;
+pub(crate) mod explicit;
 mod lists;
-mod minimize;
+pub(crate) mod minimize;
 mod node_removal;
 mod operations;
 mod runner;
 mod simplify;
-mod times;
+mod size;
+pub(crate) mod times;
 pub mod explained;
 
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
 use elara_checkers::registry;
+use elara_crash::finding::CrashFinding;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, StopCause};
 use elara_run::systems::System;
@@ -48,7 +50,9 @@ use elara_scenario::Scenario;
 use elara_scenario::expectations::{Checks, Expectation, RecordedFailure};
 use elara_story::Story;
 pub use error::ShrinkError;
+pub use size::Size;
 
+use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
 use crate::failure::{file_name, violations_by_harm};
 use crate::pool::Pool;
 use crate::shrink::explained::{ExplainedRun, explain};
@@ -110,38 +114,6 @@ pub struct ShrinkProgress {
     pub size: Size,
 }
 
-/// The size of a run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Size {
-    /// The number of faults in the schedule.
-    pub faults: usize,
-    /// The number of operations in the script; without a script, those that clients invoked before the audit.
-    pub operations: usize,
-    /// The number of clients.
-    pub clients: u32,
-    /// The number of nodes.
-    pub nodes: usize,
-    /// The virtual time of the run, in nanoseconds.
-    pub virtual_ns: u64,
-    /// The number of events.
-    pub events: u64,
-}
-
-impl Size {
-    fn of(scenario: &Scenario, run: &RunReport) -> Self {
-        // A client may retry an operation many times, but the script has it once.
-        let script = scenario.workload.script.as_ref();
-        Self {
-            faults: scenario.faults.len(),
-            operations: script.map_or_else(|| run.invoked().count(), Vec::len),
-            clients: lists::client_count(scenario),
-            nodes: scenario.cluster.size(),
-            virtual_ns: run.virtual_ns,
-            events: run.events,
-        }
-    }
-}
-
 /// A shrunk failure.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
@@ -151,6 +123,8 @@ pub struct Shrunk {
     pub report: RunReport,
     /// The story of the run.
     pub story: Story,
+    /// The mistake behind the loss of data that the violation needs, if it needs one. The story has its sentences.
+    pub finding: Option<CrashFinding>,
     /// The seed of the original run. The shrunk run may have another.
     pub seed: u64,
     /// The checker that found the violation.
@@ -229,7 +203,7 @@ pub fn shrink(
 }
 
 /// Removes the parts of a scenario that only sweeps and paired runs need.
-fn for_single_run(scenario: &Scenario) -> Scenario {
+pub(crate) fn for_single_run(scenario: &Scenario) -> Scenario {
     Scenario {
         // The random faults are drawn already.
         calm: Duration::ZERO,
@@ -266,6 +240,10 @@ fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     times::remove_idle_time(shrinker);
     operations::remove_unneeded(shrinker);
     run_rounds(shrinker);
+    // Losses name files, whose numbers may change with each operation that is removed. So they stay random until now.
+    if explicit::fix_losses(shrinker) {
+        run_rounds(shrinker);
+    }
     if explicit::fix_message_fates(shrinker, system) {
         run_rounds(shrinker);
     }
@@ -273,6 +251,7 @@ fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     simplify::normalize(shrinker);
     times::round(shrinker);
     while lists::remove_faults(shrinker) | operations::remove_unneeded(shrinker) {}
+    explicit::fix_losses(shrinker);
 }
 
 /// Repeats all passes until none finds a simpler scenario. The last rounds try several seeds.
@@ -412,8 +391,10 @@ impl Shrinker<'_> {
         let complete = !self.runner.must_stop();
         let checker = self.runner.checker().to_owned();
         let mut scenario = self.best.scenario.clone();
-        let ExplainedRun { report, story } = explain(system, &scenario, &checker)?;
-        scenario.about = story.summary().join(" ");
+        let ExplainedRun { report, mut story } = explain(system, &scenario, &checker)?;
+        let effort = (DiagnosisEffort::Whole, self.options.stop);
+        let finding = add_diagnosis(system, &scenario, &report, &mut story, effort);
+        scenario.about = [story.summary(), story.diagnosis.clone()].concat().join(" ");
         scenario.failure = Some(RecordedFailure {
             checker: checker.clone(),
             digest: report.digest.clone(),
@@ -423,6 +404,18 @@ impl Shrinker<'_> {
         let after = Size::of(&scenario, &report);
         let also = violated.iter().filter(|name| **name != checker).cloned().collect();
         let runs = self.runner.runs();
-        Ok(Shrunk { scenario, report, story, seed, checker, also, before, after, runs, complete })
+        Ok(Shrunk {
+            scenario,
+            report,
+            story,
+            finding,
+            seed,
+            checker,
+            also,
+            before,
+            after,
+            runs,
+            complete,
+        })
     }
 }

@@ -164,7 +164,7 @@ fn sweep_cases(sweep: &SweepReport, xml: &mut String) {
             problem((tag, "sweep"), &message, &message, xml);
         }
     }
-    for CauseReport { cause, runs, example, message, first_broken, story } in &sweep.causes {
+    for CauseReport { cause, runs, example, message, first_broken, story, .. } in &sweep.causes {
         *xml += &format!("{}>\n", head(cause));
         let rule = first_broken.as_ref().map(|rule| format!("\nfirst broken rule: {rule}"));
         let (story, rule) = (story.join("\n"), rule.unwrap_or_default());

@@ -99,6 +99,7 @@ pub fn sweep() -> SweepReport {
         message: "c0's write of <7> is lost".into(),
         first_broken: Some("election-safety: e1 and w1 both lead generation 2".into()),
         story: vec!["Violation: c0's write of <7> is lost (durability).".into()],
+        diagnosis: Vec::new(),
     };
     let held = CheckerRuns { held: 80, ..CheckerRuns::default() };
     let failed = CheckerRuns { held: 77, failed: 2, ..CheckerRuns::default() };

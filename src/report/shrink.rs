@@ -111,6 +111,7 @@ pub fn json(shrunk: &Shrunk, saved: &SavedRecord) -> String {
         "complete": shrunk.complete,
         "digest": shrunk.report.digest,
         "story": shrunk.story.lines(),
+        "finding": shrunk.finding,
         "file": saved.file,
         "wall-ns": saved.wall_ns,
         "replay": saved.replay,
@@ -165,6 +166,7 @@ mod tests {
                 }],
                 ..Story::default()
             },
+            finding: None,
             seed: 57,
             checker: "durability".into(),
             also: vec!["linearizability".into()],

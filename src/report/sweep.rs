@@ -159,6 +159,9 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         if let Some(rule) = first_broken {
             indented(&format!("first broken rule: {rule}"), page);
         }
+        if !group.diagnosis.is_empty() {
+            indented(&group.diagnosis.join(" "), page);
+        }
         if let Some(stop) = &example.stopped {
             indented(&stop.to_string(), page);
         }

@@ -11,6 +11,7 @@ use elara_scenario::Scenario;
 use elara_simulation::client::script::{ScriptedOperation, script_from_trace};
 use elara_simulation::world::network::fates::fates_from_trace;
 
+use crate::losses;
 use crate::shrink::lists::{self, client_count};
 use crate::shrink::simplify::constant;
 use crate::shrink::{ScenarioEdit, Shrinker, edit};
@@ -43,7 +44,7 @@ pub(super) fn fix_faults_and_operations(shrinker: &mut Shrinker<'_>) {
 }
 
 /// Gives each fault a fixed random stream, so that its draws stay the same when other faults are removed.
-fn fix_stream_ids(scenario: &mut Scenario) {
+pub(crate) fn fix_stream_ids(scenario: &mut Scenario) {
     for (index, fault) in scenario.faults.iter_mut().enumerate() {
         fault.stream_id.get_or_insert(index as u64);
     }
@@ -79,6 +80,21 @@ pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System
         shrinker.best = random;
     }
     is_short
+}
+
+/// Lists the losses of all power failures, and keeps only those that the failure needs. Returns whether the scenario changed.
+pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
+    let before = shrinker.best().clone();
+    if shrinker.report().overview.power_losses.is_empty() {
+        return false;
+    }
+    let lost = losses::of_run(&before, shrinker.report());
+    losses::reduce(lost, &mut |listed| {
+        let candidate = losses::with_only(&before, listed);
+        candidate == *shrinker.best()
+            || shrinker.apply_all(vec![edit(move |it| it.clone_from(&candidate))])
+    });
+    *shrinker.best() != before
 }
 
 /// Replaces roles, random shapes and triggers by the actual nodes and times, or only by the nodes if the failure needs the

@@ -400,5 +400,10 @@ pub(super) fn normalize(shrinker: &mut Shrinker<'_>) {
         edit(|it| it.faults.sort_by_key(|fault| fault.at)),
         edit(|it| it.faults.iter_mut().for_each(|fault| fault.stream_id = None)),
         edit(|it| it.seed = 1),
+        // Listed losses need no odds.
+        edit(|it| {
+            let DiskOptions { survival, tearing, .. } = DiskOptions::of(it.disk.file_system);
+            it.disk = DiskOptions { survival, tearing, ..it.disk };
+        }),
     ]);
 }

@@ -52,11 +52,7 @@ fn ending_at(scenario: &Scenario, duration: Duration, quiet: Duration) -> Option
         return None;
     }
     let mut shorter = scenario.clone();
-    (shorter.duration, shorter.quiet) = (duration, quiet);
-    shorter.faults.retain(|fault| fault.at <= Instant::ZERO + duration);
-    if let Some(script) = &mut shorter.workload.script {
-        script.retain(|entry| entry.at < end);
-    }
+    end_at(&mut shorter, duration, quiet);
     if let Some(watch) = &mut shorter.watch {
         watch.to = watch.to.min(end);
         if watch.from >= watch.to {
@@ -64,6 +60,15 @@ fn ending_at(scenario: &Scenario, duration: Duration, quiet: Duration) -> Option
         }
     }
     Some(shorter)
+}
+
+/// Sets the length of a scenario, and removes the faults and the operations that come later.
+pub(crate) fn end_at(scenario: &mut Scenario, duration: Duration, quiet: Duration) {
+    (scenario.duration, scenario.quiet) = (duration, quiet);
+    scenario.faults.retain(|fault| fault.at <= Instant::ZERO + duration);
+    if let Some(script) = &mut scenario.workload.script {
+        script.retain(|entry| entry.at < Instant::ZERO + duration + quiet);
+    }
 }
 
 /// Removes the beginning: the last events before the violation often suffice.

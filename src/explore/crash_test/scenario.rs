@@ -1,0 +1,260 @@
+//! The crash test of a scenario: its power failure is moved to every step of every node that it may hit.
+//!
+//! A simulation cannot be copied, so each state is a run from the beginning, and the cost grows with the square of the number of
+//! steps. That is why a test covers only the beginning of a long scenario, unless it is told how far to go.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use elara_base::node::unsynced::FileSystem;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::words::{format_duration, with_thousands_separators};
+use elara_crash::diagnosis::Diagnosis;
+use elara_crash::finding::{CrashFinding, Mistake};
+use elara_crash::step::DiskStep;
+use elara_crash::subject::Complaint;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, StopCause};
+use elara_run::systems::System;
+use elara_run::{expand, run_until};
+use elara_scenario::Scenario;
+use elara_simulation::world::fault::{Fault, PowerFailure, ScheduledFault, Target};
+use elara_story::Story;
+
+use crate::crash_test::groups::Explained;
+use crate::crash_test::report::{CrashCase, CrashReport};
+use crate::crash_test::{CrashOptions, Tally};
+use crate::diagnosis::reruns::{Reruns, complaint};
+use crate::diagnosis::steps::{self, StepMoment};
+use crate::diagnosis::subject::{ScenarioSubject, SubjectMode};
+use crate::diagnosis::{DiagnosisEffort, LossCause};
+use crate::failure::{failure_scenario, violations_by_harm};
+use crate::losses;
+use crate::shrink::explicit::fix_stream_ids;
+use crate::shrink::for_single_run;
+use crate::shrink::times::end_at;
+
+/// Without an end, a test has about this number of crash points for nodes in Rust, and fewer for programs.
+const POINTS_DEFAULT: u64 = 4_000;
+
+/// The number of events in which these are looked for.
+const EVENTS_DEFAULT: u64 = 200_000;
+
+/// The time for which a power failure lasts if the scenario has none.
+const OUTAGE: Duration = Duration::from_millis(100);
+
+/// The result of [`crash_test_scenario`].
+#[derive(Clone, Debug)]
+pub struct ScenarioCrashReport {
+    /// The report. A crash point is the number of a step among those of all nodes.
+    pub report: CrashReport,
+    /// For each of its groups, the record that replays the failure.
+    pub records: Vec<Scenario>,
+}
+
+/// Lets the first power failure of a scenario happen after each step that its nodes take before `until`, instead of at its time.
+/// The scenario's other power failures are left out. Without `until`, a long scenario is cut, and the report says where.
+///
+/// # Errors
+/// If the scenario cannot be run, or has a violation without any power failure.
+pub fn crash_test_scenario(
+    system: &dyn System,
+    scenario: &Scenario,
+    until: Option<Duration>,
+    options: &CrashOptions<'_>,
+) -> Result<ScenarioCrashReport, String> {
+    scenario.validate().map_err(|error| error.to_string())?;
+    let (mut base, failure) = without_power_failures(scenario, options.file_system)?;
+    let mut remarks = Vec::new();
+    let failure = failure.unwrap_or_else(|| {
+        remarks.push(
+            "The scenario has no power failure, so the test lets all nodes lose power together."
+                .to_owned(),
+        );
+        PowerFailure::of(Target::All, OUTAGE)
+    });
+    let (steps, end) = record(system, &base, &failure.target, until, options)?;
+    if end < scenario.duration {
+        let [end, whole] = [end, scenario.duration].map(format_duration);
+        remarks.push(format!(
+            "The test covers the first {end} of the scenario's {whole}; `--until` sets that time."
+        ));
+    }
+    base.faults.insert(0, ScheduledFault::new(Instant::ZERO, Fault::PowerFailure(failure)));
+    let base = losses::with_only(&base, &[]);
+    let (moments, steps) = steps.into_iter().unzip();
+    let reruns = &Reruns::new(system, None, usize::MAX, &|| false);
+    let subject = ScenarioSubject {
+        reruns,
+        scenario: base,
+        fault: 0,
+        mode: SubjectMode::Search,
+        moments,
+        steps,
+    };
+    let mut result = search(system, &subject, options);
+    result.report.remarks.append(&mut remarks);
+    if subject.steps.is_empty() {
+        result
+            .report
+            .doubts
+            .push("No node has taken a step, so there is no crash point.".to_owned());
+    }
+    Ok(result)
+}
+
+/// The scenario without its power failures, and the first of them in the form in which it can follow any step.
+fn without_power_failures(
+    scenario: &Scenario,
+    file_system: FileSystem,
+) -> Result<(Scenario, Option<PowerFailure>), String> {
+    let mut base = for_single_run(&expand(scenario, scenario.seed).map_err(|error| error.message)?);
+    fix_stream_ids(&mut base);
+    base.disk.file_system = file_system;
+    // These are promises about the faults that the scenario has stated.
+    (base.watch, base.service_level, base.availability, base.tail) = Default::default();
+    let failures = base.faults.iter().filter_map(|scheduled| match &scheduled.fault {
+        Fault::PowerFailure(failure) => Some((scheduled.at, failure)),
+        _ => None,
+    });
+    let first = failures.min_by_key(|(at, _)| *at).map(|(_, failure)| {
+        let target = match &failure.target {
+            Target::Majority | Target::Most => Target::All,
+            target if target.nodes(&base.cluster).is_some() => target.clone(),
+            _ => Target::TriggerNode,
+        };
+        let (again, again_after_operations) = (Probability::NEVER, None);
+        PowerFailure { target, again, again_after_operations, ..failure.clone() }
+    });
+    base.faults.retain(|scheduled| !matches!(scheduled.fault, Fault::PowerFailure(_)));
+    Ok((base, first))
+}
+
+/// The steps of the nodes that the target may hit, and the time up to which these are all.
+fn record(
+    system: &dyn System,
+    base: &Scenario,
+    target: &Target,
+    until: Option<Duration>,
+    options: &CrashOptions<'_>,
+) -> Result<(Vec<(StepMoment, DiskStep)>, Duration), String> {
+    let mut scenario = base.clone();
+    end_at(
+        &mut scenario,
+        until.map_or(base.duration, |until| until.min(base.duration)),
+        Duration::ZERO,
+    );
+    let events_max = until.is_none().then(|| EVENTS_DEFAULT / system.event_cost());
+    let traced = RunOptions { keep_events: true, events_max, ..RunOptions::default() };
+    let run = run_until(system, &scenario, &traced, options.stop).map_err(|error| error.message)?;
+    if let Some(found) = violations_by_harm(&run).first() {
+        let (checker, message) = (&found.checker, &found.message);
+        return Err(format!(
+            "it fails without a power failure, so fix that first: {message} ({checker})"
+        ));
+    }
+    if let Some(stop) =
+        run.stopped.as_ref().filter(|stop| until.is_some() || stop.cause != StopCause::Events)
+    {
+        return Err(format!("its steps cannot be recorded: {stop}"));
+    }
+    let nodes = target.nodes(&base.cluster);
+    let mut steps = steps::of_run(&run);
+    steps.retain(|(moment, _)| nodes.as_ref().is_none_or(|nodes| nodes.contains(&moment.node)));
+    let beyond =
+        steps.get((POINTS_DEFAULT / system.event_cost()) as usize).filter(|_| until.is_none());
+    let end = beyond.map_or(Instant::from_nanos(run.virtual_ns), |(moment, _)| moment.armed_at);
+    steps.retain(|(moment, _)| moment.at < end);
+    Ok((steps, end.since(Instant::ZERO).min(scenario.duration)))
+}
+
+fn search(
+    system: &dyn System,
+    subject: &ScenarioSubject<'_>,
+    options: &CrashOptions<'_>,
+) -> ScenarioCrashReport {
+    let records = Mutex::new(Vec::new());
+    let lock = || records.lock().expect("nothing panics while it has the lock");
+    let mut tally = Tally::new(subject.scenario.name.clone(), options);
+    tally.visit_points(subject);
+    tally.explain(&|case| {
+        let (diagnosis, record) = explain(system, subject, case, options)?;
+        lock().push((case.clone(), record));
+        Some(Explained { diagnosis, case: case.clone(), states: 0 })
+    });
+    let report = tally.finish(&|_| {});
+    let record = |case: &CrashCase| {
+        lock().iter().find(|(it, _)| it == case).expect("it was explained").1.clone()
+    };
+    let records = report.groups.iter().map(|group| record(&group.case)).collect();
+    ScenarioCrashReport { report, records }
+}
+
+/// Explains a failed state, and records it. `None` if it does not fail again.
+fn explain(
+    system: &dyn System,
+    subject: &ScenarioSubject<'_>,
+    case: &CrashCase,
+    options: &CrashOptions<'_>,
+) -> Option<(Diagnosis, Scenario)> {
+    let point = options.point(case.crash.at);
+    let (scenario, _) = subject.decide(&point, &case.crash.loses);
+    let first = run_until(system, &scenario, &RunOptions::default(), &|| false).ok()?;
+    let failure = *violations_by_harm(&first).first()?;
+    let reruns = Reruns::new(system, Some(failure), usize::MAX, &|| false);
+    let cause = LossCause::reduced(&reruns, &scenario, losses::of_run(&scenario, &first))?;
+    let diagnosed =
+        if cause.has_faulty_disk() { None } else { cause.diagnose(DiagnosisEffort::Whole) };
+    let (mut diagnosis, mut scenario) = diagnosed.unwrap_or_else(|| {
+        let finding = unexplained(subject, case, &cause, &reruns, &failure.checker);
+        let losses = case.crash.loses.clone();
+        (Diagnosis { finding, point, losses, steps: Vec::new() }, cause.scenario.clone())
+    });
+    let traced = RunOptions { keep_events: true, ..RunOptions::default() };
+    let run: RunReport = run_until(system, &scenario, &traced, &|| false).ok()?;
+    let found = run.conclusive_violations().find(|it| it.is_same_failure(failure))?;
+    let story = Story::of(&scenario, &run, found);
+    let message = if story.checker == found.checker { &story.violation } else { &found.message };
+    diagnosis.finding.complaint = complaint(&run, found, message);
+    scenario.about = diagnosis.finding.lines(true).join(" ");
+    Some((diagnosis, failure_scenario(&scenario, &run)?))
+}
+
+/// The finding if no single node has made a mistake that can be named.
+fn unexplained(
+    subject: &ScenarioSubject<'_>,
+    case: &CrashCase,
+    cause: &LossCause<'_>,
+    reruns: &Reruns<'_>,
+    checker: &str,
+) -> CrashFinding {
+    let (moment, step) = (subject.moments[case.crash.at - 1], &subject.steps[case.crash.at - 1]);
+    let (name, number) = (
+        subject.scenario.cluster.name(moment.node),
+        with_thousands_separators(case.crash.at as u64),
+    );
+    let needs = cause.needs(None);
+    let conclusion = match (&needs, cause.has_faulty_disk()) {
+        (_, true) => "A disk has lost data that it had reported as synced.",
+        (None, _) => "No sync is missing: the violation needs no loss.",
+        (Some(_), _) => "No single sync was found with which the violation goes.",
+    };
+    let fails_on = |file_system: &FileSystem| {
+        let mut scenario = cause.scenario.clone();
+        scenario.disk.file_system = *file_system;
+        reruns.fails(&scenario)
+    };
+    CrashFinding {
+        mistake: Mistake::Unexplained,
+        signature: format!("{checker}: {conclusion}"),
+        story: [format!("Power failed after step {number}, in which {name} {}.", step.clause())]
+            .into_iter()
+            .chain(needs)
+            .collect(),
+        complaint: Complaint::default(),
+        conclusion: conclusion.to_owned(),
+        places: Vec::new(),
+        file_systems: FileSystem::ALL.into_iter().filter(fails_on).collect(),
+    }
+}

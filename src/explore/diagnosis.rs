@@ -1,0 +1,218 @@
+//! Names the loss that a violation needs, and the sync that is missing, for programs and Rust nodes alike.
+//!
+//! ```text
+//!   failing run --> its losses, as lists --> the fewest that still fail --> a node that has one --> elara_crash::diagnosis
+//! ```
+//!
+//! No loss of the reduced list can be left out. So if several nodes must lose something, the sync of any one of them is missing.
+//! The story is about the one that has answered a client.
+
+pub(crate) mod reruns;
+pub(crate) mod steps;
+pub(crate) mod subject;
+
+use elara_base::node::unsynced::Loss;
+use elara_base::primitives::ids::NodeId;
+use elara_base::words::losses::loss_clause;
+use elara_crash::diagnosis::{Diagnosis, diagnose};
+use elara_crash::finding::{CrashFinding, Mistake};
+use elara_crash::step::DiskStep;
+use elara_crash::subject::{CrashPoint, StateVerdict, Subject};
+use elara_run::expand;
+use elara_run::options::RunOptions;
+use elara_run::report::{Fact, RunReport};
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+use elara_simulation::world::fault::Target;
+use elara_story::Story;
+
+use crate::diagnosis::reruns::Reruns;
+use crate::diagnosis::steps::StepMoment;
+use crate::diagnosis::subject::{ScenarioSubject, SubjectMode};
+use crate::losses::{self, ListedLoss, listed_outage};
+
+/// The work of a brief diagnosis, in events of nodes in Rust: a fraction of a second.
+const BRIEF_EVENTS: u64 = 600_000;
+/// A diagnosis seldom succeeds with fewer runs than these, so it is not begun.
+const RUNS_MIN: u64 = 12;
+/// The runs of a brief diagnosis, however short they are.
+const BRIEF_RUNS_MAX: u64 = 100;
+/// The runs of any diagnosis.
+const RUNS_MAX: usize = 2_000;
+/// The number of nodes that are diagnosed, and of further losses that are named.
+const NODES_MAX: usize = 3;
+
+/// How many runs a diagnosis may take. The result never depends on the time that they take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiagnosisEffort {
+    /// So few that nobody waits for them. A long run gets no diagnosis, and no run gets places in the source.
+    Brief,
+    /// All that are needed.
+    Whole,
+}
+
+/// Adds [`Story::diagnosis`] to the story of a run of this scenario, if its violation needs a loss. Returns the finding, if a
+/// mistake was found.
+pub fn add_diagnosis(
+    system: &dyn System,
+    scenario: &Scenario,
+    run: &RunReport,
+    story: &mut Story,
+    (effort, stop): (DiagnosisEffort, &(dyn Fn() -> bool + Sync)),
+) -> Option<CrashFinding> {
+    let failure = run.conclusive_violations().find(|it| it.checker == story.checker)?;
+    let runs_max = match effort {
+        DiagnosisEffort::Whole => RUNS_MAX,
+        DiagnosisEffort::Brief => {
+            let runs = BRIEF_EVENTS / (run.events * system.event_cost()).max(1);
+            (runs >= RUNS_MIN).then_some(runs.min(BRIEF_RUNS_MAX) as usize)?
+        }
+    };
+    let expanded = expand(scenario, run.seed).ok()?;
+    let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..expanded };
+    let lost = Some(losses::of_run(&scenario, run)).filter(|lost| !lost.is_empty())?;
+    let reruns = Reruns::new(system, Some(failure), runs_max, stop);
+    let cause = LossCause::reduced(&reruns, &scenario, lost.clone())?;
+    if cause.losses.is_empty() || cause.has_faulty_disk() {
+        return None;
+    }
+    let finding = cause.diagnose(effort).map(|(diagnosis, _)| diagnosis.finding);
+    if reruns.is_exhausted() {
+        return None;
+    }
+    let is_reduced = losses::of_run(&cause.scenario, &cause.run) != lost;
+    story
+        .diagnosis
+        .extend(is_reduced.then(|| "Further runs with fewer losses show the cause.".to_owned()));
+    story.diagnosis.extend(
+        finding
+            .as_ref()
+            .map_or_else(|| cause.needs(None).into_iter().collect(), |it| it.lines(false)),
+    );
+    finding
+}
+
+/// A failure with only the losses that it needs.
+pub(crate) struct LossCause<'a> {
+    reruns: &'a Reruns<'a>,
+    /// The scenario that lists them.
+    pub scenario: Scenario,
+    pub losses: Vec<ListedLoss>,
+    /// Its run, with its events.
+    pub run: RunReport,
+}
+
+impl<'a> LossCause<'a> {
+    /// Reduces the losses of a failing scenario. `None` if it does not fail when they are listed.
+    pub fn reduced(
+        reruns: &'a Reruns<'a>,
+        scenario: &Scenario,
+        lost: Vec<ListedLoss>,
+    ) -> Option<Self> {
+        let losses =
+            losses::reduce(lost, &mut |it| reruns.fails(&losses::with_only(scenario, it)))?;
+        let scenario = losses::with_only(scenario, &losses);
+        let options = RunOptions { keep_events: true, ..RunOptions::default() };
+        let run = reruns.report(&scenario, options).ok()?;
+        Some(Self { reruns, scenario, losses, run })
+    }
+
+    /// Whether a disk has lost data that it had reported as synced. An added sync would only hide that.
+    pub fn has_faulty_disk(&self) -> bool {
+        self.run.overview.power_losses.iter().any(|it| it.loss.was_reported_durable)
+    }
+
+    /// The first diagnosis of a node that names a mistake, and the scenario that shows it.
+    pub fn diagnose(&self, effort: DiagnosisEffort) -> Option<(Diagnosis, Scenario)> {
+        let all = steps::of_run(&self.run);
+        let mut outages: Vec<(usize, NodeId)> =
+            self.losses.iter().rev().map(|it| (it.fault, it.node)).collect();
+        outages.dedup();
+        // Without a loss, only a single node can be blamed.
+        if outages.is_empty() && self.scenario.cluster.size() == 1 {
+            outages.extend(
+                self.run.overview.power_losses.first().map(|it| (it.index as usize, it.node)),
+            );
+        }
+        let subjects =
+            outages.into_iter().filter_map(|(fault, node)| self.subject(&all, fault, node));
+        let mut subjects: Vec<ScenarioSubject<'_>> = subjects.collect();
+        subjects.sort_by_key(|subject| !subject.moments.iter().any(|it| it.is_reply));
+        subjects.into_iter().take(NODES_MAX).find_map(|subject| self.diagnose_node(subject, effort))
+    }
+
+    /// The subject with the steps of a node since its previous power failure. `None` if there are none, or if one has failed.
+    fn subject(
+        &self,
+        all: &[(StepMoment, DiskStep)],
+        fault: usize,
+        node: NodeId,
+    ) -> Option<ScenarioSubject<'a>> {
+        let position = listed_outage(&self.run.overview.power_losses, fault, node)?;
+        let outages =
+            self.run.recording.trace.iter().filter(|it| matches!(it.fact, Fact::DiskLost { .. }));
+        let own = outages.take(position + 1).filter(|it| it.node == Some(node));
+        let (from, to) = own.fold((0, 0), |(_, last), event| (last, event.number));
+        let own = all.iter().filter(|(it, _)| it.node == node && (from..to).contains(&it.event));
+        let (moments, steps): (Vec<StepMoment>, Vec<DiskStep>) = own.cloned().unzip();
+        // At another step, a role such as `leader` may be another node.
+        let mut scenario = self.scenario.clone();
+        let span = self.run.overview.faults.iter().find(|span| span.index as usize == fault)?;
+        let failure = losses::power_failure(&mut scenario, fault)?;
+        failure.target = Target::of(&span.nodes);
+        failure.loses.retain(|(node, _)| span.nodes.contains(node));
+        let is_sound = !steps.is_empty() && steps.iter().all(|step| step.error.is_none());
+        let (reruns, mode) = (self.reruns, SubjectMode::Diagnosis);
+        is_sound.then_some(ScenarioSubject { reruns, scenario, fault, mode, moments, steps })
+    }
+
+    fn diagnose_node(
+        &self,
+        mut subject: ScenarioSubject<'_>,
+        effort: DiagnosisEffort,
+    ) -> Option<(Diagnosis, Scenario)> {
+        let outage = (subject.fault, subject.moments[0].node);
+        let own = self.losses.iter().filter(|it| (it.fault, it.node) == outage);
+        let own: Vec<Loss> = own.map(|it| it.loss.clone()).collect();
+        let file_system = self.scenario.disk.file_system;
+        let point = CrashPoint { steps: subject.steps.len(), file_system, added_sync: None };
+        if !matches!(subject.test(&point, &own).verdict, StateVerdict::Failed(_)) {
+            subject.mode = SubjectMode::DiagnosisAtMoment;
+        }
+        let mut diagnosis = diagnose(&subject, &point, &own)?;
+        // The other mistakes are concluded from the last step and the losses of one disk, which must then be all that matters.
+        let is_alone = own.len() == self.losses.len() && subject.mode == SubjectMode::Diagnosis;
+        let is_proven = match diagnosis.finding.mistake {
+            Mistake::MissingSync => true,
+            Mistake::TornWrite | Mistake::NotAtomic => is_alone,
+            Mistake::EarlyAcknowledgement => is_alone && self.scenario.cluster.size() == 1,
+            Mistake::IgnoredError | Mistake::Unexplained => false,
+        };
+        if !is_proven {
+            return None;
+        }
+        if effort == DiagnosisEffort::Whole {
+            diagnosis = diagnosis.with_places(&subject);
+        }
+        diagnosis.finding.story.extend(self.needs(Some(outage)));
+        let scenario = subject.scenario_at(&diagnosis.point, &diagnosis.losses);
+        Some((diagnosis, scenario))
+    }
+
+    /// The sentence about the losses, except for those of one node in one fault; `None` if there are no others.
+    pub fn needs(&self, except: Option<(usize, NodeId)>) -> Option<String> {
+        let all = &self.run.overview.power_losses;
+        let clause = |ListedLoss { fault, node, loss }: &ListedLoss| {
+            let view = &all[listed_outage(all, *fault, *node)?].loss.unsynced;
+            Some(format!("at {}, {}", self.scenario.cluster.name(*node), loss_clause(view, loss)))
+        };
+        let others = self.losses.iter().filter(|it| Some((it.fault, it.node)) != except);
+        let mut clauses: Vec<String> = others.filter_map(clause).collect();
+        let (count, also) = (clauses.len(), if except.is_some() { " also" } else { "" });
+        let noun = if count == 1 { "this loss".to_owned() } else { format!("{count} losses") };
+        clauses.truncate(NODES_MAX);
+        let among = if count > NODES_MAX { ", among them" } else { "" };
+        (count > 0)
+            .then(|| format!("The violation{also} needs {noun}{among}: {}.", clauses.join("; ")))
+    }
+}

@@ -1,0 +1,128 @@
+//! The steps of nodes, from the trace of a run: their changes of the disk, their syncs, and their promises to others.
+
+use std::time::Duration;
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::{Instant, nanos};
+use elara_base::trace::{Endpoint, Event, Fact};
+use elara_base::words::{Words, operations};
+use elara_crash::step::DiskStep;
+use elara_run::report::{Claim, Reply, RunReport};
+use elara_simulation::world::fault::Trigger;
+
+/// A trigger counts from a round time shortly before its step, so that edits of the run before that time seldom move it.
+const ARMING_UNIT: Duration = Duration::from_millis(1);
+
+/// The place of a step in its run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StepMoment {
+    pub node: NodeId,
+    pub at: Instant,
+    /// The number of its event.
+    pub event: u64,
+    /// A fault that is due at `armed_at` with this trigger begins right after the step.
+    pub trigger: Trigger,
+    pub armed_at: Instant,
+    pub is_reply: bool,
+}
+
+/// The steps of a node so far.
+#[derive(Default)]
+struct NodeCounts<'a> {
+    armed_at: Instant,
+    /// The number of its actions since `armed_at`.
+    actions: u64,
+    last_call: u64,
+    last_vote: Option<&'a Event>,
+}
+
+/// The steps of all nodes before the quiet phase, in order. The run must have its events.
+pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
+    let words = run.words();
+    let answers = answers(&words);
+    let mut nodes: SortedMap<NodeId, NodeCounts<'_>> = SortedMap::new();
+    let mut steps = Vec::new();
+    for event in run.recording.trace.iter().take_while(|it| it.fact != Fact::PhaseBegan("quiet")) {
+        let Some(node) = event.node else { continue };
+        let counts = nodes.entry(node).or_default();
+        if matches!(event.fact, Fact::Claimed(Claim::Vote { .. })) {
+            counts.last_vote = Some(event);
+        }
+        if !Trigger::is_action(&event.fact) {
+            continue;
+        }
+        let (at, unit) = (event.at, nanos(ARMING_UNIT));
+        let armed_at = Instant::from_nanos(at.as_nanos() / unit * unit);
+        counts.actions = if armed_at == counts.armed_at { counts.actions + 1 } else { 1 };
+        counts.armed_at = armed_at;
+        let is_reply = matches!(event.fact, Fact::Sent { to, .. } if to.0 as usize >= run.overview.cluster.size());
+        let step = match &event.fact {
+            Fact::Disk { action, error, file, .. } => {
+                let file = file.get().expect("a kept event has its file");
+                counts.last_call = counts.last_call.max(file.effect.call);
+                DiskStep::of_operation(*action, *error, file)
+            }
+            _ if is_reply => reply_clause(&words, &answers, event).map(|it| counts.promise(it)),
+            _ => message_clause(&words, counts.last_vote, event).map(|it| counts.promise(it)),
+        };
+        let trigger = Trigger::Action { node, nth: counts.actions };
+        let moment = StepMoment { node, at, event: event.number, trigger, armed_at, is_reply };
+        steps.extend(step.map(|step| (moment, step)));
+    }
+    steps
+}
+
+impl NodeCounts<'_> {
+    const fn promise(&self, clause: String) -> DiskStep {
+        DiskStep::acknowledgement(clause, self.last_call)
+    }
+}
+
+/// The clause of each reply that has completed an operation, by the event in which it was sent.
+fn answers(words: &Words<'_>) -> SortedMap<u64, String> {
+    let index = words.index();
+    let answer = |event: &Event| {
+        let Fact::History(history) = &event.fact else { return None };
+        let operation = index.operation(history.request)?;
+        operation.succeeded().filter(|it| *it == &**history)?;
+        let arrival =
+            index.event(event.cause).filter(|it| matches!(it.fact, Fact::Delivered { .. }))?;
+        let request = words.request(history.request);
+        let clause = match operations::answer(&operation.invoked.operation, &history.operation) {
+            Some(answer) => format!("answered {request} with {answer}"),
+            None => format!("acknowledged {request}"),
+        };
+        Some((arrival.cause, clause))
+    };
+    index.events().iter().filter_map(answer).collect()
+}
+
+/// The clause of a reply; `None` if it says nothing about the node's data, as a redirection does.
+fn reply_clause(
+    words: &Words<'_>,
+    answers: &SortedMap<u64, String>,
+    sent: &Event,
+) -> Option<String> {
+    let Fact::Replied { to, reply, .. } = &words.index().event(sent.number - 1)?.fact else {
+        unreachable!("a node sends to a client only when it has just replied");
+    };
+    let is_result = matches!(reply.get()?, Reply::Ok { .. } | Reply::Fail(_));
+    let unknown = || format!("answered {}", words.endpoint(*to));
+    is_result.then(|| answers.get(&sent.number).cloned().unwrap_or_else(unknown))
+}
+
+/// The clause of a message; `None` if the node sends it to itself.
+fn message_clause(words: &Words<'_>, last_vote: Option<&Event>, sent: &Event) -> Option<String> {
+    let Fact::Sent { from, to, kind, .. } = sent.fact else { return None };
+    let is_vote = last_vote.is_some_and(|vote| {
+        let is_for_receiver = matches!(vote.fact, Fact::Claimed(Claim::Vote { candidate, .. }) if Endpoint::from(candidate) == to);
+        is_for_receiver && vote.cause == sent.cause
+    });
+    let content = match (is_vote, words.index().has_promises()) {
+        (true, true) => "its promise".to_owned(),
+        (true, false) => "its vote".to_owned(),
+        (false, _) => format!("the message {kind}"),
+    };
+    (from != to).then(|| format!("sent {} {content}", words.endpoint(to)))
+}

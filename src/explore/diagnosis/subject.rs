@@ -1,0 +1,151 @@
+//! A scenario as the subject of a crash test: one of its power failures is moved from step to step.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use elara_base::node::unsynced::{Loss, Unsynced};
+use elara_base::primitives::time::Instant;
+use elara_crash::step::DiskStep;
+use elara_crash::subject::{CrashPoint, StateVerdict, Subject, Tested};
+use elara_scenario::Scenario;
+use elara_simulation::world::fault::Target;
+
+use crate::diagnosis::reruns::{Rerun, Reruns};
+use crate::diagnosis::steps::StepMoment;
+use crate::losses::power_failure;
+use crate::shrink::times::end_at;
+
+/// In a search, the time after the power failure at which all nodes start at the latest.
+const OUTAGE_MAX: Duration = Duration::from_millis(100);
+
+/// In a search, the length of the quiet phase, unless the system needs more to recover.
+const SHORT_QUIET: Duration = Duration::from_secs(1);
+
+/// The purpose of a [`ScenarioSubject`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SubjectMode {
+    /// The diagnosis of one node. The other nodes lose what the scenario lists.
+    Diagnosis,
+    /// The same, but after the last step the power fails at its original moment, which the failure needs.
+    DiagnosisAtMoment,
+    /// The search through the steps of all nodes. The run ends soon after the recovery. If the node that has taken the last step
+    /// loses something, the others lose all that they can: a replica that keeps its copy would hide the loss.
+    Search,
+}
+
+/// A power failure of a scenario, and the steps after which it may happen. Losses are those of the node of the last step.
+pub(crate) struct ScenarioSubject<'a> {
+    pub reruns: &'a Reruns<'a>,
+    /// Its power failures list the losses of all nodes that they may hit.
+    pub scenario: Scenario,
+    /// The index of the power failure among the faults.
+    pub fault: usize,
+    pub mode: SubjectMode,
+    pub moments: Vec<StepMoment>,
+    pub steps: Vec<DiskStep>,
+}
+
+impl ScenarioSubject<'_> {
+    fn moment(&self, point: &CrashPoint) -> Option<StepMoment> {
+        self.moments[..point.steps].last().copied()
+    }
+
+    /// The scenario in which power fails at this point, which must follow a step, with these losses.
+    pub fn scenario_at(&self, point: &CrashPoint, losses: &[Loss]) -> Scenario {
+        let moment = self.moment(point).expect("the point follows a step");
+        let mut scenario = self.scenario.clone();
+        scenario.disk.file_system = point.file_system;
+        let moves = self.mode != SubjectMode::DiagnosisAtMoment || point.steps < self.steps.len();
+        let failure = power_failure(&mut scenario, self.fault).expect("it is a power failure");
+        if failure.target == Target::TriggerNode {
+            failure.target = Target::Node(moment.node);
+            failure.loses = vec![(moment.node, Vec::new())];
+        }
+        let is_spread = self.mode == SubjectMode::Search && !losses.is_empty();
+        let harmless = is_spread.then(|| self.run(point, &self.scenario_at(point, &[])));
+        for (node, listed) in &mut failure.loses {
+            if *node == moment.node {
+                *listed = losses.to_vec();
+            } else if let Some(outage) =
+                harmless.as_ref().and_then(|it| it.outage(self.fault, *node))
+            {
+                *listed = outage.loss.unsynced.all();
+            }
+        }
+        if moves {
+            (failure.within, failure.aim) = (Duration::ZERO, Duration::ZERO);
+            let scheduled = &mut scenario.faults[self.fault];
+            (scheduled.at, scheduled.trigger) = (moment.armed_at, Some(moment.trigger));
+            scheduled.can_be_held_back = false;
+        }
+        if self.mode == SubjectMode::Search {
+            let duration = moment.armed_at.since(Instant::ZERO) + OUTAGE_MAX;
+            end_at(&mut scenario, duration, SHORT_QUIET);
+        }
+        scenario
+    }
+
+    /// The scenario that decides about a state, and its run. In a search, a system that is not back soon gets all its time.
+    pub fn decide(&self, point: &CrashPoint, losses: &[Loss]) -> (Scenario, Arc<Rerun>) {
+        let mut scenario = self.scenario_at(point, losses);
+        let mut rerun = self.run(point, &scenario);
+        if matches!(rerun.tested.verdict, StateVerdict::Unknown(_))
+            && scenario.quiet < self.scenario.quiet
+        {
+            scenario.quiet = self.scenario.quiet;
+            rerun = self.run(point, &scenario);
+        }
+        (scenario, rerun)
+    }
+
+    fn run(&self, point: &CrashPoint, scenario: &Scenario) -> Arc<Rerun> {
+        let node = self.moment(point).expect("the point follows a step").node;
+        self.reruns.run(scenario, point.added_sync.clone().map(|sync| (node, sync)))
+    }
+}
+
+impl Subject for ScenarioSubject<'_> {
+    fn name(&self) -> String {
+        match (self.mode, self.moments.first()) {
+            (SubjectMode::Search, _) | (_, None) => self.scenario.name.clone(),
+            (_, Some(moment)) => self.scenario.cluster.name(moment.node).to_owned(),
+        }
+    }
+
+    fn steps(&self) -> &[DiskStep] {
+        &self.steps
+    }
+
+    fn unsynced(&self, point: &CrashPoint) -> Unsynced {
+        let view = self.moment(point).and_then(|moment| {
+            let rerun = self.run(point, &self.scenario_at(point, &[]));
+            Some(rerun.outage(self.fault, moment.node)?.loss.unsynced.clone())
+        });
+        view.unwrap_or_else(|| Unsynced { file_system: point.file_system, ..Unsynced::default() })
+    }
+
+    fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested {
+        let unknown = |state, reason: &str| Tested {
+            state,
+            verdict: StateVerdict::Unknown(reason.to_owned()),
+        };
+        let Some(moment) = self.moment(point) else { return unknown(0, "no step has happened") };
+        let (_, rerun) = self.decide(point, losses);
+        // An added sync shortens later ones, and the two file systems sync different things.
+        let keeps_time = self.mode == SubjectMode::Search;
+        let outage = rerun.outage(self.fault, moment.node);
+        if outage.is_some_and(|it| it.at == moment.at || !keeps_time)
+            || matches!(rerun.tested.verdict, StateVerdict::Unknown(_))
+        {
+            return rerun.tested.clone();
+        }
+        unknown(
+            rerun.tested.state,
+            "the run did not repeat up to its step, so the nodes may not be deterministic",
+        )
+    }
+
+    fn place(&self, _step: usize) -> Option<String> {
+        None
+    }
+}

@@ -1,0 +1,137 @@
+//! The losses of power failures as lists in a scenario, and their reduction to those that a failure needs.
+
+use elara_base::node::unsynced::{Loss, LostPart};
+use elara_base::primitives::ids::NodeId;
+use elara_run::report::{NodePowerLoss, RunReport};
+use elara_scenario::Scenario;
+use elara_simulation::world::fault::{Fault, PowerFailure};
+
+use crate::shrink::minimize::minimize;
+
+/// One loss of one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ListedLoss {
+    /// The index of its power failure among the faults.
+    pub fault: usize,
+    pub node: NodeId,
+    pub loss: Loss,
+}
+
+/// The power failure with this index among the faults; `None` if that is another fault.
+pub(crate) fn power_failure(scenario: &mut Scenario, index: usize) -> Option<&mut PowerFailure> {
+    match &mut scenario.faults[index].fault {
+        Fault::PowerFailure(failure) => Some(failure),
+        _ => None,
+    }
+}
+
+/// The position in `all` of the outage to which the list of a fault applies: the node's first one.
+pub(crate) fn listed_outage(all: &[NodePowerLoss], fault: usize, node: NodeId) -> Option<usize> {
+    all.iter().position(|it| (it.index as usize, it.node) == (fault, node))
+}
+
+/// The losses of a run that its scenario could list, in order.
+pub(crate) fn of_run(scenario: &Scenario, run: &RunReport) -> Vec<ListedLoss> {
+    let all = &run.overview.power_losses;
+    let mut losses = Vec::new();
+    for (position, NodePowerLoss { index, node, loss, .. }) in all.iter().enumerate() {
+        let (fault, node) = (*index as usize, *node);
+        let is_power_failure = matches!(scenario.faults[fault].fault, Fault::PowerFailure(_));
+        if is_power_failure && listed_outage(all, fault, node) == Some(position) {
+            losses.extend(loss.losses.iter().cloned().map(|loss| ListedLoss { fault, node, loss }));
+        }
+    }
+    losses
+}
+
+/// The scenario in which power failures have these losses, and no others.
+pub(crate) fn with_only(scenario: &Scenario, losses: &[ListedLoss]) -> Scenario {
+    let mut listed = scenario.clone();
+    for index in 0..listed.faults.len() {
+        let Some(failure) = power_failure(&mut listed, index) else { continue };
+        let cluster = &scenario.cluster;
+        let nodes = failure.target.nodes(cluster).unwrap_or_else(|| cluster.nodes().collect());
+        let list = |node| {
+            let own = losses.iter().filter(|it| (it.fault, it.node) == (index, node));
+            (node, own.map(|it| it.loss.clone()).collect())
+        };
+        failure.loses = nodes.into_iter().map(list).collect();
+    }
+    listed
+}
+
+/// The fewest and simplest of these losses with which `fails` holds; `None` if it does not hold even with all of them. The last
+/// call that returns true is the one with the result.
+pub(crate) fn reduce(
+    mut losses: Vec<ListedLoss>,
+    fails: &mut dyn FnMut(&[ListedLoss]) -> bool,
+) -> Option<Vec<ListedLoss>> {
+    if fails(&[]) {
+        return Some(Vec::new());
+    }
+    if losses.is_empty() || !fails(&losses) {
+        return None;
+    }
+    // The oldest are removed first. On ext4 a change takes all later ones with it, so the latest one that suffices is the cause.
+    losses.reverse();
+    let select = |kept: &[usize]| kept.iter().rev().map(|&it| losses[it].clone()).collect();
+    let kept = minimize(losses.len(), &mut |count, list| {
+        (0..count).find(|&index| {
+            let candidate: Vec<ListedLoss> = select(&list(index));
+            !candidate.is_empty() && fails(&candidate)
+        })
+    });
+    let mut losses: Vec<ListedLoss> = select(&kept);
+    for partial in losses.clone() {
+        let simpler = with_whole_file(&losses, &partial);
+        if simpler != losses && fails(&simpler) {
+            losses = simpler;
+        }
+    }
+    Some(losses)
+}
+
+/// Replaces the losses of parts of the file that `partial` names by the loss of all its writes, which needs no offsets.
+fn with_whole_file(losses: &[ListedLoss], partial: &ListedLoss) -> Vec<ListedLoss> {
+    let whole = |it: &ListedLoss| {
+        let loss = Loss { part: LostPart::Tail(0), ..it.loss.clone() };
+        (!matches!(it.loss.part, LostPart::Change(_))).then_some(ListedLoss { loss, ..*it })
+    };
+    let mut simpler = Vec::new();
+    for listed in losses {
+        let replaced = whole(listed).filter(|it| Some(it) == whole(partial).as_ref());
+        let listed = replaced.unwrap_or_else(|| listed.clone());
+        if !simpler.contains(&listed) {
+            simpler.push(listed);
+        }
+    }
+    simpler
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reduces losses, of which a failure needs one from each group.
+    fn reduced(losses: &[&str], groups: &[&[&str]]) -> Option<Vec<String>> {
+        let listed =
+            |text: &&str| ListedLoss { fault: 0, node: NodeId(0), loss: text.parse().unwrap() };
+        let texts =
+            |all: &[ListedLoss]| all.iter().map(|it| it.loss.to_string()).collect::<Vec<_>>();
+        let mut fails = |candidate: &[ListedLoss]| {
+            groups.iter().all(|group| texts(candidate).iter().any(|it| group.contains(&&**it)))
+        };
+        reduce(losses.iter().map(listed).collect(), &mut fails).map(|losses| texts(&losses))
+    }
+
+    #[test]
+    fn the_latest_loss_that_suffices_remains_in_its_simplest_form() {
+        let all = ["create a", "create b", "rename b", "bytes:0..9 a", "tail:512 a", "tail:7 b"];
+        assert_eq!(reduced(&all, &[]).unwrap(), [""; 0]);
+        assert_eq!(reduced(&all, &[&["create a", "create b"]]).unwrap(), ["create b"]);
+        assert_eq!(reduced(&all, &[&["tail:7 b"]]).unwrap(), ["tail:7 b"]);
+        let both: [&[&str]; 2] = [&["bytes:0..9 a", "writes a"], &["tail:512 a", "writes a"]];
+        assert_eq!(reduced(&all, &both).unwrap(), ["writes a"]);
+        assert_eq!(reduced(&all, &[&["remove a"]]), None);
+    }
+}
