@@ -129,6 +129,7 @@ impl Command {
     /// The arguments that may name patterns.
     pub fn pattern_names(&mut self) -> Option<&mut Vec<String>> {
         match self {
+            Self::CrashTest(args) => Some(&mut args.of_scenario.without),
             Self::Run(args) => Some(&mut args.without),
             Self::Sweep(args) => Some(&mut args.without),
             Self::Shrink(args) => Some(&mut args.without),

@@ -2,6 +2,8 @@
 
 #![allow(clippy::disallowed_types, reason = "the time limit is measured with the wall clock")]
 
+mod scenario;
+
 use std::path::{Path, PathBuf};
 use std::time::Instant as WallClock;
 
@@ -47,6 +49,12 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
         stop: &stop,
         watch: &|progress| bar.show(progress),
     };
+    if let Some(name) = &arguments.of_scenario.scenario {
+        let tested = scenario::test(name, arguments, &options, program);
+        bar.clear();
+        let (report, advice) = tested?;
+        return finish(&report, &advice, &arguments.output, program);
+    }
     let commands = commands(arguments)?;
     if arguments.steps {
         let steps = engine::list_steps(&commands, &options).map_err(Failure::Other)?;
@@ -70,7 +78,7 @@ fn commands(arguments: &CrashTestArguments) -> Result<Commands, Failure> {
         .map_err(|error| Failure::Other(format!("cannot read the current folder: {error}")))?;
     Ok(Commands {
         setup: arguments.setup.clone(),
-        run: arguments.run.clone(),
+        run: arguments.run.clone().expect("clap requires a command or a scenario"),
         check: arguments.check.clone(),
         folder,
         environment: arguments.environment.clone(),

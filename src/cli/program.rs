@@ -29,7 +29,8 @@ use crate::{Failure, files};
 const ELARA: &str = "elara";
 
 /// The scenarios and patterns of the book that the examples in the help use.
-const BOOK_NAMES: [&str; 3] = ["west-coast-partition", "majority-quorum", "pre-vote"];
+const BOOK_NAMES: [&str; 4] =
+    ["total-power-failure", "west-coast-partition", "majority-quorum", "pre-vote"];
 
 /// The context of every command.
 pub struct Program<'a> {

@@ -19,6 +19,8 @@ pub enum Mistake {
     NotAtomic,
     /// A write or a sync has failed, and the subject has gone on as if it had not.
     IgnoredError,
+    /// Nothing was lost, and several nodes have taken part, so the disk of none of them explains it. Only scenarios have it.
+    NoLoss,
     /// Something was lost, but no single sync makes the failure go.
     Unexplained,
 }

@@ -210,7 +210,7 @@ impl Evidence<'_> {
             (Mistake::NotAtomic, _, None) => {
                 "Broken rule: the state after every step must be recoverable. This one is not, and no sync helps.".to_owned()
             }
-            (Mistake::MissingSync | Mistake::Unexplained, ..) => {
+            (Mistake::MissingSync | Mistake::NoLoss | Mistake::Unexplained, ..) => {
                 format!("A sync before that {noun} does not make the failure go, so its cause is not known.")
             }
         }
@@ -245,7 +245,9 @@ impl Evidence<'_> {
             (Mistake::TornWrite, _) => format!("torn {last}"),
             (Mistake::EarlyAcknowledgement, _) => format!("early {last}"),
             (Mistake::NotAtomic, _) => format!("state after {last}"),
-            (Mistake::Unexplained, _) => format!("loss of {} after {last}", lost()),
+            (Mistake::NoLoss | Mistake::Unexplained, _) => {
+                format!("loss of {} after {last}", lost())
+            }
         }
     }
 }

@@ -13,7 +13,7 @@ pub(crate) mod subject;
 
 use elara_base::node::unsynced::Loss;
 use elara_base::primitives::ids::NodeId;
-use elara_base::words::losses::loss_clause;
+use elara_base::words::losses::loss_clauses;
 use elara_crash::diagnosis::{Diagnosis, diagnose};
 use elara_crash::finding::{CrashFinding, Mistake};
 use elara_crash::step::DiskStep;
@@ -51,6 +51,11 @@ pub enum DiagnosisEffort {
     Whole,
 }
 
+/// The processor time of an event, roughly, as a multiple of that of a node in Rust.
+pub(crate) fn event_cost(system: &dyn System) -> u64 {
+    if system.runs_programs() { 20 } else { 1 }
+}
+
 /// Adds [`Story::diagnosis`] to the story of a run of this scenario, if its violation needs a loss. Returns the finding, if a
 /// mistake was found.
 pub fn add_diagnosis(
@@ -64,31 +69,40 @@ pub fn add_diagnosis(
     let runs_max = match effort {
         DiagnosisEffort::Whole => RUNS_MAX,
         DiagnosisEffort::Brief => {
-            let runs = BRIEF_EVENTS / (run.events * system.event_cost()).max(1);
+            let runs = BRIEF_EVENTS / (run.events * event_cost(system)).max(1);
             (runs >= RUNS_MIN).then_some(runs.min(BRIEF_RUNS_MAX) as usize)?
         }
     };
     let expanded = expand(scenario, run.seed).ok()?;
     let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..expanded };
-    let lost = Some(losses::of_run(&scenario, run)).filter(|lost| !lost.is_empty())?;
+    // A later power failure may cause the same failure again, but the story is not about that one.
+    let all = &run.overview.power_losses;
+    let mut lost = losses::of_run(&scenario, run);
+    lost.retain(|it| {
+        listed_outage(all, it.fault, it.node).is_some_and(|it| all[it].at <= story.at)
+    });
+    if lost.is_empty() {
+        return None;
+    }
     let reruns = Reruns::new(system, Some(failure), runs_max, stop);
     let cause = LossCause::reduced(&reruns, &scenario, lost.clone())?;
     if cause.losses.is_empty() || cause.has_faulty_disk() {
         return None;
     }
-    let finding = cause.diagnose(effort).map(|(diagnosis, _)| diagnosis.finding);
+    let diagnosis = cause.diagnose(effort).map(|(diagnosis, _)| diagnosis);
     if reruns.is_exhausted() {
         return None;
     }
-    let is_reduced = losses::of_run(&cause.scenario, &cause.run) != lost;
-    story
-        .diagnosis
-        .extend(is_reduced.then(|| "Further runs with fewer losses show the cause.".to_owned()));
-    story.diagnosis.extend(
-        finding
-            .as_ref()
-            .map_or_else(|| cause.needs(None).into_iter().collect(), |it| it.lines(false)),
-    );
+    let preface = if diagnosis.as_ref().is_some_and(|it| it.losses.is_empty()) {
+        Some("Further runs show that it needs no loss at all if power fails earlier.")
+    } else {
+        let is_reduced = losses::of_run(&cause.scenario, &cause.run) != lost;
+        is_reduced.then_some("Further runs with fewer losses show the cause.")
+    };
+    let finding = diagnosis.map(|it| it.finding);
+    let lines =
+        finding.as_ref().map_or_else(|| Vec::from_iter(cause.needs(None)), |it| it.lines(false));
+    story.diagnosis = preface.map(str::to_owned).into_iter().chain(lines).collect();
     finding
 }
 
@@ -186,7 +200,7 @@ impl<'a> LossCause<'a> {
             Mistake::MissingSync => true,
             Mistake::TornWrite | Mistake::NotAtomic => is_alone,
             Mistake::EarlyAcknowledgement => is_alone && self.scenario.cluster.size() == 1,
-            Mistake::IgnoredError | Mistake::Unexplained => false,
+            Mistake::IgnoredError | Mistake::NoLoss | Mistake::Unexplained => false,
         };
         if !is_proven {
             return None;
@@ -202,12 +216,18 @@ impl<'a> LossCause<'a> {
     /// The sentence about the losses, except for those of one node in one fault; `None` if there are no others.
     pub fn needs(&self, except: Option<(usize, NodeId)>) -> Option<String> {
         let all = &self.run.overview.power_losses;
-        let clause = |ListedLoss { fault, node, loss }: &ListedLoss| {
-            let view = &all[listed_outage(all, *fault, *node)?].loss.unsynced;
-            Some(format!("at {}, {}", self.scenario.cluster.name(*node), loss_clause(view, loss)))
-        };
-        let others = self.losses.iter().filter(|it| Some((it.fault, it.node)) != except);
-        let mut clauses: Vec<String> = others.filter_map(clause).collect();
+        let mut clauses = Vec::new();
+        for own in
+            self.losses.chunk_by(|one, next| (one.fault, one.node) == (next.fault, next.node))
+        {
+            let (fault, node) = (own[0].fault, own[0].node);
+            let outage = listed_outage(all, fault, node).filter(|_| Some((fault, node)) != except);
+            let own: Vec<Loss> = own.iter().map(|it| it.loss.clone()).collect();
+            let own = outage.into_iter().flat_map(|it| loss_clauses(&all[it].loss.unsynced, &own));
+            clauses.extend(
+                own.map(|clause| format!("at {}, {clause}", self.scenario.cluster.name(node))),
+            );
+        }
         let (count, also) = (clauses.len(), if except.is_some() { " also" } else { "" });
         let noun = if count == 1 { "this loss".to_owned() } else { format!("{count} losses") };
         clauses.truncate(NODES_MAX);

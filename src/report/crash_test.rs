@@ -112,6 +112,7 @@ const fn mistake_name(mistake: Mistake) -> &'static str {
         Mistake::EarlyAcknowledgement => "an early acknowledgement",
         Mistake::NotAtomic => "an unrecoverable step",
         Mistake::IgnoredError => "an ignored error",
+        Mistake::NoLoss => "a failure that needs no loss",
         Mistake::Unexplained => "a loss that no single sync prevents",
     }
 }

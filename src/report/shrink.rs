@@ -24,10 +24,14 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
     if style.detail != Detail::Quiet {
         text += &table(shrunk, colors);
         text += &format!("\n{}\n", colors.paint(TextColor::Bold, "What happens"));
-        for line in story_text(&shrunk.story.lines(), style.width - 2).lines() {
-            text += &format!("  {line}\n");
+        let story = &shrunk.story;
+        let paragraphs = [&[story.summary(), story.step_lines()].concat(), &story.diagnosis];
+        for paragraph in paragraphs.into_iter().filter(|it| !it.is_empty()) {
+            for line in story_text(paragraph, style.width - 2).lines() {
+                text += &format!("  {line}\n");
+            }
+            text.push('\n');
         }
-        text.push('\n');
     }
     if let Some(stop) = &shrunk.report.stopped {
         text += &story_text(&[stop.to_string()], style.width);

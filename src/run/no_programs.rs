@@ -1,6 +1,7 @@
 //! The module `programs` where elara cannot trace a program: there is no system that runs one.
 
 use elara_base::node::StackFrame;
+use elara_base::primitives::ids::NodeId;
 use elara_base::trace::Event;
 use serde_json::Value;
 
@@ -25,6 +26,11 @@ pub fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
 
 /// Does nothing: there are no backtraces on this platform.
 pub fn name_frames(_: Vec<&mut StackFrame>) {}
+
+/// The place in a program that has called its disk: none on this platform.
+pub fn place_of_disk_call(_: NodeId, _: u64, _: impl FnOnce()) -> Option<String> {
+    None
+}
 
 pub(crate) fn explain_divergence(_: [(&[Event], &Event); 2]) -> Option<String> {
     None

@@ -6,6 +6,7 @@ use elara_base::trace::{Event, Fact};
 use elara_checkers::Checker;
 pub use elara_process::call_notes::with_call_notes;
 pub use elara_process::source::name_frames;
+pub use elara_process::source::place_of_disk_call;
 use elara_process::workloads::{PROGRAM, WORKLOADS, Workload};
 use serde_json::Value;
 
@@ -24,8 +25,8 @@ impl System for Workload {
         Self::checkers(self)
     }
 
-    fn event_cost(&self) -> u64 {
-        20
+    fn runs_programs(&self) -> bool {
+        true
     }
 
     fn check_options(&self, config: &SystemConfig) -> Result<(), String> {

@@ -28,10 +28,9 @@ pub trait System: Sync {
         Vec::new()
     }
 
-    /// The processor time of one of its events, roughly, as a multiple of that of a node in Rust. It limits the runs that are made
-    /// only to explain a failure.
-    fn event_cost(&self) -> u64 {
-        1
+    /// Whether its nodes are real programs on elara's kernel. Their runs take far longer, and the kernel calls their disks.
+    fn runs_programs(&self) -> bool {
+        false
     }
 
     /// Checks before a run that this machine can run the nodes.

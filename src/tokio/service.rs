@@ -172,6 +172,10 @@ impl System for Cluster {
         vec![Box::new(Exit::default())]
     }
 
+    fn runs_programs(&self) -> bool {
+        true
+    }
+
     fn check_machine(&self) -> Result<(), String> {
         elara::process::check_machine().map(drop)
     }

@@ -4,8 +4,8 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{ArgGroup, Args};
 use elara_base::command_line::quoted;
 use elara_base::node::unsynced::{FileSystem, Loss};
 use elara_explore::crash_test::report::{ChosenCrash, CrashCase, InjectedError};
@@ -21,6 +21,7 @@ Examples:
   elara crash-test --run 'make install'                     list what a power failure at the end would lose
   elara crash-test --run ./save --steps                     number the steps
   elara crash-test --run ./save --check ./load --at 3 --lose 'writes data' --export crashed
+  elara crash-test total-power-failure                      every crash point of the nodes of a scenario
 
 The commands see the current folder as it is, but all their writes go to a simulated disk.
 ";
@@ -32,12 +33,12 @@ const ONE_STATE: &str = "One state";
 const ERRORS: [&str; 2] = ["EIO", "ENOSPC"];
 
 #[derive(Args, Debug)]
-#[command(before_help = EXAMPLES)]
+#[command(before_help = EXAMPLES, group = ArgGroup::new("judge").args(["check", "scenario"]))]
 #[allow(clippy::struct_excessive_bools, reason = "each is an option of the command line")]
 pub struct CrashTestArguments {
     /// The shell command to test; power fails after each of its steps
-    #[arg(long, value_name = "COMMAND", value_parser = parse_command)]
-    pub run: String,
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command, required_unless_present = "scenario")]
+    pub run: Option<String>,
     /// The shell command that judges each state: it reads what --run had printed by then, and exits with 0 if all is well
     #[arg(long, value_name = "COMMAND", value_parser = parse_command)]
     pub check: Option<String>,
@@ -72,7 +73,7 @@ pub struct CrashTestArguments {
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
     /// Test one of N shards of the crash points; auto as in `sweep`
-    #[arg(long, value_name = "I/N|auto", value_parser = ShardChoice::parse, requires = "check")]
+    #[arg(long, value_name = "I/N|auto", value_parser = ShardChoice::parse, requires = "judge")]
     pub shard: Option<ShardChoice>,
     /// Write the crashed folder to the real disk: that of --at, or else that of the first failure
     #[arg(long, value_name = "FOLDER")]
@@ -81,6 +82,29 @@ pub struct CrashTestArguments {
     pub output: SweepOutput,
     #[command(flatten)]
     pub case: CaseArguments,
+    #[command(flatten)]
+    pub of_scenario: CrashScenarioArguments,
+}
+
+/// The options that only commands have.
+const ONLY_COMMANDS: [&str; 8] =
+    ["run", "setup", "environment", "crash_recovery", "errors", "steps", "export", "at"];
+
+#[derive(Args, Debug)]
+#[command(next_help_heading = "A scenario instead of commands")]
+pub struct CrashScenarioArguments {
+    /// A scenario (a file, or the name of a shipped one): its power failure is moved to each step of each node
+    #[arg(value_name = "SCENARIO", conflicts_with_all = ONLY_COMMANDS)]
+    pub scenario: Option<String>,
+    /// Test the steps up to this time of the run, such as 5s; default: the first few thousand steps
+    #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "run")]
+    pub until: Option<Duration>,
+    /// Switch a pattern off (repeatable)
+    #[arg(long, value_name = "PATTERN", conflicts_with = "run")]
+    pub without: Vec<String>,
+    /// Override a field of the scenario (repeatable), such as cluster.nodes=1
+    #[arg(long, value_name = "PATH=VALUE", conflicts_with = "run")]
+    pub set: Vec<String>,
 }
 
 #[derive(Args, Debug)]
@@ -109,7 +133,7 @@ impl CrashTestArguments {
         let mut words = Vec::new();
         let mut add = |name: &str, value: &str| words.push(format!("--{name} {}", quoted(value)));
         self.setup.iter().for_each(|setup| add("setup", setup));
-        add("run", &self.run);
+        self.run.iter().for_each(|run| add("run", run));
         self.check.iter().for_each(|check| add("check", check));
         self.environment.iter().for_each(|variable| add("env", variable));
         self.seed.iter().for_each(|seed| add("seed", &seed.to_string()));

@@ -28,8 +28,8 @@ use crate::crash_test::{CrashOptions, Tally};
 use crate::diagnosis::reruns::{Reruns, complaint};
 use crate::diagnosis::steps::{self, StepMoment};
 use crate::diagnosis::subject::{ScenarioSubject, SubjectMode};
-use crate::diagnosis::{DiagnosisEffort, LossCause};
-use crate::failure::{failure_scenario, violations_by_harm};
+use crate::diagnosis::{DiagnosisEffort, LossCause, event_cost};
+use crate::failure::{failure_scenario, file_name, violations_by_harm};
 use crate::losses;
 use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::for_single_run;
@@ -44,13 +44,16 @@ const EVENTS_DEFAULT: u64 = 200_000;
 /// The time for which a power failure lasts if the scenario has none.
 const OUTAGE: Duration = Duration::from_millis(100);
 
+/// The number of digits of its digest in the name of a record.
+const DIGITS: usize = 6;
+
 /// The result of [`crash_test_scenario`].
 #[derive(Clone, Debug)]
 pub struct ScenarioCrashReport {
     /// The report. A crash point is the number of a step among those of all nodes.
     pub report: CrashReport,
-    /// For each of its groups, the record that replays the failure.
-    pub records: Vec<Scenario>,
+    /// For each of its groups, a name for a file, and the record that replays the failure.
+    pub records: Vec<(String, Scenario)>,
 }
 
 /// Lets the first power failure of a scenario happen after each step that its nodes take before `until`, instead of at its time.
@@ -145,7 +148,7 @@ fn record(
         until.map_or(base.duration, |until| until.min(base.duration)),
         Duration::ZERO,
     );
-    let events_max = until.is_none().then(|| EVENTS_DEFAULT / system.event_cost());
+    let events_max = until.is_none().then(|| EVENTS_DEFAULT / event_cost(system));
     let traced = RunOptions { keep_events: true, events_max, ..RunOptions::default() };
     let run = run_until(system, &scenario, &traced, options.stop).map_err(|error| error.message)?;
     if let Some(found) = violations_by_harm(&run).first() {
@@ -163,7 +166,7 @@ fn record(
     let mut steps = steps::of_run(&run);
     steps.retain(|(moment, _)| nodes.as_ref().is_none_or(|nodes| nodes.contains(&moment.node)));
     let beyond =
-        steps.get((POINTS_DEFAULT / system.event_cost()) as usize).filter(|_| until.is_none());
+        steps.get((POINTS_DEFAULT / event_cost(system)) as usize).filter(|_| until.is_none());
     let end = beyond.map_or(Instant::from_nanos(run.virtual_ns), |(moment, _)| moment.armed_at);
     steps.retain(|(moment, _)| moment.at < end);
     Ok((steps, end.since(Instant::ZERO).min(scenario.duration)))
@@ -197,7 +200,7 @@ fn explain(
     subject: &ScenarioSubject<'_>,
     case: &CrashCase,
     options: &CrashOptions<'_>,
-) -> Option<(Diagnosis, Scenario)> {
+) -> Option<(Diagnosis, (String, Scenario))> {
     let point = options.point(case.crash.at);
     let (scenario, _) = subject.decide(&point, &case.crash.loses);
     let first = run_until(system, &scenario, &RunOptions::default(), &|| false).ok()?;
@@ -218,7 +221,10 @@ fn explain(
     let message = if story.checker == found.checker { &story.violation } else { &found.message };
     diagnosis.finding.complaint = complaint(&run, found, message);
     scenario.about = diagnosis.finding.lines(true).join(" ");
-    Some((diagnosis, failure_scenario(&scenario, &run)?))
+    let name = file_name(&run);
+    let stem = name.strip_suffix(".json").unwrap_or(&name);
+    let name = format!("{stem}-crash-{}.json", &run.digest[..DIGITS]);
+    Some((diagnosis, (name, failure_scenario(&scenario, &run)?)))
 }
 
 /// The finding if no single node has made a mistake that can be named.
@@ -246,7 +252,7 @@ fn unexplained(
         reruns.fails(&scenario)
     };
     CrashFinding {
-        mistake: Mistake::Unexplained,
+        mistake: if cause.losses.is_empty() { Mistake::NoLoss } else { Mistake::Unexplained },
         signature: format!("{checker}: {conclusion}"),
         story: [format!("Power failed after step {number}, in which {name} {}.", step.clause())]
             .into_iter()

@@ -31,7 +31,7 @@ impl Rerun {
 
 /// The runs so far.
 pub(crate) struct Reruns<'a> {
-    system: &'a dyn System,
+    pub system: &'a dyn System,
     /// The failure that counts; `None`: every violation.
     failure: Option<&'a ViolationReport>,
     stop: &'a (dyn Fn() -> bool + Sync),

@@ -1,5 +1,6 @@
 //! The steps of nodes, from the trace of a run: their changes of the disk, their syncs, and their promises to others.
 
+use std::panic::Location;
 use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
@@ -25,6 +26,8 @@ pub(crate) struct StepMoment {
     pub trigger: Trigger,
     pub armed_at: Instant,
     pub is_reply: bool,
+    /// The code that has called the disk.
+    pub caller: Option<&'static Location<'static>>,
 }
 
 /// The steps of a node so far.
@@ -57,17 +60,20 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
         counts.actions = if armed_at == counts.armed_at { counts.actions + 1 } else { 1 };
         counts.armed_at = armed_at;
         let is_reply = matches!(event.fact, Fact::Sent { to, .. } if to.0 as usize >= run.overview.cluster.size());
+        let mut caller = None;
         let step = match &event.fact {
             Fact::Disk { action, error, file, .. } => {
                 let file = file.get().expect("a kept event has its file");
                 counts.last_call = counts.last_call.max(file.effect.call);
+                caller = file.caller;
                 DiskStep::of_operation(*action, *error, file)
             }
             _ if is_reply => reply_clause(&words, &answers, event).map(|it| counts.promise(it)),
             _ => message_clause(&words, counts.last_vote, event).map(|it| counts.promise(it)),
         };
         let trigger = Trigger::Action { node, nth: counts.actions };
-        let moment = StepMoment { node, at, event: event.number, trigger, armed_at, is_reply };
+        let moment =
+            StepMoment { node, at, event: event.number, trigger, armed_at, is_reply, caller };
         steps.extend(step.map(|step| (moment, step)));
     }
     steps

@@ -7,6 +7,8 @@ use elara_base::node::unsynced::{Loss, Unsynced};
 use elara_base::primitives::time::Instant;
 use elara_crash::step::DiskStep;
 use elara_crash::subject::{CrashPoint, StateVerdict, Subject, Tested};
+use elara_run::options::RunOptions;
+use elara_run::programs::place_of_disk_call;
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::Target;
 
@@ -145,7 +147,13 @@ impl Subject for ScenarioSubject<'_> {
         )
     }
 
-    fn place(&self, _step: usize) -> Option<String> {
-        None
+    fn place(&self, step: usize) -> Option<String> {
+        let StepMoment { node, caller, .. } = self.moments[step];
+        if !self.reruns.system.runs_programs() {
+            return caller.map(|caller| format!("{}:{}", caller.file(), caller.line()));
+        }
+        place_of_disk_call(node, self.steps[step].call, || {
+            _ = self.reruns.report(&self.scenario, RunOptions::default());
+        })
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Each step is a candidate like any other: if the explicit scenario does not fail, that part stays random.
 
+use std::time::Duration;
+
 use elara_base::primitives::distribution::Distribution;
 use elara_run::options::RunOptions;
 use elara_run::report::FaultSpan;
@@ -107,6 +109,9 @@ pub(super) fn fix_fault_targets(shrinker: &mut Shrinker<'_>) {
         edits.push(edit(move |scenario| {
             let scheduled = &mut scenario.faults[index];
             (scheduled.fault, scheduled.at, scheduled.trigger) = (resolved.clone(), from, None);
+            if let Some(failure) = losses::power_failure(scenario, index) {
+                failure.aim = Duration::ZERO;
+            }
         }));
         edits.push(edit(move |scenario| scenario.faults[index].fault = fault.clone()));
     }
