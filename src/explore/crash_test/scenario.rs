@@ -261,6 +261,7 @@ fn unexplained(
         complaint: Complaint::default(),
         conclusion: conclusion.to_owned(),
         places: Vec::new(),
+        steps: Vec::new(),
         file_systems: FileSystem::ALL.into_iter().filter(fails_on).collect(),
     }
 }

@@ -2,6 +2,7 @@
 
 mod bounds;
 mod commands;
+mod causes;
 mod containment;
 mod debugging;
 mod everyday;

@@ -1,0 +1,52 @@
+//! The total power failure at every step of the five nodes, from their start to the first acknowledged writes.
+
+use std::time::Duration;
+
+use elara::explore::crash_test::scenario::{ScenarioCrashReport, crash_test_scenario};
+use elara::explore::crash_test::{CrashOptions, FileSystem};
+use elara::run::report::RunVerdict;
+use elara::run::systems::shipped;
+
+use crate::common;
+
+fn tested(without: &[&str]) -> ScenarioCrashReport {
+    let mut scenario = common::load(common::POWER_FAILURE);
+    scenario.without = without.iter().map(ToString::to_string).collect();
+    let options = CrashOptions {
+        file_system: FileSystem::Posix,
+        tears_sectors: true,
+        ..CrashOptions::default()
+    };
+    let system = shipped(&scenario.system).expect("it comes with elara");
+    crash_test_scenario(system, &scenario, Some(Duration::from_millis(400)), &options)
+        .expect("it runs")
+}
+
+#[test]
+fn no_crash_point_loses_an_acknowledged_write() {
+    let report = tested(&[]).report;
+    assert_eq!(report.verdict(), RunVerdict::Ok, "{:#?}", report.lines());
+    assert!(
+        report.points.tested == report.points.of && report.points.of > 300,
+        "{}",
+        report.coverage()
+    );
+}
+
+#[test]
+fn without_the_write_ahead_log_its_sync_is_missing_and_each_record_replays() {
+    let ScenarioCrashReport { report, records } = tested(&["write-ahead-log"]);
+    let mut conclusions = report.groups.iter().map(|group| &group.finding.conclusion);
+    assert!(
+        conclusions.any(|it| it.starts_with("Missing: a sync of") && it.contains(".log")),
+        "{:#?}",
+        report.lines()
+    );
+    for (_, record) in records {
+        let run = common::run(&record, record.seed, &[]);
+        assert_eq!(
+            (run.verdict, Some(run.digest)),
+            (RunVerdict::Violation, record.failure.map(|it| it.digest))
+        );
+    }
+}
