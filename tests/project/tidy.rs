@@ -30,7 +30,7 @@ const IMPORTS: &[(&str, &str)] = &[
         "primitives book claim history node system trace words world client checkers simulation",
     ),
     ("story", "primitives claim history trace words world"),
-    ("explore", "primitives history system trace words world client checkers"),
+    ("explore", "primitives command_line history node system trace words world client checkers"),
     ("report", "primitives words"),
 ];
 
