@@ -59,7 +59,7 @@ fn every_command_names_the_missing_sync_and_the_record_has_the_one_loss() {
 
 #[test]
 fn no_sync_is_missing_if_the_disk_has_lied() {
-    let lie = json!({ "at": "100ms", "disk": { "target": "n1", "lying-sync": 1 } });
+    let lie = json!({ "at": "100ms", "disk": { "nodes": "n1", "lying-sync": 1 } });
     let place = place(&json!([lie, power_failure()]), &[]);
     let run = text(&place, "run power.json -v");
     assert!(run.contains("had reported as synced") && !run.contains(MISSING), "{run}");
