@@ -4,6 +4,7 @@
 
 pub mod digest;
 pub mod distribution;
+pub mod file_system;
 pub mod ids;
 pub mod names;
 pub mod printable;

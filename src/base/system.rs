@@ -33,7 +33,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::history::functions;
-use crate::node::unsynced::FileSystem;
+use crate::primitives::file_system::FileSystem;
 use crate::primitives::ids::NodeId;
 pub use crate::system::config::SystemConfig;
 pub use crate::system::lower_bound::{LowerBound, TooLow};

@@ -1,8 +1,8 @@
 //! The key `loses` of a power failure: for each of some nodes, a list of losses.
 
-use elara_base::node::unsynced::Loss;
 use elara_base::primitives::ids::NodeId;
 use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::Loss;
 use serde_json::{Value, json};
 
 use crate::codec::Codec;

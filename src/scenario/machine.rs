@@ -1,6 +1,6 @@
 //! The behaviour of each node's disk, clock and processor.
 
-use elara_base::node::unsynced::FileSystem;
+use elara_base::primitives::file_system::FileSystem;
 use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits};
 use serde_json::json;
 

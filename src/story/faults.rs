@@ -15,7 +15,7 @@ use elara_simulation::world::fault::{Fault, MachineFault};
 use crate::inquiry::{Draft, Inquiry, is_sync, loses_synced, loses_unsynced};
 use crate::{StepSeverity, StoryStep, words};
 
-/// A step names the losses of no more than so many disks.
+/// A step names the losses of no more than this many disks.
 const DISKS_MAX: usize = 2;
 
 /// The faults before the violation that had an effect, with the data that disks lost.

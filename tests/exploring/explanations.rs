@@ -144,7 +144,7 @@ fn a_vote_that_was_synced_is_not_blamed() {
     let found = ViolationReport { at_ns, checker: "own".into(), ..ViolationReport::default() };
     let story = Story::of(&scenario, &run, &found);
     let text = story.lines().join("\n");
-    assert!(text.contains("n1 loses 2 sectors") && !text.contains("synced its vote"), "{text}");
+    assert!(text.contains("n1 loses 1 sector") && !text.contains("synced its vote"), "{text}");
     let cause = story.root_cause().map(StoryStep::sentence).unwrap_or_default();
     assert_eq!(
         cause, "n1 votes for n3 in generation 1, though it had voted for n2 in the same one",

@@ -2,6 +2,7 @@
 //! scenarios and wrong keys.
 
 use elara::SCENARIOS;
+use elara::primitives::file_system::FileSystem;
 use elara::scenario::Scenario;
 use elara::scenario::systems::SystemChoice;
 use elara::system::Description;
@@ -76,6 +77,23 @@ fn every_key_is_in_the_reference() {
     };
     let missing: Vec<_> = keys.iter().filter(is_missing).collect();
     assert!(missing.is_empty(), "docs/scenarios.md does not explain {missing:?}");
+}
+
+#[test]
+fn a_disk_has_the_file_system_of_its_system_and_the_tearing_of_its_file_system() {
+    static LINUX: Description =
+        Description { file_system: FileSystem::Ext4, ..Description::new("linux") };
+    let disk = |keys: &str| {
+        let text = format!(
+            r#"{{"elara": 1, "name": "a", "duration": "1s", "system": {{"kind": "linux"}}, "cluster": {{"nodes": 1}}{keys}}}"#
+        );
+        let disk = Scenario::parse_with(&[&LINUX], "a.json", text.as_bytes(), &[]).unwrap().disk;
+        (disk.file_system, !disk.tearing.is_never())
+    };
+    assert_eq!(disk(""), (FileSystem::Ext4, false));
+    assert_eq!(disk(r#", "disk": { "sync": "1ms" }"#), (FileSystem::Ext4, false));
+    assert_eq!(disk(r#", "disk": { "tearing": 1 }"#), (FileSystem::Ext4, true));
+    assert_eq!(disk(r#", "disk": { "file-system": "posix" }"#), (FileSystem::Posix, true));
 }
 
 /// Code and files must not disagree about what is left out.

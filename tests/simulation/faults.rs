@@ -2,6 +2,7 @@
 //! nothing.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use elara::claim::Claim;
@@ -52,6 +53,46 @@ fn a_machine_whose_process_is_down_loses_its_page_cache_with_the_power() {
         .simulate();
     assert_eq!(heard(&outcome), list(&[(15, "1"), (81, "101")]));
     assert_eq!(when(&outcome, 0, |fact| matches!(fact, Fact::DiskLost { .. })), [30]);
+}
+
+#[test]
+fn listed_losses_replace_the_drawn_ones_for_their_node() {
+    // At 15 ms two bytes are written and one is synced. The disk would lose the other.
+    for (node, losses, found) in
+        [(0, &[][..], "102"), (0, &["writes steps"], "101"), (1, &[], "101")]
+    {
+        let loses = vec![(NodeId(node), losses.iter().map(|loss| loss.parse().unwrap()).collect())];
+        let failure = PowerFailure { loses, ..PowerFailure::of(n(0), millis(50)) };
+        let outcome = steps()
+            .disk(merciless(millis(2)))
+            .fault(millis(15), Fault::PowerFailure(failure))
+            .simulate();
+        assert_eq!(heard(&outcome), list(&[(15, "1"), (66, found)]));
+    }
+}
+
+#[test]
+fn an_aimed_power_failure_strikes_at_each_unsynced_moment_or_else_at_the_end_of_its_time() {
+    let strikes = |due| {
+        let failure = PowerFailure { aim: millis(100), ..PowerFailure::of(Target::All, MILLI) };
+        let strike = |seed| {
+            let outcome = steps()
+                .seed(seed)
+                .fault(millis(due), Fault::PowerFailure(failure.clone()))
+                .simulate();
+            let times = [0, 1]
+                .map(|node| when(&outcome, node, |it| *it == Fact::Stopped(Stop::PowerFailure)));
+            assert!(
+                times[0].len() == 1 && times[0] == times[1],
+                "both fail once, together: {times:?}"
+            );
+            times[0][0]
+        };
+        (0..60).map(strike).collect::<BTreeSet<u64>>()
+    };
+    assert_eq!(strikes(1), [10, 12, 14, 16, 101].into());
+    assert_eq!(strikes(13), [13].into(), "a byte is unsynced already");
+    assert_eq!(strikes(150), [199].into(), "it comes before the quiet phase");
 }
 
 #[test]

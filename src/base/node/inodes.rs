@@ -113,8 +113,8 @@ impl Disk<'_> {
         self.complete(DiskAction::Exchange, 0, timed, Subject::Renamed(first, second))
     }
 
-    /// Like [`start_sync`](Self::start_sync), but only for the sectors with these bytes, and for the length that is needed to read
-    /// them. Other writes stay unsynced.
+    /// Like [`start_sync`](Self::start_sync), but only for the sectors with these bytes, and for the length that is needed to
+    /// read them. Other writes stay unsynced.
     pub fn start_range_sync(&mut self, file: FileId, bytes: Range<u64>) -> DiskTicket {
         let now = self.effects.now;
         let started = self.inodes().start_range_sync(now, file, bytes);

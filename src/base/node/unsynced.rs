@@ -12,39 +12,13 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::primitives::file_system::FileSystem;
+
 /// The number of bytes that a device writes atomically.
 pub const SECTOR: u64 = 512;
 
 /// The number of bytes in which ext4 allocates space.
 pub const BLOCK: u64 = 4096;
-
-/// The rules by which unsynced changes may be lost.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-#[serde(rename_all = "kebab-case")]
-pub enum FileSystem {
-    /// Linux's ext4. Changes of names and lengths go through a journal, so they survive in order, and a commit makes all of them
-    /// durable.
-    Ext4,
-    /// Only the promises of POSIX: each change of a name survives or not, until its directory is synced.
-    #[default]
-    Posix,
-}
-
-impl FileSystem {
-    /// All of them, the one with the most guarantees first. Each can leave every state that those before it can.
-    pub const ALL: [Self; 2] = [Self::Ext4, Self::Posix];
-
-    /// Its name in scenarios and options.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Ext4 => "ext4",
-            Self::Posix => "posix",
-        }
-    }
-}
 
 /// A change of a name or a length. It is atomic: it survives or is lost as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ use crate::primitives::sorted::SortedSet;
 use crate::trace::Fact;
 use crate::words::{count_of, with_thousands_separators};
 
-/// The sentence of an event names no more than so many losses.
+/// The sentence of an event names no more than this many losses.
 const NAMED_MAX: usize = 3;
 
 /// A path of the disk as its program knows it: `%root/var/x` is `/var/x`.
@@ -106,10 +106,11 @@ impl Lost<'_> {
             LostPart::Change(ChangeKind::MakeDirectory) => 0,
             LostPart::Change(ChangeKind::Rename | ChangeKind::Exchange) => 1,
             LostPart::Change(ChangeKind::Create | ChangeKind::Link) => 2,
-            LostPart::Tail(_) | LostPart::Bytes(_) if loss.back == 0 => 3,
-            LostPart::Change(ChangeKind::Resize) => 4,
-            LostPart::Change(ChangeKind::Remove) => 5,
-            LostPart::Tail(_) | LostPart::Bytes(_) => 6,
+            LostPart::Tail(_) if loss.back == 0 => 3,
+            LostPart::Bytes(ref bytes) if loss.back == 0 => 4 + u8::from(bytes.start % SECTOR != 0),
+            LostPart::Change(ChangeKind::Resize) => 6,
+            LostPart::Change(ChangeKind::Remove) => 7,
+            LostPart::Tail(_) | LostPart::Bytes(_) => 8,
         });
         let mut said = SortedSet::new();
         let clauses = losses.into_iter().map(|loss| text(self.clause(loss)));

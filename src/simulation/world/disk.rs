@@ -2,12 +2,12 @@
 //!
 //! # Guarantees
 //!
-//! A write goes into the cache; a sync of the file, or of a range of it, moves it to the platter. Changes of names and lengths wait
-//! in the cache too, by the rules of the [`FileSystem`]:
+//! A write goes into the cache; a sync of the file, or of a range of it, moves it to the platter. Changes of names and lengths
+//! wait in the cache too, by the rules of the [`FileSystem`]:
 //!
 //! | | a change is durable after | in a power failure |
 //! |---|---|---|
-//! | `posix` | a sync of its directory (for a rename: the new one), or of the resized file | each survives or not |
+//! | `posix` | a sync of its directory (of a rename: the new one), or of the resized file | each survives or not |
 //! | `ext4` | a commit: any directory's sync, a file's sync if its inode has changed, or 5 s | the oldest ones survive |
 //!
 //! On `ext4`, a file is also written back when it has been dirty for 30 s.
@@ -18,9 +18,9 @@
 //!   unsynced()  --- drawn in shapes, or listed --->  [Loss]  --- applied exactly --->  the disk after the failure
 //! ```
 //!
-//! Of each file's unsynced data there survives nothing, a prefix, the length with zeros at the end, all but some holes, or all. One
-//! of the sectors being written may be torn: its first bytes are new, the rest old. A sector has only two versions, on the platter
-//! and in the cache, so no failure brings back data that were overwritten or cut off before they were synced.
+//! Of each file's unsynced data there survives nothing, a prefix, the length with zeros at the end, all but some holes, or all.
+//! One of the sectors being written may be torn: its first bytes are new, the rest old. A sector has only two versions, on the
+//! platter and in the cache, so no failure brings back data that were overwritten or cut off before they were synced.
 //!
 //! # Holes and attributes
 //!
@@ -92,7 +92,7 @@ use serde::Serialize;
 
 use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::faults::{DiskFaults, InitialDamage};
-use crate::world::disk::journal::Journal;
+use crate::world::disk::journal::JournalMarks;
 use crate::world::disk::sectors::Sector;
 use crate::world::disk::tree::{FileTree, InodeId};
 pub use crate::world::disk::undo_log::Interruption;
@@ -164,7 +164,7 @@ pub struct SimulatedDisk {
     /// The number of operations that have drawn from `fault_stream`.
     operations: u64,
     tree: FileTree,
-    journal: Journal,
+    journal: JournalMarks,
     /// The start of the last operation that cannot be undone.
     settled_at: Instant,
     /// The last effect of a call.
@@ -210,7 +210,7 @@ impl SimulatedDisk {
             power_stream,
             operations: 0,
             tree: FileTree::default(),
-            journal: Journal::default(),
+            journal: JournalMarks::default(),
             settled_at: Instant::ZERO,
             effect: CallEffect::default(),
             added_sync: None,

@@ -7,7 +7,7 @@ mod target;
 
 use std::time::Duration;
 
-use elara_base::node::unsynced::Loss;
+pub use elara_base::node::unsynced::Loss;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;

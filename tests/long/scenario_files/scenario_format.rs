@@ -12,6 +12,7 @@ use elara::client::script::ScriptedOperation;
 use elara::client::workload::{ClientGroup, Routing, Workload, WorkloadEnd};
 use elara::history::{self, Operation};
 use elara::primitives::distribution::Distribution;
+use elara::primitives::file_system::FileSystem;
 use elara::primitives::ids::{ClientId, NodeId};
 use elara::primitives::random::Probability;
 use elara::primitives::time::Instant;
@@ -167,8 +168,12 @@ fn disk_fault() -> BoxedStrategy<DiskFault> {
 
 fn power_failure() -> BoxedStrategy<Fault> {
     let again = (probability(), span(), of(1_u64..1_000));
-    (target(), span(), of(distribution()), again)
-        .prop_map(|(target, within, restart, again)| {
+    let losses =
+        prop::sample::subsequence(vec!["rename~1 a b", "writes a/b", "bytes:1..2 c"], 0..=3);
+    let losses =
+        losses.prop_map(|losses| losses.iter().map(|loss| loss.parse().unwrap()).collect());
+    (target(), span(), of(distribution()), again, of(losses), span())
+        .prop_map(|(target, within, restart, again, losses, aim)| {
             let (again, again_within, again_after_operations) = again;
             Fault::PowerFailure(PowerFailure {
                 target,
@@ -177,8 +182,8 @@ fn power_failure() -> BoxedStrategy<Fault> {
                 again,
                 again_within,
                 again_after_operations,
-                loses: Vec::new(),
-                aim: Duration::ZERO,
+                loses: losses.map(|losses| (NodeId(0), losses)).into_iter().collect(),
+                aim,
             })
         })
         .boxed()
@@ -331,15 +336,10 @@ fn machine() -> BoxedStrategy<(DiskOptions, ClockOptions, CpuOptions)> {
         of(1_u64..1 << 50),
         probability(),
         probability(),
+        prop::sample::select(&FileSystem::ALL[..]),
     )
-        .prop_map(|(access, sync, nanos_per_kib, capacity, survival, tearing)| DiskOptions {
-            access,
-            sync,
-            nanos_per_kib,
-            capacity,
-            survival,
-            tearing,
-            ..DiskOptions::default()
+        .prop_map(|(access, sync, nanos_per_kib, capacity, survival, tearing, file_system)| {
+            DiskOptions { access, sync, nanos_per_kib, capacity, survival, tearing, file_system }
         });
     let clock =
         (any::<i32>(), any::<i32>(), -500_000_i64..=0, 0_i64..=500_000, of(span()), any::<bool>())

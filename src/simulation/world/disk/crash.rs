@@ -6,7 +6,7 @@ use crate::world::disk::SimulatedDisk;
 use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::differences::{CallStamp, Differences};
 use crate::world::disk::file::FileEdit;
-use crate::world::disk::journal::Journal;
+use crate::world::disk::journal::JournalMarks;
 use crate::world::disk::tree::{DirectoryChange, InodeId};
 use crate::world::disk::undo_log::{Interruption, Undo};
 
@@ -68,7 +68,7 @@ impl SimulatedDisk {
         });
         let journal = journals
             .chain(completed.clone().map(|(.., old)| *old))
-            .fold(self.journal, Journal::min);
+            .fold(self.journal, JournalMarks::min);
         let has_happened = |stamp: &CallStamp| stamp.call <= interruption.completed_calls;
         let is_pending = |stamp: CallStamp| {
             has_happened(&stamp)

@@ -1,8 +1,8 @@
 //! The rules of ext4: a journal for the changes of names and lengths, and the write-back of old data.
 //!
-//! The journal is not stored. Its entries are the pending changes of the tree and the resizes in the files' histories, in the order
-//! of their calls, and a commit only moves a mark. Time is lazy too: a change is durable if it is old when somebody asks, and old
-//! data are written back before the next operation on their file. All of this does nothing on `posix`.
+//! The journal is not stored. Its entries are the pending changes of the tree and the resizes in the files' histories, in the
+//! order of their calls, and a commit only moves a mark. Time is lazy too: a change is durable if it is old when somebody asks,
+//! and old data are written back before the next operation on their file. All of this does nothing on `posix`.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -24,14 +24,14 @@ const WRITE_BACK_AFTER: Duration = Duration::from_secs(30);
 
 /// The marks of the journal. Each is the number of a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Journal {
+pub struct JournalMarks {
     /// The changes up to this call are durable.
     committed: u64,
     /// A lying sync has claimed to commit the changes up to this call.
     reported: u64,
 }
 
-impl Journal {
+impl JournalMarks {
     /// Commits up to this call, as far as a sync with this outcome does.
     pub fn commit(&mut self, call: u64, outcome: SyncOutcome) {
         match outcome {
@@ -62,8 +62,8 @@ impl SimulatedDisk {
         self.has_journal() && self.journal.has_committed(stamp, now)
     }
 
-    /// The call up to which a sync of a file commits the journal, if it does: the last change of the file's inode. Later changes may
-    /// stay pending, because the timer may have committed the journal right after that one.
+    /// The call up to which a sync of a file commits the journal, if it does: the last change of the file's inode. Later changes
+    /// may stay pending, because the timer may have committed the journal right after that one.
     ///
     /// With a range it is a sync of data, such as `fdatasync`, for which a rename or a link of the file does not count.
     pub(super) fn sync_commits(

@@ -18,7 +18,7 @@ use elara_base::node::unsynced::{
 };
 use elara_base::primitives::random::{Probability, Stream};
 
-/// A file with holes is cut at no more than so many places, so that the list of losses stays short.
+/// A file with holes is cut at no more than this many places, so that the list of losses stays short.
 const CUTS_MAX: usize = 15;
 
 /// A sector of which only the first bytes reach the platter.
@@ -96,8 +96,8 @@ impl Coins<'_> {
         }
     }
 
-    /// A place within the unsynced data at which a write has ended, or a boundary: each as often as the other. Now and then it is the
-    /// durable length: the overwritten bytes have survived, but not the growth.
+    /// A place within the unsynced data at which a write has ended, or a boundary: each as often as the other. Now and then it is
+    /// the durable length: the overwritten bytes have survived, but not the growth.
     fn prefix(&mut self, file: &PendingFile, cuts: &[u64]) -> Option<u64> {
         let Range { start, end } = span(file);
         if (start + 1..end).contains(&file.durable_len) && self.stream.below(8) == 0 {

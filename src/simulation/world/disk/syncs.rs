@@ -13,8 +13,8 @@ use crate::world::disk::tree::InodeId;
 use crate::world::disk::undo_log::Undo;
 
 impl SimulatedDisk {
-    /// Does what a successful sync of the target does, but in no time. It is not a call, and draws nothing. It has no effect if the
-    /// target does not exist.
+    /// Does what a successful sync of the target does, but in no time. It is not a call, and draws nothing. It has no effect if
+    /// the target does not exist.
     pub fn sync_at_once(&mut self, target: &SyncTarget) {
         let is_call = |undo: &Undo| !matches!(undo, Undo::Completed);
         let last = self.undo_log.records.iter().rfind(|record| is_call(&record.undo));

@@ -8,7 +8,7 @@ use elara_base::primitives::time::Instant;
 use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::differences::{Capture, Differences};
 use crate::world::disk::file::{FileEdit, Overwritten};
-use crate::world::disk::journal::Journal;
+use crate::world::disk::journal::JournalMarks;
 use crate::world::disk::tree::{DirectorySync, InodeId};
 
 /// The operations of the current handler, in order, with the data to undo them.
@@ -19,7 +19,7 @@ pub struct UndoLog {
     pub records: Vec<UndoRecord>,
     pub saved: Overwritten,
     /// The background syncs that ended during the handler, each with its file's previous `Differences` and the previous journal.
-    pub completed: Vec<(BackgroundSync, Differences, Journal)>,
+    pub completed: Vec<(BackgroundSync, Differences, JournalMarks)>,
 }
 
 #[derive(Clone, Debug)]
@@ -53,7 +53,7 @@ pub enum Undo {
     /// The names of a directory became durable without a call.
     WriteBackNames(DirectorySync),
     /// The journal was committed; with its previous state.
-    Commit(Journal),
+    Commit(JournalMarks),
 }
 
 impl UndoRecord {
