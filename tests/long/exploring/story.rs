@@ -272,7 +272,7 @@ fn the_wrong_step_is_about_the_write_that_was_lost() {
         run.violations.iter().find(|it| it.checker == story.checker).expect("it is reported");
     let is_first = |event: &&HistoryEvent| event.request == found.found.requests[0];
     let lost = run.recording.history.iter().find(is_first).expect("a write is lost");
-    let lost = format!("writes {} to key {}", lost.operation.value, lost.operation.key);
+    let lost = elara::words::operations::clause(&lost.operation);
     let wrong = story
         .steps
         .iter()
