@@ -48,7 +48,15 @@ impl Diagnosis {
             let step = &subject.steps()[index];
             let is_call = !matches!(step.kind, DiskStepKind::Acknowledge(_));
             let place = is_call.then(|| subject.place(index))??;
-            Some(format!("The {} is in {place}.", step.description()))
+            let is_twin =
+                |other: &usize| subject.steps()[*other].description() == step.description();
+            let which =
+                match self.steps.iter().filter(|other| **other != index).find(|it| is_twin(it)) {
+                    Some(twin) if *twin > index => "earlier ",
+                    Some(_) => "later ",
+                    None => "",
+                };
+            Some(format!("The {which}{} is in {place}.", step.description()))
         };
         self.finding.places = self.steps.iter().filter_map(sentence).collect();
         self
@@ -65,6 +73,7 @@ pub fn diagnose(subject: &dyn Subject, point: &CrashPoint, losses: &[Loss]) -> O
     while failure.move_back() || failure.fails_before_without_losses() {
         failure.reduce_losses();
     }
+    failure.spare_last_write();
     Some(failure.explain())
 }
 
@@ -199,6 +208,20 @@ impl Failing<'_> {
         }
         assert_eq!(self.point.steps, failing, "the last failure is the earliest");
         failing < start
+    }
+
+    /// Narrows a loss that reaches into the last write to the bytes before or behind that write, if those suffice.
+    fn spare_last_write(&mut self) {
+        let last = self.subject.steps()[..self.point.steps].last();
+        let (Some(write), [loss]) = (last, &self.losses.clone()[..]) else { return };
+        let view = self.subject.unsynced(&self.point);
+        let Some(lost) = loss.part.bytes().filter(|_| write.is_hit_by(loss, &view)) else { return };
+        let file = view.file_of(loss).expect("a write is hit by a loss of data");
+        let before = lost.start..write.bytes.start / SECTOR * SECTOR;
+        let behind = write.bytes.end.next_multiple_of(SECTOR)..lost.end.min(file.len);
+        let parts = [before, behind].map(LostPart::Bytes).into_iter();
+        let mut losses = parts.filter(|part| file.loses(part)).map(|part| file.loss(part));
+        _ = losses.any(|loss| is_aligned(&loss, &view) && self.try_losses(vec![loss]));
     }
 
     /// Moves to the step before, if the subject fails there without losses, and only the last step cures that. A sync would

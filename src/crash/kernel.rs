@@ -28,6 +28,9 @@ const CALLS_MAX: u64 = 2_000_000;
 /// The number of bytes that are kept of all that a command prints, for a report.
 const TAIL_BYTES: usize = 16 << 10;
 
+/// In a pause of this length, the file system may make something durable by itself.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+
 /// The number of characters of a printed line that a step shows.
 const SHOWN_MAX: usize = 60;
 
@@ -50,13 +53,17 @@ pub(crate) fn execute(run: &CommandRun<'_>, disk: SimulatedDisk) -> Execution {
         steps: Vec::new(),
         marks: Vec::new(),
         printed: Vec::new(),
+        acknowledged_at: run.start,
         tail: Vec::new(),
         file_in_memory: None,
     };
     let end = machine.run_to_end();
     let clause = if end == End::Succeeded { "exited with code 0" } else { "ended" };
     machine.disk.begin_step(machine.effects.now);
-    machine.acknowledge(clause.to_owned(), machine.printed.len());
+    // A command that fails may be in the middle of a line.
+    let whole_lines = machine.marks.last().map_or(0, |mark| mark.printed);
+    let printed = if end == End::Succeeded { machine.printed.len() } else { whole_lines };
+    machine.acknowledge(clause.to_owned(), printed);
     let LoneMachine { disk, effects, steps, marks, printed, tail, file_in_memory, .. } = machine;
     let tail = String::from_utf8_lossy(&tail).into_owned();
     let (log, ended) = (disk.log.unwrap_or_default(), effects.now);
@@ -84,6 +91,7 @@ struct LoneMachine<'a> {
     steps: Vec<DiskStep>,
     marks: Vec<StepMark>,
     printed: Vec<u8>,
+    acknowledged_at: Instant,
     /// The end of its standard output and standard error, mixed.
     tail: Vec<u8>,
     file_in_memory: Option<String>,
@@ -223,11 +231,15 @@ impl LoneMachine<'_> {
         self.acknowledge(format!("printed `{}`", printable_line(line, SHOWN_MAX)), end);
     }
 
-    /// Of the acknowledgements between two disk operations, the first and the last are steps.
+    /// Of the acknowledgements between two disk operations, the first and the last are steps, and any after which time passes.
     fn acknowledge(&mut self, clause: String, printed: usize) {
         let is_output = |step: &DiskStep| matches!(step.kind, DiskStepKind::Acknowledge(_));
         let is_third = self.steps.last_chunk::<2>().is_some_and(|last| last.iter().all(is_output));
-        if is_third && self.marks.last().is_some_and(|mark| mark.printed < printed) {
+        let previous = std::mem::replace(&mut self.acknowledged_at, self.effects.now);
+        if is_third
+            && self.effects.now.since(previous) < PAUSE_MIN
+            && self.marks.last().is_some_and(|mark| mark.printed < printed)
+        {
             self.steps.pop();
             self.marks.pop();
         }

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use elara_base::node::inodes::InodeDriver;
 use elara_base::node::unsynced::{FileSystem, Loss, Unsynced};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::distribution::Distribution;
@@ -158,7 +159,9 @@ impl Recording {
     fn record(origin: Origin, first: SimulatedDisk, stop: &(dyn Fn() -> bool + Sync)) -> Self {
         let execution = origin.execute(first.clone(), stop);
         assert_eq!(execution.steps.len(), execution.marks.len(), "each step has its mark");
-        let copies = (CHECKPOINT_BYTES_MAX / (execution.bytes + 1)).clamp(1, CHECKPOINTS_MAX);
+        let copies = (CHECKPOINT_BYTES_MAX
+            / (execution.bytes + first.space().used.min(CHECKPOINT_BYTES_MAX) + 1))
+            .clamp(1, CHECKPOINTS_MAX);
         let spacing = (execution.log.len() / copies as usize + 1).max(CHECKPOINT_CALLS_MIN);
         let mut checkpoints = vec![first.clone()];
         let mut disk = first;

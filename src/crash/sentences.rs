@@ -99,11 +99,7 @@ impl Evidence<'_> {
             return self.steps.iter().position(|it| it.call == change.call).into_iter().collect();
         }
         let Some(file) = self.view.file_of(loss) else { return Vec::new() };
-        let lost = match &loss.part {
-            LostPart::Bytes(bytes) => bytes.clone(),
-            LostPart::Tail(from) => *from..u64::MAX,
-            LostPart::Change(_) => return Vec::new(),
-        };
+        let Some(lost) = loss.part.bytes() else { return Vec::new() };
         let mut writes = Vec::new();
         let steps = self.steps[..end].iter().enumerate().rev();
         for (index, step) in steps.filter(|(_, step)| step.inode == Some(file.inode)) {
@@ -149,7 +145,9 @@ impl Evidence<'_> {
         };
         let is_call = |step: &&DiskStep| !matches!(step.kind, DiskStepKind::Acknowledge(_));
         let survivor = Some(last).filter(is_call).or_else(|| self.relying_step().filter(is_call));
-        let survivor = survivor.filter(|_| self.missing.is_some());
+        let is_whole =
+            |step: &DiskStep| !self.losses.iter().any(|it| step.is_hit_by(it, self.view));
+        let survivor = survivor.filter(|step| self.missing.is_some() && is_whole(step));
         let outcome = match (self.lost(), survivor) {
             (None, _) if self.mistake == Mistake::IgnoredError => {
                 ". That lost nothing; only the error has done harm".to_owned()

@@ -118,8 +118,17 @@ mod tests {
     fn an_append_gets_every_shape_in_the_blocks_of_ext4() {
         let (path, dirty) = ("a".to_owned(), std::iter::once(0..8192).collect());
         let lengths = Vec::new();
-        let file =
-            PendingFile { inode: 1, path, back: 0, dirty, durable_len: 0, len: 8192, lengths };
+        let file = PendingFile {
+            inode: 1,
+            path,
+            back: 0,
+            dirty,
+            durable_len: 0,
+            len: 8192,
+            lengths,
+            growths: vec![(1, 0)],
+            first_written: 0,
+        };
         let unsynced =
             Unsynced { file_system: FileSystem::Ext4, changes: Vec::new(), files: vec![file] };
         let expected = [

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use elara_base::node::disk::{DiskAction, DiskError, DiskFile};
-use elara_base::node::unsynced::ChangeKind;
+use elara_base::node::unsynced::{ChangeKind, Loss, Unsynced};
 use elara_base::words::losses::shown_path;
 use elara_base::words::{count_of, with_thousands_separators};
 use serde::{Deserialize, Serialize};
@@ -73,6 +73,16 @@ impl DiskStep {
     #[must_use]
     pub const fn can_fail(&self) -> bool {
         matches!(self.kind, DiskStepKind::Write | DiskStepKind::Sync | DiskStepKind::SyncDirectory)
+    }
+
+    /// Whether it is a write of which this loss takes some bytes.
+    #[must_use]
+    pub fn is_hit_by(&self, loss: &Loss, unsynced: &Unsynced) -> bool {
+        let overlaps =
+            |lost: Range<u64>| lost.start < self.bytes.end && self.bytes.start < lost.end;
+        self.kind == DiskStepKind::Write
+            && unsynced.file_of(loss).is_some_and(|file| Some(file.inode) == self.inode)
+            && loss.part.bytes().is_some_and(overlaps)
     }
 
     /// The step as a clause in the past tense, such as "renamed a to b".

@@ -8,6 +8,7 @@
 
 mod text;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -64,6 +65,18 @@ pub enum LostPart {
     Bytes(Range<u64>),
 }
 
+impl LostPart {
+    /// The bytes of a file that it takes; `None` for a change.
+    #[must_use]
+    pub fn bytes(&self) -> Option<Range<u64>> {
+        match self {
+            Self::Change(_) => None,
+            Self::Tail(from) => Some(*from..u64::MAX),
+            Self::Bytes(bytes) => Some(bytes.clone()),
+        }
+    }
+}
+
 /// All that a power failure could lose of a disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Unsynced {
@@ -113,6 +126,10 @@ pub struct PendingFile {
     pub len: u64,
     /// The lengths between these two that writes have given it, in ascending order.
     pub lengths: Vec<u64>,
+    /// The unsynced calls that have lengthened it, in order, each with its length before.
+    pub growths: Vec<(u64, u64)>,
+    /// The first byte that an unsynced write has set. The first dirty sector may begin before it.
+    pub first_written: u64,
 }
 
 impl Unsynced {
@@ -149,36 +166,59 @@ impl Unsynced {
     /// system loses with them. The changes come first, in order.
     ///
     /// A lost resize takes the later ones of its file with it, and a lost move of a directory the later moves of directories. On
-    /// ext4 a lost change takes all later ones, and a lost truncation the data that were written behind it.
+    /// ext4 a lost change takes all later ones, and a lost truncation the data that were written behind it. A file's length is in
+    /// the same journal, so a lost change also takes all that was appended to any file after it.
     #[must_use]
     pub fn effective(&self, listed: &[Loss]) -> Vec<Loss> {
+        let lost = self.lost_changes(listed);
+        let mut losses: Vec<Loss> = lost.iter().map(|change| change.loss()).collect();
+        let files: BTreeMap<_, _> = self.files.iter().map(|it| ((&it.path, it.back), it)).collect();
+        let mut ends = BTreeMap::new();
+        for loss in listed {
+            let file = files.get(&(&loss.path, loss.back)).filter(|file| file.loses(&loss.part));
+            losses.extend(file.map(|_| loss.clone()));
+            if let (Some(file), LostPart::Tail(from)) = (file, &loss.part) {
+                lower(&mut ends, file.inode, *from);
+            }
+        }
+        let Some(first) = lost.first().filter(|_| self.file_system == FileSystem::Ext4) else {
+            return losses;
+        };
+        let mut cuts = BTreeMap::new();
+        for change in &lost {
+            if let Some((_, new)) = change.lengths.filter(|(old, new)| new < old) {
+                lower(&mut cuts, change.inode, new);
+            }
+        }
+        for file in &self.files {
+            let growth = file.growths.get(file.growths.partition_point(|it| it.0 < first.call));
+            let cut = growth.map(|it| it.1).into_iter().chain(cuts.get(&file.inode).copied()).min();
+            let tail = cut.filter(|cut| ends.get(&file.inode).is_none_or(|end| cut < end));
+            let part = tail.map(LostPart::Tail).filter(|part| file.loses(part));
+            losses.extend(part.map(|part| file.loss(part)));
+        }
+        losses
+    }
+
+    /// The changes that are lost if these losses are listed, in order.
+    #[must_use]
+    pub fn lost_changes(&self, listed: &[Loss]) -> Vec<&PendingChange> {
+        let listed: BTreeSet<_> = (listed.iter())
+            .filter_map(|loss| match loss.part {
+                LostPart::Change(kind) => Some((kind, loss.back, &loss.path)),
+                LostPart::Tail(_) | LostPart::Bytes(_) => None,
+            })
+            .collect();
         let is_ext4 = self.file_system == FileSystem::Ext4;
         let mut lost: Vec<&PendingChange> = Vec::new();
         for change in &self.changes {
-            if lost.iter().any(|earlier| is_ext4 || change.depends_on(earlier))
-                || listed.iter().any(|loss| change.is_named_by(loss))
+            if listed.contains(&(change.kind, change.back, &change.path))
+                || lost.iter().any(|earlier| is_ext4 || change.depends_on(earlier))
             {
                 lost.push(change);
             }
         }
-        let mut losses: Vec<Loss> = lost.iter().map(|change| change.loss()).collect();
-        let takes_effect =
-            |loss: &&Loss| self.file_of(loss).is_some_and(|file| file.loses(&loss.part));
-        losses.extend(listed.iter().filter(takes_effect).cloned());
-        for file in self.files.iter().filter(|_| is_ext4) {
-            let resizes =
-                lost.iter().filter(|it| it.inode == file.inode).filter_map(|it| it.lengths);
-            let Some(end) = resizes.filter(|(old, new)| new < old).map(|(_, new)| new).min() else {
-                continue;
-            };
-            let covers = |loss: &Loss| {
-                matches!(loss.part, LostPart::Tail(from) if from <= end) && file.is_named_by(loss)
-            };
-            if file.loses(&LostPart::Tail(end)) && !losses.iter().any(covers) {
-                losses.push(file.loss(LostPart::Tail(end)));
-            }
-        }
-        losses
+        lost
     }
 
     /// The loss of all of it.
@@ -187,6 +227,11 @@ impl Unsynced {
         let data = self.files.iter().map(|file| file.loss(LostPart::Tail(0)));
         self.changes.iter().map(PendingChange::loss).chain(data).collect()
     }
+}
+
+/// Keeps the least offset of each inode.
+fn lower(offsets: &mut BTreeMap<u64, u64>, inode: u64, offset: u64) {
+    offsets.entry(inode).and_modify(|least| *least = offset.min(*least)).or_insert(offset);
 }
 
 impl PendingChange {
@@ -230,11 +275,7 @@ impl PendingFile {
     /// Whether this part has an unsynced byte.
     #[must_use]
     pub fn loses(&self, part: &LostPart) -> bool {
-        let bytes = match part {
-            LostPart::Change(_) => return false,
-            LostPart::Tail(from) => *from..u64::MAX,
-            LostPart::Bytes(bytes) => bytes.clone(),
-        };
+        let Some(bytes) = part.bytes() else { return false };
         self.dirty.iter().any(|run| run.start.max(bytes.start) < run.end.min(bytes.end))
     }
 }

@@ -32,8 +32,8 @@ pub fn shown_path(path: &str) -> String {
 /// several, use [`loss_clauses`].
 #[must_use]
 pub fn loss_clause(unsynced: &Unsynced, loss: &Loss) -> String {
-    let lost = Lost { unsynced, losses: &unsynced.effective(std::slice::from_ref(loss)) };
-    lost.clause(loss).with_reason()
+    // Only the clause about data depends on other losses, and data take nothing with them.
+    Lost { unsynced, losses: std::slice::from_ref(loss) }.clause(loss).with_reason()
 }
 
 /// The [effective](Unsynced::effective) losses of a list as clauses, the most harmful first, and none twice.
@@ -219,38 +219,37 @@ impl Lost<'_> {
             return None;
         }
         let sector = start / SECTOR * SECTOR;
+        let is_end_of_write = start == file.durable_len || file.lengths.contains(&start);
         let new = start.max(file.durable_len)..end;
-        Some(
-            if start > sector && start != file.durable_len && end == file.len.min(sector + SECTOR) {
-                let offset = with_thousands_separators(sector);
-                let effect = format!(
-                    "the sector of {name} at offset {offset} is torn after {}",
-                    count_of(start - sector, "byte")
-                );
-                Clause::new(effect, "it was not synced")
-            } else if end <= file.durable_len {
-                Clause::new(
-                    format!("{name} keeps its old content in {}", bytes_at(&(start..end))),
-                    "the new one was not synced",
-                )
-            } else if new == (0..file.len) {
-                Clause::new(format!("{name} has only zeros"), &all_unsynced(file))
-            } else if start >= file.durable_len / SECTOR * SECTOR {
-                Clause::new(
-                    format!("{name} has zeros in {}", bytes_at(&new)),
-                    "the data were not synced",
-                )
-            } else {
-                return None;
-            },
-        )
+        Some(if start > sector && !is_end_of_write && end == file.len.min(sector + SECTOR) {
+            let offset = with_thousands_separators(sector);
+            let effect = format!(
+                "the sector of {name} at offset {offset} is torn after {}",
+                count_of(start - sector, "byte")
+            );
+            Clause::new(effect, "it was not synced")
+        } else if end <= file.durable_len {
+            Clause::new(
+                format!("{name} keeps its old content in {}", bytes_at(&(start..end))),
+                "the new one was not synced",
+            )
+        } else if new == (0..file.len) {
+            Clause::new(format!("{name} has only zeros"), &all_unsynced(file))
+        } else if start.max(file.first_written) >= file.durable_len {
+            Clause::new(
+                format!("{name} has zeros in {}", bytes_at(&new)),
+                "the data were not synced",
+            )
+        } else {
+            return None;
+        })
     }
 }
 
 /// The clause for a file whose writes from this offset on are lost, if they have all appended to it.
 fn lost_end(file: &PendingFile, name: &str, from: u64) -> Option<Clause> {
     let kept = from.max(file.durable_len);
-    let overwritten = from..file.durable_len / SECTOR * SECTOR;
+    let overwritten = from.max(file.first_written)..file.durable_len;
     if kept >= file.len || file.loses(&LostPart::Bytes(overwritten)) {
         return None;
     }
@@ -304,6 +303,8 @@ mod tests {
                 durable_len,
                 len,
                 lengths: Vec::new(),
+                growths: Vec::new(),
+                first_written: 0,
             }
         };
         Unsynced {
@@ -331,9 +332,9 @@ mod tests {
             ("writes %root/100%25", "/100% is empty: its 4,096 bytes were not synced"),
             ("bytes:0..4096 %root/100%25", "/100% has only zeros: its 4,096 bytes were not synced"),
             ("writes log", "the last writes to log are lost: they were not synced"),
-            ("tail:512 log", "log loses its last 2,000 bytes: they were not synced"),
+            ("tail:1000 log", "log loses its last 2,000 bytes: they were not synced"),
             (
-                "bytes:512..2048 log",
+                "bytes:1000..2048 log",
                 "log has zeros in 1,048 bytes at offset 1,000: the data were not synced",
             ),
             (

@@ -14,7 +14,7 @@ use elara_crash::subject::{StateVerdict, Subject};
 
 use crate::crash_test::groups::{self, Explained};
 use crate::crash_test::report::{ChosenCrash, Covered, CrashCase, CrashReport};
-use crate::crash_test::{CrashOptions, Tally, Trial, test_point};
+use crate::crash_test::{CrashOptions, Tally, Trial, test_point, visit};
 
 /// The number of acknowledgements after an injected error at which power fails, besides the end.
 const ACKNOWLEDGEMENTS_AFTER_ERROR: usize = 2;
@@ -24,8 +24,17 @@ const ACKNOWLEDGEMENTS_AFTER_ERROR: usize = 2;
 /// # Errors
 /// If this machine cannot run programs, the set-up or the run fails, or the check refuses the first state.
 pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<CrashReport, String> {
-    let run = Recording::of_run(commands, options.file_system, options.stop)?;
     let mut tally = Tally::new(commands.run.clone(), options);
+    let run = match Recording::of_run(commands, options.file_system, options.stop) {
+        Err(_) if (options.stop)() => {
+            tally
+                .report
+                .doubts
+                .push("The test was stopped before the program had ended.".to_owned());
+            return Ok(tally.report);
+        }
+        recorded => recorded?,
+    };
     review(&run, &mut tally.report);
     if commands.check.is_none() {
         tally.report.at_risk = Some(at_risk(&run.unsynced(&run.point(run.steps().len()))));
@@ -35,12 +44,17 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
     let explain = |case: &CrashCase| explain(&run, case, options);
     tally.visit_points(&run);
     tally.explain(&explain);
-    let mistakes: Vec<Mistake> =
+    let mut mistakes: Vec<Mistake> =
         tally.groups.iter().map(|it| it.diagnosis.finding.mistake).collect();
     if options.crashes_recovery {
         crash_recoveries(&run, &mut tally);
     }
     if options.injects_errors {
+        if options.shard.is_some() {
+            // The mistakes of the other shards must not be blamed on errors either.
+            let whole = visit(&run, &CrashOptions { shard: None, watch: &|_| {}, ..*options });
+            mistakes = whole.groups.iter().map(|group| group.finding.mistake).collect();
+        }
         inject_errors(&run, &mistakes, &mut tally);
     }
     tally.explain(&explain);
@@ -64,26 +78,37 @@ pub fn replay_case(
     let mut tally = Tally::new(commands.run.clone(), options);
     with_subject(&run, case, |subject, crash| {
         let point = subject.point(crash.at);
-        if let Some(folder) = export {
-            let exported = subject.export(&point, &crash.loses, folder);
-            let exported =
-                exported.map_err(|error| format!("cannot write {}: {error}", folder.display()))?;
-            tally.report.remarks.extend(exported.notices());
-            let path = printed_path(folder);
-            let written = std::fs::write(&path, subject.printed(&point));
-            written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
-        }
         if commands.check.is_some() {
             tally.add(Trial::of(subject, case.clone(), options));
         } else {
             let clauses = loss_clauses(&subject.unsynced(&point), &crash.loses);
             tally.report.at_risk = Some(clauses.into_iter().map(|clause| clause + ".").collect());
         }
-        Ok::<(), String>(())
-    })??;
+    })?;
     tally.report.points = Covered { tested: 1, of: run.steps().len() as u64 };
     tally.explain(&|case| explain(&run, case, options));
-    Ok(tally.finish(&|group| add_places(&run, group)))
+    let mut report = tally.finish(&|group| add_places(&run, group));
+    // Last of all, because the commands would see the exported files.
+    if let Some(folder) = export {
+        let notices =
+            with_subject(&run, case, |subject, crash| export_state(subject, crash, folder))?;
+        report.remarks.extend(notices?);
+    }
+    Ok(report)
+}
+
+/// Returns the ways in which the folder differs from the crashed one.
+fn export_state(
+    subject: &Recording,
+    crash: &ChosenCrash,
+    folder: &Path,
+) -> Result<Vec<String>, String> {
+    let (point, path) = (subject.point(crash.at), printed_path(folder));
+    let failed = |path: &Path, error| format!("cannot write {}: {error}", path.display());
+    let exported =
+        subject.export(&point, &crash.loses, folder).map_err(|error| failed(folder, error))?;
+    std::fs::write(&path, subject.printed(&point)).map_err(|error| failed(&path, error))?;
+    Ok(exported.notices())
 }
 
 /// The file beside an exported folder that has the input of the check.

@@ -176,17 +176,20 @@ impl SimulatedDisk {
 
     fn lose_cache(&mut self, at: Instant, unsynced: Unsynced, listed: &[Loss]) -> PowerLoss {
         let losses = unsynced.effective(listed);
-        let lost_changes: Vec<_> =
-            losses.iter().filter_map(|loss| unsynced.change_of(loss)).collect();
+        let lost_changes = unsynced.lost_changes(listed);
+        let resizes = lost_changes.iter().rev().filter(|it| it.kind == ChangeKind::Resize);
+        let first_lost_resizes: BTreeMap<_, _> = resizes.map(|it| (it.inode, it.call)).collect();
+        let files: BTreeMap<_, _> = unsynced.files.iter().map(|it| (it.inode, it)).collect();
+        let mut lost_data: BTreeMap<_, Vec<&LostPart>> = BTreeMap::new();
+        for loss in &losses[lost_changes.len()..] {
+            lost_data.entry((&loss.path, loss.back)).or_default().push(&loss.part);
+        }
         let mut total = PowerLoss::default();
         for (file, content) in self.tree.files_mut() {
-            let is_resize =
-                |it: &&&PendingChange| (it.kind, it.inode) == (ChangeKind::Resize, file.number());
-            let lost_resize = lost_changes.iter().find(is_resize).map(|resize| resize.call);
-            let pending = unsynced.files.iter().find(|pending| pending.inode == file.number());
-            let named =
-                pending.iter().flat_map(|it| losses.iter().filter(|loss| it.is_named_by(loss)));
-            let parts: Vec<&LostPart> = named.map(|loss| &loss.part).collect();
+            let lost_resize = first_lost_resizes.get(&file.number()).copied();
+            let pending = files.get(&file.number());
+            let parts =
+                pending.and_then(|it| lost_data.remove(&(&it.path, it.back))).unwrap_or_default();
             let loss = content.lose_cache(lost_resize, &parts);
             // The data of a file that is gone for good have not survived.
             let survived_sectors = if pending.is_some() { loss.survived_sectors } else { 0 };

@@ -17,7 +17,8 @@ impl FileContent {
     /// The file's unsynced data, without a path. `None` if it has none.
     pub fn pending(&self, inode: u64) -> Option<PendingFile> {
         let (history, len) = (&self.unsynced.history, self.bytes.len());
-        let dirty = merged(self.written().iter().map(|run| self.whole_sectors(run)).collect());
+        let written = self.written();
+        let dirty = merged(written.iter().map(|run| self.whole_sectors(run)).collect());
         let durable_len = self.unsynced.resized_len(history);
         let writes = history.rsplit(PastEdit::is_resize).next().unwrap_or_default();
         let ends = writes.iter().filter(|it| it.bytes.end > it.len_before).map(|it| it.bytes.end);
@@ -25,7 +26,8 @@ impl FileContent {
             ends.filter(|&end| durable_len < end && end < len).map(|end| end as u64).collect();
         lengths.sort_unstable();
         lengths.dedup();
-        (!dirty.is_empty()).then(|| PendingFile {
+        let growths = history.iter().filter(|edit| edit.bytes.end > edit.len_before);
+        written.first().map(|first| PendingFile {
             inode,
             path: String::new(),
             back: 0,
@@ -33,6 +35,8 @@ impl FileContent {
             durable_len: durable_len as u64,
             len: len as u64,
             lengths,
+            growths: growths.map(|edit| (edit.stamp.call, edit.len_before as u64)).collect(),
+            first_written: first.start as u64,
         })
     }
 

@@ -25,6 +25,17 @@ fn a_lost_change_takes_the_later_ones_with_it() {
 }
 
 #[test]
+fn a_lost_change_takes_all_that_was_appended_after_it() {
+    let mut bench = DiskBench::new(ext4());
+    let log = bench.durable("log", b"durable");
+    bench.append(log, b" before").unwrap();
+    bench.open("a");
+    bench.append(log, b" after").unwrap();
+    assert_eq!(bench.lose(&["create a"]), ["create a", "tail:14 log"]);
+    assert_eq!(bench.content("log"), b"durable before");
+}
+
+#[test]
 fn the_sync_of_any_directory_commits_all_changes_but_no_data() {
     let mut bench = DiskBench::new(ext4());
     let log = bench.durable("log", b"durable");
