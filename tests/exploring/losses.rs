@@ -44,7 +44,7 @@ fn every_command_names_the_missing_sync_and_the_record_has_the_one_loss() {
         finding["story"][0].to_string().contains("and acknowledged c0's write of 10"),
         "{finding:#}"
     );
-    assert!(finding["places"][0].to_string().contains("write_ahead_log"), "{finding:#}");
+    assert!(finding["places"][0].to_string().contains("storage/log.rs:"), "{finding:#}");
     assert_eq!(finding["file-systems"], json!(["ext4", "posix"]));
 
     let record: Value = serde_json::from_str(&place.read("short.json")).expect("it is JSON");

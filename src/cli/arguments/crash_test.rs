@@ -96,7 +96,7 @@ pub struct CrashScenarioArguments {
     /// A scenario (a file, or the name of a shipped one): its power failure is moved to each step of each node
     #[arg(value_name = "SCENARIO", conflicts_with_all = ONLY_COMMANDS)]
     pub scenario: Option<String>,
-    /// Test the steps up to this time of the run, such as 5s; default: the first few thousand steps
+    /// Test the steps up to this time of the run, such as 5s; default: the first 2,000 steps, or 100 of programs
     #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "run")]
     pub until: Option<Duration>,
     /// Switch a pattern off (repeatable)

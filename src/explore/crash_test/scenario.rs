@@ -36,7 +36,7 @@ use crate::shrink::for_single_run;
 use crate::shrink::times::end_at;
 
 /// Without an end, a test has about this number of crash points for nodes in Rust, and fewer for programs.
-const POINTS_DEFAULT: u64 = 4_000;
+const POINTS_DEFAULT: u64 = 2_000;
 
 /// The number of events in which these are looked for.
 const EVENTS_DEFAULT: u64 = 200_000;

@@ -59,7 +59,8 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
         let armed_at = Instant::from_nanos(at.as_nanos() / unit * unit);
         counts.actions = if armed_at == counts.armed_at { counts.actions + 1 } else { 1 };
         counts.armed_at = armed_at;
-        let is_reply = matches!(event.fact, Fact::Sent { to, .. } if to.0 as usize >= run.overview.cluster.size());
+        let size = run.overview.cluster.size();
+        let is_reply = matches!(event.fact, Fact::Sent { to, .. } if to.0 as usize >= size);
         let mut caller = None;
         let step = match &event.fact {
             Fact::Disk { action, error, file, .. } => {
@@ -122,8 +123,8 @@ fn reply_clause(
 fn message_clause(words: &Words<'_>, last_vote: Option<&Event>, sent: &Event) -> Option<String> {
     let Fact::Sent { from, to, kind, .. } = sent.fact else { return None };
     let is_vote = last_vote.is_some_and(|vote| {
-        let is_for_receiver = matches!(vote.fact, Fact::Claimed(Claim::Vote { candidate, .. }) if Endpoint::from(candidate) == to);
-        is_for_receiver && vote.cause == sent.cause
+        let Fact::Claimed(Claim::Vote { candidate, .. }) = vote.fact else { return false };
+        Endpoint::from(candidate) == to && vote.cause == sent.cause
     });
     let content = match (is_vote, words.index().has_promises()) {
         (true, true) => "its promise".to_owned(),

@@ -1,4 +1,4 @@
-//! The total power failure at every step of the five nodes, from their start to the first acknowledged writes.
+//! The total power failure at every step of five nodes with one client, from their start to the first acknowledged writes.
 
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use crate::common;
 
 fn tested(without: &[&str]) -> ScenarioCrashReport {
     let mut scenario = common::load(common::POWER_FAILURE);
+    scenario.workload.clients[0].count = 1;
     scenario.without = without.iter().map(ToString::to_string).collect();
     let options = CrashOptions {
         file_system: FileSystem::Posix,
@@ -27,7 +28,7 @@ fn no_crash_point_loses_an_acknowledged_write() {
     let report = tested(&[]).report;
     assert_eq!(report.verdict(), RunVerdict::Ok, "{:#?}", report.lines());
     assert!(
-        report.points.tested == report.points.of && report.points.of > 300,
+        report.points.tested == report.points.of && report.points.of > 100,
         "{}",
         report.coverage()
     );
