@@ -7,7 +7,6 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use elara_base::node::unsynced::FileSystem;
-use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::words::{format_duration, with_thousands_separators};
 use elara_crash::diagnosis::Diagnosis;
@@ -27,7 +26,7 @@ use crate::crash_test::report::{CrashCase, CrashReport};
 use crate::crash_test::{CrashOptions, Tally};
 use crate::diagnosis::reruns::{Reruns, complaint};
 use crate::diagnosis::steps::{self, StepMoment};
-use crate::diagnosis::subject::{ScenarioSubject, SubjectMode};
+use crate::diagnosis::subject::{OUTAGE, ScenarioSubject, SubjectMode};
 use crate::diagnosis::{DiagnosisEffort, LossCause, event_cost};
 use crate::failure::{failure_scenario, file_name, violations_by_harm};
 use crate::losses;
@@ -40,9 +39,6 @@ const POINTS_DEFAULT: u64 = 2_000;
 
 /// The number of events in which these are looked for.
 const EVENTS_DEFAULT: u64 = 200_000;
-
-/// The time for which a power failure lasts if the scenario has none.
-const OUTAGE: Duration = Duration::from_millis(100);
 
 /// The number of digits of its digest in the name of a record.
 const DIGITS: usize = 6;
@@ -127,8 +123,7 @@ fn without_power_failures(
             target if target.nodes(&base.cluster).is_some() => target.clone(),
             _ => Target::TriggerNode,
         };
-        let (again, again_after_operations) = (Probability::NEVER, None);
-        PowerFailure { target, again, again_after_operations, ..failure.clone() }
+        PowerFailure::of(target, OUTAGE)
     });
     base.faults.retain(|scheduled| !matches!(scheduled.fault, Fault::PowerFailure(_)));
     Ok((base, first))

@@ -10,6 +10,7 @@ use elara_crash::subject::{CrashPoint, StateVerdict, Subject, Tested};
 use elara_run::options::RunOptions;
 use elara_run::programs::place_of_disk_call;
 use elara_scenario::Scenario;
+use elara_simulation::client::workload::WorkloadEnd;
 use elara_simulation::world::fault::Target;
 
 use crate::diagnosis::reruns::{Rerun, Reruns};
@@ -17,10 +18,10 @@ use crate::diagnosis::steps::StepMoment;
 use crate::losses::power_failure;
 use crate::shrink::times::end_at;
 
-/// In a search, the time after the power failure at which all nodes start at the latest.
-const OUTAGE_MAX: Duration = Duration::from_millis(100);
+/// In a search, the time for which nodes are without power.
+pub(crate) const OUTAGE: Duration = Duration::from_millis(100);
 
-/// In a search, the length of the quiet phase, unless the system needs more to recover.
+/// In a search, the time for which clients go on after that, unless the system needs more to recover.
 const SHORT_QUIET: Duration = Duration::from_secs(1);
 
 /// The purpose of a [`ScenarioSubject`].
@@ -81,7 +82,10 @@ impl ScenarioSubject<'_> {
             scheduled.can_be_held_back = false;
         }
         if self.mode == SubjectMode::Search {
-            let duration = moment.armed_at.since(Instant::ZERO) + OUTAGE_MAX;
+            let mut duration = moment.armed_at.since(Instant::ZERO) + OUTAGE;
+            if self.clients_stop_at_quiet() {
+                duration += SHORT_QUIET;
+            }
             end_at(&mut scenario, duration, SHORT_QUIET);
         }
         scenario
@@ -90,14 +94,21 @@ impl ScenarioSubject<'_> {
     /// The scenario that decides about a state, and its run. In a search, a system that is not back soon gets all its time.
     pub fn decide(&self, point: &CrashPoint, losses: &[Loss]) -> (Scenario, Arc<Rerun>) {
         let mut scenario = self.scenario_at(point, losses);
-        let mut rerun = self.run(point, &scenario);
-        if matches!(rerun.tested.verdict, StateVerdict::Unknown(_))
-            && scenario.quiet < self.scenario.quiet
-        {
-            scenario.quiet = self.scenario.quiet;
-            rerun = self.run(point, &scenario);
+        let rerun = self.run(point, &scenario);
+        if !matches!(rerun.tested.verdict, StateVerdict::Unknown(_)) {
+            return (scenario, rerun);
         }
+        scenario.quiet = scenario.quiet.max(self.scenario.quiet);
+        if self.clients_stop_at_quiet() {
+            scenario.duration = scenario.duration.max(self.scenario.duration);
+        }
+        let rerun = self.run(point, &scenario);
         (scenario, rerun)
+    }
+
+    /// Whether only the time before the quiet phase can show what a restarted node answers.
+    fn clients_stop_at_quiet(&self) -> bool {
+        self.scenario.workload.until == WorkloadEnd::Quiet
     }
 
     fn run(&self, point: &CrashPoint, scenario: &Scenario) -> Arc<Rerun> {
