@@ -96,8 +96,10 @@ pub fn add_diagnosis(
     let preface = if diagnosis.as_ref().is_some_and(|it| it.losses.is_empty()) {
         Some("Further runs show that it needs no loss at all if power fails earlier.")
     } else {
+        // Unless the run was shrunk, the sentences are about an earlier power failure, or a smaller loss.
         let is_reduced = losses::of_run(&cause.scenario, &cause.run) != lost;
-        is_reduced.then_some("Further runs with fewer losses show the cause.")
+        (is_reduced || effort == DiagnosisEffort::Brief)
+            .then_some("Further runs show the cause in its simplest form.")
     };
     let finding = diagnosis.map(|it| it.finding);
     let lines =
