@@ -199,14 +199,12 @@ fn violations(
 
 /// If the violation is that a node has stopped itself: the signature that the node has given its end.
 fn signature_of_end(outcome: &Outcome, violation: &Violation) -> Option<String> {
-    match &violation.evidence[..] {
-        [Evidence { actor: Some(Actor::Node(node)), observation, .. }]
-            if matches!(observation, Observation::Fact(Fact::Stopped(Stop::Exit(_)))) =>
-        {
-            outcome.symptoms.get(node)?.signature.clone()
-        }
-        _ => None,
-    }
+    let [Evidence { actor: Some(Actor::Node(node)), observation, .. }] = &violation.evidence[..]
+    else {
+        return None;
+    };
+    let is_end = matches!(observation, Observation::Fact(Fact::Stopped(Stop::Exit(_))));
+    outcome.symptoms.get(node).filter(|_| is_end)?.signature.clone()
 }
 
 /// Shows what each node waits for, to explain why the system makes no progress.
