@@ -202,7 +202,10 @@ static long load_with_private_directory(void) {
 static long load_from_manifest(void) {
     char path[1000] = "";
     int manifest = create("manifest", 0);
-    if (read(manifest, path, sizeof path - 1) <= 4) {
+    long length = read(manifest, path, sizeof path - 1);
+    // After a power failure, a new file may have its length but only zeros.
+    if (is_right() ? path[0] == '\0' : length == 0) {
+        lseek(manifest, 0, SEEK_SET);
         getcwd(path, sizeof path - sizeof "/data");
         strcat(path, "/data");
         close(create(path, 0));
@@ -393,6 +396,7 @@ static const struct {
     {"w_pointer_no_barrier", load_pointer, store_pointer},        {"w_subdir_no_parent_sync", load_in_subdirectory, store_in_log},
     {"w_move_sync_source_only", load_moved_file, store_by_move},  {"w_lock_file_stays", load_with_lock_file, store_in_log},
     {"w_socket_file_stays", load_with_socket_file, store_in_log}, {"w_retry_failed_sync", load_until_gap, store_until_synced},
+    {"w_manifest_of_zeros", load_from_manifest, store_in_log},
     {"r_append", load_log, store_in_log},                         {"r_append_fdatasync", load_log, store_in_log},
     {"r_append_other_fd", load_log, store_in_log},                {"r_append_dsync", load_log, store_in_log},
     {"r_append_writev", load_log, store_in_log},                  {"r_append_sync_all", load_log, store_in_log},
