@@ -132,7 +132,7 @@ impl LoneMachine<'_> {
             let wake = next_after.map(|after| now + after);
             let Some(next) = wake.into_iter().chain(self.syncs.front().map(|sync| sync.0)).min()
             else {
-                return End::Failed(last_words.explain("it waits for ever"));
+                return End::Failed(last_words.explain("it waits or spins for ever"));
             };
             if next.since(start) > time_max {
                 let time = format_duration(time_max);

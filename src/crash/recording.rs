@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -28,6 +29,10 @@ use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
 
 /// The time between the end of one command and the start of the next.
 const PAUSE: Duration = Duration::from_secs(10);
+
+/// The number of further steps of its kernel in which a check must end once the user wants to stop. The failures so far are still
+/// diagnosed then, so only a check that seems endless is given up.
+const STEPS_AFTER_STOP: u32 = 1000;
 
 /// The time of a sync. Other threads run meanwhile.
 const SYNC_TIME: Duration = Duration::from_millis(1);
@@ -86,7 +91,8 @@ impl Origin {
 }
 
 /// The recorded execution of a command. To [test](Subject::test) it, its commands must have a check.
-pub struct Recording {
+pub struct Recording<'a> {
+    stop: &'a (dyn Fn() -> bool + Sync),
     origin: Origin,
     execution: Execution,
     /// The disk after every `spacing` calls. The first one is the first state.
@@ -94,7 +100,7 @@ pub struct Recording {
     spacing: usize,
 }
 
-impl Recording {
+impl<'a> Recording<'a> {
     /// Runs the set-up, and records the run. `stop` is asked all the time whether to give up.
     ///
     /// # Errors
@@ -102,7 +108,7 @@ impl Recording {
     pub fn of_run(
         commands: &Commands,
         file_system: FileSystem,
-        stop: &(dyn Fn() -> bool + Sync),
+        stop: &'a (dyn Fn() -> bool + Sync),
     ) -> Result<Self, String> {
         kernel::check_machine()?;
         let sync = Distribution::Constant(SYNC_TIME);
@@ -124,9 +130,8 @@ impl Recording {
             input: None,
             failing: None,
         };
-        let mut recording = Self::record(origin, disk, stop);
-        recording.execution = recording.execution.demand_success("run")?;
-        Ok(recording)
+        let execution = origin.execute(disk.clone(), stop).demand_success("run")?;
+        Ok(Self::new(origin, disk, execution, stop))
     }
 
     /// The same run, in which a write or a sync fails. It may end in any way.
@@ -138,11 +143,7 @@ impl Recording {
         let step = step.filter(|step| step.can_fail());
         let step = step.ok_or_else(|| format!("step {} is no write and no sync", error.step))?;
         let failing = Some(FailingCall { number: step.call, is_full: error.is_full });
-        Ok(Self::record(
-            Origin { failing, ..self.origin.clone() },
-            self.checkpoints[0].clone(),
-            &|| false,
-        ))
+        Ok(self.record(Origin { failing, ..self.origin.clone() }, self.checkpoints[0].clone()))
     }
 
     /// The recording of the check after this power failure.
@@ -153,11 +154,21 @@ impl Recording {
     pub fn of_recovery(&self, point: &CrashPoint, losses: &[Loss]) -> Self {
         let (input, start) = (Some(self.printed(point).to_vec()), self.execution.ended + PAUSE);
         let origin = Origin { input, start, failing: None, ..self.origin.clone() };
-        Self::record(origin, self.crashed_disk(point, losses), &|| false)
+        self.record(origin, self.crashed_disk(point, losses))
     }
 
-    fn record(origin: Origin, first: SimulatedDisk, stop: &(dyn Fn() -> bool + Sync)) -> Self {
-        let execution = origin.execute(first.clone(), stop);
+    /// It is never stopped, because a diagnosis must be able to repeat it.
+    fn record(&self, origin: Origin, first: SimulatedDisk) -> Self {
+        let execution = origin.execute(first.clone(), &|| false);
+        Self::new(origin, first, execution, self.stop)
+    }
+
+    fn new(
+        origin: Origin,
+        first: SimulatedDisk,
+        execution: Execution,
+        stop: &'a (dyn Fn() -> bool + Sync),
+    ) -> Self {
         assert_eq!(execution.steps.len(), execution.marks.len(), "each step has its mark");
         let copies = (CHECKPOINT_BYTES_MAX
             / (execution.bytes + first.space().used.min(CHECKPOINT_BYTES_MAX) + 1))
@@ -170,7 +181,7 @@ impl Recording {
             checkpoints.extend((calls.len() == spacing).then(|| disk.clone()));
         }
         assert_eq!(disk.digest(), execution.disk.digest(), "the log repeats the run");
-        Self { origin, execution, checkpoints, spacing }
+        Self { stop, origin, execution, checkpoints, spacing }
     }
 
     /// The crash point after this number of steps.
@@ -235,7 +246,7 @@ fn repeat(calls: &[LoggedCall], disk: &mut SimulatedDisk) {
     }
 }
 
-impl Subject for Recording {
+impl Subject for Recording<'_> {
     fn name(&self) -> String {
         if self.origin.input.is_some() { "The recovery" } else { "The program" }.to_owned()
     }
@@ -257,8 +268,12 @@ impl Subject for Recording {
             self.origin.verdicts.lock().expect("no holder panics").entry(state).or_default(),
         );
         let verdict = known.get_or_init(|| {
-            let check =
-                kernel::execute(&CommandRun::of_check(&self.origin.commands, input, start), disk);
+            let late_steps = AtomicU32::new(0);
+            let stop =
+                &|| (self.stop)() && late_steps.fetch_add(1, Ordering::Relaxed) >= STEPS_AFTER_STOP;
+            let run =
+                CommandRun { stop, ..CommandRun::of_check(&self.origin.commands, input, start) };
+            let check = kernel::execute(&run, disk);
             match &check.end {
                 End::Succeeded => StateVerdict::Passed,
                 End::Aborted(reason) => StateVerdict::Unknown(reason.clone()),

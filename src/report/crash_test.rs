@@ -77,6 +77,7 @@ fn answer(report: &CrashReport) -> String {
     let (finding, coverage) = (finding(report), report.coverage());
     match report.verdict() {
         RunVerdict::Violation => format!("Violation: {finding} ({coverage})."),
+        RunVerdict::Unknown if report.points.of == 0 => format!("Unknown: {finding}"),
         RunVerdict::Unknown => format!("Unknown ({coverage}): {finding}"),
         RunVerdict::Ok if report.at_risk.is_some() => format!("Not checked: {finding}."),
         RunVerdict::Ok => format!("Ok: {finding} ({coverage})."),
@@ -85,12 +86,16 @@ fn answer(report: &CrashReport) -> String {
 
 /// The result in a few words; a doubt is a whole sentence.
 fn finding(report: &CrashReport) -> String {
+    // Without a check, a crash point is only tested if the user has chosen it.
+    let failure =
+        if report.points.tested == 0 { "a power failure at the end" } else { "this power failure" };
     match (&report.groups[..], report.doubts.first(), report.at_risk.as_deref()) {
         ([only], ..) => mistake_name(only.finding.mistake).to_owned(),
         ([_, _, ..], ..) => count_of(report.groups.len() as u64, "mistake"),
         ([], Some(doubt), _) => safe(&one_line(doubt)),
-        ([], None, Some([])) => "a power failure at the end would lose nothing".to_owned(),
-        ([], None, Some(_)) => "a power failure at the end could lose data".to_owned(),
+        ([], None, Some([])) => format!("{failure} would lose nothing"),
+        ([], None, Some(_)) => format!("{failure} could lose data"),
+        ([], None, None) if report.states == 1 => "the state passed the check".to_owned(),
         ([], None, None) => "every state passed the check".to_owned(),
     }
 }

@@ -43,6 +43,11 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
     check_first_state(&run)?;
     let explain = |case: &CrashCase| explain(&run, case, options);
     tally.visit_points(&run);
+    let end = (!tally.was_stopped).then(|| run.test(&run.point(run.steps().len()), &[]).verdict);
+    if matches!(end, Some(StateVerdict::Failed(_))) {
+        let remark = "The check also fails if the program ends and nothing is lost, so the check itself may be wrong.";
+        tally.report.remarks.push(remark.to_owned());
+    }
     tally.explain(&explain);
     let mut mistakes: Vec<Mistake> =
         tally.groups.iter().map(|it| it.diagnosis.finding.mistake).collect();
@@ -133,7 +138,7 @@ const fn is_acknowledgement(step: &DiskStep) -> bool {
 }
 
 /// Notes the ways in which a run is not what its author probably thinks.
-fn review(run: &Recording, report: &mut CrashReport) {
+fn review(run: &Recording<'_>, report: &mut CrashReport) {
     let steps = run.steps();
     let in_memory = run.file_in_memory().map(|path| {
         format!("The program changed {path}, which is in memory here: every power failure loses it. Use the working directory.")
@@ -170,7 +175,7 @@ fn at_risk(unsynced: &Unsynced) -> Vec<String> {
     clauses.into_iter().map(sentence).collect()
 }
 
-fn check_first_state(run: &Recording) -> Result<(), String> {
+fn check_first_state(run: &Recording<'_>) -> Result<(), String> {
     let StateVerdict::Failed(complaint) = run.test(&run.point(0), &[]).verdict else {
         return Ok(());
     };
@@ -184,9 +189,9 @@ fn check_first_state(run: &Recording) -> Result<(), String> {
 
 /// Calls `then` with the recording in which the last power failure of a case happens, and that failure.
 fn with_subject<T>(
-    run: &Recording,
+    run: &Recording<'_>,
     case: &CrashCase,
-    then: impl FnOnce(&Recording, &ChosenCrash) -> T,
+    then: impl FnOnce(&Recording<'_>, &ChosenCrash) -> T,
 ) -> Result<T, String> {
     let with_error = case.error.map(|error| run.with_error(error)).transpose()?;
     let run = with_error.as_ref().unwrap_or(run);
@@ -197,7 +202,10 @@ fn with_subject<T>(
     Ok(then(&recovery, crash))
 }
 
-fn validate(subject: &Recording, ChosenCrash { at, loses }: &ChosenCrash) -> Result<(), String> {
+fn validate(
+    subject: &Recording<'_>,
+    ChosenCrash { at, loses }: &ChosenCrash,
+) -> Result<(), String> {
     let (name, steps) = (subject.name().to_lowercase(), subject.steps().len());
     if *at > steps {
         return Err(format!(
@@ -219,7 +227,7 @@ fn validate(subject: &Recording, ChosenCrash { at, loses }: &ChosenCrash) -> Res
     Err(format!("{name} cannot lose `{loss}` after step {at}; {possible}"))
 }
 
-fn explain(run: &Recording, case: &CrashCase, options: &CrashOptions<'_>) -> Option<Explained> {
+fn explain(run: &Recording<'_>, case: &CrashCase, options: &CrashOptions<'_>) -> Option<Explained> {
     let explained =
         with_subject(run, case, |subject, crash| groups::explain(subject, case, crash, options));
     let mut explained = explained.expect("the case was tested")?;
@@ -240,14 +248,14 @@ fn explain(run: &Recording, case: &CrashCase, options: &CrashOptions<'_>) -> Opt
     Some(explained)
 }
 
-fn add_places(run: &Recording, group: &mut Explained) {
+fn add_places(run: &Recording<'_>, group: &mut Explained) {
     let case = group.case.clone();
     with_subject(run, &case, |subject, _| groups::add_places(subject, group))
         .expect("the case was tested");
 }
 
 /// Visits the crash points of the check, on each state that has passed.
-fn crash_recoveries(run: &Recording, tally: &mut Tally<'_>) {
+fn crash_recoveries(run: &Recording<'_>, tally: &mut Tally<'_>) {
     let (options, passed) = (tally.options, std::mem::take(&mut tally.passed));
     let tested = tally.work(&passed, |first| {
         let recovery = (!(options.stop)())
@@ -263,7 +271,7 @@ fn crash_recoveries(run: &Recording, tally: &mut Tally<'_>) {
 }
 
 /// Lets each write and each sync fail, and then power. `mistakes` are those that the run makes without an error.
-fn inject_errors(run: &Recording, mistakes: &[Mistake], tally: &mut Tally<'_>) {
+fn inject_errors(run: &Recording<'_>, mistakes: &[Mistake], tally: &mut Tally<'_>) {
     let options = tally.options;
     let steps = (1..).zip(run.steps()).filter(|(_, step)| step.can_fail());
     let errors: Vec<_> = steps
