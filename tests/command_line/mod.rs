@@ -4,6 +4,8 @@ mod check_claims;
 mod check_cli;
 mod cli;
 mod compare;
+#[cfg(target_os = "linux")]
+mod crash_test;
 mod other_program;
 mod sweep_cli;
 #[cfg(target_os = "linux")]

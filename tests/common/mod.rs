@@ -1,5 +1,7 @@
 //! Helpers that the tests of whole scenarios share.
 
+#[cfg(target_os = "linux")]
+pub mod crash_test;
 pub mod judge;
 pub mod needs;
 pub mod place;

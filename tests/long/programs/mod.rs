@@ -7,6 +7,7 @@ mod containment;
 mod debugging;
 mod everyday;
 mod files;
+mod idioms;
 mod maelstrom;
 mod processes;
 mod threads;

@@ -1,0 +1,194 @@
+//! `elara crash-test`, with scripts of the shell as programs.
+
+use std::fs;
+
+use crate::common::crash_test::{CrashFolder, EXAMPLE, REPAIRED, field};
+use crate::common::program::refused;
+
+#[test]
+fn the_guide_shows_its_example_as_it_is() {
+    let folder = CrashFolder::new();
+    let guide = fs::read_to_string("docs/crash-tests.md").expect("there is a guide");
+    let report = folder.expect(1, EXAMPLE);
+    let steps = folder.expect(0, &format!("{EXAMPLE} --steps"));
+    let steps: String = steps.split_inclusive('\n').take(5).collect();
+    for text in [&folder.read("save.sh"), &folder.read("check.sh"), EXAMPLE, &report, &steps] {
+        assert!(guide.contains(text), "docs/crash-tests.md must show\n{text}");
+    }
+    let readme = fs::read_to_string("README.md").expect("there is one");
+    let section = readme.split_once("elara crash-test").expect("it has the command").1;
+    let quote = section.split("```").nth(2).and_then(|block| block.strip_prefix("text\n"));
+    for line in quote.expect("it quotes the output").lines() {
+        assert!(report.contains(line), "README.md quotes\n{line}\nbut elara prints\n{report}");
+    }
+    assert_eq!(folder.file_count(), 3, "the real folder is unchanged");
+}
+
+#[test]
+fn a_pass_suggests_harder_tests_that_work() {
+    let folder = CrashFolder::new();
+    folder.write("repaired.sh", "set -e; echo 1 > new; sync new; mv new count; sync .; echo saved 1");
+    let mut line = REPAIRED.to_owned();
+    for options in [" --crash-recovery --errors", " --file-system posix --crash-recovery --errors"]
+    {
+        let report = folder.expect(0, &line);
+        assert!(report.starts_with("Ok: every state passed the check ("), "{report}");
+        line = field(&report, "Next").to_owned();
+        assert_eq!(line, format!("{REPAIRED}{options}"));
+    }
+    assert!(!folder.expect(0, &line).contains("Next"));
+}
+
+#[test]
+fn every_replay_command_shows_its_mistake_again() {
+    let folder = CrashFolder::new();
+    let name = "--env \"FILE=it's a \\$name\"";
+    // The recovery moves the file away and back, and relies on finding it in its place.
+    let recovery = "cat a && mv a b && mv b a";
+    for (option, line) in [
+        ("--lose", format!("{name} --run 'echo 1 > \"$FILE\"; echo ok' --check '! read x || test -s \"$FILE\"'")),
+        ("--fail", "--run 'echo 1 > a; sync a; echo ok' --check '! read x || test -s a' --errors".into()),
+        ("--recovery-at", format!("--setup ': > a' --run 'echo 1 > c' --check '{recovery}' --crash-recovery")),
+        ("posix", "--run 'echo 1 > a; sync a; echo ok' --check '! read x || test -s a' --file-system posix".into()),
+    ] {
+        let report = folder.document(1, &format!("elara crash-test {line}"));
+        for group in report["groups"].as_array().expect("a list") {
+            let replay = group["replay"].as_str().expect("a text");
+            assert!(replay.contains(option), "{replay}");
+            let again = &folder.document(1, replay)["groups"][0];
+            assert_eq!((&again["finding"], &again["replay"]), (&group["finding"], &group["replay"]));
+        }
+    }
+}
+
+#[test]
+fn an_exported_folder_fails_without_elara_and_is_never_overwritten() {
+    let folder = CrashFolder::new();
+    let next = field(&folder.expect(1, EXAMPLE), "Next").to_owned();
+    for line in [&next, &format!("{EXAMPLE} --export 'first one/'")] {
+        let report = folder.expect(1, line);
+        let complaint = folder.expect(1, field(&report, "Natively"));
+        assert_eq!(complaint, "the count is gone\n");
+        refused(&folder.output(line), "exists already");
+    }
+    let report = folder.expect(0, &format!("{EXAMPLE} --at 5 --export whole"));
+    folder.expect(0, field(&report, "Natively"));
+    assert_eq!([folder.read("whole/count"), folder.read("whole.stdout")], ["1\n", "saved 1\n"]);
+    folder.expect(0, &format!("{REPAIRED} --export nothing"));
+    assert!(!folder.path("nothing").exists());
+}
+
+#[test]
+fn neither_threads_nor_shards_change_the_result() {
+    let folder = CrashFolder::new();
+    let whole = folder.document(1, &format!("{EXAMPLE} --jobs 1"));
+    assert_eq!(folder.document(1, &format!("{EXAMPLE} --jobs 2")), whole);
+    for shard in 1..=2 {
+        folder.output(&format!("{EXAMPLE} --shard {shard}/2 --out {shard}.json"));
+    }
+    let merged = folder.document(1, "elara merge 2.json 1.json");
+    assert_eq!(merged["points"], whole["points"]);
+    assert_eq!(merged["groups"].as_array().map(Vec::len), Some(1));
+    for key in ["finding", "replay"] {
+        assert_eq!(merged["groups"][0][key], whole["groups"][0][key]);
+    }
+    refused(&folder.output("elara merge 1.json"), "shard");
+    refused(&folder.output("elara merge 1.json 1.json"), "shard");
+    folder.write("other.json", "{}");
+    refused(&folder.output("elara merge 1.json other.json"), "is not the result of a crash test");
+}
+
+#[test]
+fn no_format_passes_on_the_markup_of_a_program() {
+    let folder = CrashFolder::new();
+    folder.write("save.sh", r"echo 1 > '<i>'; sync .; printf '<i>\033[31m\n'");
+    folder.write(
+        "check.sh",
+        r"! read x || test -s '<i>' || { printf '<i>]]>\033[31m\r\n'; exit 1; }",
+    );
+    let text = folder.expect(1, &format!("{EXAMPLE} --report page.html --out result.json"));
+    let (page, xml) =
+        (folder.read("page.html"), folder.expect(1, &format!("{EXAMPLE} --format junit")));
+    assert!(text.contains(r"<i>]]>\u001b[31m"), "{text}");
+    for output in [&text, &page, &xml, &folder.read("result.json")] {
+        assert!(!output.contains(['\x1b', '\r']), "{output}");
+    }
+    for markup in [&page, &xml] {
+        assert!(markup.contains("&lt;i&gt;]]&gt;") && !markup.contains("<i>"), "{markup}");
+        assert!(markup.contains("Missing: a sync of") && markup.contains(" --lose "), "{markup}");
+    }
+    assert!(xml.contains(r#"<testsuites tests="2" failures="2" errors="0">"#), "{xml}");
+    assert!(page.contains("<dt>crash points</dt>") && !page.contains("<script"), "{page}");
+    assert_eq!(folder.expect(1, &format!("{EXAMPLE} -q")).lines().count(), 2);
+}
+
+#[test]
+fn without_a_check_the_report_lists_what_is_at_risk() {
+    let folder = CrashFolder::new();
+    let report =
+        folder.expect(0, "elara crash-test --run 'echo 1 > safe; sync safe; echo 2 > risky'");
+    assert!(field(&report, "At risk").contains("risky"), "{report}");
+    let safe = folder.expect(0, "elara crash-test --run 'echo 1 > safe; sync safe .'");
+    assert!(safe.contains("would lose nothing") && !safe.contains("At risk"), "{safe}");
+}
+
+#[test]
+fn a_test_that_proves_nothing_is_unknown() {
+    let folder = CrashFolder::new();
+    for (options, reason) in [
+        ("--run 'echo ok' --check true", "changed nothing"),
+        ("--run 'echo 1 > /tmp/only' --check true", "/tmp/only, which is in memory"),
+        (
+            "--run 'while echo 1 > a; do :; done' --check true --for 100ms",
+            "before the run had ended",
+        ),
+    ] {
+        let report = folder.expect(3, &format!("elara crash-test {options}"));
+        assert!(report.starts_with("Unknown") && report.contains(reason), "{report}");
+    }
+    let xml = folder.expect(3, "elara crash-test --run true --check true --format junit");
+    assert!(xml.contains(r#"tests="1" failures="0" errors="1""#), "{xml}");
+}
+
+#[test]
+fn a_check_that_hangs_fails_and_a_busy_one_can_be_stopped() {
+    let folder = CrashFolder::new();
+    let line =
+        |endless| format!("elara crash-test --run ': > a' --check '! test -e a || {endless}'");
+    let report = folder.expect(1, &line("sleep 1000"));
+    assert!(report.contains("did not end within"), "{report}");
+    assert!(report.contains("The check also fails if the program ends"), "{report}");
+    let report = folder.expect(3, &(line("while echo again; do :; done") + " --for 500ms"));
+    assert!(report.contains("stopped"), "{report}");
+}
+
+#[test]
+fn bad_input_is_refused_and_changes_nothing() {
+    let folder = CrashFolder::new();
+    for (options, reason) in [
+        ("--run ./missing --check true", "missing"),
+        ("--run 'sh save.sh' --check ./missing", "missing"),
+        ("--run 'echo broken >&2; exit 7' --check true", "broken"),
+        ("--run 'while sleep 1000; do :; done' --check true", "did not end within"),
+        ("--setup 'exit 7' --run 'sh save.sh' --check true", "setup"),
+        ("--run 'sh save.sh' --check false", "check"),
+        ("--run 'sh save.sh' --check ''", "the command is empty"),
+        ("--run 'sh save.sh' --errors", "--check"),
+        ("--run 'sh save.sh' --env NAME", "`LANG=C`"),
+        ("--run 'sh save.sh' --export crashed", "--export needs a state"),
+        ("--run 'sh save.sh' --check true --export no/such", "cannot write no/such"),
+        ("--run 'sh save.sh' --check true --lose 'writes count'", "--at"),
+        ("--run 'sh save.sh' --check true --at 3 --lose count", "a loss is a word and a path"),
+        (
+            "--run 'sh save.sh' --check true --at 3 --lose 'writes other' --export crashed",
+            "writes count",
+        ),
+        ("--run 'sh save.sh' --check true --at 99", "16 steps"),
+        ("--run 'sh save.sh' --check true --at 3 --fail 2:EPERM", "`3:EIO`"),
+        ("--run 'sh save.sh' --check true --at 5 --fail 5:EIO", "step 5"),
+        ("--run 'sh save.sh' --check true --at 5 --recovery-at 9", "step"),
+    ] {
+        refused(&folder.output(&format!("elara crash-test {options}")), reason);
+    }
+    assert_eq!(folder.file_count(), 3);
+}
