@@ -31,7 +31,7 @@ const WRONG_ON_BOTH: [Row; 20] = [
     ("w_rename_sync_after", "missing-sync", &[SYNC_BEFORE_RENAME]),
     ("w_rename_sync_old_fd", "missing-sync", &[SYNC_BEFORE_RENAME]),
     ("w_rename_no_dir_sync", "missing-sync", &[SYNC_OF_DIRECTORY]),
-    ("w_append_answer_first", "early-acknowledgement", &["acknowledge only what is on the disk"]),
+    ("w_append_answer_first", "early-acknowledgement", &["acknowledge only what is done"]),
     ("w_overwrite_across_sector", "torn-write", &["a write is not atomic"]),
     ("w_manifest_of_zeros", "torn-write", &["a write is not atomic"]),
     ("w_truncate_rewrite", "not-atomic", &["This one is not until the write to data"]),
