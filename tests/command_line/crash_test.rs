@@ -140,7 +140,7 @@ fn a_test_that_proves_nothing_is_unknown() {
         ("--run 'echo 1 > /tmp/only' --check true", "/tmp/only, which is in memory"),
         (
             "--run 'while echo 1 > a; do :; done' --check true --for 100ms",
-            "before the run had ended",
+            "before the program had ended",
         ),
     ] {
         let report = folder.expect(3, &format!("elara crash-test {options}"));
