@@ -104,7 +104,7 @@ pub fn replay_case(
 
 /// Returns the ways in which the folder differs from the crashed one.
 fn export_state(
-    subject: &Recording,
+    subject: &Recording<'_>,
     crash: &ChosenCrash,
     folder: &Path,
 ) -> Result<Vec<String>, String> {

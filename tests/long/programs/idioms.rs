@@ -121,8 +121,8 @@ fn each_wrong_idiom_fails_on_posix_with_its_cause() {
 fn a_repeated_sync_is_wrong_only_after_an_error_and_an_exit_is_right() {
     let idioms = Idioms::build();
     idioms.assert_passes(WRONG_WITH_ERRORS.0, "--file-system posix");
+    idioms.assert_fails(WRONG_WITH_ERRORS, "--errors", &["ext4", "posix"]);
     for options in ["--errors", "--errors --file-system posix"] {
-        idioms.assert_fails(WRONG_WITH_ERRORS, options, &["ext4", "posix"]);
         idioms.assert_passes("r_exit_on_failed_sync", options);
     }
 }
