@@ -33,3 +33,10 @@ fn power_failures() {
     let workload = StoreWorkload { batches: 4, reopens_after: 2, ..Default::default() };
     CrashTest::of_store::<Store>(workload).expect_ok();
 }
+
+#[test]
+#[should_panic(expected = "magic number mismatch")]
+fn power_failures_during_the_creation() {
+    let workload = StoreWorkload { batches: 1, crashes_creation: true, ..Default::default() };
+    CrashTest::of_store::<Store>(workload).expect_ok();
+}
