@@ -36,7 +36,7 @@ impl KeyValueStore for Store {
 }
 
 #[test]
-#[should_panic(expected = "batch 2 was acknowledged")]
+#[should_panic(expected = "batch 2 deleted key-00 and was acknowledged")]
 fn power_failures() {
     let workload = StoreWorkload { batches: 3, ..Default::default() };
     CrashTest::of_store::<Store>(workload).expect_ok();
