@@ -29,7 +29,7 @@ const SINGLE_LOSSES: usize = 8;
 
 /// The cause of a failure.
 #[derive(Clone, Debug)]
-pub struct Diagnosis {
+pub struct CrashDiagnosis {
     /// Its explanation.
     pub finding: CrashFinding,
     /// The first crash point with this failure.
@@ -40,7 +40,7 @@ pub struct Diagnosis {
     pub steps: Vec<usize>,
 }
 
-impl Diagnosis {
+impl CrashDiagnosis {
     /// Adds the places in the source at which the subject takes the steps of the story.
     #[must_use]
     pub fn with_places(mut self, subject: &dyn Subject) -> Self {
@@ -65,7 +65,11 @@ impl Diagnosis {
 
 /// Explains the failure of a subject with these losses. `None` if it does not fail.
 #[must_use]
-pub fn diagnose(subject: &dyn Subject, point: &CrashPoint, losses: &[Loss]) -> Option<Diagnosis> {
+pub fn diagnose(
+    subject: &dyn Subject,
+    point: &CrashPoint,
+    losses: &[Loss],
+) -> Option<CrashDiagnosis> {
     let complaint = complaint(subject, point, losses)?;
     let losses = subject.unsynced(point).effective(losses);
     let mut failure = Failing { subject, point: point.clone(), losses, complaint };
@@ -239,7 +243,7 @@ impl Failing<'_> {
         true
     }
 
-    fn explain(self) -> Diagnosis {
+    fn explain(self) -> CrashDiagnosis {
         let steps = &self.subject.steps()[..self.point.steps];
         let view = self.subject.unsynced(&self.point);
         let missing = self.prove_missing_sync(&view);
@@ -284,7 +288,7 @@ impl Failing<'_> {
                 .collect(),
         };
         let steps = evidence.named_steps();
-        Diagnosis { finding, point: self.point, losses: self.losses, steps }
+        CrashDiagnosis { finding, point: self.point, losses: self.losses, steps }
     }
 
     /// The sync with which the subject passes. A file that was renamed needs it before that: with a later one, the same code

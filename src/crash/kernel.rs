@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use elara_base::node::context::{Machine, MachineParts};
+use elara_base::node::context::Machine;
 use elara_base::node::disk::{DiskAction, DiskFile, DiskTicket};
 use elara_base::node::effects::{Effect, Effects};
 use elara_base::primitives::ids::NodeId;
@@ -160,16 +160,9 @@ impl LoneMachine<'_> {
     /// Lets the kernel work, and records its disk operations.
     fn with_machine<T>(&mut self, work: impl FnOnce(&mut Machine<'_>) -> T) -> T {
         self.disk.begin_step(self.effects.now);
-        let result = work(&mut Machine::new(MachineParts {
-            node: NodeId(0),
-            nodes: 1,
-            clock: &ClockLine::default(),
-            random: &mut self.random,
-            disk: &mut self.disk,
-            effects: &mut self.effects,
-            first_start: true,
-            fault_points: &[],
-        }));
+        let clock = ClockLine::default();
+        let result =
+            work(&mut Machine::alone(&clock, &mut self.random, &mut self.disk, &mut self.effects));
         for (_, effect) in std::mem::take(&mut self.effects.list) {
             match effect {
                 Effect::Disk { action, error, file, .. } => {

@@ -91,7 +91,7 @@ impl Origin {
 }
 
 /// The recorded execution of a command. To [test](Subject::test) it, its commands must have a check.
-pub struct Recording<'a> {
+pub struct RecordedCommand<'a> {
     stop: &'a (dyn Fn() -> bool + Sync),
     origin: Origin,
     execution: Execution,
@@ -100,7 +100,7 @@ pub struct Recording<'a> {
     spacing: usize,
 }
 
-impl<'a> Recording<'a> {
+impl<'a> RecordedCommand<'a> {
     /// Runs the set-up, and records the run. `stop` is asked all the time whether to give up.
     ///
     /// # Errors
@@ -246,7 +246,7 @@ fn repeat(calls: &[LoggedCall], disk: &mut SimulatedDisk) {
     }
 }
 
-impl Subject for Recording<'_> {
+impl Subject for RecordedCommand<'_> {
     fn name(&self) -> String {
         if self.origin.input.is_some() { "The recovery" } else { "The program" }.to_owned()
     }

@@ -202,7 +202,8 @@ impl Evidence<'_> {
                 "Broken rule: acknowledge only what is done. The check does not find it even in the cache, so no sync helps.".to_owned()
             }
             (Mistake::NotAtomic, _, Some(step)) => format!(
-                "Broken rule: the state after every step must be recoverable. This one is not until the {}, and no sync helps.",
+                "Broken rule: the state after every step must be recoverable. This one is not until {} {}, and no sync helps.",
+                if self.steps.last().map(DiskStep::description) == Some(step.description()) { "a later" } else { "the" },
                 step.description()
             ),
             (Mistake::NotAtomic, _, None) => {

@@ -14,7 +14,7 @@ pub(crate) mod subject;
 use elara_base::node::unsynced::Loss;
 use elara_base::primitives::ids::NodeId;
 use elara_base::words::losses::loss_clauses;
-use elara_crash::diagnosis::{Diagnosis, diagnose};
+use elara_crash::diagnosis::{CrashDiagnosis, diagnose};
 use elara_crash::finding::{CrashFinding, Mistake};
 use elara_crash::step::DiskStep;
 use elara_crash::subject::{CrashPoint, StateVerdict, Subject};
@@ -139,7 +139,7 @@ impl<'a> LossCause<'a> {
     }
 
     /// The first diagnosis of a node that names a mistake, and the scenario that shows it.
-    pub fn diagnose(&self, effort: DiagnosisEffort) -> Option<(Diagnosis, Scenario)> {
+    pub fn diagnose(&self, effort: DiagnosisEffort) -> Option<(CrashDiagnosis, Scenario)> {
         let all = steps::of_run(&self.run);
         let mut outages: Vec<(usize, NodeId)> =
             self.losses.iter().rev().map(|it| (it.fault, it.node)).collect();
@@ -178,7 +178,7 @@ impl<'a> LossCause<'a> {
         failure.target = Target::of(&span.nodes);
         failure.loses.retain(|(node, _)| span.nodes.contains(node));
         let is_sound = !steps.is_empty() && steps.iter().all(|step| step.error.is_none());
-        let (reruns, mode) = (self.reruns, SubjectMode::Diagnosis);
+        let (reruns, mode) = (self.reruns, SubjectMode::CrashDiagnosis);
         is_sound.then_some(ScenarioSubject { reruns, scenario, fault, mode, moments, steps })
     }
 
@@ -186,7 +186,7 @@ impl<'a> LossCause<'a> {
         &self,
         mut subject: ScenarioSubject<'_>,
         effort: DiagnosisEffort,
-    ) -> Option<(Diagnosis, Scenario)> {
+    ) -> Option<(CrashDiagnosis, Scenario)> {
         let outage = (subject.fault, subject.moments[0].node);
         let own = self.losses.iter().filter(|it| (it.fault, it.node) == outage);
         let own: Vec<Loss> = own.map(|it| it.loss.clone()).collect();
@@ -197,7 +197,8 @@ impl<'a> LossCause<'a> {
         }
         let mut diagnosis = diagnose(&subject, &point, &own)?;
         // The other mistakes are concluded from the last step and the losses of one disk, which must then be all that matters.
-        let is_alone = own.len() == self.losses.len() && subject.mode == SubjectMode::Diagnosis;
+        let is_alone =
+            own.len() == self.losses.len() && subject.mode == SubjectMode::CrashDiagnosis;
         let is_proven = match diagnosis.finding.mistake {
             Mistake::MissingSync => true,
             Mistake::TornWrite | Mistake::NotAtomic => is_alone,

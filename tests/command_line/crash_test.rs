@@ -27,7 +27,8 @@ fn the_guide_shows_its_example_as_it_is() {
 #[test]
 fn a_pass_suggests_harder_tests_that_work() {
     let folder = CrashFolder::new();
-    folder.write("repaired.sh", "set -e; echo 1 > new; sync new; mv new count; sync .; echo saved 1");
+    folder
+        .write("repaired.sh", "set -e; echo 1 > new; sync new; mv new count; sync .; echo saved 1");
     let mut line = REPAIRED.to_owned();
     for options in [" --crash-recovery --errors", " --file-system posix --crash-recovery --errors"]
     {

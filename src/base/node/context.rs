@@ -266,6 +266,27 @@ impl<'a> Machine<'a> {
         Self { node, nodes, group, clock, random, disk, effects, first_start, fault_points }
     }
 
+    /// A machine outside a simulation: the only node, at its first start.
+    #[must_use]
+    pub fn alone(
+        clock: &'a ClockLine,
+        random: &'a mut Stream,
+        disk: &'a mut dyn DiskDriver,
+        effects: &'a mut Effects,
+    ) -> Self {
+        let (node, nodes, first_start, fault_points) = (NodeId(0), 1, true, &[]);
+        Self::new(MachineParts {
+            node,
+            nodes,
+            clock,
+            random,
+            disk,
+            effects,
+            first_start,
+            fault_points,
+        })
+    }
+
     /// The same machine, for a shorter time.
     pub fn reborrow(&mut self) -> Machine<'_> {
         self.for_group(self.group)

@@ -8,7 +8,7 @@ use elara_base::words::losses::{loss_clause, loss_clauses};
 use elara_base::words::{count_of, join_list};
 use elara_crash::Commands;
 use elara_crash::finding::Mistake;
-use elara_crash::recording::Recording;
+use elara_crash::recording::RecordedCommand;
 use elara_crash::step::{DiskStep, DiskStepKind, InjectedError};
 use elara_crash::subject::{StateVerdict, Subject};
 
@@ -25,7 +25,7 @@ const ACKNOWLEDGEMENTS_AFTER_ERROR: usize = 2;
 /// If this machine cannot run programs, the set-up or the run fails, or the check refuses the first state.
 pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<CrashReport, String> {
     let mut tally = Tally::new(commands.run.clone(), options);
-    let run = match Recording::of_run(commands, options.file_system, options.stop) {
+    let run = match RecordedCommand::of_run(commands, options.file_system, options.stop) {
         Err(_) if (options.stop)() => {
             tally
                 .report
@@ -76,7 +76,7 @@ pub fn replay_case(
     case: &CrashCase,
     export: Option<&Path>,
 ) -> Result<CrashReport, String> {
-    let run = Recording::of_run(commands, options.file_system, options.stop)?;
+    let run = RecordedCommand::of_run(commands, options.file_system, options.stop)?;
     if commands.check.is_none() && case.recovery_crash.is_some() {
         return Err("the recovery is the check command, and there is none".to_owned());
     }
@@ -104,7 +104,7 @@ pub fn replay_case(
 
 /// Returns the ways in which the folder differs from the crashed one.
 fn export_state(
-    subject: &Recording<'_>,
+    subject: &RecordedCommand<'_>,
     crash: &ChosenCrash,
     folder: &Path,
 ) -> Result<Vec<String>, String> {
@@ -129,7 +129,7 @@ pub fn printed_path(folder: &Path) -> PathBuf {
 /// # Errors
 /// If this machine cannot run programs, or the set-up or the run fails.
 pub fn list_steps(commands: &Commands, options: &CrashOptions<'_>) -> Result<Vec<String>, String> {
-    let run = Recording::of_run(commands, options.file_system, options.stop)?;
+    let run = RecordedCommand::of_run(commands, options.file_system, options.stop)?;
     Ok(run.steps().iter().map(DiskStep::clause).collect())
 }
 
@@ -138,7 +138,7 @@ const fn is_acknowledgement(step: &DiskStep) -> bool {
 }
 
 /// Notes the ways in which a run is not what its author probably thinks.
-fn review(run: &Recording<'_>, report: &mut CrashReport) {
+fn review(run: &RecordedCommand<'_>, report: &mut CrashReport) {
     let steps = run.steps();
     let in_memory = run.file_in_memory().map(|path| {
         format!("The program changed {path}, which is in memory here: every power failure loses it. Use the working directory.")
@@ -175,7 +175,7 @@ fn at_risk(unsynced: &Unsynced) -> Vec<String> {
     clauses.into_iter().map(sentence).collect()
 }
 
-fn check_first_state(run: &Recording<'_>) -> Result<(), String> {
+fn check_first_state(run: &RecordedCommand<'_>) -> Result<(), String> {
     let StateVerdict::Failed(complaint) = run.test(&run.point(0), &[]).verdict else {
         return Ok(());
     };
@@ -189,9 +189,9 @@ fn check_first_state(run: &Recording<'_>) -> Result<(), String> {
 
 /// Calls `then` with the recording in which the last power failure of a case happens, and that failure.
 fn with_subject<T>(
-    run: &Recording<'_>,
+    run: &RecordedCommand<'_>,
     case: &CrashCase,
-    then: impl FnOnce(&Recording<'_>, &ChosenCrash) -> T,
+    then: impl FnOnce(&RecordedCommand<'_>, &ChosenCrash) -> T,
 ) -> Result<T, String> {
     let with_error = case.error.map(|error| run.with_error(error)).transpose()?;
     let run = with_error.as_ref().unwrap_or(run);
@@ -203,7 +203,7 @@ fn with_subject<T>(
 }
 
 fn validate(
-    subject: &Recording<'_>,
+    subject: &RecordedCommand<'_>,
     ChosenCrash { at, loses }: &ChosenCrash,
 ) -> Result<(), String> {
     let (name, steps) = (subject.name().to_lowercase(), subject.steps().len());
@@ -227,7 +227,11 @@ fn validate(
     Err(format!("{name} cannot lose `{loss}` after step {at}; {possible}"))
 }
 
-fn explain(run: &Recording<'_>, case: &CrashCase, options: &CrashOptions<'_>) -> Option<Explained> {
+fn explain(
+    run: &RecordedCommand<'_>,
+    case: &CrashCase,
+    options: &CrashOptions<'_>,
+) -> Option<Explained> {
     let explained =
         with_subject(run, case, |subject, crash| groups::explain(subject, case, crash, options));
     let mut explained = explained.expect("the case was tested")?;
@@ -248,14 +252,14 @@ fn explain(run: &Recording<'_>, case: &CrashCase, options: &CrashOptions<'_>) ->
     Some(explained)
 }
 
-fn add_places(run: &Recording<'_>, group: &mut Explained) {
+fn add_places(run: &RecordedCommand<'_>, group: &mut Explained) {
     let case = group.case.clone();
     with_subject(run, &case, |subject, _| groups::add_places(subject, group))
         .expect("the case was tested");
 }
 
 /// Visits the crash points of the check, on each state that has passed.
-fn crash_recoveries(run: &Recording<'_>, tally: &mut Tally<'_>) {
+fn crash_recoveries(run: &RecordedCommand<'_>, tally: &mut Tally<'_>) {
     let (options, passed) = (tally.options, std::mem::take(&mut tally.passed));
     let tested = tally.work(&passed, |first| {
         let recovery = (!(options.stop)())
@@ -271,7 +275,7 @@ fn crash_recoveries(run: &Recording<'_>, tally: &mut Tally<'_>) {
 }
 
 /// Lets each write and each sync fail, and then power. `mistakes` are those that the run makes without an error.
-fn inject_errors(run: &Recording<'_>, mistakes: &[Mistake], tally: &mut Tally<'_>) {
+fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[Mistake], tally: &mut Tally<'_>) {
     let options = tally.options;
     let steps = (1..).zip(run.steps()).filter(|(_, step)| step.can_fail());
     let errors: Vec<_> = steps

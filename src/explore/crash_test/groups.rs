@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 
 use elara_base::node::unsynced::{Loss, LostPart};
 use elara_base::primitives::sorted::SortedMap;
-use elara_crash::diagnosis::{Diagnosis, diagnose};
+use elara_crash::diagnosis::{CrashDiagnosis, diagnose};
 use elara_crash::step::masked;
 use elara_crash::subject::Subject;
 
@@ -28,7 +28,7 @@ const PLACED_GROUPS_MAX: usize = 10;
 /// A diagnosed failure, and the number of states that count for it.
 #[derive(Clone)]
 pub(super) struct Explained {
-    pub diagnosis: Diagnosis,
+    pub diagnosis: CrashDiagnosis,
     pub case: CrashCase,
     pub states: u64,
 }

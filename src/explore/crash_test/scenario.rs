@@ -9,7 +9,7 @@ use std::time::Duration;
 use elara_base::node::unsynced::FileSystem;
 use elara_base::primitives::time::Instant;
 use elara_base::words::{format_duration, with_thousands_separators};
-use elara_crash::diagnosis::Diagnosis;
+use elara_crash::diagnosis::CrashDiagnosis;
 use elara_crash::finding::{CrashFinding, Mistake};
 use elara_crash::step::DiskStep;
 use elara_crash::subject::Complaint;
@@ -195,7 +195,7 @@ fn explain(
     subject: &ScenarioSubject<'_>,
     case: &CrashCase,
     options: &CrashOptions<'_>,
-) -> Option<(Diagnosis, (String, Scenario))> {
+) -> Option<(CrashDiagnosis, (String, Scenario))> {
     let point = options.point(case.crash.at);
     let (scenario, _) = subject.decide(&point, &case.crash.loses);
     let first = run_until(system, &scenario, &RunOptions::default(), &|| false).ok()?;
@@ -207,7 +207,7 @@ fn explain(
     let (mut diagnosis, mut scenario) = diagnosed.unwrap_or_else(|| {
         let finding = unexplained(subject, case, &cause, &reruns, &failure.checker);
         let losses = case.crash.loses.clone();
-        (Diagnosis { finding, point, losses, steps: Vec::new() }, cause.scenario.clone())
+        (CrashDiagnosis { finding, point, losses, steps: Vec::new() }, cause.scenario.clone())
     });
     let traced = RunOptions { keep_events: true, ..RunOptions::default() };
     let run: RunReport = run_until(system, &scenario, &traced, &|| false).ok()?;
