@@ -148,11 +148,15 @@ fn mistake(number: usize, group: &FailureGroup, page: &mut Page) {
     page.text.push('\n');
     page.field(&format!("Mistake {number}"), &page.colors.paint(TextColor::Red, &headline(group)));
     let (before, after) = sentences(group);
-    before.iter().for_each(|sentence| page.wrapped_line(sentence));
+    for sentence in &before {
+        page.wrapped_line(sentence);
+    }
     for line in check_output(group) {
         page.line(&page.colors.paint(TextColor::Dim, format!("  | {line}").trim_end()));
     }
-    after.iter().for_each(|sentence| page.wrapped_line(sentence));
+    for sentence in &after {
+        page.wrapped_line(sentence);
+    }
     page.field("Replay", &group.replay);
 }
 
