@@ -132,11 +132,21 @@ impl CrashTestArguments {
     pub fn subject(&self) -> String {
         let mut words = Vec::new();
         let mut add = |name: &str, value: &str| words.push(format!("--{name} {}", quoted(value)));
-        self.setup.iter().for_each(|setup| add("setup", setup));
-        self.run.iter().for_each(|run| add("run", run));
-        self.check.iter().for_each(|check| add("check", check));
-        self.environment.iter().for_each(|variable| add("env", variable));
-        self.seed.iter().for_each(|seed| add("seed", &seed.to_string()));
+        if let Some(setup) = &self.setup {
+            add("setup", setup);
+        }
+        if let Some(run) = &self.run {
+            add("run", run);
+        }
+        if let Some(check) = &self.check {
+            add("check", check);
+        }
+        for variable in &self.environment {
+            add("env", variable);
+        }
+        if let Some(seed) = &self.seed {
+            add("seed", &seed.to_string());
+        }
         words.join(" ")
     }
 }
