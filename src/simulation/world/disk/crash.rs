@@ -112,7 +112,7 @@ impl SimulatedDisk {
                     syncing = is_running.then_some(file);
                 }
                 Undo::WriteBack(file, old) => {
-                    self.buffers.recycle(self.tree.file_mut(file).undo_sync(old))
+                    self.buffers.recycle(self.tree.file_mut(file).undo_sync(old));
                 }
                 Undo::WriteBackNames(sync) => self.tree.undo_sync(sync),
                 Undo::Commit(old) => self.journal = old,
