@@ -98,7 +98,7 @@ impl Message {
     #[must_use]
     pub fn line(&self, id: u64) -> String {
         let (source, destination) = (json!(self.source), json!(self.destination));
-        format!(r#"{{"id":{id},"src":{source},"dest":{destination},"body":{}}}"#, self.body)
+        format!(r#"{{"src":{source},"dest":{destination},"body":{},"id":{id}}}"#, self.body)
     }
 
     /// The body; `null` if elara cannot read it, because it is nested too deeply, say.
@@ -160,7 +160,7 @@ mod tests {
         let forwarded = Message::parse(line).expect("it is a message").line(7);
         assert_eq!(
             forwarded,
-            r#"{"id":7,"src":"n0","dest":"n1","body":{"n":1237940039285380274899124225,"type":"b"}}"#
+            r#"{"src":"n0","dest":"n1","body":{"n":1237940039285380274899124225,"type":"b"},"id":7}"#
         );
     }
 
