@@ -84,7 +84,10 @@ pub fn add_diagnosis(
     if lost.is_empty() {
         return None;
     }
-    let reruns = Reruns::new(system, Some(failure), runs_max, stop);
+    let mut reruns = Reruns::new(system, Some(failure), runs_max, stop);
+    // A run without the failure may be far longer than the one that it has ended.
+    reruns.events_max =
+        (effort == DiagnosisEffort::Brief).then(|| 3 * BRIEF_EVENTS / event_cost(system));
     let cause = LossCause::reduced(&reruns, &scenario, lost.clone())?;
     if cause.losses.is_empty() || cause.has_faulty_disk() {
         return None;
@@ -178,7 +181,7 @@ impl<'a> LossCause<'a> {
         failure.target = Target::of(&span.nodes);
         failure.loses.retain(|(node, _)| span.nodes.contains(node));
         let is_sound = !steps.is_empty() && steps.iter().all(|step| step.error.is_none());
-        let (reruns, mode) = (self.reruns, SubjectMode::CrashDiagnosis);
+        let (reruns, mode) = (self.reruns, SubjectMode::Diagnosis);
         is_sound.then_some(ScenarioSubject { reruns, scenario, fault, mode, moments, steps })
     }
 
@@ -197,8 +200,7 @@ impl<'a> LossCause<'a> {
         }
         let mut diagnosis = diagnose(&subject, &point, &own)?;
         // The other mistakes are concluded from the last step and the losses of one disk, which must then be all that matters.
-        let is_alone =
-            own.len() == self.losses.len() && subject.mode == SubjectMode::CrashDiagnosis;
+        let is_alone = own.len() == self.losses.len() && subject.mode == SubjectMode::Diagnosis;
         let is_proven = match diagnosis.finding.mistake {
             Mistake::MissingSync => true,
             Mistake::TornWrite | Mistake::NotAtomic => is_alone,

@@ -88,6 +88,8 @@ pub(crate) struct Files {
     is_ahead: bool,
     /// When the disk last failed a call, unless the program has recovered from that.
     failed_at: Option<LocalTime>,
+    /// The size of the real files that were copied, so that they could be changed.
+    copied_bytes: u64,
     /// Whether a command has executed instructions since its stores were last written to the disk.
     pub owes_stores: bool,
     /// The path of the first regular file in memory that the program has changed.
@@ -123,6 +125,7 @@ impl Files {
             closed: disk::Closed::default(),
             is_ahead: false,
             failed_at: None,
+            copied_bytes: 0,
             owes_stores: false,
             first_in_memory: None,
         })

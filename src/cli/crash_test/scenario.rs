@@ -32,10 +32,17 @@ pub fn test(
     let ScenarioCrashReport { mut report, records } =
         crash_test_scenario(system, &scenario, *until, &options)
             .map_err(|error| Failure::Other(format!("cannot test {name}: {error}")))?;
+    let flags = [
+        arguments.seed.map(|seed| format!(" --seed {seed}")),
+        until.map(|until| format!(" --until {}ms", until.as_millis())),
+        arguments.file_system.map(|it| format!(" --file-system {}", it.name())),
+        arguments.torn_sectors.then(|| " --torn-sectors".to_owned()),
+    ];
+    let subject: String = [quoted(name)].into_iter().chain(flags.into_iter().flatten()).collect();
     let mut next = None;
     for (group, (file, mut record)) in report.groups.iter_mut().zip(records) {
         if let Some(failure) = &mut record.failure {
-            failure.command = program.command_for("crash-test", &quoted(name), without, set);
+            failure.command = program.command_for("crash-test", &subject, without, set);
         }
         // The result of a long test is worth more than its records, so a problem here is only a notice.
         if let Err(problem) = program.write_scenario(Path::new(&file), &record) {

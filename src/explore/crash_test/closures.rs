@@ -191,7 +191,7 @@ fn replayed_case() -> Result<Option<(usize, CrashCase)>, String> {
 
 fn replay_command(number: usize, case: &CrashCase) -> String {
     let case = serde_json::to_string(case).expect("a case is plain data");
-    let test = |test| format!("cargo test {test} -- --exact");
+    let test = |test| format!("cargo test {test} -- --exact --include-ignored");
     let command = test_name().map_or_else(command_of_this_test, test);
     format!("{REPLAY}={} {command}", quoted(&format!("{number}:{case}")))
 }

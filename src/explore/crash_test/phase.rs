@@ -138,7 +138,9 @@ impl Request {
                 (closures.run)()
             }
             _ => {
-                let printed = io::read_to_string(io::stdin()).expect("`run` has printed UTF-8");
+                let mut printed = Vec::new();
+                io::copy(&mut io::stdin(), &mut printed).expect("standard input is a pipe");
+                let printed = String::from_utf8_lossy(&printed);
                 (closures.check)(&printed.lines().collect::<Vec<_>>())
             }
         }

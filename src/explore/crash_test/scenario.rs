@@ -25,7 +25,7 @@ use crate::crash_test::groups::Explained;
 use crate::crash_test::report::{CrashCase, CrashReport};
 use crate::crash_test::{CrashOptions, Tally};
 use crate::diagnosis::reruns::{Reruns, complaint};
-use crate::diagnosis::steps::{self, StepMoment};
+use crate::diagnosis::steps::{self, ARMING_UNIT, StepMoment};
 use crate::diagnosis::subject::{OUTAGE, ScenarioSubject, SubjectMode};
 use crate::diagnosis::{DiagnosisEffort, LossCause, event_cost};
 use crate::failure::{failure_scenario, file_name, violations_by_harm};
@@ -73,7 +73,14 @@ pub fn crash_test_scenario(
         );
         PowerFailure::of(Target::All, OUTAGE)
     });
-    let (steps, end) = record(system, &base, &failure.target, until, options)?;
+    let (steps, end) = match record(system, &base, &failure.target, until, options) {
+        Err(_) if (options.stop)() => {
+            let mut report = Tally::new(scenario.name.clone(), options).report;
+            report.doubts.push("The test was stopped before its first crash point.".to_owned());
+            return Ok(ScenarioCrashReport { report, records: Vec::new() });
+        }
+        recorded => recorded?,
+    };
     if end < scenario.duration {
         let [end, whole] = [end, scenario.duration].map(format_duration);
         remarks.push(format!(
@@ -163,6 +170,8 @@ fn record(
     let beyond =
         steps.get((POINTS_DEFAULT / event_cost(system)) as usize).filter(|_| until.is_none());
     let end = beyond.map_or(Instant::from_nanos(run.virtual_ns), |(moment, _)| moment.armed_at);
+    // A burst of steps at the start is tested as a whole.
+    let end = end.max(Instant::ZERO + ARMING_UNIT);
     steps.retain(|(moment, _)| moment.at < end);
     Ok((steps, end.since(Instant::ZERO).min(scenario.duration)))
 }

@@ -60,7 +60,7 @@ pub struct StoreWorkload {
     pub batch_size: usize,
     /// The number of different keys; 16 by default.
     pub keys: usize,
-    /// The size of the largest value, in bytes; 8,192 by default. Values cannot be compressed.
+    /// The size of the largest value, in bytes; at least 8, and 8,192 by default. Values cannot be compressed.
     pub value_bytes_max: usize,
     /// The number of batches after which the store is closed and opened again; 5 by default.
     pub reopens_after: usize,
@@ -99,6 +99,7 @@ impl CrashTest<'_> {
             workload;
         let sizes = [batches, batch_size, value_bytes_max, reopens_after];
         assert!(!sizes.contains(&0), "each size of a workload must be at least 1: {workload:?}");
+        assert!(value_bytes_max >= 8, "values of less than 8 bytes cannot be told apart");
         assert!(batch_size <= keys, "`batch_size` must be at most `keys`: {workload:?}");
         Self::new(move || run::<S>(workload), move |printed| check::<S>(workload, printed))
             .setup(move || setup::<S>(workload))

@@ -1,5 +1,6 @@
 //! Runs the variants of one scenario, each at most once, and judges them.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use elara_base::node::unsynced::AddedSync;
@@ -37,6 +38,9 @@ pub(crate) struct Reruns<'a> {
     stop: &'a (dyn Fn() -> bool + Sync),
     /// The number of runs after which all others are unknown.
     runs_max: usize,
+    /// The number of events after which all other runs are unknown, if there is one.
+    pub events_max: Option<u64>,
+    events: AtomicU64,
     done: Mutex<SortedMap<u64, Arc<Rerun>>>,
 }
 
@@ -47,7 +51,15 @@ impl<'a> Reruns<'a> {
         runs_max: usize,
         stop: &'a (dyn Fn() -> bool + Sync),
     ) -> Self {
-        Self { system, failure, stop, runs_max, done: Mutex::default() }
+        Self {
+            system,
+            failure,
+            stop,
+            runs_max,
+            events_max: None,
+            events: AtomicU64::new(0),
+            done: Mutex::default(),
+        }
     }
 
     fn done(&self) -> MutexGuard<'_, SortedMap<u64, Arc<Rerun>>> {
@@ -56,7 +68,11 @@ impl<'a> Reruns<'a> {
 
     /// Whether runs may have been left out. Conclusions from their verdicts are then worthless.
     pub fn is_exhausted(&self) -> bool {
-        self.done().len() >= self.runs_max || (self.stop)()
+        self.done().len() >= self.runs_max || self.events_left() == Some(0) || (self.stop)()
+    }
+
+    fn events_left(&self) -> Option<u64> {
+        self.events_max.map(|most| most.saturating_sub(self.events.load(Ordering::Relaxed)))
     }
 
     pub fn fails(&self, scenario: &Scenario) -> bool {
@@ -83,8 +99,12 @@ impl<'a> Reruns<'a> {
         if self.is_exhausted() {
             return Err("the test was stopped".to_owned());
         }
-        let options = RunOptions { stop_at: self.failure.map(|it| it.checker.clone()), ..options };
-        run_valid(self.system, scenario, &options, self.stop).map_err(|error| error.message)
+        let stop_at = self.failure.map(|it| it.checker.clone());
+        let options = RunOptions { stop_at, events_max: self.events_left(), ..options };
+        let run =
+            run_valid(self.system, scenario, &options, self.stop).map_err(|error| error.message)?;
+        self.events.fetch_add(run.events, Ordering::Relaxed);
+        Ok(run)
     }
 
     fn verdict(&self, run: &RunReport) -> StateVerdict {

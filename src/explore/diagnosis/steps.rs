@@ -13,7 +13,7 @@ use elara_run::report::{Claim, Reply, RunReport};
 use elara_simulation::world::fault::Trigger;
 
 /// A trigger counts from a round time shortly before its step, so that edits of the run before that time seldom move it.
-const ARMING_UNIT: Duration = Duration::from_millis(1);
+pub(crate) const ARMING_UNIT: Duration = Duration::from_millis(1);
 
 /// The place of a step in its run.
 #[derive(Clone, Copy, Debug)]

@@ -28,7 +28,7 @@ const SHORT_QUIET: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SubjectMode {
     /// The diagnosis of one node. The other nodes lose what the scenario lists.
-    CrashDiagnosis,
+    Diagnosis,
     /// The same, but after the last step the power fails at its original moment, which the failure needs.
     DiagnosisAtMoment,
     /// The search through the steps of all nodes. The run ends soon after the recovery. If the node that has taken the last step

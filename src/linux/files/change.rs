@@ -19,7 +19,7 @@ use crate::files::inode::{Inode, Volume};
 use crate::files::real::INSTALLED_AT;
 use crate::files::{MEMORY_VOLUME_BYTES, disk};
 
-/// The size of the largest real file that a program can change, rename or remove. Its copy is in memory.
+/// The total size of the real files that a program can change, rename or remove. Their copies are in memory.
 const COPY_BYTES_MAX: u64 = 1 << 30;
 
 pub(super) fn now(call: &Call<'_>) -> Duration {
@@ -81,9 +81,10 @@ impl Inode {
 
     fn real_bytes(&self, call: &mut Call<'_>) -> Result<Vec<u8>> {
         let size = if self.kind() == libc::S_IFREG { self.size() } else { 0 };
-        if size > COPY_BYTES_MAX {
-            return Err(call.refuse("a change of a real file of more than 1 GiB", ENOSPC));
+        if call.kernel.files.copied_bytes + size > COPY_BYTES_MAX {
+            return Err(call.refuse("changes of more than 1 GiB of real files", ENOSPC));
         }
+        call.kernel.files.copied_bytes += size;
         let mut bytes = vec![0; size as usize];
         if size > 0 {
             let real = self.content()?.borrow_mut().real_file()?.expect("it is not stored yet");
