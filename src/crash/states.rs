@@ -85,6 +85,10 @@ fn shapes(unsynced: &Unsynced, file: &PendingFile, written: &Range<u64>) -> Vec<
     if written.end > file.durable_len {
         parts.push(LostPart::Bytes(written.start.max(file.durable_len)..file.len));
     }
+    // The overwritten bytes survive, but not the growth.
+    if file.first_written < file.durable_len {
+        parts.push(LostPart::Tail(file.durable_len));
+    }
     // The start of the write is lost, or all that was written before it.
     let start = unsynced.boundary(file, written.start);
     parts.extend(first_cut.map(|cut| LostPart::Bytes(start..cut)));
