@@ -14,6 +14,18 @@ const LOSSES_MAX: usize = 3;
 const LAST_STEPS: usize = 8;
 const SHOWN_STEPS_MAX: usize = 24;
 
+const TORN_WRITE: &str = "Broken rule: a write is not atomic, and no sync makes it so. The recovery must accept a part of \
+                          it, or it must go to a place that is not in use yet.";
+const EARLY_ACKNOWLEDGEMENT: &str = "Broken rule: acknowledge only what is done. The check does not find it even in the cache, \
+                                     so no sync helps.";
+const NOT_ATOMIC: &str = "Broken rule: the state after every step must be recoverable.";
+const FAILED_SYNC: &str = "Broken rule: a failed sync drops the unsynced data, and a later sync does not bring them back. \
+                           Stop, or write them again.";
+const FAILED_DIRECTORY_SYNC: &str =
+    "Broken rule: after a failed sync of a directory, its changes are not durable.";
+const FAILED_WRITE: &str =
+    "Broken rule: a write that fails may have written any part of its bytes, or none.";
+
 /// A sync that makes a failure go.
 pub(crate) struct ProvedSync {
     pub target: SyncTarget,
@@ -179,8 +191,8 @@ impl Evidence<'_> {
 
     pub fn conclusion(&self) -> String {
         let noun = self.steps.last().map_or("step", DiskStep::noun);
-        match (self.mistake, &self.missing, self.passes_again) {
-            (Mistake::MissingSync, Some(ProvedSync { target, path, before }), _) => {
+        match (self.mistake, &self.missing) {
+            (Mistake::MissingSync, Some(ProvedSync { target, path, before })) => {
                 let target = match target {
                     SyncTarget::File(_) => shown_path(path),
                     SyncTarget::Directory(_) => directory_name(path),
@@ -194,36 +206,32 @@ impl Evidence<'_> {
                 };
                 format!("Missing: a sync of {target} before {which} {noun}.")
             }
-            (Mistake::IgnoredError, ..) => self.ignored_error(),
-            (Mistake::TornWrite, ..) => "Broken rule: a write is not atomic, and no sync makes it so. The recovery must accept a part of \
-                 it, or it must go to a place that is not in use yet."
-                .to_owned(),
-            (Mistake::EarlyAcknowledgement, ..) => {
-                "Broken rule: acknowledge only what is done. The check does not find it even in the cache, so no sync helps.".to_owned()
-            }
-            (Mistake::NotAtomic, _, Some(step)) => format!(
-                "Broken rule: the state after every step must be recoverable. This one is not until {} {}, and no sync helps.",
-                if self.steps.last().map(DiskStep::description) == Some(step.description()) { "a later" } else { "the" },
-                step.description()
+            (Mistake::IgnoredError, _) => self.ignored_error(),
+            (Mistake::TornWrite, _) => TORN_WRITE.to_owned(),
+            (Mistake::EarlyAcknowledgement, _) => EARLY_ACKNOWLEDGEMENT.to_owned(),
+            (Mistake::NotAtomic, _) => self.not_atomic(),
+            (Mistake::MissingSync | Mistake::NoLoss | Mistake::Unexplained, _) => format!(
+                "A sync before that {noun} does not make the failure go, so its cause is not known."
             ),
-            (Mistake::NotAtomic, _, None) => {
-                "Broken rule: the state after every step must be recoverable. This one is not, and no sync helps.".to_owned()
-            }
-            (Mistake::MissingSync | Mistake::NoLoss | Mistake::Unexplained, ..) => {
-                format!("A sync before that {noun} does not make the failure go, so its cause is not known.")
-            }
         }
+    }
+
+    fn not_atomic(&self) -> String {
+        let until = self.passes_again.map(DiskStep::description).map(|step| {
+            let is_alike = self.steps.last().is_some_and(|last| last.description() == step);
+            format!(" until {} {step}", if is_alike { "a later" } else { "the" })
+        });
+        format!("{NOT_ATOMIC} This one is not{}, and no sync helps.", until.unwrap_or_default())
     }
 
     fn ignored_error(&self) -> String {
         let failed = &self.steps[self.failed_step().expect("the mistake follows an error")];
-        match failed.kind {
-            DiskStepKind::Sync => "Broken rule: a failed sync drops the unsynced data, and a later sync does not bring them back. \
-                 Stop, or write them again.",
-            DiskStepKind::SyncDirectory => "Broken rule: after a failed sync of a directory, its changes are not durable.",
-            _ => "Broken rule: a write that fails may have written any part of its bytes, or none.",
-        }
-        .to_owned()
+        let rule = match failed.kind {
+            DiskStepKind::Sync => FAILED_SYNC,
+            DiskStepKind::SyncDirectory => FAILED_DIRECTORY_SYNC,
+            _ => FAILED_WRITE,
+        };
+        rule.to_owned()
     }
 
     pub fn signature(&self) -> String {

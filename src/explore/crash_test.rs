@@ -177,7 +177,7 @@ impl<'a> Tally<'a> {
         self.report.points = Covered { tested, of };
     }
 
-    /// Tests the items in parallel. `test` returns how many things an item covers, or `None` if it was stopped. Returns their sum.
+    /// Tests the items in parallel. `test` returns how much an item covers, or `None` if it was stopped. Returns the sum.
     fn work<T: Sync>(
         &mut self,
         items: &[T],
@@ -256,7 +256,7 @@ fn test_point(
     states(&subject.unsynced(&point), last, options.tears_sectors).into_iter().map(test).collect()
 }
 
-/// The crash points after each step: first a few of each kind, then the others. The kind of a point is that of its last two steps.
+/// The crash points after each step: first a few of each kind, then the others. The last two steps decide the kind.
 fn order_of_points(steps: &[DiskStep]) -> Vec<usize> {
     let mut counts: SortedMap<(&str, &str), usize> = SortedMap::new();
     let signatures: Vec<String> = steps.iter().map(DiskStep::signature).collect();

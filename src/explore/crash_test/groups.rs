@@ -1,6 +1,6 @@
 //! Groups the failed states by their mistakes.
 //!
-//! One mistake fails thousands of states, and a diagnosis takes dozens of tests. So failures that probably have the same diagnosis
+//! One mistake fails thousands of states, and a diagnosis takes dozens of tests. So failures that probably have the same cause
 //! form a class, of which only the first, the middle and the last are diagnosed. Each of the others counts for the diagnosed one
 //! before it. A failure is in the class of
 //!
