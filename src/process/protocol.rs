@@ -173,7 +173,7 @@ mod tests {
         };
         assert_eq!(nested(127).check_readable(), Ok(()));
         assert!(nested(128).check_readable().is_err());
-        assert!(nested(1_000_000).line(1).ends_with("]]}}"));
+        assert!(nested(1_000_000).line(1).contains("]]},"));
     }
 
     #[test]
