@@ -1,5 +1,7 @@
 //! A folder in which a test runs `elara crash-test`, and the commands that it prints.
 
+#![allow(clippy::disallowed_methods, reason = "the commands are found through the PATH")]
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::{env, fs};

@@ -49,7 +49,7 @@ pub struct Launch {
 pub enum LaunchKind {
     /// A node of a cluster. It starts in `/node`.
     Node,
-    /// The command of a crash test. Its effects are in their exact order: the standard output of a [`Step`] was written after all
+    /// The command of a crash test. Its effects are in their exact order: the standard output of a step was written after all
     /// its calls of the disk. Stores to a shared mapping are written to the disk, unsynced, before the next change of the disk,
     /// the next sync, the next output, and the end.
     Command {

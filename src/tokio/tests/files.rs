@@ -100,7 +100,9 @@ fn only_synced_files_survive_a_power_failure() {
         pending().await
     };
     let failure = r#"faults=[{"at":"1s","power-failure":"all","restart":"0.1s"}]"#;
-    expect_done(&cluster(check).set(failure).set("disk.survival=0"), 2);
+    // On ext4, the sync of a file would also make its name durable.
+    let cluster = cluster(check).set(failure).set("disk.file-system=posix");
+    expect_done(&cluster.set("disk.survival=0"), 2);
 }
 
 #[test]
