@@ -28,6 +28,7 @@ pub fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
 pub fn name_frames(_: Vec<&mut StackFrame>) {}
 
 /// The place in a program that has called its disk: none on this platform.
+#[must_use]
 pub fn place_of_disk_call(_: NodeId, _: u64, _: impl FnOnce()) -> Option<String> {
     None
 }
