@@ -97,7 +97,7 @@ fn its_runs_can_be_repeated() {
 }
 
 #[test]
-#[should_panic(expected = "that it had not synced")]
+#[should_panic(expected = "was acknowledged (linearizability)")]
 fn without_durability_they_are_lost() {
     cluster(Durability::None).expect_ok(1..=4);
 }
