@@ -46,7 +46,7 @@ impl CrashDiagnosis {
     pub fn with_places(mut self, subject: &dyn Subject) -> Self {
         let sentence = |&index: &usize| {
             let step = &subject.steps()[index];
-            let is_call = !matches!(step.kind, DiskStepKind::Acknowledge(_));
+            let is_call = !step.is_acknowledgement();
             let place = is_call.then(|| subject.place(index))??;
             let is_twin =
                 |other: &usize| subject.steps()[*other].description() == step.description();
@@ -310,7 +310,7 @@ impl Failing<'_> {
     fn prove_sync_before(&self, index: usize, view: &Unsynced) -> Option<ProvedSync> {
         let before = self.subject.unsynced(&CrashPoint { steps: index, ..self.point.clone() });
         let step = &self.subject.steps()[index];
-        let is_call = !matches!(step.kind, DiskStepKind::Acknowledge(_));
+        let is_call = !step.is_acknowledgement();
         let after_call = step.call - u64::from(is_call);
         let candidates = translate(&self.losses, view, &before);
         let mut targets = candidates.iter().filter_map(|loss| sync_target(loss, &before));

@@ -19,7 +19,7 @@ use elara_simulation::world::disk::SimulatedDisk;
 
 use crate::execution::{CommandRun, End, Execution, LoggedCall, StepMark};
 use crate::recorder::Recorder;
-use crate::step::{DiskStep, DiskStepKind};
+use crate::step::DiskStep;
 
 /// The limits of a recording, which is kept in memory.
 const BYTES_MAX: u64 = 1 << 30;
@@ -226,7 +226,7 @@ impl LoneMachine<'_> {
 
     /// Of the acknowledgements between two disk operations, the first and the last are steps, and any after which time passes.
     fn acknowledge(&mut self, clause: String, printed: usize) {
-        let is_output = |step: &DiskStep| matches!(step.kind, DiskStepKind::Acknowledge(_));
+        let is_output = |step: &DiskStep| step.is_acknowledgement();
         let is_third = self.steps.last_chunk::<2>().is_some_and(|last| last.iter().all(is_output));
         let previous = std::mem::replace(&mut self.acknowledged_at, self.effects.now);
         if is_third

@@ -24,7 +24,7 @@ use elara_simulation::world::options::DiskOptions;
 use crate::execution::{CommandRun, End, Execution, FailingCall, LoggedCall};
 use crate::export::{Exported, export};
 use crate::kernel;
-use crate::step::{DiskStep, DiskStepKind, InjectedError};
+use crate::step::{DiskStep, InjectedError};
 use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
 
 /// The time between the end of one command and the start of the next.
@@ -292,7 +292,7 @@ impl Subject for RecordedCommand<'_> {
 
     fn place(&self, step: usize) -> Option<String> {
         let step = &self.steps()[step];
-        assert!(!matches!(step.kind, DiskStepKind::Acknowledge(_)), "only a disk call has a place");
+        assert!(!step.is_acknowledgement(), "only a disk call has a place");
         kernel::place_of_call(step.call, || {
             drop(self.origin.execute(self.checkpoints[0].clone(), &|| false));
         })

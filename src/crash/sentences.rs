@@ -155,7 +155,7 @@ impl Evidence<'_> {
             0 => final_clause,
             _ => format!("{}, and {final_clause}", clauses.join(", ")),
         };
-        let is_call = |step: &&DiskStep| !matches!(step.kind, DiskStepKind::Acknowledge(_));
+        let is_call = |step: &&DiskStep| !step.is_acknowledgement();
         let survivor = Some(last).filter(is_call).or_else(|| self.relying_step().filter(is_call));
         let is_whole =
             |step: &DiskStep| !self.losses.iter().any(|it| step.is_hit_by(it, self.view));

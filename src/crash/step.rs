@@ -69,6 +69,12 @@ impl DiskStep {
         })
     }
 
+    /// Whether it is an acknowledgement, and so no call of the disk.
+    #[must_use]
+    pub const fn is_acknowledgement(&self) -> bool {
+        matches!(self.kind, DiskStepKind::Acknowledge(_))
+    }
+
     /// Whether it is a write or a sync, into which an error can be injected.
     #[must_use]
     pub const fn can_fail(&self) -> bool {

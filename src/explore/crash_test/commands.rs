@@ -9,7 +9,7 @@ use elara_base::words::{count_of, join_list};
 use elara_crash::Commands;
 use elara_crash::finding::Mistake;
 use elara_crash::recording::RecordedCommand;
-use elara_crash::step::{DiskStep, DiskStepKind, InjectedError};
+use elara_crash::step::{DiskStep, InjectedError};
 use elara_crash::subject::{StateVerdict, Subject};
 
 use crate::crash_test::groups::{self, Explained};
@@ -133,17 +133,13 @@ pub fn list_steps(commands: &Commands, options: &CrashOptions<'_>) -> Result<Vec
     Ok(run.steps().iter().map(DiskStep::clause).collect())
 }
 
-const fn is_acknowledgement(step: &DiskStep) -> bool {
-    matches!(step.kind, DiskStepKind::Acknowledge(_))
-}
-
 /// Notes the ways in which a run is not what its author probably thinks.
 fn review(run: &RecordedCommand<'_>, report: &mut CrashReport) {
     let steps = run.steps();
     let in_memory = run.file_in_memory().map(|path| {
         format!("The program changed {path}, which is in memory here: every power failure loses it. Use the working directory.")
     });
-    let Some(last_operation) = steps.iter().rposition(|step| !is_acknowledgement(step)) else {
+    let Some(last_operation) = steps.iter().rposition(|step| !step.is_acknowledgement()) else {
         report.doubts.push("The program changed nothing on the disk.".to_owned());
         report.doubts.extend(in_memory);
         return;
@@ -295,7 +291,7 @@ fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[Mistake], tally: &mut Ta
         let run =
             (!(options.stop)()).then(|| run.with_error(error).expect("that step can fail"))?;
         let later =
-            (1..).zip(run.steps()).skip(error.step).filter(|(_, step)| is_acknowledgement(step));
+            (1..).zip(run.steps()).skip(error.step).filter(|(_, step)| step.is_acknowledgement());
         let points =
             later.map(|(at, _)| at).take(ACKNOWLEDGEMENTS_AFTER_ERROR).chain([run.steps().len()]);
         let mut trials = Vec::new();
