@@ -1,4 +1,4 @@
-//! The steps of a subject: its changes of the disk, its syncs, and what it tells the world. Power may fail after each.
+//! The steps of a subject: its changes of the disk, its syncs, and its acknowledgements. Power may fail after each.
 
 use std::ops::Range;
 
@@ -38,7 +38,7 @@ pub enum DiskStepKind {
     Sync,
     /// The sync of a directory ends.
     SyncDirectory,
-    /// The subject tells the world something. The text is a clause in the past tense: `printed "ok 7"`, "acknowledged write 7".
+    /// The subject prints, replies or sends. The text is a clause in the past tense: `printed "ok 7"`, "acknowledged write 7".
     Acknowledge(String),
 }
 

@@ -1,10 +1,10 @@
 //! A node's disk: files and directories behind a write-back cache.
 //!
-//! It gives the guarantees of POSIX, and no more:
+//! By default it gives the guarantees of POSIX, and no more (the file system `ext4` adds those of a journal):
 //!
 //! - a write is durable only after `sync` of the *file*;
 //! - a create, a rename or a delete is durable only after `sync_directory` of the *directory*;
-//! - unsynced data may or may not survive a power failure, sector by sector, and one sector may be torn;
+//! - unsynced data may or may not survive a power failure, as a whole or in part, and one sector may be torn;
 //! - a process crash loses nothing, because the cache belongs to the operating system;
 //! - after a failed `sync`, the unsynced writes may be lost, even if a later `sync` succeeds.
 

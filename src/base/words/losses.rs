@@ -1,6 +1,6 @@
 //! The words for the losses of a power failure, and for the paths of a disk.
 //!
-//! A clause tells the state of a file ("is empty") only if no other loss can make that untrue. Otherwise it only names the loss.
+//! A clause gives the state of a file ("is empty") only if no other loss can make that untrue. Otherwise it only names the loss.
 
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ use crate::words::{count_of, with_thousands_separators};
 /// The sentence of an event names no more than this many losses.
 const NAMED_MAX: usize = 3;
 
-/// A path of the disk as its program knows it: `%root/var/x` is `/var/x`.
+/// A path of the disk as its program sees it: `%root/var/x` is `/var/x`.
 #[must_use]
 pub fn shown_path(path: &str) -> String {
     let path = match path.strip_prefix(OUTSIDE) {
@@ -126,7 +126,7 @@ impl Lost<'_> {
         };
         let former = if file.back > 0 { "the former " } else { "" };
         let name = format!("{former}{}", shown_path(&file.path));
-        let told = match &loss.part {
+        let state = match &loss.part {
             _ if !self.is_in_place(file) => None,
             LostPart::Tail(from) => lost_end(file, &name, *from),
             LostPart::Bytes(bytes) => self.lost_bytes(file, &name, bytes),
@@ -141,7 +141,7 @@ impl Lost<'_> {
             }
             _ => String::new(),
         };
-        told.unwrap_or_else(|| {
+        state.unwrap_or_else(|| {
             Clause::new(
                 format!("the last writes to {name}{place} are lost"),
                 "they were not synced",

@@ -1,7 +1,7 @@
 //! The crash test of a scenario: its power failure is moved to every step of every node that it may hit.
 //!
 //! A simulation cannot be copied, so each state is a run from the beginning, and the cost grows with the square of the number of
-//! steps. That is why a test covers only the beginning of a long scenario, unless it is told how far to go.
+//! steps. That is why a test covers only the beginning of a long scenario, unless `until` is set.
 
 use std::sync::Mutex;
 use std::time::Duration;

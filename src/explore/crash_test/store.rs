@@ -99,7 +99,7 @@ impl CrashTest<'_> {
             workload;
         let sizes = [batches, batch_size, value_bytes_max, reopens_after];
         assert!(!sizes.contains(&0), "each size of a workload must be at least 1: {workload:?}");
-        assert!(value_bytes_max >= 8, "values of less than 8 bytes cannot be told apart");
+        assert!(value_bytes_max >= 8, "values need 8 bytes to be distinct");
         assert!(batch_size <= keys, "`batch_size` must be at most `keys`: {workload:?}");
         Self::new(move || run::<S>(workload), move |printed| check::<S>(workload, printed))
             .setup(move || setup::<S>(workload))
