@@ -86,17 +86,26 @@ impl BuiltInChecker for Availability {
 /// The time after its start, or after a fault, in which a system may refuse requests: it may be electing a leader.
 const READY_WITHIN: Duration = Duration::from_secs(5);
 
-/// The number of definite failures that prove a function broken, if the state can cause them. A few may be bad luck.
-const CONFLICTS_MIN: u64 = 30;
+/// The number of failures that prove a function broken, if the state can cause them. A few may be bad luck.
+const FAILURES_MIN: u64 = 30;
 
 #[derive(Debug, Default)]
 struct Calls {
     ended: u64,
     has_succeeded: bool,
-    /// The definite failures without an excuse, of a function that can fail because of the state.
-    conflicts: u64,
-    /// The first end of a call that shows the function to be broken, unless it succeeds later.
-    proof: Option<(Event, RequestId)>,
+    /// Whether a call has failed because of the state. Then the function is served, though other calls may time out.
+    has_met_conflict: bool,
+    /// The calls that did not succeed, though neither a fault nor the start of the system was recent.
+    unexcused: u64,
+    first_unexcused: Option<(Event, RequestId)>,
+}
+
+impl Calls {
+    /// The end of a call that shows the function to be broken, if it has never succeeded.
+    fn proof(&self) -> Option<&(Event, RequestId)> {
+        let may_be_bad_luck = self.has_met_conflict && self.unexcused < FAILURES_MIN;
+        self.first_unexcused.as_ref().filter(|_| !may_be_bad_luck)
+    }
 }
 
 /// Checks that each function that clients call succeeds at least once. If all its calls fell into a fault or the start of the
@@ -121,14 +130,12 @@ impl EachFunctionSucceeds {
         let calls = self.functions.entry(function.clone()).or_default();
         calls.ended += 1;
         calls.has_succeeded |= history.phase == Phase::Ok;
-        if calls.has_succeeded || is_excused {
-            return;
-        }
         let is_conflict = (history.phase, history.ended_by) == (Phase::Fail, EndedBy::Answer)
             && [functions::CAS, functions::TRANSACTION].contains(&&**function);
-        calls.conflicts += u64::from(is_conflict);
-        if !is_conflict || calls.conflicts >= CONFLICTS_MIN {
-            calls.proof.get_or_insert_with(|| (event.clone(), history.request));
+        calls.has_met_conflict |= is_conflict;
+        if !calls.has_succeeded && !is_excused {
+            calls.unexcused += 1;
+            calls.first_unexcused.get_or_insert_with(|| (event.clone(), history.request));
         }
     }
 }
@@ -154,12 +161,12 @@ impl Checker for EachFunctionSucceeds {
 
     fn finish(&mut self, end: Instant) -> Verdict {
         let unsuccessful = self.functions.iter().filter(|(_, calls)| !calls.has_succeeded);
-        let Some((function, calls)) = unsuccessful.min_by_key(|(_, calls)| calls.proof.is_none())
+        let Some((function, calls)) = unsuccessful.min_by_key(|(_, calls)| calls.proof().is_none())
         else {
             return Verdict::ok_if(!self.functions.is_empty(), "no operation ended");
         };
         let message = format!("`{function}` never succeeded in {}", count_of(calls.ended, "call"));
-        match &calls.proof {
+        match calls.proof() {
             Some((event, request)) => {
                 Verdict::Violation(Violation::new(end, message).because(event).about(*request))
             }
@@ -228,7 +235,9 @@ mod tests {
             (0..count)
                 .fold(Script::new().at(5_000), |script, _| script.invoke(1, cas.clone()).fail(1))
         };
-        assert_unknown(&each_function(&conflicts(CONFLICTS_MIN - 1)), "bad luck");
-        assert_violation(&each_function(&conflicts(CONFLICTS_MIN)), "`cas` never succeeded");
+        assert_unknown(&each_function(&conflicts(FAILURES_MIN - 1)), "bad luck");
+        assert_violation(&each_function(&conflicts(FAILURES_MIN)), "`cas` never succeeded");
+        let with_timeout = conflicts(3).invoke(2, Operation::new(functions::CAS, 1, 1)).info(2);
+        assert_unknown(&each_function(&with_timeout), "bad luck");
     }
 }
