@@ -124,6 +124,7 @@ impl Reads {
             return Verdict::Vacuous("no update was acknowledged".into());
         }
         let within = format_duration(self.within());
+        let late_enough = format!("after {within} of the quiet phase, and as long after an update");
         let serves = |node: &NodeId| self.addressed.is_empty() || self.addressed.contains(node);
         let unchecked =
             self.quiet.nodes().filter(serves).filter(|node| !self.checked.contains(&Some(*node)));
@@ -133,13 +134,13 @@ impl Reads {
                 Some(Settling::FinalReads(_)) => {
                     "no update was acknowledged in time for a final read that was answered".into()
                 }
-                _ => format!("no read was answered after {within} of the quiet phase"),
+                _ => format!("no read was answered {late_enough}"),
             })
         } else if unchecked.is_empty() {
             Verdict::Ok
         } else {
             let nodes = join_list(unchecked);
-            Verdict::Unknown(format!("{nodes} answered no read after {within} of the quiet phase"))
+            Verdict::Unknown(format!("{nodes} answered no read {late_enough}"))
         }
     }
 }
