@@ -165,6 +165,8 @@ pub mod functions {
     pub const OPEN_SESSION: &str = "open-session";
     /// Changes the membership to the nodes whose ids are in the value. Only the administrator sends it.
     pub const RECONFIGURE: &str = "reconfigure";
+    /// The whole work of a client that is one command, such as `pytest`. For an administrator, the value is the command.
+    pub const RUN: &str = "run";
 
     /// The functions that read or change the value of one key.
     pub const OF_KEYS: [&str; 8] =

@@ -5,7 +5,6 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::node::host::Host;
 use elara_base::node::unsynced::FileSystem;
-use elara_base::system::deployment::RUN;
 use elara_base::system::{
     Assumption, Description, OptionKind, OptionSchema, SystemConfig, UsualOperations,
 };
@@ -59,8 +58,9 @@ impl Workload {
         let recovery = config.deployment().map(|(deployment, _)| deployment.recovery);
         let mut checkers =
             (self.checkers)(recovery.unwrap_or(CONVERGES_WITHIN).min(CONVERGES_WITHIN));
-        if let Some((deployment, _)) = config.deployment().filter(|_| self.runs_commands()) {
-            checkers.push(Box::new(CommandsSucceed::of(&deployment.client.run)));
+        if self.runs_commands() {
+            let command = config.deployment().map_or("", |(deployment, _)| &deployment.client.run);
+            checkers.push(Box::new(CommandsSucceed::of(command)));
         }
         checkers.push(Box::new(AssertionsHold::default()));
         if let Some((deployment, _)) = config.deployment() {
@@ -155,10 +155,10 @@ const fn usual(
 static COMMANDS: Description = Description {
     text: "Real servers whose clients are any commands, such as `pytest`. Each command must end with the exit code 0.",
     options: &[],
-    functions: &[RUN],
+    functions: &[functions::RUN],
     keys_max: 0,
     promises: Some(&[]),
-    usual_operations: usual(&[(RUN, 1)], None, None),
+    usual_operations: usual(&[(functions::RUN, 1)], None, None),
     ..program("commands", "Real servers, and commands that test them.")
 };
 

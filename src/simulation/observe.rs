@@ -225,7 +225,10 @@ impl Observer {
         {
             steps[last].reads.add(event.phase);
         }
-        steps[last.min(first + 1)..last].iter_mut().for_each(|step| step.has_waited = true);
+        // A command works while it runs.
+        if function != functions::RUN {
+            steps[last.min(first + 1)..last].iter_mut().for_each(|step| step.has_waited = true);
+        }
         self.outcome.operations.add(event.phase);
         if let Some(phase) = self.outcome.phases.last_mut() {
             phase.operations.add(event.phase);

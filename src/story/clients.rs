@@ -121,7 +121,11 @@ pub(super) fn step(inquiry: &Inquiry<'_>, operation: &TracedOperation<'_>) -> St
     let mut step = StoryStep { at: begin.at, events: vec![begin.number], ..StoryStep::default() };
     inquiry.retell(begin, &mut step);
     let has_servers = inquiry.run.overview.has_servers;
-    if has_servers && operation.succeeded().is_none() {
+    // A command may ask many servers, and its end is not the answer of one.
+    let is_command = has_servers && invoked.operation.function == functions::RUN;
+    if is_command && invoked.operation.value == Value::Nil {
+        step.text = "starts its command".into();
+    } else if has_servers && !is_command && operation.succeeded().is_none() {
         let asked = servers::asked(inquiry, operation, &mut step);
         step.text += &asked;
     }
@@ -144,10 +148,7 @@ pub(super) fn step(inquiry: &Inquiry<'_>, operation: &TracedOperation<'_>) -> St
     let reason =
         if ended.reason.is_empty() { String::new() } else { format!(" ({})", ended.reason) };
     step.text += &match ended.phase {
-        // Its end is that of a command, not the answer of a server.
-        Phase::Ok if has_servers && invoked.operation.function == "run" => {
-            format!("; it succeeds after {after}")
-        }
+        Phase::Ok if is_command => format!("; it succeeds after {after}"),
         Phase::Ok => match operations::answer(&invoked.operation, &ended.operation) {
             Some(answer) => format!("; {responder} answers {answer} after {after}"),
             // A transaction that finds nothing is answered with its own text.

@@ -13,10 +13,6 @@ use crate::primitives::role::Role;
 use crate::system::Assumption;
 pub use crate::system::deployment::template::{PLACEHOLDERS, Placeholders};
 
-/// The function of a client whose whole work is one command, such as `pytest`. For an administrator, the value of the
-/// operation is the command.
-pub const RUN: &str = "run";
-
 /// The assumptions about all real servers. Whether they can repair a wiped disk is for the scenario to say, by its faults.
 pub const ASSUMPTIONS: &[Assumption] = &[Assumption::FixedMembers];
 

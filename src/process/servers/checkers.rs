@@ -1,9 +1,9 @@
 //! The checkers of the results of clients, and of the logs of servers.
 
+use elara_base::history::functions::RUN;
 use elara_base::history::{EndedBy, Phase};
 use elara_base::node::incident::IncidentKind;
 use elara_base::primitives::time::Instant;
-use elara_base::system::deployment::RUN;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_checkers::{Checker, Verdict, Violation};
 

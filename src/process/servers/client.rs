@@ -7,11 +7,12 @@
 use std::rc::Rc;
 
 use elara_base::history::Value;
+use elara_base::history::functions::RUN;
 use elara_base::node::{Reply, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::system::SETUP_DONE;
-use elara_base::system::deployment::{CommandLine, RUN};
+use elara_base::system::deployment::CommandLine;
 use elara_base::words::count_of;
 use elara_linux::StartError;
 

@@ -3,11 +3,11 @@
 //! Each takes an idle administrator, so several may overlap. One with a duration is given up when it ends: the request stays in
 //! doubt and is not repeated, and a command is killed. A command is no operation of the history, so no checker judges it.
 
+use elara_base::history::functions::RUN;
 use elara_base::history::{Operation, Value, functions};
 use elara_base::node::host::Input;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{NodeId, RequestId};
-use elara_base::system::deployment::RUN;
 use elara_base::trace::{CommandEnd, Fact};
 
 use crate::client::Client;

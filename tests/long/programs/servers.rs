@@ -165,6 +165,16 @@ fn the_exit_code_of_a_command_is_the_verdict() {
 }
 
 #[test]
+fn a_command_that_takes_long_is_no_outage_and_can_be_expected_to_fail() {
+    let faults = json!([{ "at": "0.4s", "pause": "db", "for": "1s" }]);
+    let slow = |end: &str| commands(&format!("sleep 1.8; {end}"));
+    let text = run(&folder(&json!({ "clients": slow("true"), "faults": faults })), 0);
+    assert!(!text.contains("clients wait") && !text.contains("××"), "{text}");
+    let failing = json!({ "clients": slow("false"), "expect": { "violation": "commands" } });
+    expect(&folder(&failing), 0, &["c0 starts its command; after"]);
+}
+
+#[test]
 fn a_script_cannot_smuggle_a_command_in() {
     let script = json!([{ "client": 0, "at": "0s", "do": "run", "value": "false" }]);
     let place = folder(&json!({ "clients": commands("true"), "workload": { "script": script } }));
