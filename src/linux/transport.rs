@@ -10,6 +10,7 @@
 mod arch;
 mod debugging;
 mod filter;
+mod pinning;
 mod real_calls;
 mod signal_frame;
 mod spinning;
@@ -20,6 +21,7 @@ mod watchdog;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::net::UnixDatagram;
+use std::rc::Rc;
 
 use nix::libc::{self, siginfo_t, user_regs_struct as Registers};
 use nix::sys::ptrace;
@@ -132,6 +134,7 @@ pub(crate) struct Tracer {
     control: UnixDatagram,
     stub: Stub,
     watch: Watch,
+    _pinning: Option<Rc<pinning::Pinning>>,
 }
 
 impl Tracer {

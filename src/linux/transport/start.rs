@@ -3,17 +3,14 @@
 //! Safe Rust can run no code between `fork` and `exec`. So the process is a shell that stops itself. elara attaches to it, and
 //! has it make the calls that confine it. It never executes another instruction of its own.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixDatagram;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nix::libc;
-use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, waitpid};
@@ -23,6 +20,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, prlimit, setrlimit};
 use crate::errno::{Errno, Result};
 use crate::memory::{Memory, Pointer, Structure};
 use crate::transport::filter::filter;
+use crate::transport::pinning::Pinning;
 use crate::transport::stub::{self, Stub};
 use crate::transport::watchdog::Watch;
 use crate::transport::{LENT_FD, Tracee, Tracer, arch};
@@ -64,7 +62,7 @@ impl Tracer {
     }
 
     fn attach() -> std::result::Result<(Self, Tracee), String> {
-        pin_to_one_processor();
+        let pinning = Pinning::of_this_thread();
         // Each real file that a program has open, and each that it has mapped, takes a descriptor of elara.
         let maximum = getrlimit(Resource::Nofile).maximum;
         let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
@@ -85,6 +83,7 @@ impl Tracer {
             control,
             stub,
             watch: Watch::new(),
+            _pinning: pinning,
         };
         let tracee = tracer.trace(id).map_err(failed("`ptrace`"))?;
         Ok((tracer, tracee))
@@ -164,26 +163,4 @@ pub(crate) fn set_limit(Memory(process): Memory, resource: Resource, limit: u64)
         resource,
         Rlimit { current, maximum },
     );
-}
-
-/// Pins this thread, and the programs that it starts, to one processor. They run one at a time, and context switches are faster
-/// there.
-fn pin_to_one_processor() {
-    static FIRST: OnceLock<usize> = OnceLock::new();
-    static THREADS: AtomicUsize = AtomicUsize::new(0);
-    thread_local!(static IS_PINNED: Cell<bool> = const { Cell::new(false) });
-    if IS_PINNED.replace(true) {
-        return;
-    }
-    // If this fails, runs are slower but have the same results.
-    let Ok(allowed) = sched_getaffinity(RealPid::from_raw(0)) else { return };
-    let allowed: Vec<usize> =
-        (0..CpuSet::count()).filter(|&it| allowed.is_set(it) == Ok(true)).collect();
-    let mut only = CpuSet::new();
-    // The first thread stays where the kernel has put it. Otherwise all processes of elara would share one processor.
-    let current = || allowed.iter().position(|&it| Ok(it) == sched_getcpu()).unwrap_or(0);
-    let turn = FIRST.get_or_init(current) + THREADS.fetch_add(1, Ordering::Relaxed);
-    if allowed.get(turn % allowed.len().max(1)).is_some_and(|&it| only.set(it).is_ok()) {
-        let _ = sched_setaffinity(RealPid::from_raw(0), &only);
-    }
 }
