@@ -11,8 +11,9 @@
 /**
  * A scenario, as elara writes it: with everything that has a default spelled out.
  *
- * @typedef {{ about: string, duration: string, system: { kind: string }, without: string[], faults: Fault[],
- *   nemesis: unknown[] | string, network: { messages?: Message[] }, ablations: { off: string[] }[], failure?: object }} Scenario
+ * @typedef {{ about: string, duration: string, quiet: string, system: { kind: string }, without: string[], faults: Fault[],
+ *   nemesis: unknown[] | string, network: { messages?: Message[] }, ablations: { off: string[] }[], failure?: object,
+ *   workload: { script?: { at: string }[] } }} Scenario
  */
 
 /** @param {string} path @param {unknown} value */
@@ -32,7 +33,7 @@ export function switched({ without }, pattern) {
  * @returns {{ label: string, set: string[] }[]}
  */
 export function changesAt(scenario, event, nodes) {
-  const fault = (/** @type {object} */ what) => set(`faults[${scenario.faults.length}]`, { at: `${event["at-ns"]}ns`, ...what });
+  const fault = (/** @type {object} */ what) => withFault(scenario, event["at-ns"], what);
   const changes = [];
   const [sender, receiver] = ends(event);
   if (sender && receiver) {
@@ -63,19 +64,39 @@ export function changesAt(scenario, event, nodes) {
 export function mischiefAt(scenario, mischief, ns) {
   /** @type {[string, object]} */
   const [words, fault] =
-    "crash" in mischief ? [`${mischief.crash} crashes for a second`, { crash: mischief.crash, restart: "1s" }]
+    "crash" in mischief ? [`${mischief.crash} crashes`, { crash: mischief.crash, restart: "1s" }]
     : "power" in mischief ? ["All nodes lose power", { "power-failure": "all", restart: { uniform: ["500ms", "1500ms"] } }]
     : "nodes" in mischief ? [`The link ${mischief.nodes.join(" – ")} is cut`, { partition: { pairs: [mischief.nodes] }, for: "2s" }]
     : [`The link ${mischief.regions.join(" – ")} is cut`, { partition: mischief.regions, for: "2s" }];
-  // Faults end with the duration, and the new one needs some time.
-  const longer = nanosOf(scenario.duration) < ns + 2e9 ? set("duration", `${Math.ceil(ns / 1e6) + 2000}ms`) : [];
-  return { words, set: [...longer, ...set(`faults[${scenario.faults.length}]`, { at: `${ns}ns`, ...fault })] };
+  return { words, set: withFault(scenario, ns, fault) };
+}
+
+/**
+ * The options that add a fault. Faults end with the duration, so one in the quiet phase needs a longer duration. Then the other
+ * faults still end when they did, and the new quiet phase repeats the last operation of a script, to have one.
+ *
+ * @param {Scenario} scenario
+ * @param {number} ns
+ * @param {object} fault
+ */
+function withFault({ duration, quiet, faults, workload: { script } }, ns, fault) {
+  const [added, end] = [{ at: `${ns}ns`, ...fault }, nanosOf(duration)];
+  if (ns < end) return set(`faults[${faults.length}]`, added);
+  const longer = Math.ceil(ns / 1e6) * 1e6 + 2e9;
+  const heal = faults.length > 0 ? [{ at: duration, heal: "all" }] : [];
+  const again = script?.slice(-1).map((last) => ({ ...last, at: `${Math.max(longer, nanosOf(last.at))}ns` })) ?? [];
+  return [
+    ...set("duration", `${longer / 1e6}ms`),
+    ...set("quiet", nanosOf(quiet) < 1e9 ? "1s" : quiet),
+    ...set("faults", [...faults, ...heal, added]),
+    ...(script ? set("workload.script", [...script, ...again]) : []),
+  ];
 }
 
 /** @param {string} time a time as elara writes it; any other counts as long */
 function nanosOf(time) {
   const [, digits, unit] = /^([\d.]+)(ns|us|ms|s)$/.exec(time) ?? [];
-  return Number(digits) * ({ ns: 1, us: 1e3, ms: 1e6, s: 1e9 }[unit] ?? NaN) || Infinity;
+  return digits ? Math.round(Number(digits) * ({ ns: 1, us: 1e3, ms: 1e6 }[unit] ?? 1e9)) : Infinity;
 }
 
 /** Sender and receiver, if the event is about a message. @param {Event} event */

@@ -5,6 +5,8 @@
 export class Editor {
   /** @type {Mistake | null} */
   mistake = null;
+  /** Whether the visitor has typed since the last call of `changed`. */
+  isAhead = false;
 
   /**
    * @param {HTMLTextAreaElement} input
@@ -17,14 +19,18 @@ export class Editor {
     let pause = 0;
     input.addEventListener("input", () => {
       clearTimeout(pause);
-      pause = setTimeout(() => changed(input.value), 400);
+      this.isAhead = true;
+      pause = setTimeout(() => {
+        this.isAhead = false;
+        changed(input.value);
+      }, 400);
     });
     input.addEventListener("scroll", () => this.place());
   }
 
-  /** Shows a text. If it is there already, the cursor stays where it is. @param {string} text */
+  /** Shows a text, unless the visitor is typing. If it is there already, the cursor stays where it is. @param {string} text */
   show(text) {
-    if (this.input.value !== text) this.input.value = text;
+    if (!this.isAhead && this.input.value !== text) this.input.value = text;
     this.blame(null);
   }
 

@@ -69,8 +69,10 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0, deed 
   const files = text === undefined ? {} : { [file]: text };
   const changes = set.flatMap((option) => ["--set", option]);
   // With all patterns on, there is nothing to compare a lesson's scenario with.
-  const lesson = set.length > 0 || text === undefined || !hasAllPatterns(text) ? lessons.get(name) : undefined;
-  const run = [lesson ? "compare" : "run", text === undefined ? (lesson?.scenario ?? name) : file, "--quiet", "--report", PAGE];
+  const without = set.findLast((option) => option.startsWith("without="));
+  const hasAll = without ? without === "without=[]" : text !== undefined && hasAllPatterns(text);
+  const lesson = hasAll ? undefined : lessons.get(name);
+  const run = [lesson ? "compare" : "run", text === undefined ? (lessons.get(name)?.scenario ?? name) : file, "--quiet", "--report", PAGE];
   const ended = await engine.run([...run, ...changes], files, signal);
   if (!ended.written[PAGE]) return refuse(ended, text);
   const shown = JSON.parse(new TextDecoder().decode(ended.written[PAGE]));
@@ -92,7 +94,13 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0, deed 
   controls();
   redraw();
   tell(set.length > 0 ? [deed, ...difference(before, selected()?.run.verdict ?? "")] : "");
+  settle();
+}
+
+/** Nothing runs any more, so the page takes changes again. */
+function settle() {
   document.body.classList.remove("running", "changing");
+  byId("controls").inert = byId("stage").inert = false;
 }
 
 /** The side of a lesson that is shown. The first screen opens with its pattern, and the others with their problem. */
@@ -157,9 +165,11 @@ function hasAllPatterns(text) {
 function difference(before, now) {
   /** @type {Record<string, string>} */
   const words = { ok: "all checks passed", violation: "a check failed", unknown: "the verdict is unknown" };
+  const [reason] = now === "unknown" ? (selected()?.run["unknown-because"] ?? []) : [];
+  const ending = reason ? `: ${reason}.` : ".";
   const text = before === now
-    ? `In the end ${words[now]}, as before.`
-    : `Before this change ${words[before]}. Now ${words[now]}.`;
+    ? `In the end ${words[now]}, as before${ending}`
+    : `Before this change ${words[before]}. Now ${words[now]}${ending}`;
   return selected()?.run.without.length && now !== "violation"
     ? [`${text} Chance decides too: `, link("look for a seed that fails", hunt)]
     : [text];
@@ -180,7 +190,7 @@ async function hunt() {
     const { out } = await engine.run(["run", file, "--seed", String(seed), "--format", "json"], files, signal);
     if (out && JSON.parse(out).verdict === "violation") return change([`seed=${seed}`]);
   }
-  document.body.classList.remove("running", "changing");
+  settle();
   tell(`No claim was violated with any of ${SEEDS} seeds. Perhaps this scenario does not need the pattern.`);
 }
 
@@ -197,7 +207,7 @@ function refuse({ exit, err }, text) {
   tell(exit < 0 ? brokenDown(err) : problem, true);
   // A seed that is no number would disable the buttons beside it.
   controls();
-  document.body.classList.remove("running", "changing");
+  settle();
 }
 
 /** In WebAssembly nobody can catch a panic. @param {string} err */
@@ -248,6 +258,9 @@ function redraw() {
 function controls() {
   const { name, text, data, scenario } = current;
   if (!data || !scenario) return;
+  // The keyboard stays in the group that has made the change, and on its button if that is still there.
+  const focused = document.activeElement;
+  const group = focused?.closest("#patterns, #troubles");
   byId("scenario").value = name;
   // Not listed yet, or somebody's own.
   if (byId("scenario").value !== name && !lessons.has(name)) byId("scenario").append(make("option", { value: name, selected: true }, name));
@@ -261,6 +274,8 @@ function controls() {
     ...troubles(scenario).map(({ text, omit }) =>
       make("button", { type: "button", class: "trouble", title: "Leave it out", click: () => change(omit) }, text)),
     make("small", {}, "Click a node, a link or the plug in the film. To lose one message, select it among the steps below."));
+  const buttons = [...(group?.querySelectorAll("button") ?? [])];
+  if (group) (buttons.find((it) => it.textContent === focused?.textContent) ?? buttons[0] ?? byId("undo")).focus();
 }
 
 /**
@@ -279,7 +294,10 @@ function patterns(scenario) {
   }, pattern);
   const others = ablations.filter(({ pattern }) => !near.has(pattern)).map(toggle);
   /** @type {HTMLElement} */
-  const more = link(`${others.length} more`, () => more.replaceWith(...others));
+  const more = link(`${others.length} more`, () => {
+    more.replaceWith(...others);
+    others[0].focus();
+  });
   return [
     ...ablations.filter(({ pattern }) => near.has(pattern)).map(toggle),
     ...off.map(({ pattern }) => link(`Switch ${pattern} on again`, () => change(switched(scenario, pattern)))),
@@ -315,10 +333,11 @@ const wait = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Shows what the address says. */
 async function visit() {
-  // What still runs is about another place.
+  // What still runs, and what is shown, is about another place.
   running.abort();
   document.body.classList.add("running");
   document.body.classList.remove("changing");
+  byId("controls").inert = byId("stage").inert = true;
   const { signal } = (running = new AbortController());
   const place = await placeAt(location.hash || `#${FIRST}`).catch(() => undefined);
   const lesson = place?.text === undefined && lessons.get(place?.name ?? "");
@@ -327,6 +346,7 @@ async function visit() {
     current = { name: lesson.name, side: place?.side };
     introduce(lesson, [...lessons.values()]);
     stage(lesson.films, lesson.digests, 0);
+    byId("stage").inert = false;
     tell(lesson.films.length > 0 ? "" : "Simulating …");
     await Promise.race([new Promise((painted) => requestAnimationFrame(() => setTimeout(painted))), wait(200)]);
   }
@@ -335,7 +355,7 @@ async function visit() {
   const stopped = new Promise((resolve) => signal.addEventListener("abort", resolve));
   if (place) return Promise.race([go(lesson ? current : place, { keep: false }), stopped]);
   tell("A part of this address was lost on its way. Ask for it again, or choose a scenario.", true);
-  document.body.classList.remove("running");
+  settle();
 }
 
 function save() {

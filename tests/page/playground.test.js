@@ -135,6 +135,43 @@ test("a click on a link, a node or the plug is a fault of the scenario, and the 
   }
 });
 
+test("a fault in the quiet phase leaves the earlier ones as long as they were", async (context) => {
+  const page = await open(context, "#heartbeat");
+  await drag(page, 0.9);
+  await page.getByRole("button", { name: "Crash n1" }).click();
+  await page.waitForFunction(() => location.hash.includes("="));
+  await settled(page);
+  assert.match((await page.locator(".trouble").allInnerTexts()).join("; "), /; 1s: heal all; [\d.]+s: crash n1$/);
+  await lever(page).click();
+  assert.equal(await verdict(page), "ok");
+});
+
+test("the switch keeps the time, and a film that is paused stays so", async (context) => {
+  for (const reducedMotion of ["reduce", "no-preference"]) {
+    const page = await open(context, "", 1280, { reducedMotion });
+    const seconds = async () => parseFloat(await page.locator("#stage time").innerText());
+    await drag(page, 0.3);
+    const before = await seconds();
+    await lever(page).click();
+    assert.ok(Math.abs((await seconds()) - before) < 0.05);
+    assert.ok(await page.getByRole("button", { name: "Play" }).isVisible());
+  }
+});
+
+test("a run that ends while the visitor types takes no letter away", async (context) => {
+  const page = await open(context, "#west-coast-partition");
+  await page.getByRole("button", { name: "Edit as text" }).click();
+  await page.locator("textarea").evaluate((input) => {
+    input.focus();
+    input.selectionStart = input.selectionEnd = input.value.indexOf('"about": "') + '"about": "'.length;
+  });
+  await page.keyboard.type("A");
+  await page.waitForSelector("body.running");
+  let typed = "A";
+  for (; await page.locator("body.running").count(); typed += "b") await page.keyboard.type("b", { delay: 100 });
+  assert.ok((await page.locator("textarea").inputValue()).includes(`"about": "${typed}`));
+});
+
 test("with reduced motion nothing moves by itself, and the film shows its end", async (context) => {
   const page = await open(context, "#write-ahead-log", 400, { reducedMotion: "reduce" });
   assert.ok(await page.getByRole("button", { name: "Play" }).isVisible());
@@ -185,8 +222,9 @@ test("without its fault, a pattern is not needed, and both runs say so", async (
 
 test("a pattern that is switched on again prevents the bug, and the way back undoes that", async (context) => {
   const page = await open(context, "#without/majority-quorum");
-  await page.getByRole("switch", { name: "majority-quorum" }).click();
+  await page.getByRole("switch", { name: "majority-quorum" }).press("Enter");
   await settled(page);
+  assert.equal(await page.locator(":focus").innerText(), "majority-quorum");
   assert.equal(await verdict(page), "ok");
   await page.reload();
   await settled(page);
@@ -234,7 +272,9 @@ test("a lesson whose text has the pattern on again shows one run, with all that 
   await page.waitForFunction(() => !document.querySelector(".lever"));
   await settled(page);
   assert.equal(await verdict(page), "ok");
-  assert.ok(await page.locator("#seed").isVisible());
+  await page.getByRole("button", { name: "the next seed" }).click();
+  await settled(page);
+  assert.equal(await lever(page).count(), 0);
 });
 
 test("what is wrong with the text is shown under its line", async (context) => {

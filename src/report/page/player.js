@@ -29,7 +29,7 @@ const FLIGHT_MAX = 6000;
  * @param {AbortSignal} signal stops it
  */
 export function player(films, options, signal) {
-  const isCalm = matchMedia("(prefers-reduced-motion: reduce)").matches;
+  const start = matchMedia("(prefers-reduced-motion: reduce)").matches ? undefined : options.from;
   let side = options.side ?? films.length - 1;
   let [film, at, isPlaying, request] = [films[side], 0, false, 0];
   /** The drawing of each panel, and the position of the change that it shows. @type {{ svg: Element, shown: number }[]} */
@@ -147,8 +147,8 @@ export function player(films, options, signal) {
     ];
   }
 
-  /** Shows the film of the current side. @param {number | undefined} ns the time of the run from which it plays */
-  function load(ns) {
+  /** Shows the film of the current side. @param {number | undefined} ns the time of the run; without it, the end */
+  function load(ns, plays = true) {
     film = films[side];
     views = film.panels.map(({ height }) => ({ svg: draw("svg", { viewBox: `0 0 ${PANEL_WIDTH} ${height}` }), shown: -1 }));
     const panels = film.panels.map(({ name }, index) => make("div", { class: "panel", "data-name": name }, views[index].svg));
@@ -166,8 +166,8 @@ export function player(films, options, signal) {
     );
     slider.max = String(length());
     element.dataset.verdict = film.verdict;
-    at = ns === undefined || isCalm ? length() : converted("ns", "ms", ns);
-    play(at < length());
+    at = ns === undefined ? length() : converted("ns", "ms", ns);
+    play(plays && at < length());
     paint();
   }
 
@@ -178,10 +178,12 @@ export function player(films, options, signal) {
       control.textContent = sentence(labels[side]);
     };
     const click = () => {
-      const ns = at < length() ? converted("ms", "ns", at) : options.from === undefined ? undefined : 0;
+      const ns = at < length() ? converted("ms", "ns", at) : undefined;
       side = 1 - side;
       mark();
-      load(ns);
+      // A film that has ended begins again, if it has played by itself before.
+      if (ns === undefined) load(start === undefined ? undefined : 0);
+      else load(ns, isPlaying);
       options.onSwitch?.(side);
     };
     const control = make("button", { type: "button", class: "lever", role: "switch", "aria-label": sentence(labels[0]), click });
@@ -205,6 +207,6 @@ export function player(films, options, signal) {
     make("div", { class: "panels" }, ...columns),
   );
   signal.addEventListener("abort", () => play(false));
-  load(options.from);
+  load(start);
   return element;
 }
