@@ -6,7 +6,9 @@
 use elara_base::primitives::ids::{GroupId, NodeId, RequestId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::words::count_of;
-use elara_run::report::{Agreement, Claim, EntryOrigin, Event, Fact, RunReport, TraceIndex, Value};
+use elara_run::report::{
+    Agreement, Claim, EntryOrigin, Event, Fact, RunReport, StateView, TraceIndex, Value,
+};
 
 use crate::diagram::canvas::{Canvas, width};
 use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
@@ -209,7 +211,7 @@ impl<'a> Logs<'a> {
                 Claim::Agreement(Agreement::Accepted { instance, .. }) => {
                     length = length.max(instance);
                 }
-                Claim::Recovering => {}
+                Claim::Recovering | Claim::Role { .. } => {}
                 _ => continue,
             }
             if node.index() < NODES_MAX {
@@ -226,7 +228,9 @@ impl<'a> Logs<'a> {
         let generations =
             script.scene.roles.iter().map(|role| role.generation.0).filter(|it| *it > 0);
         let generations = generations.collect::<SortedSet<u64>>().into_iter().collect();
-        (length > 0).then_some(Self {
+        // If the pattern is about logs, it also matters that they stay empty.
+        let is_asked_for = script.scene.views.contains(&StateView::Logs) && !logs.is_empty();
+        (length > 0 || is_asked_for).then_some(Self {
             script,
             nodes: logs,
             length: length.max(5),
