@@ -253,11 +253,14 @@ impl Painter for Cluster<'_> {
     fn format(&self) -> (&'static str, &'static str, i32) {
         let has_crowns =
             self.shows_roles && self.script.scene.roles.iter().any(|it| it.role == Role::Leader);
-        (
-            "cluster",
-            if has_crowns { "Clients and nodes (crown: leader)" } else { "Clients and nodes" },
-            HEIGHT,
-        )
+        let has_cause = self.script.scene.story.iter().any(|it| it.is_wrong && it.lane.is_some());
+        let title = match (has_crowns, has_cause) {
+            (true, true) => "Clients and nodes (crown: leader, !: root cause)",
+            (true, false) => "Clients and nodes (crown: leader)",
+            (false, true) => "Clients and nodes (!: root cause)",
+            (false, false) => "Clients and nodes",
+        };
+        ("cluster", title, HEIGHT)
     }
 
     fn observe(&mut self, event: &Event) -> bool {
