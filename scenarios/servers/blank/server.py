@@ -1,12 +1,11 @@
 """A stand-in for your server: a key-value store with a log. Remove the `fsync` in `handle`, and elara finds a lost write."""
-import json, os, socketserver
+import json, os, re, socketserver
 
 values, log = {}, open("log", "ab+", buffering=0)
 log.seek(0)
-for line in log.read().split(b"\n"):
-    if line.endswith(b"]") and b"\0" not in line:  # A power failure may have torn it.
-        key, value = json.loads(line)
-        values[key] = value
+for record in re.findall(rb"\[[^][\0]*\]", log.read()):  # Between whole records, a power failure may leave parts and zeros.
+    key, value = json.loads(record)
+    values[key] = value
 os.fsync(log.fileno())  # A process that was killed may have left a write that is not durable yet.
 
 class Handler(socketserver.StreamRequestHandler):
