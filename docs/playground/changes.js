@@ -73,7 +73,7 @@ export function mischiefAt(scenario, mischief, ns) {
 
 /**
  * The options that add a fault. Faults end with the duration, so one in the quiet phase needs a longer duration. Then the other
- * faults still end when they did, and the new quiet phase repeats the last operation of a script, to have one.
+ * faults still end when they did. A script repeats its last operation, so that the new quiet phase has one to check.
  *
  * @param {Scenario} scenario
  * @param {number} ns

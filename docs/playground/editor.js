@@ -6,7 +6,7 @@ export class Editor {
   /** @type {Mistake | null} */
   mistake = null;
   /** Whether the visitor has typed since the last call of `changed`. */
-  isAhead = false;
+  isTyping = false;
 
   /**
    * @param {HTMLTextAreaElement} input
@@ -19,9 +19,9 @@ export class Editor {
     let pause = 0;
     input.addEventListener("input", () => {
       clearTimeout(pause);
-      this.isAhead = true;
+      this.isTyping = true;
       pause = setTimeout(() => {
-        this.isAhead = false;
+        this.isTyping = false;
         changed(input.value);
       }, 400);
     });
@@ -30,7 +30,7 @@ export class Editor {
 
   /** Shows a text, unless the visitor is typing. If it is there already, the cursor stays where it is. @param {string} text */
   show(text) {
-    if (!this.isAhead && this.input.value !== text) this.input.value = text;
+    if (!this.isTyping && this.input.value !== text) this.input.value = text;
     this.blame(null);
   }
 

@@ -333,7 +333,7 @@ const wait = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Shows what the address says. */
 async function visit() {
-  // What still runs, and what is shown, is about another place.
+  // The run in progress and the controls belong to the previous address.
   running.abort();
   document.body.classList.add("running");
   document.body.classList.remove("changing");

@@ -124,7 +124,7 @@ impl Reads {
             return Verdict::Vacuous("no update was acknowledged".into());
         }
         let within = format_duration(self.within());
-        let late_enough = format!("after {within} of the quiet phase, and as long after an update");
+        let late_enough = format!("after {within} of the quiet phase and {within} after an update");
         let serves = |node: &NodeId| self.addressed.is_empty() || self.addressed.contains(node);
         let unchecked =
             self.quiet.nodes().filter(serves).filter(|node| !self.checked.contains(&Some(*node)));

@@ -3,7 +3,6 @@
 //! Each takes an idle administrator, so several may overlap. One with a duration is given up when it ends: the request stays in
 //! doubt and is not repeated, and a command is killed. A command is no operation of the history, so no checker judges it.
 
-use elara_base::history::functions::RUN;
 use elara_base::history::{Operation, Value, functions};
 use elara_base::node::host::Input;
 use elara_base::node::{Reply, ReplyToken, Request};
@@ -62,7 +61,7 @@ impl Simulation {
         let machine = self.machine_of_client(administrator);
         let request = Request {
             id: RequestId { session: 0, sequence: u64::from(fault_id) },
-            operation: Operation::new(RUN, Value::Nil, command),
+            operation: Operation::new(functions::RUN, Value::Nil, command),
             token: ReplyToken { client: machine.0, attempt: COMMAND | u64::from(fault_id) },
         };
         self.deliver_input(machine, self.cause, Input::Invocation(server, Box::new(request)));

@@ -58,7 +58,7 @@ fn every_node_must_answer_a_final_read() {
     let early = added().at(1_000).phase("quiet").at(10_999).reads_at(0, list(&[]));
     assert_unknown(&union(&early), "no read was answered after 10 s");
     let late_update = converged(Script::new().start(0)).begins_to_add(1, 1).ok(1, Value::Nil);
-    assert_unknown(&union(&late_update.reads_at(0, list(&[1]))), "as long after an update");
+    assert_unknown(&union(&late_update.reads_at(0, list(&[1]))), "and 10 s after an update");
 }
 
 #[test]
