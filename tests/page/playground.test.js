@@ -272,6 +272,7 @@ test("a lesson whose text has the pattern on again shows one run, with all that 
   await page.waitForFunction(() => !document.querySelector(".lever"));
   await settled(page);
   assert.equal(await verdict(page), "ok");
+  assert.ok(await page.locator("#seed").isVisible());
   await page.getByRole("button", { name: "the next seed" }).click();
   await settled(page);
   assert.equal(await lever(page).count(), 0);
