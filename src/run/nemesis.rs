@@ -2,9 +2,9 @@
 
 mod size;
 
-use elara_scenario::Scenario;
+use elara_scenario::{Scenario, name_hint};
 use elara_scenario::expectations::Checks;
-use elara_scenario::nemesis::format_generator;
+use elara_scenario::nemesis::{format_generator, swarm_kinds};
 use elara_simulation::world::nemesis::swarm::{Swarm, SwarmScope, swarm};
 use elara_simulation::world::nemesis::{self, HealScope, Nemesis, swizzle};
 
@@ -13,13 +13,22 @@ use crate::RunError;
 /// Rejects a swarm if none of its fault kinds can happen here: its runs would test nothing.
 pub(super) fn validate_swarm(scenario: &Scenario) -> Result<(), RunError> {
     let Nemesis::Swarm(kinds) = &scenario.nemesis else { return Ok(()) };
+    let system = scenario.system.description;
+    let known = [&swarm_kinds(), system.fault_points].concat();
+    if let Some(kind) = system.survives.iter().find(|kind| !known.contains(kind)) {
+        let (name, hint) = (system.name, name_hint(kind, known));
+        return Err(RunError::new(format!(
+            "`survives` in the description of {name} has `{kind}`, which is no kind of fault; {hint}"
+        )));
+    }
     let Nemesis::Generators(generators) = resolve_swarm(scenario, scenario.seed).nemesis else {
         return Ok(());
     };
-    if kinds.is_empty() || !generators.is_empty() {
+    if !generators.is_empty() {
         return Ok(());
     }
-    let (kinds, name) = (kinds.join(", "), scenario.system.name());
+    let kinds = if kinds.is_empty() { system.survives.join(", ") } else { kinds.join(", ") };
+    let name = system.name;
     let message = format!(
         "a swarm of {kinds} draws nothing: {name} relies on their absence, or the cluster is too small"
     );

@@ -75,7 +75,8 @@ const SWARM: Variant = Variant::new(
 );
 
 /// The kinds that a swarm can be limited to: faults, and effects of faults.
-fn swarm_kinds() -> Vec<&'static str> {
+#[must_use]
+pub fn swarm_kinds() -> Vec<&'static str> {
     let faults = FAULTS
         .iter()
         .map(|spec| spec.name)

@@ -10,7 +10,8 @@ use elara::scenario::Scenario;
 use elara::system::deployment::{Deployment, ServerKind};
 use elara::world::cluster::Cluster;
 use elara::world::fault::{Fault, MachineFault, ScheduledFault, Target};
-use elara::world::nemesis::Nemesis;
+use elara::world::nemesis::{HealScope, Nemesis};
+use elara::scenario::fault::FAULTS;
 
 use crate::common;
 
@@ -67,6 +68,22 @@ fn only_runs_of_the_whole_size_must_reach_the_required_marks() {
         last.starts_with("a smaller run: ") && last.ends_with("no required coverage"),
         "{last}"
     );
+}
+
+#[test]
+fn a_swarm_of_one_kind_draws_no_other_and_switches_no_node_off() {
+    let mut scenario = common::load("scenarios/raft-kv/swarm.json");
+    for kind in FAULTS.map(|spec| spec.name) {
+        scenario.nemesis = Nemesis::Swarm(vec![kind.to_owned()]);
+        for seed in 1..=300 {
+            let drawn = resolve_swarm(&scenario, seed);
+            let Nemesis::Generators(generators) = &drawn.nemesis else { panic!("it is drawn") };
+            let mut kinds = generators.iter().map(|generator| generator.fault.kind());
+            assert!(kinds.all(|it| it == kind || it == "restart"), "{kind}: {generators:?}");
+            let stops_nodes = ["crash", "power-failure"].contains(&kind);
+            assert!(stops_nodes || drawn.tail != Some(HealScope::Core), "{kind}, seed {seed}");
+        }
+    }
 }
 
 /// The faults of 200 seeds, for this many servers and 10 s.

@@ -135,14 +135,28 @@ pub fn draw_one_fault(seed: u64, cluster: &Cluster, only: &[&str]) -> Option<Gen
 
 /// Draws a swarm of these kinds of faults. If the list is empty, they are all that the system must survive, or for real servers
 /// the [`USUAL_KINDS`].
+///
+/// This is the only filter of random faults, for sweeps and property tests alike. It also covers
+/// the faults that a swarm adds to provoke a trigger, and those of its quiet phase.
 #[must_use]
 pub fn swarm(seed: u64, scope: &SwarmScope<'_>, only: &[&str]) -> Swarm {
     let usual = if scope.servers.is_some() { USUAL_KINDS } else { scope.system.survives };
     let mut candidates = candidates(seed, scope, if only.is_empty() { usual } else { only });
     let relies_on = scope.servers.map_or(scope.system.relies_on, |_| ASSUMPTIONS);
     candidates.retain(|(_, it)| exclusion_reason(relies_on, &it.fault).is_none());
+    let allowed: Vec<&str> = candidates.iter().map(|(_, it)| it.fault.kind()).collect();
+
     let stream = &mut stream_of(seed, "the selection");
-    let tail = if stream.below(2) == 0 { HealScope::Core } else { HealScope::All };
+    // Nodes outside the core may be switched off for good.
+    let may_lose_nodes = allowed.contains(&"crash") || allowed.contains(&"power-failure");
+    let heals_core = stream.below(2) == 0 && may_lose_nodes;
+    let tail = if heals_core { HealScope::Core } else { HealScope::All };
+
     let select = if scope.servers.is_some() { servers::select } else { nodes::select };
-    Swarm { generators: select(candidates, scope, stream), tail }
+    let generators = select(candidates, scope, stream);
+    for Generator { fault, .. } in &generators {
+        let is_repair = matches!(fault, Fault::Restart { .. });
+        assert!(is_repair || allowed.contains(&fault.kind()), "a swarm draws only allowed kinds");
+    }
+    Swarm { generators, tail }
 }

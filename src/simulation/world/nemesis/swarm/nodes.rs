@@ -30,12 +30,16 @@ pub(super) fn select(
     stream: &mut Stream,
 ) -> Vec<Generator> {
     let count = *stream.pick(&COUNTS).expect("there are counts");
+    let may_crash = candidates.iter().any(|(_, it)| matches!(it.fault, Fault::Crash { .. }));
     let mut generators = Vec::new();
     for _ in 0..count.min(candidates.len()) {
         let tickets = candidates.iter().enumerate();
         let tickets = tickets.flat_map(|(index, (_, it))| std::iter::repeat_n(index, weight(it)));
         let index = *stream.pick(&tickets.collect::<Vec<_>>()).expect("a candidate is left");
-        let (_, generator) = candidates.swap_remove(index);
+        let (_, mut generator) = candidates.swap_remove(index);
+        if needs_crash(&generator) && !may_crash {
+            generator = untriggered(&generator, &Target::Any);
+        }
         generators.extend(provocation(&generator));
         generators.push(generator);
     }
@@ -59,24 +63,33 @@ fn weight(generator: &Generator) -> usize {
     }
 }
 
-/// For a fault that waits for an election or a recovery: the same fault without a trigger, which causes one.
+/// For a fault that waits for an election or a recovery: a fault that causes one.
 fn provocation(generator: &Generator) -> Option<Generator> {
-    let (node, needs_stop) = match generator.trigger? {
-        Trigger::Election | Trigger::Leadership => (Target::Leader, false),
-        Trigger::Recovery => (Target::Any, true),
-        _ => return None,
-    };
-    let mut first = Generator { trigger: None, ..generator.clone() };
-    if needs_stop && generator.lasts.is_some() {
-        let restart = Some(Distribution::Uniform(Duration::ZERO, millis(200)));
-        first = instantaneous(Fault::Crash { target: node.clone(), restart });
+    match generator.trigger? {
+        Trigger::Election | Trigger::Leadership => Some(untriggered(generator, &Target::Leader)),
+        Trigger::Recovery if needs_crash(generator) => {
+            let restart = Some(Distribution::Uniform(Duration::ZERO, millis(200)));
+            Some(instantaneous(Fault::Crash { target: Target::Any, restart }))
+        }
+        Trigger::Recovery => Some(untriggered(generator, &Target::Any)),
+        _ => None,
     }
-    for target in first.fault.targets_mut() {
+}
+
+/// Whether a fault waits for a recovery, but stops no node itself, as a pause or a partition.
+fn needs_crash(generator: &Generator) -> bool {
+    generator.trigger == Some(Trigger::Recovery) && generator.lasts.is_some()
+}
+
+/// The same fault without its trigger. It hits `node`, unless it is about many nodes.
+fn untriggered(generator: &Generator, node: &Target) -> Generator {
+    let mut plain = Generator { trigger: None, ..generator.clone() };
+    for target in plain.fault.targets_mut() {
         if ![Target::All, Target::Majority].contains(target) {
             *target = node.clone();
         }
     }
-    Some(first)
+    plain
 }
 
 /// Each kind gets the same share of the time. Its first fault begins within the window.
