@@ -17,7 +17,7 @@ use elara_scenario::book::PATTERNS;
 use elara_scenario::expectations::Expectation;
 use elara_simulation::outcome::{FaultSpan, Outcome};
 use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption};
-use elara_simulation::world::fault::{Fault, ScheduledFault};
+use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
 
 use crate::assumptions::{broken_by, excuses};
 use crate::overview::partitions::sides;
@@ -278,6 +278,11 @@ fn unknown_reasons(
         let has_begun = overview.faults.iter().any(|span| span.index == index);
         let scheduled = context.scenario.faults.get(index as usize);
         let reason = match scheduled {
+            Some(ScheduledFault { fault, .. })
+                if overview.leaders.is_empty() && fault.targets().contains(&&Target::Leader) =>
+            {
+                "no node has ever reported that it leads"
+            }
             Some(scheduled) if scheduled.trigger.is_some() && !has_begun => {
                 "its trigger never occurred at a time when the fault had a target"
             }

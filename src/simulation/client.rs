@@ -87,6 +87,7 @@ pub(crate) type ListedOperation = (Operation, Option<NodeId>);
 
 /// One client: a sequential thread of operations.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Client {
     id: ClientId,
     endpoint: u32,
@@ -136,6 +137,8 @@ pub(crate) struct Client {
     /// Whether the current attempt is over. The next one follows when the client wakes.
     backing_off: bool,
     invocations: u64,
+    /// Whether it has begun the operations of its list.
+    has_begun_list: bool,
     options: ClientOptions,
 }
 
@@ -228,6 +231,7 @@ impl Client {
             round_robin_index: 0,
             backing_off: false,
             invocations: 0,
+            has_begun_list: false,
             options: ClientOptions {
                 timeout: workload.timeout,
                 retry: workload.retry,
@@ -323,12 +327,31 @@ impl Client {
 
     /// The number of unfinished operations in its list, including the current one.
     pub fn remaining_operations(&self) -> usize {
-        let is_busy = self.to_reinvoke.is_some() || matches!(self.state, State::Waiting { .. });
         match &self.source {
-            OperationSource::List(operations) => (operations.len() + usize::from(is_busy))
+            OperationSource::List(operations) => (operations.len() + usize::from(self.is_busy()))
                 .saturating_add(self.generator.logs.final_polls_left()),
             OperationSource::Random | OperationSource::Script(_) => 0,
         }
+    }
+
+    /// Why it has not finished its final reads, and how many are left. The polls that remain of a
+    /// log count as one.
+    pub fn unfinished_final_reads(&self) -> Option<(&'static str, usize)> {
+        if self.is_done() {
+            return None;
+        }
+        let OperationSource::List(reads) = &self.source else { return None };
+        let polls = self.generator.logs.final_polls_left().min(1);
+        let (reason, count) = if self.has_begun_list {
+            ("not answered", reads.len() + polls.max(self.is_busy().into()))
+        } else {
+            ("not begun, because an earlier operation was not answered", reads.len() + polls)
+        };
+        (count > 0).then_some((reason, count))
+    }
+
+    const fn is_busy(&self) -> bool {
+        self.to_reinvoke.is_some() || matches!(self.state, State::Waiting { .. })
     }
 
     pub fn is_done(&self) -> bool {

@@ -148,15 +148,26 @@ impl Simulation {
         reads.into_iter().map(|read| (read, None)).collect()
     }
 
-    /// Whether each unfinished client has completed final reads since the last check.
+    /// Whether some clients have not finished their final reads, and each of them has completed
+    /// one since the last check. Administrators have no final reads.
     pub(super) fn audit_makes_progress(&mut self) -> bool {
-        let mut all_progress = true;
-        for slot in self.clients.iter_mut().filter(|slot| !slot.client.is_done()) {
+        let readers = &mut self.clients[..self.options.workload.groups().count()];
+        let mut all_progress = readers.iter().any(|slot| !slot.client.is_done());
+        for slot in readers.iter_mut().filter(|slot| !slot.client.is_done()) {
             let reads_left = slot.client.remaining_operations();
             all_progress &= reads_left < slot.reads_left;
             slot.reads_left = reads_left;
         }
         all_progress
+    }
+
+    /// The final reads that were left when the audit timed out, as counts with their reasons.
+    pub(super) fn unfinished_final_reads(&self) -> Vec<(&'static str, usize)> {
+        if self.phase != SimulationPhase::End {
+            return Vec::new();
+        }
+        let readers = &self.clients[..self.options.workload.groups().count()];
+        readers.iter().filter_map(|slot| slot.client.unfinished_final_reads()).collect()
     }
 
     /// Runs a client's code, and carries out its actions. Actions after a history event are caused by it.

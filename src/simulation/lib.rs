@@ -392,6 +392,7 @@ impl Simulation {
             }
         }
         let missed = self.missed_faults();
+        let unfinished_reads = self.unfinished_final_reads();
         self.drop_nodes();
         let mut outcome = Outcome {
             events: self.events,
@@ -407,10 +408,8 @@ impl Simulation {
         for machine in &self.machines[..self.options.cluster.size()] {
             outcome.disk.add(machine.disk.statistics());
         }
-        let unfinished = self.clients.iter().filter(|slot| !slot.client.is_done()).count() as u64;
-        let audit_timed_out = self.phase == SimulationPhase::End;
-        if audit_timed_out && unfinished > 0 {
-            *outcome.failed_final_reads.entry("not answered").or_default() += unfinished;
+        for (reason, count) in unfinished_reads {
+            *outcome.failed_final_reads.entry(reason).or_default() += count as u64;
         }
         outcome
     }

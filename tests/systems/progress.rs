@@ -14,6 +14,7 @@ use elara::run::report::RunVerdict;
 use elara::scenario::Scenario;
 use elara::simulation::Simulation;
 use elara::simulation::builder::SimulationBuilder;
+use elara::world::fault::{Fault, Target};
 
 use crate::common;
 
@@ -116,4 +117,21 @@ fn final_reads_are_repeated_until_they_are_answered() {
     assert_eq!(counting(drops).simulate().failed_final_reads.len(), 0);
     let drops: Drops = |_, _, up| up.as_millis() >= 15_000;
     assert!(!counting(drops).simulate().failed_final_reads.is_empty());
+}
+
+#[test]
+fn an_unanswered_request_of_an_administrator_is_no_final_read() {
+    let drops: Drops = |request, _, _| request.operation.function == functions::RECONFIGURE;
+    let change = Fault::Reconfigure { members: Target::All };
+    let outcome = counting(drops).fault(Duration::from_secs(1), change).simulate();
+    assert_eq!(outcome.faults.len(), 1);
+    assert!(outcome.failed_final_reads.is_empty(), "{:?}", outcome.failed_final_reads);
+}
+
+#[test]
+fn final_reads_behind_an_unanswered_update_are_not_called_unanswered() {
+    let drops: Drops = |request, _, _| request.operation.function == functions::INCREMENT;
+    let outcome = counting(drops).simulate();
+    let reasons: Vec<_> = outcome.failed_final_reads.keys().copied().collect();
+    assert_eq!(reasons, ["not begun, because an earlier operation was not answered"]);
 }

@@ -233,6 +233,7 @@ impl Client {
                 Some(operation)
             }
             OperationSource::List(operations) => {
+                self.has_begun_list = true;
                 let Some((operation, to)) = operations.pop() else {
                     return self.generator.logs.next_final_poll();
                 };
