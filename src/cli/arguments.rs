@@ -65,6 +65,7 @@ Examples:
 const REPLAY_EXAMPLES: &str = "\
 Examples:
   elara replay failure.json
+  elara replay my.json --seed 7
   elara replay failure.json -v --trace trace.jsonl
   elara replay failure.json --on ./elara-1.2
 ";
@@ -97,7 +98,7 @@ pub enum Command {
     Run(RunArguments),
     /// Run scenarios, and again whenever a scenario or a program has changed
     Watch(WatchArguments),
-    /// Run a recorded failure again, and check that it is the same run
+    /// Run a failing seed or a recorded failure again, and check that it is the same run
     Replay(ReplayArguments),
     /// Run scenarios under many seeds, on all cores
     Sweep(SweepArguments),
@@ -131,6 +132,7 @@ impl Command {
         match self {
             Self::CrashTest(args) => Some(&mut args.of_scenario.without),
             Self::Run(args) => Some(&mut args.without),
+            Self::Replay(args) => Some(&mut args.without),
             Self::Sweep(args) => Some(&mut args.without),
             Self::Shrink(args) => Some(&mut args.without),
             Self::Compare(args) => Some(&mut args.without),
@@ -203,9 +205,18 @@ pub struct RunArguments {
 #[derive(Args, Debug)]
 #[command(before_help = REPLAY_EXAMPLES)]
 pub struct ReplayArguments {
-    /// A recorded failure
+    /// A recorded failure; with --seed, any scenario file or the name of a shipped scenario
     #[arg(value_name = "FILE")]
     pub file: String,
+    /// The seed that failed: a number, or a git commit hash
+    #[arg(long, value_name = "N", value_parser = parse_seed, allow_negative_numbers = true)]
+    pub seed: Option<u64>,
+    /// A pattern that was off when the seed failed (repeatable)
+    #[arg(long, value_name = "PATTERN", requires = "seed")]
+    pub without: Vec<String>,
+    /// An override with which the seed failed (repeatable)
+    #[arg(long, value_name = "PATH=VALUE", requires = "seed")]
+    pub set: Vec<String>,
     /// Also run it with another program, such as an older version (a path), and show where the runs differ
     #[arg(long, value_name = "PROGRAM")]
     pub on: Option<PathBuf>,

@@ -8,11 +8,11 @@ use elara_base::primitives::time::Instant;
 use elara_report::Exit;
 use elara_run::detach_at;
 use elara_run::programs::{name_frames, with_call_notes};
+use elara_run::repeat::Repetition;
 use elara_run::report::{Event, Fact, NoteKind, RunReport};
 use elara_run::systems::System;
 use elara_scenario::{Scenario, name_hint};
 
-use crate::run::is_partial;
 use crate::terminal::Terminal;
 use crate::{Failure, interrupt};
 
@@ -25,10 +25,13 @@ pub fn print_system_calls(
     name: &str,
     scenario: &Scenario,
     terminal: &Terminal,
-    run: impl FnOnce() -> Result<RunReport, Failure>,
+    run: impl FnOnce() -> Result<Repetition, Failure>,
 ) -> Result<(), Failure> {
     let node = (name != ALL_NODES).then(|| node_named(name, scenario)).transpose()?;
-    let run = with_call_notes(run)?;
+    let (Repetition::Same(run) | Repetition::CutShort(run)) = with_call_notes(run)? else {
+        terminal.notice("no system calls are shown, because the run did not repeat");
+        return Ok(());
+    };
     let is_wanted = |event: &&Event| {
         let Fact::Note(note) = &event.fact else { return false };
         let is_call = note.text.starts_with("calls ") || note.text.starts_with("resumes ");
@@ -38,7 +41,7 @@ pub fn print_system_calls(
     for event in run.recording.trace.iter().filter(is_wanted) {
         terminal.notice(&format!("{} {}", event.at, words.sentence(event)));
     }
-    if let Some(stop) = run.stopped.as_ref().filter(|_| is_partial(&run)) {
+    if let Some(stop) = run.stopped.as_ref().filter(|_| run.is_partial()) {
         terminal.notice(&format!("later system calls are missing: {stop}"));
     }
     Ok(())

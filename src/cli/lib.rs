@@ -131,7 +131,7 @@ pub fn main_with_scenarios(
                 }
                 Err(failure) => {
                     program.terminal.print_failure(&failure, name);
-                    Exit::BadInput
+                    failure.exit()
                 }
             }
         }
@@ -145,11 +145,20 @@ pub fn main_with_scenarios(
 pub(crate) enum Failure {
     /// A scenario is invalid.
     Scenario(Box<ScenarioError>),
+    /// The command needs runs that repeat, and these do not.
+    NotDeterministic(String),
     /// Anything else, with a message that says what to do.
     Other(String),
 }
 
 impl Failure {
+    const fn exit(&self) -> Exit {
+        match self {
+            Self::NotDeterministic(_) => Exit::NotDeterministic,
+            Self::Scenario(_) | Self::Other(_) => Exit::BadInput,
+        }
+    }
+
     fn cannot_run(name: &str, error: &RunError) -> Self {
         Self::Other(format!("cannot run {name}: {error}"))
     }
@@ -159,7 +168,7 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Scenario(error) => error.fmt(f),
-            Self::Other(message) => f.write_str(message),
+            Self::NotDeterministic(message) | Self::Other(message) => f.write_str(message),
         }
     }
 }

@@ -6,14 +6,13 @@ use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 
-use crate::arguments::RunArguments;
 use crate::program::Program;
 
 /// Where the scenario of a run comes from.
 #[derive(Clone, Copy)]
 pub enum ScenarioSource<'a> {
-    /// `run` with the name of a scenario.
-    Scenario(&'a str, &'a RunArguments),
+    /// `run` or `replay` with the name of a scenario, and the options that change it.
+    Scenario { name: &'a str, without: &'a [String], set: &'a [String] },
     /// `run --node`. Other commands need a file.
     Program,
     /// `replay` with the name of a file.
@@ -27,21 +26,18 @@ pub fn command(
     run: &RunReport,
     program: &Program<'_>,
 ) -> Option<String> {
-    let with_options = |verb, name, RunArguments { without, set, .. }: &RunArguments| {
-        program.command_for(verb, &quoted(name), without, set)
-    };
     let shrink = |file: &str| program.command_for("shrink", &quoted(file), &[], &[]);
     match (run.verdict, origin) {
-        (RunVerdict::Ok, ScenarioSource::Scenario(name, options)) => {
-            Some(with_options("sweep", name, options))
+        (RunVerdict::Ok, ScenarioSource::Scenario { name, without, set }) => {
+            Some(program.command_for("sweep", &quoted(name), without, set))
         }
         (RunVerdict::Ok, _) => None,
         (RunVerdict::Unknown, _) => Some(format!("{} --report run.html", run.replay)),
         (RunVerdict::Violation, _) if is_shrunk(scenario, run) => {
             Some(format!("{} --report run.html", run.replay))
         }
-        (RunVerdict::Violation, ScenarioSource::Scenario(name, options)) => {
-            let command = with_options("shrink", name, options);
+        (RunVerdict::Violation, ScenarioSource::Scenario { name, without, set }) => {
+            let command = program.command_for("shrink", &quoted(name), without, set);
             Some(format!("{command} --seed {}{}", run.seed, other_checker(scenario, run)))
         }
         (RunVerdict::Violation, ScenarioSource::Record(name)) => {

@@ -2,9 +2,11 @@
 
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Instant as WallClock;
 
+use elara_base::command_line::quoted;
 use elara_base::primitives::time::nanos;
 use elara_explore::diagnosis::{DiagnosisEffort, add_diagnosis};
 use elara_report::page::RunPage;
@@ -12,9 +14,10 @@ use elara_report::scene::Scene;
 use elara_report::{Exit, history, page};
 use elara_run::check::remarks_of;
 use elara_run::options::RunOptions;
+use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
-use elara_run::{repeat, resolve_swarm, run_until};
+use elara_run::{resolve_swarm, run_until};
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::Fault;
 use elara_story::Story;
@@ -69,47 +72,62 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
     Ok(exit)
 }
 
-/// Replays a recorded failure, and checks that it is the same run.
+/// Replays a recorded failure or a seed, and checks that it is the same run.
 pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    let name = &arguments.file;
     check_writable(&arguments.output, None)?;
-    let (scenario, system) = program.load_scenario(name, &[])?;
-    let Some(recorded) = scenario.failure.clone() else {
-        let message = format!("{name} is not a recorded failure; `elara run {name}` runs it");
-        return Err(Failure::Other(message));
-    };
+    let job = replay_job(arguments, program)?;
     if let Some((node, time)) = &arguments.debug {
-        return debugging::stop_for_debugger(node, *time, (&scenario, system), &program.terminal);
+        let run = (&job.scenario, job.system);
+        return debugging::stop_for_debugger(node, *time, run, &program.terminal);
     }
-    let options = run_options(&arguments.output);
-    let command = program.replay_command(name);
-    let check_determinism = arguments.output.check_determinism;
-    let origin = ScenarioSource::Record(name);
-    let job =
-        Job { name: name.clone(), system, scenario, options, command, origin, check_determinism };
     interrupt::catch_interrupts();
     let (explained, exit) =
         run_and_report(&job, &arguments.output, LogArguments::default(), program)?;
     print_document(std::slice::from_ref(&explained), &arguments.output)?;
-    let (report, _) = explained;
-    if is_partial(&report) {
+    let (mut report, _) = explained;
+    if report.is_partial() {
         return Ok(exit.more_severe(Exit::Unknown));
     }
     if let Some(binary) = &arguments.on {
-        let run = run_job(&job, &traced_options(&job))?;
-        let run = whole(run)?;
-        let difference = other_program::describe_difference(binary, &job.scenario, &run)
+        let (Repetition::Same(run) | Repetition::CutShort(run)) =
+            repeat_job(&job, &mut report, &traced_options(&job))?
+        else {
+            return Err(Failure::NotDeterministic(report.difference_notice().unwrap_or_default()));
+        };
+        let difference = other_program::describe_difference(binary, &job.scenario, &whole(run)?)
             .map_err(Failure::Other)?;
         program.terminal.notice(&difference);
     }
-    if report.digest == recorded.digest {
-        return Ok(exit);
+    Ok(exit)
+}
+
+fn replay_job<'a>(
+    arguments: &'a ReplayArguments,
+    program: &Program<'a>,
+) -> Result<Job<'a>, Failure> {
+    let ReplayArguments { file: name, without, set, output, .. } = arguments;
+    let (mut scenario, system) = program.load_scenario(name, set)?;
+    let seed = arguments.seed.unwrap_or(scenario.seed);
+    let off = scenario.without_also(without);
+    if seed != scenario.seed || off != scenario.without {
+        scenario = Scenario { seed, without: off, failure: None, ..scenario };
     }
-    let reason = repeat::explain_replay_mismatch(&report, &recorded, || {
-        run_job(&job, &traced_options(&job)).and_then(whole)
-    })?;
-    program.terminal.notice(&format!("this is not the run that {name} records: {reason}"));
-    Ok(Exit::NotDeterministic)
+    let command = program.command_for("replay", &quoted(name), without, set);
+    let (origin, command) = match (&scenario.failure, arguments.seed) {
+        (Some(_), _) => (ScenarioSource::Record(name), program.replay_command(name)),
+        (None, Some(_)) => {
+            (ScenarioSource::Scenario { name, without, set }, format!("{command} --seed {seed}"))
+        }
+        (None, None) => {
+            return Err(Failure::Other(format!(
+                "{name} is not a recorded failure; name the seed, as in `{command} --seed {seed}`"
+            )));
+        }
+    };
+    // A seed has no recorded digest, so only a second run shows that it repeats.
+    let check_determinism = output.check_determinism || scenario.failure.is_none();
+    let options = run_options(output);
+    Ok(Job { name: name.clone(), system, scenario, options, command, origin, check_determinism })
 }
 
 /// Checks the output files before the run, so that its result is not lost.
@@ -192,7 +210,7 @@ fn scenario_job<'a>(
     let command = program.run_command(name, &arguments.without, &arguments.set);
     Ok(new_job(
         name,
-        ScenarioSource::Scenario(name, arguments),
+        ScenarioSource::Scenario { name, without: &arguments.without, set: &arguments.set },
         loaded,
         &command,
         (arguments, arguments.seed),
@@ -232,12 +250,16 @@ fn run_and_report(
 ) -> Result<((RunReport, Option<Story>), Exit), Failure> {
     let mut report = run_job(job, &job.options)?;
     report.replay.clone_from(&job.command);
+    // All repetitions come before the report, because any of them may find a violation.
+    let mismatch = replay_mismatch(job, &mut report)?;
+    let is_identical = job.check_determinism
+        && matches!(repeat_job(job, &mut report, &job.options)?, Repetition::Same(_));
     if let Some(node) = &output.strace {
-        let run = || run_job(job, &traced_options(job));
+        let run = || repeat_job(job, &mut report, &traced_options(job));
         debugging::print_system_calls(node, &job.scenario, &program.terminal, run)?;
     }
     log.lines(&report).for_each(|line| program.terminal.notice(&line));
-    let story = build_story(job, &mut report, program)?;
+    let story = build_story(job, &mut report, program);
     if report.verdict != RunVerdict::Ok || output.verbosity.verbose {
         debugging::name_functions(&mut report);
     }
@@ -257,8 +279,18 @@ fn run_and_report(
         ))?;
     }
     let mut exit = Exit::of(&report);
-    if job.check_determinism {
-        exit = exit.more_severe(check_determinism(job, &report, program)?);
+    if let Some(reason) = mismatch {
+        program
+            .terminal
+            .notice(&format!("this is not the run that {} records: {reason}", job.name));
+        exit = Exit::NotDeterministic;
+    }
+    if let Some(difference) = report.difference_notice() {
+        program.terminal.notice(&difference);
+    } else if is_identical {
+        program.terminal.notice(&format!("2 runs, identical: digest {}", report.digest));
+    } else if job.check_determinism {
+        exit = exit.more_severe(Exit::Unknown);
     }
     Ok(((report, story), exit))
 }
@@ -274,39 +306,35 @@ fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
     Ok(report)
 }
 
-/// Repeats a run. If the digests differ, finds the first event that differs.
-fn check_determinism(
-    job: &Job<'_>,
-    first: &RunReport,
-    program: &Program<'_>,
-) -> Result<Exit, Failure> {
-    let second = run_job(job, &job.options)?;
-    if [first, &second].iter().any(|run| run.was_stopped_by(StopCause::Interrupted)) {
-        return Ok(Exit::Unknown);
-    }
-    if second.digest == first.digest {
-        program.terminal.notice(&format!("2 runs, identical: digest {}", first.digest));
-        return Ok(Exit::AsExpected);
-    }
-    let digests = [&*first.digest, &*second.digest];
-    let difference =
-        repeat::difference(&digests, || run_job(job, &traced_options(job)).and_then(whole))?;
-    let difference = difference.expect("two digests differ");
-    program
-        .terminal
-        .notice(&format!("2 runs differ, so the nodes are not deterministic; {difference}"));
-    Ok(Exit::NotDeterministic)
+fn repeater<'a>(job: &'a Job<'_>) -> Repeater<'a> {
+    Repeater { system: job.system, scenario: &job.scenario, stop: &interrupt::is_interrupted }
 }
 
-/// Whether a run has ended earlier than it would without a trace and without Ctrl-C.
-pub fn is_partial(run: &RunReport) -> bool {
-    run.was_stopped_by(StopCause::Interrupted) || run.was_stopped_by(StopCause::Trace)
+fn repeat_job(
+    job: &Job<'_>,
+    run: &mut RunReport,
+    options: &RunOptions,
+) -> Result<Repetition, Failure> {
+    let length = job.scenario.length();
+    let result = progress::with_bar(&job.scenario.name, length, &options.progress, || {
+        repeater(job).repeat(run, options)
+    });
+    result.map_err(|error| Failure::cannot_run(&job.name, &error))
+}
+
+/// Why the replay of a recorded failure is not the recorded run; `None` if it is, or is no replay.
+fn replay_mismatch(job: &Job<'_>, run: &mut RunReport) -> Result<Option<String>, Failure> {
+    let (ScenarioSource::Record(_), Some(recorded)) = (job.origin, &job.scenario.failure) else {
+        return Ok(None);
+    };
+    let mismatch = repeater(job).replay_mismatch(run, recorded);
+    mismatch.map_err(|error| Failure::cannot_run(&job.name, &error))
 }
 
 /// Rejects a partial run, which would differ from any other only because it is shorter.
 pub fn whole(run: RunReport) -> Result<RunReport, Failure> {
     match &run.stopped {
-        Some(stop) if is_partial(&run) => {
+        Some(stop) if run.is_partial() => {
             Err(Failure::Other(format!("cannot compare runs: {stop}")))
         }
         _ => Ok(run),
@@ -319,29 +347,33 @@ fn traced_options(job: &Job<'_>) -> RunOptions {
 
 /// The story of the first violation, or of one that a broken assumption explains. It needs the trace, so the run is repeated if
 /// it has none.
-fn build_story(
-    job: &Job<'_>,
-    report: &mut RunReport,
-    program: &Program<'_>,
-) -> Result<Option<Story>, Failure> {
+fn build_story(job: &Job<'_>, report: &mut RunReport, program: &Program<'_>) -> Option<Story> {
     if report.violations.is_empty() {
-        return Ok(None);
+        return None;
     }
     if report.recording.trace.is_empty() {
-        let traced = run_job(job, &RunOptions { keep_events: true, ..job.options.clone() })?;
-        if let Some(stop) = traced.stopped.as_ref().filter(|_| is_partial(&traced)) {
-            if stop.cause == StopCause::Trace {
-                program.terminal.notice(&format!("the violation cannot be explained: {stop}"));
+        let cannot_explain = |reason: &dyn Display| {
+            program.terminal.notice(&format!("the violation cannot be explained: {reason}"));
+            None
+        };
+        match repeat_job(job, report, &RunOptions { keep_events: true, ..job.options.clone() }) {
+            // Events are numbered differently in a traced run, so the whole report is replaced.
+            Ok(Repetition::Same(traced)) => *report = traced,
+            Ok(Repetition::CutShort(traced)) => {
+                let full = traced.stopped.filter(|stop| stop.cause == StopCause::Trace);
+                return full.and_then(|stop| cannot_explain(&stop));
             }
-            return Ok(None);
+            Ok(Repetition::Different) => return None,
+            Err(failure) => return cannot_explain(&failure),
         }
-        // Events are numbered differently in a traced run, so the whole report is replaced.
-        let (replay, wall_ns) = (std::mem::take(&mut report.replay), report.wall_ns);
-        *report = RunReport { wall_ns, replay, ..traced };
     }
     let Some(mut story) = Story::of_first(&job.scenario, report) else {
-        return Ok(Story::of_excused(&job.scenario, report));
+        return Story::of_excused(&job.scenario, report);
     };
+    // A diagnosis compares runs, so it proves nothing about nodes that are not deterministic.
+    if report.difference.is_some() {
+        return Some(story);
+    }
     // Losses are listed in the records of `shrink` and `crash-test`, which are short.
     let is_reduced =
         job.scenario.faults.iter().any(
@@ -355,7 +387,7 @@ fn build_story(
         &mut story,
         (effort, &interrupt::is_interrupted),
     );
-    Ok(Some(story))
+    Some(story)
 }
 
 fn write_files(
@@ -408,9 +440,10 @@ pub fn write_page(path: &Path, content: &impl Serialize) -> Result<(), Failure> 
     files::write_atomically(path, &render(content))
 }
 
-/// The scene of a run, which must have its trace.
+/// The scene of a run. Without a trace, it has no story.
 pub fn scene(scenario: &Scenario, report: &RunReport) -> Scene {
-    Scene::of(report, Story::of_first(scenario, report).as_ref())
+    let has_trace = !report.recording.trace.is_empty();
+    Scene::of(report, has_trace.then(|| Story::of_first(scenario, report)).flatten().as_ref())
 }
 
 pub fn has_extension(path: &Path, expected: &str) -> bool {

@@ -11,15 +11,15 @@ use std::time::{Duration, Instant as WallClock};
 
 use elara_base::primitives::time::nanos;
 use elara_explore::pool::Pool;
-use elara_explore::shrink::{OtherProgram, ShrinkOptions, Shrunk, shrink as shrink_failure};
+use elara_explore::shrink::{
+    OtherProgram, ShrinkError, ShrinkOptions, Shrunk, shrink as shrink_failure,
+};
 use elara_report::Exit;
 use elara_report::page::RunPage;
 use elara_report::scene::Scene;
 use elara_report::shrink::{SavedRecord, json, text};
 use elara_report::text::Detail;
-use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
-use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 
@@ -46,7 +46,7 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
     let path_text = file.display().to_string();
     let replay = program.replay_command(&path_text);
     if let Some(page) = &arguments.report {
-        write_failure_page(system, &shrunk, &replay, page)?;
+        write_failure_page(&shrunk, &replay, page)?;
     }
     let saved = SavedRecord { file: path_text, replay, wall_ns: nanos(elapsed) };
     let detail = if arguments.quiet { Detail::Quiet } else { Detail::Normal };
@@ -57,17 +57,12 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
     Ok(Exit::AsExpected)
 }
 
-/// Runs the shorter failure again, with its trace, and writes its page.
 fn write_failure_page(
-    system: &dyn System,
-    Shrunk { scenario, story, .. }: &Shrunk,
+    Shrunk { scenario, story, report, .. }: &Shrunk,
     replay: &str,
     page: &Path,
 ) -> Result<(), Failure> {
-    let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let report = run_on(system, scenario, &options)
-        .map_err(|error| Failure::cannot_run(&scenario.name, &error))?;
-    let run = &RunReport { replay: replay.to_owned(), ..report };
+    let run = &RunReport { replay: replay.to_owned(), ..report.clone() };
     let scene = &Scene { diagnosis: story.diagnosis.clone(), ..scene(scenario, run) };
     let scenario = &scenario.to_json();
     write_page(page, &RunPage { run, scene, scenario })
@@ -103,8 +98,13 @@ fn timed_shrink(
     };
     let result = shrink_failure(system, scenario, &options);
     bar.clear();
-    let shrunk =
-        result.map_err(|error| Failure::Other(format!("cannot shrink {name}: {error}")))?;
+    let shrunk = result.map_err(|error| {
+        let message = format!("cannot shrink {name}: {error}");
+        match error {
+            ShrinkError::NotDeterministic(_) => Failure::NotDeterministic(message),
+            _ => Failure::Other(message),
+        }
+    })?;
     Ok((shrunk, start.elapsed()))
 }
 

@@ -16,7 +16,8 @@ use elara_report::Exit;
 use elara_report::page::{RunPage, SweepPage};
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
-use elara_run::report::{RunRecording, RunReport, StopCause};
+use elara_run::repeat::{Repeater, Repetition};
+use elara_run::report::{RunRecording, RunReport};
 use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
@@ -56,14 +57,17 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
     prepare_outputs(&jobs, arguments)?;
     interrupt::catch_interrupts();
     let start = WallClock::now();
-    let mut reports = Vec::new();
+    let (mut reports, mut examples) = (Vec::new(), Vec::new());
     for (index, job) in jobs.iter().enumerate() {
         // The remaining scenarios share the remaining time.
         let remaining = arguments.time.map(|time| time.saturating_sub(start.elapsed()));
         let time = remaining.map(|remaining| remaining / (jobs.len() - index) as u32);
-        let report = run_job(job, time, arguments.keep.as_deref(), program)?;
+        let mut report = run_job(job, time, arguments.keep.as_deref(), program)?;
         if let Some(Err(failure)) = job.seed_file.as_ref().map(|seed_file| seed_file.add(&report)) {
             program.terminal.notice(&format!("the failing seeds were not saved: {failure}"));
+        }
+        if arguments.output.report.is_some() {
+            examples.push(trace_examples(job, &mut report, program));
         }
         print_text(&report, &arguments.output, program)?;
         if arguments.output.format != Format::Text {
@@ -71,33 +75,34 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         }
         reports.push(report);
     }
-    let mut examples = Vec::new();
-    if arguments.output.report.is_some() {
-        for (job, report) in jobs.iter().zip(&reports) {
-            let traced = report.causes.iter().map(|cause| trace_failure(job, &cause.example));
-            examples.push(traced.collect::<Result<_, _>>()?);
-        }
-    }
     finish(&reports, &examples, &arguments.output)
 }
 
-/// Runs a failure again, with its trace.
-fn trace_failure(
+/// Repeats the example of each cause with its trace. If that fails, the page shows the first run,
+/// which has no events.
+fn trace_examples(
     job: &Job<'_>,
-    failure: &elara_explore::failure::Failure,
-) -> Result<TracedFailure, Failure> {
-    let (seed, without) = (Some(failure.seed), job.options.without.clone());
-    let events_max = failure.stopped.as_ref().filter(|stop| stop.cause == StopCause::Interrupted);
-    let events_max = events_max.map(|stop| stop.events);
-    let options =
-        RunOptions { seed, without, keep_trace: true, events_max, ..RunOptions::default() };
-    let run = run_on(job.system, &job.scenario, &options);
-    let run = run.map_err(|error| Failure::cannot_run(&job.name, &error))?;
-    let run = RunReport { replay: failure.replay.clone(), ..run };
-    let scene = scene(&job.scenario, &run);
-    // The scene has what the page shows. The whole traces of many causes may not fit in memory.
-    let run = RunReport { recording: RunRecording::default(), ..run };
-    Ok(TracedFailure { scenario_json: job.scenario.to_json(), run, scene })
+    report: &mut SweepReport,
+    program: &Program<'_>,
+) -> Vec<TracedFailure> {
+    let repeater = Repeater::new(job.system, &job.scenario);
+    let options = RunOptions { keep_trace: true, ..RunOptions::default() };
+    let mut traced = Vec::new();
+    for cause in report.causes.clone() {
+        let mut run = report.examples[&cause.example.seed].clone();
+        run.replay = cause.example.replay;
+        match repeater.repeat(&mut run, &options) {
+            Ok(Repetition::Same(again)) => run = again,
+            Ok(Repetition::CutShort(_)) => {}
+            Ok(Repetition::Different) => report.add_difference(&run),
+            Err(error) => program.terminal.notice(&format!("the page lacks events: {error}")),
+        }
+        let scene = scene(&job.scenario, &run);
+        // The scene has what the page shows. The whole traces of many causes may not fit in memory.
+        let run = RunReport { recording: RunRecording::default(), ..run };
+        traced.push(TracedFailure { scenario_json: job.scenario.to_json(), run, scene });
+    }
+    traced
 }
 
 fn new_job<'a>(

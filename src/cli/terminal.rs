@@ -81,7 +81,7 @@ impl Terminal {
         let text = with_program_name(program, &failure.to_string());
         let excerpt = match failure {
             Failure::Scenario(error) => error.excerpt.as_deref(),
-            Failure::Other(_) => None,
+            Failure::NotDeterministic(_) | Failure::Other(_) => None,
         };
         self.print_problem(TextColor::Red, "error:", &text, excerpt);
     }

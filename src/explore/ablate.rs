@@ -131,6 +131,9 @@ pub struct RunWithoutPattern {
     pub message: String,
     /// The command that repeats it; empty if there is none.
     pub replay: String,
+    /// How its repetition has differed, if it has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub difference: Option<String>,
 }
 
 /// Makes the paired runs of a scenario: one row for each entry of its `ablations`, or none if it was stopped.
@@ -151,7 +154,8 @@ pub fn ablate(
     let seeds = violations.map(|violation| violation.seed).fold(options.seeds.max(1), u64::max);
     let on = run_with_all_patterns(system, scenario, seeds, options)?;
     for row in &mut rows {
-        row.as_expected = on.problem.is_empty() && row.off_result.is_some();
+        let is_repeatable = row.off_result.as_ref().is_some_and(|off| off.difference.is_none());
+        row.as_expected = on.problem.is_empty() && is_repeatable;
         row.on = on.clone();
     }
     if (options.stop)() { Ok(Vec::new()) } else { Ok(rows) }
@@ -238,7 +242,7 @@ fn run_without_patterns(
         naive: naive.map(|ablation| ablation.about).collect::<Vec<_>>().join(" "),
         violates: pair.violates.clone(),
         within_seeds: pair.within_seeds,
-        off_result: run.map(|run| describe(system, scenario, &run, pair, &options.command)),
+        off_result: run.map(|mut run| describe(system, scenario, &mut run, pair, &options.command)),
         also,
         ..AblationRow::default()
     })
@@ -251,7 +255,7 @@ fn expected_violation<'a>(run: &'a RunReport, pair: &PairedRun) -> Option<&'a Vi
 fn describe(
     system: &dyn System,
     scenario: &Scenario,
-    run: &RunReport,
+    run: &mut RunReport,
     pair: &PairedRun,
     command: &str,
 ) -> RunWithoutPattern {
@@ -272,5 +276,6 @@ fn describe(
         checker: violation.checker.clone(),
         message: from_story.unwrap_or_else(|| violation.message.clone()),
         replay: if command.is_empty() { String::new() } else { replay },
+        difference: run.difference_notice(),
     }
 }

@@ -4,8 +4,8 @@
 //! the few runs that a report shows are repeated with one.
 
 use elara_run::options::RunOptions;
-use elara_run::report::{RunReport, StopCause, ViolationReport};
-use elara_run::run_on;
+use elara_run::repeat::{Repeater, Repetition};
+use elara_run::report::{RunReport, ViolationReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_story::Story;
@@ -30,10 +30,10 @@ pub struct Account {
 }
 
 impl Account {
-    /// The account of a run of this scenario. Repeats the run with its trace. If it then fails in another way, as nodes that are
-    /// not deterministic may, the account has the checkers' own words.
+    /// The account of a run of this scenario. Repeats the run with its trace. If the repetition
+    /// differs, `run` records that, and the account has the checkers' own words.
     #[must_use]
-    pub fn repeating(system: &dyn System, scenario: &Scenario, run: &RunReport) -> Self {
+    pub fn repeating(system: &dyn System, scenario: &Scenario, run: &mut RunReport) -> Self {
         let Some(traced) = traced(system, scenario, run) else { return Self::of(run, None) };
         let mut story = Story::of_first(scenario, &traced);
         if let Some(story) = &mut story {
@@ -82,21 +82,17 @@ pub fn also_violated(run: &RunReport, checker: &str) -> Option<String> {
     (!others.is_empty()).then(|| format!("Also violated: {}.", others.join(", ")))
 }
 
-/// Repeats a run of this scenario with its trace. `None` if it has no violation, or not the same ones again.
+/// Repeats a run of this scenario with its trace. `None` if it has no violation, or if the same
+/// run cannot be made again: a violation is reported even without its explanation.
 pub(super) fn traced(
     system: &dyn System,
     scenario: &Scenario,
-    run: &RunReport,
+    run: &mut RunReport,
 ) -> Option<RunReport> {
     run.conclusive_violations().next()?;
-    let (seed, without) = (Some(run.seed), run.without.clone());
-    // A run that was interrupted must end at the same event again.
-    let events_max = run.was_stopped_by(StopCause::Interrupted).then_some(run.events);
-    let options =
-        RunOptions { seed, without, keep_events: true, events_max, ..RunOptions::default() };
-    let traced = run_on(system, scenario, &options).ok()?;
-    let found = |run: &RunReport| -> Vec<(String, u64)> {
-        run.conclusive_violations().map(|it| (it.checker.clone(), it.at_ns)).collect()
-    };
-    (found(&traced) == found(run)).then(|| RunReport { stopped: run.stopped.clone(), ..traced })
+    let options = RunOptions { keep_events: true, ..RunOptions::default() };
+    match Repeater::new(system, scenario).repeat(run, &options) {
+        Ok(Repetition::Same(traced)) => Some(traced),
+        Ok(Repetition::CutShort(_) | Repetition::Different) | Err(_) => None,
+    }
 }

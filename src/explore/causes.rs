@@ -103,7 +103,7 @@ impl<T> Causes<T> {
     }
 
     /// The causes, the worst first.
-    pub fn into_reports(self, account: impl Fn(T) -> Account) -> Vec<CauseReport> {
+    pub fn into_reports(self, mut account: impl FnMut(T) -> Account) -> Vec<CauseReport> {
         let report = |(_, (runs, example, data))| CauseReport::new(runs, example, account(data));
         let mut reports: Vec<CauseReport> = self.0.into_iter().map(report).collect();
         reports.sort_by_key(|report| (Severity::of(&report.example.checker), Reverse(report.runs)));

@@ -48,6 +48,7 @@ use elara_base::primitives::time::Instant;
 use elara_checkers::registry;
 use elara_crash::finding::CrashFinding;
 use elara_run::options::RunOptions;
+use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, StopCause, ViolationReport};
 use elara_run::systems::System;
 use elara_run::{expand, run_valid};
@@ -60,7 +61,7 @@ pub use size::Size;
 use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
 use crate::failure::{file_name, violations_by_harm};
 use crate::pool::Pool;
-use crate::shrink::explained::{ExplainedRun, explain};
+use crate::shrink::explained::{ExplainedRun, explain_run};
 use crate::shrink::runner::{CandidateRunner, FailingRun, violation_by};
 
 /// The default limit of runs.
@@ -148,8 +149,8 @@ pub struct Shrunk {
 /// Shrinks a failing run of this scenario, with its seed and its ablations.
 ///
 /// # Errors
-/// If the scenario cannot be run, here or in the other program; if the run does not fail, or fails in the other program too; or
-/// if it is stopped before the failure is reproduced.
+/// If the scenario cannot be run, here or in the other program; if the run does not fail, or fails in the other program too; if
+/// the nodes are not deterministic; or if it is stopped before the failure is reproduced.
 pub fn shrink(
     system: &dyn System,
     scenario: &Scenario,
@@ -157,10 +158,9 @@ pub fn shrink(
 ) -> Result<Shrunk, ShrinkError> {
     scenario.validate().map_err(|error| ShrinkError::Run(error.into()))?;
     let recorded = scenario.failure.as_ref().map(|failure| failure.checker.clone());
-    let start = for_single_run(&expand(scenario, scenario.seed).map_err(ShrinkError::Run)?);
+    let start = for_single_run(&expand(scenario, scenario.seed)?);
     let options_with_history = RunOptions { keep_history: true, ..RunOptions::default() };
-    let original =
-        run_valid(system, &start, &options_with_history, options.stop).map_err(ShrinkError::Run)?;
+    let mut original = run_valid(system, &start, &options_with_history, options.stop)?;
     if original.was_stopped_by(StopCause::Interrupted) {
         return Err(ShrinkError::Stopped);
     }
@@ -171,7 +171,7 @@ pub fn shrink(
     for checker in &checkers {
         let scenario = with_only_checker(&start, checker);
         let mut runner = CandidateRunner::new(system, checker, options);
-        if let Some(best) = runner.begin_with(scenario)? {
+        if let Some(best) = runner.begin_with(scenario, &mut original)? {
             runner.limit_events(original.events);
             let name = file_name(&original);
             let file_name =
@@ -195,7 +195,7 @@ pub fn shrink(
     let before = Size::of(&start, &original);
     shrinker.show_progress();
     passes::run_all(&mut shrinker, system);
-    shrinker.runner.check_other_program()?;
+    shrinker.runner.check_errors()?;
     shrinker.finish(system, &violated, start.seed, before)
 }
 
@@ -214,6 +214,12 @@ pub(crate) fn for_single_run(scenario: &Scenario) -> Scenario {
 
 /// The scenario with this as its only checker, besides the checkers of a system in code.
 fn with_only_checker(scenario: &Scenario, checker: &str) -> Scenario {
+    // A list of checkers would switch on those of the system that the scenario has left out.
+    if let Checks::AllBut(left_out) = &scenario.checks
+        && left_out.iter().any(|name| registry::entry(name).is_none())
+    {
+        return scenario.clone();
+    }
     let names = registry::names().into_iter().filter(|name| *name == checker);
     Scenario { checks: Checks::Only(names.map(str::to_owned).collect()), ..scenario.clone() }
 }
@@ -345,7 +351,7 @@ impl Shrinker<'_> {
 
     /// Runs the best scenario as a replay would, and records the failure.
     fn finish(
-        self,
+        mut self,
         system: &dyn System,
         violated: &[String],
         seed: u64,
@@ -354,7 +360,13 @@ impl Shrinker<'_> {
         let complete = !self.runner.must_stop();
         let checker = self.runner.checker().to_owned();
         let mut scenario = self.best.scenario.clone();
-        let ExplainedRun { report, mut story } = explain(system, &scenario, &checker)?;
+        let traced = RunOptions { keep_trace: true, ..RunOptions::default() };
+        let (Repetition::Same(report) | Repetition::CutShort(report)) =
+            Repeater::new(system, &scenario).repeat(&mut self.best.report, &traced)?
+        else {
+            return Err(ShrinkError::NotDeterministic(Box::new(self.best.report)));
+        };
+        let ExplainedRun { report, mut story } = explain_run(&scenario, report, &checker)?;
         let effort = (DiagnosisEffort::Whole, self.options.stop);
         let finding = add_diagnosis(system, &scenario, &report, &mut story, effort);
         scenario.about = [story.summary(), story.diagnosis.clone()].concat().join(" ");

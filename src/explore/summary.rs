@@ -81,6 +81,9 @@ pub struct SweepReport {
     /// The first failing run, for callers in code.
     #[serde(skip)]
     pub first_failure: Option<Box<RunReport>>,
+    /// The run of each cause's example, by its seed. A merged report has none.
+    #[serde(skip)]
+    pub examples: SortedMap<u64, RunReport>,
 }
 
 /// Why a sweep ended early.
@@ -150,15 +153,6 @@ pub struct UnknownReason {
     pub first_seed: u64,
 }
 
-/// The result of repeating a run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum SecondRun {
-    None,
-    Identical,
-    /// The first event that differs.
-    Different(String),
-}
-
 impl SweepReport {
     /// Whether it stopped before its first run, and so proves nothing.
     #[must_use]
@@ -210,17 +204,22 @@ impl SweepReport {
         }
     }
 
-    pub(super) fn add_problems(&mut self, run: &RunReport, second: SecondRun) {
+    pub(super) fn add_problems(&mut self, run: &RunReport) {
         if run.verdict == RunVerdict::Unknown && !run.as_expected {
             let reasons: SortedSet<&String> = run.unknown_because.iter().collect();
             for reason in reasons {
                 self.add_unknown_reason(reason, UnknownReason { runs: 1, first_seed: run.seed });
             }
         }
-        self.run_twice += u64::from(second != SecondRun::None);
-        if let SecondRun::Different(difference) = second {
+        self.add_difference(run);
+    }
+
+    /// Lists the seed of a run as not deterministic, if a repetition has differed from the run.
+    pub fn add_difference(&mut self, run: &RunReport) {
+        if let Some(difference) = &run.difference
+            && self.differences.insert(run.seed, difference.clone()).is_none()
+        {
             insert_sorted(&mut self.not_deterministic, run.seed, |seed| *seed);
-            self.differences.insert(run.seed, difference);
         }
     }
 

@@ -6,15 +6,15 @@
 //! About one seed in twenty is run twice, to check that runs are deterministic. The choice depends on the seed only, so every
 //! shard and every repetition chooses the same seeds. At the end, the example of each cause is run again for its story.
 
-use std::any::Any;
 use std::num::NonZeroU64;
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use elara_base::node::hosted::panic_text;
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::SortedSet;
 use elara_run::options::RunOptions;
-use elara_run::repeat::difference;
+use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, StopCause};
 use elara_run::systems::System;
 use elara_run::{RunError, run_until};
@@ -26,7 +26,7 @@ use crate::failure::Failure;
 use crate::pool::Pool;
 use crate::queue::{QueuedRun, SeedQueue};
 use crate::seeds::{Seeds, Shard};
-use crate::summary::{CheckerRuns, SecondRun, Stopped, SweepReport};
+use crate::summary::{CheckerRuns, Stopped, SweepReport};
 
 const RERUN_ONE_IN: u64 = 20;
 
@@ -140,7 +140,12 @@ pub fn sweep_with_observer(
     });
     report.checkers.retain(|_, runs| runs.held + runs.failed + runs.nothing_to_check > 0);
     report.stopped = end.break_value().transpose()?;
-    report.causes = causes.into_reports(|run| Account::repeating(system, scenario, &run));
+    report.causes = causes.into_reports(|mut run| {
+        let account = Account::repeating(system, scenario, &mut run);
+        report.add_difference(&run);
+        report.examples.insert(run.seed, run);
+        account
+    });
     // If the last run reaches the limit, the sweep is complete, not stopped.
     let is_complete = report.runs + report.remembered.runs == queue.runs();
     report.stopped = report.stopped.filter(|_| !is_complete);
@@ -172,7 +177,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
 struct FinishedRun {
     queued: QueuedRun,
     run: RunReport,
-    second: SecondRun,
+    was_compared: bool,
 }
 
 fn run_queued(
@@ -183,43 +188,25 @@ fn run_queued(
     stop: &dyn Fn() -> bool,
 ) -> Result<FinishedRun, RunError> {
     let seed = queued.seed;
-    let run = |keep_trace, stop: &dyn Fn() -> bool| {
-        let without = options.without.clone();
-        let run_options =
-            RunOptions { seed: Some(seed), without, keep_trace, ..RunOptions::default() };
-        catch_unwind(AssertUnwindSafe(|| run_until(system, scenario, &run_options, stop)))
-            .unwrap_or_else(|panic| {
-                panic!("the run of seed {seed} panicked: {}", panic_message(&*panic))
-            })
-    };
-    let mut first = run(false, stop)?;
-    if !options.command.is_empty() {
-        first.replay = format!("{} --seed {seed}", options.command);
-    }
-    let is_first = seed == options.seeds.from;
-    let second = if is_run_twice(seed) || options.repeats_first && is_first {
-        let second = run(false, stop)?;
-        if [&first, &second].iter().any(|run| run.was_stopped_by(StopCause::Interrupted)) {
-            SecondRun::None
-        } else if second.digest == first.digest {
-            SecondRun::Identical
-        } else {
-            let difference = difference(&[&first.digest, &second.digest], || run(true, &|| false))?;
-            SecondRun::Different(difference.expect("two digests differ"))
+    let without = options.without.clone();
+    let run_options = RunOptions { seed: Some(seed), without, ..RunOptions::default() };
+    let is_repeated = is_run_twice(seed) || options.repeats_first && seed == options.seeds.from;
+    let run = || {
+        let mut run = run_until(system, scenario, &run_options, stop)?;
+        if !options.command.is_empty() {
+            run.replay = format!("{} --seed {seed}", options.command);
         }
-    } else {
-        SecondRun::None
+        let repeater = Repeater { system, scenario, stop };
+        let was_compared = is_repeated
+            && !matches!(repeater.repeat(&mut run, &run_options)?, Repetition::CutShort(_));
+        Ok(FinishedRun { queued, run, was_compared })
     };
-    Ok(FinishedRun { queued, run: first, second })
-}
-
-fn panic_message(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<&str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
+    catch_unwind(AssertUnwindSafe(run))
+        .unwrap_or_else(|panic| panic!("the run of seed {seed} panicked: {}", panic_text(&*panic)))
 }
 
 /// Selects one seed in [`RERUN_ONE_IN`], evenly in every range, and always the same ones.
-fn is_run_twice(seed: u64) -> bool {
+pub(crate) fn is_run_twice(seed: u64) -> bool {
     Digest::of(&("run twice", seed)).is_multiple_of(RERUN_ONE_IN)
 }
 
@@ -230,7 +217,8 @@ fn record(report: &mut SweepReport, finished: FinishedRun, failure: Option<Failu
         report.remembered.runs += 1;
         report.remembered.failures += u64::from(failure.is_some());
     }
-    report.add_problems(&finished.run, finished.second);
+    report.run_twice += u64::from(finished.was_compared);
+    report.add_problems(&finished.run);
     if let Some(failure) = failure {
         report.add_failure(failure);
         report.first_failure.get_or_insert_with(|| Box::new(finished.run));

@@ -24,7 +24,7 @@ use std::{env, fmt, fs, io, process, thread};
 use elara_base::command_line::quoted;
 use elara_base::system::Description;
 use elara_run::options::RunOptions;
-use elara_run::repeat::explain_replay_mismatch;
+use elara_run::repeat::Repeater;
 use elara_run::report::{NodeSymptoms, RunReport, RunVerdict};
 use elara_run::systems::{System, shipped};
 use elara_run::{RunError, run_on};
@@ -177,7 +177,7 @@ pub fn hold(system: &dyn System, scenario: &Scenario) -> Result<RunReport, HoldE
 
 /// The story of a run that has a violation, then which run it was, and how to repeat it.
 fn failure_text(system: &dyn System, scenario: &Scenario, run: &RunReport) -> String {
-    let mut lines = Account::repeating(system, scenario, run).story;
+    let mut lines = Account::repeating(system, scenario, &mut run.clone()).story;
     // The nodes run the same code, so one is enough. One that has ended or panicked has the most to show.
     let broken = run.symptoms.iter().rev().max_by_key(|it| it.symptoms.standard_error.len());
     if let Some(NodeSymptoms { node, symptoms }) = broken {
@@ -205,11 +205,8 @@ pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
     let recorded = scenario.failure.as_ref();
     let recorded = recorded.unwrap_or_else(|| panic!("{file} is not a recorded failure"));
     let run = run_on(system, &scenario, &RunOptions::default());
-    let run = run.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
-    if run.digest != recorded.digest {
-        let traced = RunOptions { keep_trace: true, ..RunOptions::default() };
-        let reason = explain_replay_mismatch(&run, recorded, || run_on(system, &scenario, &traced));
-        let reason = reason.expect("it has run before");
+    let mut run = run.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
+    if let Ok(Some(reason)) = Repeater::new(system, &scenario).replay_mismatch(&mut run, recorded) {
         let now = match run.verdict {
             RunVerdict::Violation => failure_text(system, &scenario, &run),
             RunVerdict::Ok | RunVerdict::Unknown => run.to_string(),

@@ -122,6 +122,7 @@ fn problems(row: &AblationRow, style: Style) -> String {
     if !row.on.problem.is_empty() {
         problems.push(format!("With every pattern on, {}", row.on.problem));
     }
+    problems.extend(row.off_result.as_ref().and_then(|off| off.difference.clone()));
     if row.off_result.is_none() {
         let mut missing = format!("Expected a violation of {}", row.violates.join(" or "));
         if !row.also.is_empty() {

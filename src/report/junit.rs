@@ -7,7 +7,7 @@
 //! Readers of this format differ. GitLab shows the text of a failure but not its `message`, so the text repeats it. It also keeps
 //! only one case of each name, so names are unique. Jenkins takes the part before the last dot of a class for its package.
 
-use elara_explore::ablate::AblationReport;
+use elara_explore::ablate::{AblationReport, RunWithoutPattern};
 use elara_explore::account::Account;
 use elara_explore::causes::CauseReport;
 use elara_explore::crash_test::report::CrashReport;
@@ -26,7 +26,7 @@ const HEAD: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n";
 pub fn render(runs: &[(RunReport, Option<Story>)]) -> String {
     let reports: Vec<&RunReport> = runs.iter().map(|(run, _)| run).collect();
     let count =
-        |verdict| reports.iter().filter(|run| !run.as_expected && outcome(run) == verdict).count();
+        |verdict| reports.iter().filter(|run| outcome(run).is_some_and(|it| it == verdict)).count();
     let (failures, errors) = (count(Outcome::Failure), count(Outcome::Error));
     let wall_ns: u64 = reports.iter().map(|run| run.wall_ns).sum();
     let mut xml = HEAD.to_owned();
@@ -80,6 +80,7 @@ pub fn render_ablation(report: &AblationReport) -> String {
         }
         let message = match &row.off_result {
             None => format!("no violation of {}", row.violates.join(" or ")),
+            Some(RunWithoutPattern { difference: Some(difference), .. }) => difference.clone(),
             Some(_) => format!("with every pattern on, {}", row.on.problem),
         };
         xml += ">\n";
@@ -194,11 +195,13 @@ enum Outcome {
     Error,
 }
 
-/// Unexpected and missing violations are failures; unknown verdicts are errors.
-const fn outcome(run: &RunReport) -> Outcome {
+/// Unexpected and missing violations are failures. Unknown verdicts and runs that do not repeat
+/// are errors.
+fn outcome(run: &RunReport) -> Option<Outcome> {
     match run.verdict {
-        RunVerdict::Unknown => Outcome::Error,
-        RunVerdict::Ok | RunVerdict::Violation => Outcome::Failure,
+        _ if run.as_expected => run.difference.is_some().then_some(Outcome::Error),
+        RunVerdict::Unknown => Some(Outcome::Error),
+        RunVerdict::Ok | RunVerdict::Violation => Some(Outcome::Failure),
     }
 }
 
@@ -209,12 +212,14 @@ fn case(run: &RunReport, story: Option<&Story>, xml: &mut String) {
         class(&run.system),
         in_seconds(run.wall_ns)
     );
-    if run.as_expected {
+    let Some(outcome) = outcome(run) else {
         *xml += &format!("{head}/>\n");
         return;
-    }
-    let tag = if outcome(run) == Outcome::Error { "error" } else { "failure" };
-    let (kind, message, lines) = if run.verdict == RunVerdict::Unknown {
+    };
+    let tag = if outcome == Outcome::Error { "error" } else { "failure" };
+    let (kind, message, mut lines) = if run.as_expected {
+        ("not-deterministic".to_owned(), "two runs differ".to_owned(), Vec::new())
+    } else if run.verdict == RunVerdict::Unknown {
         let reasons = run.with_names(&run.unknown_because.join("; "));
         let story = story.map(Story::lines).unwrap_or_default();
         ("unknown".to_owned(), reasons.clone(), [vec![reasons], story].concat())
@@ -223,6 +228,7 @@ fn case(run: &RunReport, story: Option<&Story>, xml: &mut String) {
         let found = Failure::of(run).filter(|_| run.verdict == RunVerdict::Violation);
         (found.map_or_else(|| "missing-violation".into(), |it| it.checker), message, story)
     };
+    lines.extend(run.difference_notice());
     *xml += &format!("{head}>\n");
     let text = format!("{}\nreplay: {}", lines.join("\n"), run.replay);
     problem((tag, &kind), &message, &text, xml);

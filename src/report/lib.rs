@@ -57,6 +57,7 @@ impl Exit {
     #[must_use]
     pub const fn of(report: &RunReport) -> Self {
         match (report.as_expected, report.verdict) {
+            _ if report.difference.is_some() => Self::NotDeterministic,
             (true, _) => Self::AsExpected,
             (false, RunVerdict::Unknown) => Self::Unknown,
             (false, _) => Self::Unexpected,
@@ -99,6 +100,7 @@ impl Exit {
         let of_row = |row: &AblationRow| match (&row.on, &row.off_result) {
             _ if row.as_expected => Self::AsExpected,
             (on, _) if !on.not_deterministic.is_empty() => Self::NotDeterministic,
+            (_, Some(off)) if off.difference.is_some() => Self::NotDeterministic,
             (on, Some(_)) if on.violations == 0 => Self::Unknown,
             _ => Self::Unexpected,
         };

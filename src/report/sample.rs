@@ -223,6 +223,7 @@ pub fn ablation() -> AblationReport {
         within_seeds: 3,
         on: RunsWithPattern { runs: 20, ..RunsWithPattern::default() },
         off_result: Some(RunWithoutPattern {
+difference: None,
             runs_to_find: 2,
             seed: 2,
             checker: "state-machine-safety".into(),

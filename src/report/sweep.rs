@@ -202,9 +202,10 @@ fn indented(text: &str, page: &mut Page) {
 fn outcome(sweep: &SweepReport, style: Style) -> String {
     let total = with_thousands_separators(sweep.runs + sweep.remembered.runs);
     let (color, text) = if !sweep.not_deterministic.is_empty() {
-        let different = with_thousands_separators(sweep.not_deterministic.len() as u64);
-        let twice = with_thousands_separators(sweep.run_twice);
-        (TextColor::Red, format!("not deterministic: {different} of {twice} repeated runs differ"))
+        let different = count_of(sweep.not_deterministic.len() as u64, "run");
+        let failed = sweep.causes.first().map(|worst| format!("; {}", worst.headline()));
+        let failed = failed.unwrap_or_default();
+        (TextColor::Red, format!("not deterministic: {different} did not repeat{failed}"))
     } else if let Some(worst) = sweep.causes.first() {
         let failures = with_thousands_separators(sweep.failures.len() as u64);
         let predicate = Failure::predicate(&sweep.failures);

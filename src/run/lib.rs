@@ -45,9 +45,22 @@ use crate::systems::System;
 
 /// Why a scenario cannot be run.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct RunError {
+    /// Where the problem is.
+    pub kind: RunErrorKind,
     /// The problem, and the fix.
     pub message: String,
+}
+
+/// Where the problem of a [`RunError`] is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RunErrorKind {
+    /// The scenario is invalid, or does not fit the system or the options of the run.
+    Scenario,
+    /// This machine lacks a program, a permission or a resource. The nodes are not to blame.
+    Machine,
 }
 
 impl fmt::Display for RunError {
@@ -66,7 +79,11 @@ impl From<ScenarioError> for RunError {
 
 impl RunError {
     fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into() }
+        Self { kind: RunErrorKind::Scenario, message: message.into() }
+    }
+
+    const fn of_machine(message: String) -> Self {
+        Self { kind: RunErrorKind::Machine, message }
     }
 
     fn unknown_checker<'a>(name: &str, checkers: impl IntoIterator<Item = &'a str>) -> Self {
@@ -192,7 +209,7 @@ fn with_simulation<T>(
     options: &RunOptions,
     then: impl FnOnce(Simulation, RunContext<'_>) -> T,
 ) -> Result<T, RunError> {
-    system.check_machine().map_err(RunError::new)?;
+    system.check_machine().map_err(RunError::of_machine)?;
     let seed = options.seed.unwrap_or(scenario.seed);
     let (resolved, swarm) = nemesis::draw_swarm(scenario, seed);
     let scenario = &expand(&resolved, seed)?;
@@ -201,9 +218,9 @@ fn with_simulation<T>(
     if let Some(deployment) = &scenario.system.deployment {
         config = config.with_deployment(deployment.clone(), scenario.workload.groups().count());
     }
-    system.check_options(&config).map_err(RunError::new)?;
+    system.check_options(&config).map_err(RunError::of_machine)?;
     for command in scenario.administered_commands() {
-        system.check_command(&config, command).map_err(RunError::new)?;
+        system.check_command(&config, command).map_err(RunError::of_machine)?;
     }
     let first_disks = scenario.system.deployment.as_ref().map(programs::first_disks);
     let first_disks = first_disks.transpose().map_err(RunError::new)?.unwrap_or_default();
@@ -237,6 +254,7 @@ fn with_simulation<T>(
         scenario,
         seed,
         without,
+        stop_at: options.stop_at.clone(),
         required,
         staleness,
         settle,

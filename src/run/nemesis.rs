@@ -2,9 +2,9 @@
 
 mod size;
 
-use elara_scenario::{Scenario, name_hint};
 use elara_scenario::expectations::Checks;
 use elara_scenario::nemesis::{format_generator, swarm_kinds};
+use elara_scenario::{Scenario, name_hint};
 use elara_simulation::world::nemesis::swarm::{Swarm, SwarmScope, swarm};
 use elara_simulation::world::nemesis::{self, HealScope, Nemesis, swizzle};
 

@@ -33,6 +33,7 @@ pub(super) struct RunContext<'a> {
     pub scenario: &'a Scenario,
     pub seed: u64,
     pub without: Vec<String>,
+    pub stop_at: Option<String>,
     /// The run is ok only if each of these checkers had something to check.
     pub required: Vec<String>,
     /// The maximal staleness of a bounded read.
@@ -85,14 +86,6 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
     let marks = scenario.system.description.reachable_marks();
     let marks = marks.chain(outcome.declared_marks.iter().copied());
     let never_reached = marks.filter(|mark| !outcome.coverage.contains_key(mark));
-    let symptoms = outcome.symptoms.iter();
-    let symptoms = symptoms.map(|(node, symptoms)| NodeSymptoms {
-        node: match &scenario.system.deployment {
-            Some(deployment) => deployment.host_name(*node),
-            None => scenario.cluster.name(*node).to_owned(),
-        },
-        symptoms: symptoms.clone(),
-    });
     RunReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),
         scenario: scenario.name.clone(),
@@ -104,6 +97,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         violations,
         unknown_because,
         stopped,
+        difference: None,
         held: outcome.ok.iter().map(|checker| (*checker).to_owned()).collect(),
         nothing_to_check: nothing_to_check.collect(),
         digest: format!("{:016x}", outcome.digest),
@@ -127,7 +121,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
             max: nanos(outcome.latencies.max()),
         },
         figures: outcome.figures.iter().map(|it| (it.name.to_owned(), it.value)).collect(),
-        symptoms: symptoms.collect(),
+        symptoms: symptoms(scenario, &outcome),
         coverage: coverage.collect(),
         never_reached: never_reached.map(str::to_owned).collect(),
         replay: String::new(),
@@ -138,6 +132,17 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
             history: outcome.history,
         },
     }
+}
+
+fn symptoms(scenario: &Scenario, outcome: &Outcome) -> Vec<NodeSymptoms> {
+    let named = outcome.symptoms.iter().map(|(node, symptoms)| NodeSymptoms {
+        node: match &scenario.system.deployment {
+            Some(deployment) => deployment.host_name(*node),
+            None => scenario.cluster.name(*node).to_owned(),
+        },
+        symptoms: symptoms.clone(),
+    });
+    named.collect()
 }
 
 /// Turns the violations that only say "too late" into unknown verdicts: those of liveness, and the internal work that checkers
@@ -339,6 +344,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         answer_within: scenario.service_level.map(|level| level.within),
         disk_capacity: scenario.disk.capacity,
         views: off.flat_map(|pattern| pattern.views).copied().collect(),
+        stop_at: context.stop_at.clone(),
         expect: scenario.expect.clone(),
         cluster: scenario.cluster.clone(),
         has_servers: scenario.system.deployment.is_some(),

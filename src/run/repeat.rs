@@ -1,46 +1,192 @@
-//! Finds the first difference between runs that should be identical.
+//! Repeats a run, and compares the repetition with the first run.
+//!
+//! A search keeps no trace, so a run is repeated for its explanation, its page, its system calls
+//! and its shrinking. Nodes that are not deterministic may behave differently then. So each such
+//! repetition goes through [`Repeater::repeat`], which keeps two promises: a violation that any of
+//! the runs has found stays in the report, and a difference is recorded there.
+
+use std::mem::take;
 
 use elara_base::trace::{Event, Fact};
+use elara_scenario::Scenario;
 use elara_scenario::expectations::RecordedFailure;
 
+use crate::options::RunOptions;
 use crate::programs::{explain_divergence, with_call_notes};
-use crate::report::{RunRecording, RunReport};
+use crate::report::{RunReport, RunVerdict, ViolationReport};
+use crate::systems::System;
+use crate::{RunError, run_valid};
 
 /// The number of runs to compare: some causes, such as races, show only in some runs.
 const RUNS: usize = 4;
 
-/// Repeats a run and describes the first event that differs. Returns `None` if all runs are identical and have the
-/// given digests. `run` must keep the trace.
-///
-/// # Errors
-/// The first error of `run`.
-pub fn difference<E>(
-    digests: &[&str],
-    mut run: impl FnMut() -> Result<RunReport, E>,
-) -> Result<Option<String>, E> {
-    let mut run = || with_call_notes(&mut run);
-    let first = run()?;
-    let describe = |event: Option<&Event>, recording: &RunRecording| {
-        let Some(event) = event else { return "the end of the run".into() };
-        let content = recording.texts.get(&event.number).map(|text| format!(": {text}"));
-        first.with_names(&event.to_string()) + &content.unwrap_or_default()
-    };
-    for _ in 1..RUNS {
-        let repeated = run()?;
-        let traces = [&first.recording.trace[..], &repeated.recording.trace];
-        if let Some((one, other)) = first_difference(traces) {
-            let both = one.zip(other).map(|(one, other)| [(traces[0], one), (traces[1], other)]);
-            let explanation = both.and_then(explain_divergence).unwrap_or_default();
-            let explanation = first.with_names(&explanation);
-            let (one, other) =
-                (describe(one, &first.recording), describe(other, &repeated.recording));
-            return Ok(Some(format!(
-                "the first event that differs is\n  {one}\n  {other}{explanation}"
-            )));
-        }
+/// Repeats runs of one scenario.
+#[derive(Clone, Copy)]
+pub struct Repeater<'a> {
+    /// The system of the first run.
+    pub system: &'a dyn System,
+    /// The scenario of the first run.
+    pub scenario: &'a Scenario,
+    /// Called during each run; returns whether to stop.
+    pub stop: &'a dyn Fn() -> bool,
+}
+
+/// The result of repeating a run.
+#[derive(Debug)]
+pub enum Repetition {
+    /// It is the same run again.
+    Same(RunReport),
+    /// It was interrupted or its trace was full, so the runs cannot be compared.
+    CutShort(RunReport),
+    /// The runs differ. [`RunReport::difference`] of the first one says how.
+    Different,
+}
+
+impl<'a> Repeater<'a> {
+    /// A repeater that nothing interrupts.
+    #[must_use]
+    pub fn new(system: &'a dyn System, scenario: &'a Scenario) -> Self {
+        Self { system, scenario, stop: &|| false }
     }
-    let differs = digests.iter().any(|digest| *digest != first.digest);
-    Ok(differs.then(|| format!("the difference is intermittent: {RUNS} more runs were identical")))
+
+    /// Repeats `run` with its seed and its ablations. `options` choose what the repetition keeps.
+    /// If the two differ, `run` gets its [`difference`](RunReport::difference); and if only a
+    /// repetition has a violation, that repetition takes the place of `run`.
+    ///
+    /// # Errors
+    /// If this machine can no longer run the nodes.
+    pub fn repeat(self, run: &mut RunReport, options: &RunOptions) -> Result<Repetition, RunError> {
+        let mut second = self.run_again(run, options)?;
+        if second.is_partial() {
+            return Ok(Repetition::CutShort(second));
+        }
+        if !is_same_run(run, &second) {
+            keep_violation(run, second);
+            self.record_difference(run)?;
+            return Ok(Repetition::Different);
+        }
+        if run.is_partial() {
+            second.stopped.clone_from(&run.stopped);
+            second.unknown_because.clone_from(&run.unknown_because);
+        }
+        let (replay, difference) = (run.replay.clone(), run.difference.clone());
+        Ok(Repetition::Same(RunReport { wall_ns: run.wall_ns, replay, difference, ..second }))
+    }
+
+    /// Records in `run` that a repetition has differed from it, with the first event that differs
+    /// in some more runs.
+    fn record_difference(self, run: &mut RunReport) -> Result<(), RunError> {
+        if run.difference.is_none() {
+            let found = self.find_difference(run)?;
+            let rare =
+                || format!("the difference is intermittent: {RUNS} more runs were identical");
+            run.difference = Some(found.unwrap_or_else(rare));
+        }
+        Ok(())
+    }
+
+    /// Explains why a replay is not the run that its scenario records; `None` if it is.
+    ///
+    /// # Errors
+    /// As [`repeat`](Self::repeat).
+    pub fn replay_mismatch(
+        self,
+        replay: &mut RunReport,
+        recorded: &RecordedFailure,
+    ) -> Result<Option<String>, RunError> {
+        if replay.digest == recorded.digest || replay.is_partial() {
+            return Ok(None);
+        }
+        for _ in 0..RUNS {
+            let repetition = self.repeat(replay, &RunOptions::default())?;
+            if replay.difference.is_some() {
+                return Ok(Some("the nodes are not deterministic".to_owned()));
+            }
+            if let Repetition::CutShort(_) = repetition {
+                return Ok(Some("the search for the reason was interrupted".to_owned()));
+            }
+        }
+        let (then, now) = (&recorded.elara, &replay.elara);
+        let versions =
+            if then == now { String::new() } else { format!(" (elara {then} then, {now} now)") };
+        Ok(Some(format!(
+            "the run is the same each time, so the program or the scenario file has changed since the recording{versions}"
+        )))
+    }
+
+    fn run_again(self, run: &RunReport, options: &RunOptions) -> Result<RunReport, RunError> {
+        // A run that was interrupted must end at the same event again.
+        let events_max = run.is_partial().then_some(run.events).or(options.events_max);
+        let (seed, without) = (Some(run.seed), run.without.clone());
+        let options = RunOptions { seed, without, events_max, ..options.clone() };
+        run_valid(self.system, self.scenario, &options, self.stop)
+    }
+
+    /// Compares some runs with traces. `None` if they are identical.
+    fn find_difference(self, run: &mut RunReport) -> Result<Option<String>, RunError> {
+        let traced = RunOptions { keep_trace: true, ..RunOptions::default() };
+        let first = with_call_notes(|| self.run_again(run, &traced))?;
+        let mut difference = None;
+        for _ in 1..RUNS {
+            let other = with_call_notes(|| self.run_again(run, &traced))?;
+            difference = describe_difference([&first, &other]);
+            keep_violation(run, other);
+            if difference.is_some() {
+                break;
+            }
+        }
+        keep_violation(run, first);
+        Ok(difference)
+    }
+}
+
+/// Violations are compared too, because a panic or the memory of a node is not in the digest.
+fn is_same_run(one: &RunReport, other: &RunReport) -> bool {
+    let stops = (&one.overview.stop_at, &other.overview.stop_at);
+    // One run has ended at the violation of a checker, so they have only that in common.
+    if let (Some(checker), None) | (None, Some(checker)) = stops {
+        let is_whole = one.stopped.is_none() && other.stopped.is_none();
+        let found = |run: &RunReport| {
+            let found = run.conclusive_violations().find(|found| found.checker == *checker)?;
+            Some(is_whole.then_some(found.at_ns))
+        };
+        return found(one) == found(other);
+    }
+    let key = |found: &ViolationReport| (found.checker.clone(), found.at_ns);
+    one.digest == other.digest
+        && one.violations.iter().map(key).eq(other.violations.iter().map(key))
+}
+
+/// Replaces `run` by its repetition, if only that one has a violation.
+fn keep_violation(run: &mut RunReport, repetition: RunReport) {
+    if run.verdict != RunVerdict::Violation && repetition.verdict == RunVerdict::Violation {
+        let (replay, difference) = (take(&mut run.replay), run.difference.take());
+        *run = RunReport { wall_ns: run.wall_ns, replay, difference, ..repetition };
+    }
+}
+
+/// The first event in which two runs with traces differ; `None` if they are identical.
+fn describe_difference(runs: [&RunReport; 2]) -> Option<String> {
+    let traces = runs.map(|run| &run.recording.trace[..]);
+    let difference = first_difference(traces);
+    let partial = runs.iter().find_map(|run| run.stopped.as_ref().filter(|_| run.is_partial()));
+    if let Some(stop) = partial.filter(|_| !matches!(difference, Some((Some(_), Some(_))))) {
+        return Some(format!("the first event that differs was not found, because {stop}"));
+    }
+    let Some((one, other)) = difference else {
+        let only_verdicts = "the runs have the same events, but not the same violations";
+        return (!is_same_run(runs[0], runs[1])).then(|| only_verdicts.to_owned());
+    };
+
+    let describe = |event: Option<&Event>, run: &RunReport| {
+        let Some(event) = event else { return "the end of the run".into() };
+        let content = run.recording.texts.get(&event.number).map(|text| format!(": {text}"));
+        run.with_names(&event.to_string()) + &content.unwrap_or_default()
+    };
+    let both = one.zip(other).map(|(one, other)| [(traces[0], one), (traces[1], other)]);
+    let calls = runs[0].with_names(&both.and_then(explain_divergence).unwrap_or_default());
+    let (one, other) = (describe(one, runs[0]), describe(other, runs[1]));
+    Some(format!("the first event that differs is\n  {one}\n  {other}{calls}"))
 }
 
 /// The first fact that differs, from each run. Notes do not count: they are not part of the digest.
@@ -55,25 +201,4 @@ fn first_difference([one, other]: [&[Event]; 2]) -> Option<(Option<&Event>, Opti
             different => return Some(different),
         }
     }
-}
-
-/// Explains why a replay differs from the recorded run: the nodes are not deterministic, or the program or the file has changed.
-/// `run` repeats the replay and must keep its trace.
-///
-/// # Errors
-/// The first error of `run`.
-pub fn explain_replay_mismatch<E>(
-    replay: &RunReport,
-    recorded: &RecordedFailure,
-    run: impl FnMut() -> Result<RunReport, E>,
-) -> Result<String, E> {
-    if let Some(difference) = difference(&[&replay.digest], run)? {
-        return Ok(format!("the nodes are not deterministic; {difference}"));
-    }
-    let (then, now) = (&recorded.elara, &replay.elara);
-    let versions =
-        if then == now { String::new() } else { format!(" (elara {then} then, {now} now)") };
-    Ok(format!(
-        "the run is the same each time, so the program or the scenario file has changed since the recording{versions}"
-    ))
 }

@@ -67,6 +67,9 @@ pub struct RunReport {
     /// Why the run was stopped before its end, if it was. Then it is unknown, unless it has a violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped: Option<EarlyStop>,
+    /// How a repetition of this run has differed from it. Then the nodes are not deterministic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub difference: Option<String>,
     /// The checkers that had something to check and found nothing wrong.
     pub held: Vec<String>,
     /// The checkers that had nothing to check, with the reason.
@@ -201,6 +204,8 @@ pub struct Overview {
     pub about: String,
     /// The verdict that the scenario expects.
     pub expect: Expectation,
+    /// The checker at whose first violation the run had to end, if there is one.
+    pub stop_at: Option<String>,
     /// The nodes and the regions.
     pub cluster: Cluster,
     /// Whether the nodes are real servers. Their clients are programs, and their claims come from their logs.
@@ -299,6 +304,21 @@ impl RunReport {
     #[must_use]
     pub fn was_stopped_by(&self, cause: StopCause) -> bool {
         self.stopped.as_ref().is_some_and(|stop| stop.cause == cause)
+    }
+
+    /// Whether the run has ended earlier than it would without a trace and without Ctrl-C.
+    #[must_use]
+    pub fn is_partial(&self) -> bool {
+        self.was_stopped_by(StopCause::Interrupted) || self.was_stopped_by(StopCause::Trace)
+    }
+
+    /// The sentence about its [`difference`](Self::difference), if it has one.
+    #[must_use]
+    pub fn difference_notice(&self) -> Option<String> {
+        let (seed, difference) = (self.seed, self.difference.as_ref()?);
+        Some(format!(
+            "2 runs differ with seed {seed}, so the nodes are not deterministic; {difference}"
+        ))
     }
 
     /// The beginning of the audit; `Instant::MAX` if the run did not reach it.

@@ -3,10 +3,11 @@
 use std::fmt;
 
 use elara_run::RunError;
-use elara_run::report::RunVerdict;
+use elara_run::report::{RunReport, RunVerdict};
 
 /// Why a run cannot be shrunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum ShrinkError {
     /// The scenario cannot be run.
     Run(RunError),
@@ -30,6 +31,10 @@ pub enum ShrinkError {
     },
     /// The other program cannot run the scenario, or a candidate.
     OtherProgram(String),
+    /// A run has failed, and its repetition has differed. This is the failing run.
+    NotDeterministic(Box<RunReport>),
+    /// The trace of the shrunk run is too long for an explanation; with the fix.
+    TraceFull(String),
     /// Stopped before the failure was reproduced.
     Stopped,
 }
@@ -54,7 +59,10 @@ impl fmt::Display for ShrinkError {
                 "{checker} finds a violation with seed {seed} in the other program too, so the cause is not what differs \
                  between the two; leave `--against` out, or try another seed"
             ),
-            Self::OtherProgram(message) => f.write_str(message),
+            Self::NotDeterministic(run) => {
+                write!(f, "{}\n{run}", run.difference_notice().unwrap_or_default())
+            }
+            Self::OtherProgram(message) | Self::TraceFull(message) => f.write_str(message),
             Self::Stopped => {
                 f.write_str("stopped before the failure was reproduced; allow more time")
             }
@@ -66,3 +74,9 @@ impl fmt::Display for ShrinkError {
 }
 
 impl std::error::Error for ShrinkError {}
+
+impl From<RunError> for ShrinkError {
+    fn from(error: RunError) -> Self {
+        Self::Run(error)
+    }
+}

@@ -2,8 +2,8 @@
 
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, StopCause};
+use elara_run::run_valid;
 use elara_run::systems::System;
-use elara_run::{RunError, run_valid};
 use elara_scenario::Scenario;
 use elara_story::Story;
 
@@ -29,9 +29,17 @@ pub fn explain(
     checker: &str,
 ) -> Result<ExplainedRun, ShrinkError> {
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let report = run_valid(system, scenario, &options, &|| false).map_err(ShrinkError::Run)?;
+    explain_run(scenario, run_valid(system, scenario, &options, &|| false)?, checker)
+}
+
+/// As [`explain`], for a run that has its trace.
+pub(super) fn explain_run(
+    scenario: &Scenario,
+    report: RunReport,
+    checker: &str,
+) -> Result<ExplainedRun, ShrinkError> {
     if let Some(stop) = report.stopped.as_ref().filter(|stop| stop.cause == StopCause::Trace) {
-        return Err(ShrinkError::Run(RunError { message: stop.to_string() }));
+        return Err(ShrinkError::TraceFull(stop.to_string()));
     }
     let Some(found) = violation_by(&report, checker) else {
         return Err(ShrinkError::DoesNotFail {

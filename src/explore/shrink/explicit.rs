@@ -66,7 +66,7 @@ pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
         let invoked = shrinker.report().invoked();
         return invoked.filter_map(|(_, it)| ScriptedOperation::of(it, to(it.client.0))).collect();
     }
-    let report = shrinker.runner.run_with_trace(best);
+    let Some(report) = shrinker.runner.run_with_trace(&shrinker.best) else { return Vec::new() };
     script_from_trace(&report.recording.trace, client_count(best), report.audit())
 }
 

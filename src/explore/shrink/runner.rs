@@ -4,14 +4,16 @@
 //! order wins, and later ones are stopped and not counted.
 
 use std::ops::ControlFlow::{self, Break, Continue};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::SortedSet;
 use elara_run::options::RunOptions;
+use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, Severity, StopCause, ViolationReport};
-use elara_run::run_valid;
 use elara_run::systems::System;
+use elara_run::{RunErrorKind, run_valid};
 use elara_scenario::Scenario;
 use elara_story::is_still_read;
 
@@ -60,8 +62,8 @@ pub(super) struct CandidateRunner<'a> {
     /// Whether no client reads the lost write again in the original run. This must hold for candidates too, or the loss is not
     /// visible.
     stays_lost: bool,
-    /// The error of the other program, if it could not run a candidate that fails here.
-    other_program_error: Option<String>,
+    /// The error that ends the search, because its result would mean nothing.
+    error: OnceLock<ShrinkError>,
 }
 
 /// The digest of a candidate that did not fail, if it was run.
@@ -90,15 +92,25 @@ impl<'a> CandidateRunner<'a> {
             passing: SortedSet::new(),
             needs_ablations: false,
             stays_lost: false,
-            other_program_error: None,
+            error: OnceLock::new(),
         }
     }
 
     /// Runs the original scenario, whose failure all candidates must have. `None` if it has none, if the other program has it
-    /// too, or if the search must stop.
-    pub fn begin_with(&mut self, scenario: Scenario) -> Result<Option<FailingRun>, ShrinkError> {
+    /// too, or if the search must stop. `whole` is its run with all checkers.
+    pub fn begin_with(
+        &mut self,
+        scenario: Scenario,
+        whole: &mut RunReport,
+    ) -> Result<Option<FailingRun>, ShrinkError> {
         let stop = self.options.stop;
-        let Some(original) = self.run(scenario, stop) else { return Ok(None) };
+        let original = if violation_by(whole, &self.checker).is_some() {
+            let report = self.repeat(&scenario, whole, &self.run_options());
+            report.map(|report| FailingRun { scenario, report })
+        } else {
+            self.run(scenario, stop)
+        };
+        let Some(original) = original else { return self.check_errors().map(|()| None) };
         let scenario = &original.scenario;
         self.stays_lost = !original.is_still_read(&self.checker);
         self.original = violation_by(&original.report, &self.checker).cloned();
@@ -106,7 +118,7 @@ impl<'a> CandidateRunner<'a> {
             !scenario.without.is_empty() && self.run(without_ablations(scenario), stop).is_none();
         let fails_there = self.fails_in_other_program(scenario);
         if self.must_stop() {
-            return Ok(None);
+            return self.check_errors().map(|()| None);
         }
         self.runs += 1;
         Ok((!fails_there.map_err(ShrinkError::OtherProgram)?).then_some(original))
@@ -125,18 +137,19 @@ impl<'a> CandidateRunner<'a> {
         self.events_max = Some((events * EVENTS_GROWTH_MAX).max(EVENTS_LIMIT_MIN));
     }
 
-    /// Whether the search must end, because its budget is spent or another program failed.
+    /// Whether the search must end, because its budget is spent or there was an error.
     pub fn must_stop(&self) -> bool {
-        self.other_program_error.is_some()
-            || self.runs >= self.options.runs_max
-            || (self.options.stop)()
+        self.error.get().is_some() || self.runs >= self.options.runs_max || (self.options.stop)()
     }
 
-    /// Fails if the other program could not run a candidate, because the result would mean nothing.
-    pub fn check_other_program(&self) -> Result<(), ShrinkError> {
-        self.other_program_error
-            .clone()
-            .map_or(Ok(()), |message| Err(ShrinkError::OtherProgram(message)))
+    /// Returns the error that has ended the search, if one has.
+    pub fn check_errors(&self) -> Result<(), ShrinkError> {
+        self.error.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Ends the search. Only the first error counts.
+    fn fail(&self, error: ShrinkError) {
+        self.error.get_or_init(|| error);
     }
 
     /// The first failing candidate of `count`, with its index.
@@ -176,7 +189,7 @@ impl<'a> CandidateRunner<'a> {
                 Some((index, *failing))
             }
             Break(SearchEnd::OtherProgramError(message)) => {
-                self.other_program_error = Some(message);
+                self.fail(ShrinkError::OtherProgram(message));
                 None
             }
             Break(SearchEnd::OutOfBudget) | Continue(()) => None,
@@ -222,26 +235,51 @@ impl<'a> CandidateRunner<'a> {
         self.options.against.map_or(Ok(false), |fails| fails(scenario, &self.checker))
     }
 
-    /// Repeats the run of a failing scenario up to the violation, with its trace.
-    pub fn run_with_trace(&self, scenario: &Scenario) -> RunReport {
-        let options = RunOptions {
-            keep_trace: true,
+    /// Repeats a failing run up to the violation, with its trace. `None` if that is impossible.
+    pub fn run_with_trace(&self, failing: &FailingRun) -> Option<RunReport> {
+        let options = RunOptions { keep_trace: true, ..self.run_options() };
+        self.repeat(&failing.scenario, &mut failing.report.clone(), &options)
+    }
+
+    /// The same run again. If it differs, the search ends.
+    fn repeat(
+        &self,
+        scenario: &Scenario,
+        run: &mut RunReport,
+        options: &RunOptions,
+    ) -> Option<RunReport> {
+        let repeater = Repeater { system: self.system, scenario, stop: self.options.stop };
+        match repeater.repeat(run, options) {
+            Ok(Repetition::Same(again)) => return Some(again),
+            Ok(Repetition::CutShort(_)) => {}
+            Ok(Repetition::Different) => {
+                self.fail(ShrinkError::NotDeterministic(Box::new(run.clone())));
+            }
+            Err(error) => self.fail(error.into()),
+        }
+        None
+    }
+
+    fn run_options(&self) -> RunOptions {
+        RunOptions {
+            keep_history: true,
             stop_at: Some(self.checker.clone()),
+            events_max: self.events_max,
             ..RunOptions::default()
-        };
-        run_valid(self.system, scenario, &options, self.options.stop).expect("it has run before")
+        }
     }
 
     /// Runs a scenario up to the violation. `None` if there is none, if it is another failure, or if a broken assumption
     /// explains it.
     fn run(&self, scenario: Scenario, stop: &dyn Fn() -> bool) -> Option<FailingRun> {
-        let options = RunOptions {
-            keep_history: true,
-            stop_at: Some(self.checker.clone()),
-            events_max: self.events_max,
-            ..RunOptions::default()
+        let report = match run_valid(self.system, &scenario, &self.run_options(), stop) {
+            Ok(report) => report,
+            Err(error) if error.kind == RunErrorKind::Machine => {
+                self.fail(error.into());
+                return None;
+            }
+            Err(_) => return None,
         };
-        let report = run_valid(self.system, &scenario, &options, stop).ok()?;
         if report.was_stopped_by(StopCause::Interrupted) {
             return None;
         }

@@ -7,11 +7,11 @@ use elara::primitives::time::Instant;
 use elara::run::report::RunVerdict;
 use elara::run::{expand, resolve_swarm};
 use elara::scenario::Scenario;
+use elara::scenario::fault::FAULTS;
 use elara::system::deployment::{Deployment, ServerKind};
 use elara::world::cluster::Cluster;
 use elara::world::fault::{Fault, MachineFault, ScheduledFault, Target};
 use elara::world::nemesis::{HealScope, Nemesis};
-use elara::scenario::fault::FAULTS;
 
 use crate::common;
 
