@@ -3,6 +3,7 @@
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
+use crate::invariant::{Inspection, Invariant};
 use crate::registry::{self, Build, CheckerBuilder, CheckerEntry};
 use crate::run_state::RunState;
 use crate::{Checker, CheckerOptions, Figure, Verdict, Violation};
@@ -14,6 +15,14 @@ pub(super) trait BuiltInChecker {
     /// # Errors
     /// The violation that this event proves. The checker gets no further events.
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation>;
+
+    /// Looks into the nodes. It is called only for invariants.
+    ///
+    /// # Errors
+    /// As [`observe`](Self::observe).
+    fn inspect(&mut self, _inspection: Inspection<'_>, _run: &RunState) -> Result<(), Violation> {
+        Ok(())
+    }
 
     /// Returns the verdict on the run, which ended at `end`. Not called if `observe` has reported a violation.
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict;
@@ -100,6 +109,8 @@ pub struct Checkers {
     active: Vec<ActiveChecker>,
     /// For each class of events, the indices of the checkers that observe it.
     by_class: [Vec<usize>; Interest::CLASSES],
+    /// The indices of the checkers that look into the nodes.
+    invariants: Vec<usize>,
     /// All classes that some checker observes.
     pub interest: Interest,
 }
@@ -115,7 +126,13 @@ impl Checkers {
     #[must_use]
     pub fn new(options: CheckerOptions) -> Self {
         let (by_class, interest) = (Default::default(), Interest::NONE);
-        Self { run: RunState::new(options), active: Vec::new(), by_class, interest }
+        Self {
+            run: RunState::new(options),
+            active: Vec::new(),
+            by_class,
+            invariants: Vec::new(),
+            interest,
+        }
     }
 
     /// Adds the built-in checker of this name, if there is one.
@@ -138,6 +155,36 @@ impl Checkers {
     pub fn with_custom(mut self, checker: Box<dyn Checker>) -> Self {
         self.add(checker.name(), checker.interest(), Box::new(checker), None);
         self
+    }
+
+    /// Adds an invariant over the memory of the nodes.
+    #[must_use]
+    pub fn with_invariant(mut self, invariant: &Invariant) -> Self {
+        self.invariants.push(self.active.len());
+        self.add(invariant.name, Interest::FAULTS, Box::new(invariant.checker()), None);
+        self
+    }
+
+    /// Whether any checker looks into the nodes.
+    #[must_use]
+    #[inline]
+    pub const fn has_invariants(&self) -> bool {
+        !self.invariants.is_empty()
+    }
+
+    /// Shows the nodes to the invariants. Returns the new violations.
+    pub fn inspect(&mut self, inspection: Inspection<'_>) -> Vec<(&'static str, Violation)> {
+        let mut violations = Vec::new();
+        for &index in &self.invariants {
+            let checker = &mut self.active[index];
+            if !checker.is_violated
+                && let Err(violation) = checker.instances[0].inspect(inspection, &self.run)
+            {
+                checker.is_violated = true;
+                violations.push((checker.name, violation));
+            }
+        }
+        violations
     }
 
     fn add(

@@ -118,6 +118,8 @@ pub enum Observation {
     Fact(Fact),
     /// The node waits for this, as it describes it at the end of the run.
     Waits(String),
+    /// The invariant of this name is false after the node has handled the event.
+    Breaks(&'static str),
     /// The checker's own words about a state or about several events: a clause such as `has a log that ends at index 3` if there
     /// is an actor, otherwise a sentence.
     Remark(String),
@@ -151,6 +153,11 @@ impl Evidence {
         Self { observation: Observation::Fact(fact), ..Self::new(moment, node, "") }
     }
 
+    /// An invariant is false after a node has handled the event of this moment.
+    pub(crate) fn breaks(moment: Moment, node: NodeId, invariant: &'static str) -> Self {
+        Self { observation: Observation::Breaks(invariant), ..Self::new(moment, node, "") }
+    }
+
     /// A remark about a node or client at the moment of an event.
     #[must_use]
     pub fn new(moment: Moment, actor: impl Into<Actor>, text: impl fmt::Display) -> Self {
@@ -176,6 +183,7 @@ impl Evidence {
         match &self.observation {
             Observation::Fact(fact) => words.predicate(fact).clause,
             Observation::Waits(what) => format!("waits for {}", words.resolve(what)),
+            Observation::Breaks(name) => format!("makes `{name}` false"),
             Observation::Remark(text) => words.resolve(text),
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! A checker observes the trace, event by event, while the run goes on, and returns its verdict at the end. It never sees a
 //! node's memory, and does not know which system runs. A checker that had nothing to check returns *vacuous*, not *ok*.
+//! Only the [invariants](invariant) that users write for their own nodes look into them.
 //!
 //! The run is *unknown* if all checkers are vacuous, or if a required one is: one that the system's description lists under
 //! `promises`, one that the scenario asks for, or a custom one.
@@ -11,6 +12,7 @@ pub mod delivery;
 mod evidence;
 mod hash_index;
 pub mod histories;
+pub mod invariant;
 pub mod log;
 pub mod membership;
 pub mod models;

@@ -7,8 +7,9 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::{Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds};
 use elara_checkers::histories::progress;
+use elara_checkers::invariant::{Invariant, InvariantKind};
 use elara_checkers::registry::{self, AppliesTo, CheckerEntry, PropertyKind};
-use elara_checkers::{Bounds, Checker, CheckerOptions, Checkers, PartitionedMinority, ScenarioKey};
+use elara_checkers::{Bounds, CheckerOptions, Checkers, PartitionedMinority, ScenarioKey};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_simulation::PANIC;
@@ -19,6 +20,7 @@ use elara_simulation::world::fault::{Fault, MachineFault, Target};
 use elara_simulation::world::nemesis::HealScope;
 
 use crate::RunError;
+use crate::systems::System;
 use crate::warnings::why_times_cannot_work;
 
 const ELECTION_SAFETY: &str = "election-safety";
@@ -39,19 +41,34 @@ impl RunCheckers {
     pub(super) fn select(
         scenario: &Scenario,
         config: &SystemConfig,
-        mut custom: Vec<Box<dyn Checker>>,
+        system: &dyn System,
     ) -> Result<Self, RunError> {
+        let mut custom = system.checkers(config);
+        let mut invariants: Vec<&Invariant> = system.invariants().iter().collect();
         let excluded: &[String] = match &scenario.checks {
             Checks::AllBut(names) => names,
             _ => &[],
         };
-        let custom_names: Vec<&str> = custom.iter().map(|checker| checker.name()).collect();
+        let mut custom_names: Vec<&str> = custom.iter().map(|checker| checker.name()).collect();
+        for &Invariant { name, .. } in &invariants {
+            // Reports and the shrinker know a checker only by its name.
+            if custom_names.contains(name) || registry::entry(name).is_some() {
+                return Err(RunError::new(format!(
+                    "another checker is called `{name}` already; give the invariant another name"
+                )));
+            }
+            custom_names.push(name);
+        }
         let known = || registry::names().into_iter().chain(custom_names.iter().copied());
         if let Some(name) = excluded.iter().find(|name| known().all(|known| known != **name)) {
             return Err(RunError::unknown_checker(name, known()));
         }
         let is_included = |name: &str| excluded.iter().all(|excluded| excluded != name);
         custom.retain(|checker| is_included(checker.name()));
+        invariants.retain(|it| {
+            is_included(it.name)
+                && (it.kind != InvariantKind::Eventually || checks_liveness(scenario))
+        });
         let options = options(scenario, config);
         let system = scenario.system.description;
         let (mut names, mut required) = match &scenario.checks {
@@ -78,6 +95,8 @@ impl RunCheckers {
             required.retain(|name| *name != progress::NAME);
         }
         required.extend(custom.iter().filter(|it| it.is_required()).map(|checker| checker.name()));
+        let of_each_run = invariants.iter().filter(|it| it.kind != InvariantKind::Sometimes);
+        required.extend(of_each_run.map(|invariant| invariant.name));
         if let Some(name) =
             enabled_by_key(|key| !key.is_given(&options)).find(|name| names.contains(name))
         {
@@ -92,6 +111,7 @@ impl RunCheckers {
         let (staleness, settle) = (options.staleness_bound, options.bounds.settle);
         let checkers = custom.into_iter().fold(Checkers::new(options), Checkers::with_custom);
         let checkers = names.into_iter().fold(checkers, Checkers::with);
+        let checkers = invariants.into_iter().fold(checkers, Checkers::with_invariant);
         let required = required.into_iter().map(str::to_owned).collect();
         let selected = Self { checkers, required, staleness, settle };
         if let Some(name) = selected.required.iter().find(|name| !selected.has(name)) {
@@ -107,11 +127,13 @@ impl RunCheckers {
 }
 
 /// Liveness is checked only if the faults stay within the system's assumptions, and not with `"checks": "safety"`.
+fn checks_liveness(scenario: &Scenario) -> bool {
+    scenario.budget == Budget::Assumptions && scenario.checks != Checks::Safety
+}
+
 fn can_be_checked(scenario: &Scenario, name: &str) -> bool {
     let is_liveness = registry::entry(name).is_some_and(|it| it.kind == PropertyKind::Liveness);
-    let checks_liveness =
-        scenario.budget == Budget::Assumptions && scenario.checks != Checks::Safety;
-    checks_liveness || !is_liveness
+    checks_liveness(scenario) || !is_liveness
 }
 
 /// The checkers enabled by a scenario key, for keys that pass `wanted`.

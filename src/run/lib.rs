@@ -224,7 +224,7 @@ fn with_simulation<T>(
     }
     let first_disks = scenario.system.deployment.as_ref().map(programs::first_disks);
     let first_disks = first_disks.transpose().map_err(RunError::new)?.unwrap_or_default();
-    let checkers = RunCheckers::select(scenario, &config, system.checkers(&config))?;
+    let checkers = RunCheckers::select(scenario, &config, system)?;
     if let Some(name) = options.stop_at.as_ref().filter(|name| !checkers.has(name)) {
         let message =
             format!("the run cannot stop at a violation of {name}: this checker does not run");
@@ -254,6 +254,7 @@ fn with_simulation<T>(
         scenario,
         seed,
         without,
+        invariants: system.invariants(),
         stop_at: options.stop_at.clone(),
         required,
         staleness,

@@ -10,6 +10,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_base::words::format_duration;
 use elara_checkers::histories::progress;
+use elara_checkers::invariant::{Invariant, InvariantKind};
 use elara_checkers::registry::PropertyKind;
 use elara_checkers::{Evidence, Observation, Severity, Violation, registry};
 use elara_scenario::Scenario;
@@ -33,6 +34,7 @@ pub(super) struct RunContext<'a> {
     pub scenario: &'a Scenario,
     pub seed: u64,
     pub without: Vec<String>,
+    pub invariants: &'a [Invariant],
     pub stop_at: Option<String>,
     /// The run is ok only if each of these checkers had something to check.
     pub required: Vec<String>,
@@ -50,7 +52,7 @@ pub(super) struct RunContext<'a> {
 pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport {
     let scenario = context.scenario;
     if let Some(warning) = &context.cannot_work {
-        withdraw_missed_deadlines(&mut outcome, warning);
+        withdraw_missed_deadlines(&mut outcome, context.invariants, warning);
     }
     let overview = overview(&context, &mut outcome);
     let broken = broken_by(&context.assumptions, &overview.faults, &outcome.silent_losses);
@@ -147,14 +149,14 @@ fn symptoms(scenario: &Scenario, outcome: &Outcome) -> Vec<NodeSymptoms> {
 
 /// Turns the violations that only say "too late" into unknown verdicts: those of liveness, and the internal work that checkers
 /// find unfinished at the end. Wrong answers, lost writes and rules that broke during the run stay violations.
-fn withdraw_missed_deadlines(outcome: &mut Outcome, warning: &Warning) {
+fn withdraw_missed_deadlines(outcome: &mut Outcome, invariants: &[Invariant], warning: &Warning) {
     for (position, (checker, violation)) in take(&mut outcome.violations).into_iter().enumerate() {
         let is_late = registry::entry(checker).is_some_and(|entry| {
             let is_unfinished =
                 position >= outcome.found_under_way && entry.severity == Severity::InternalRule;
             entry.kind == PropertyKind::Liveness || is_unfinished
         });
-        if is_late {
+        if is_late || is_invariant(invariants, checker, InvariantKind::Eventually) {
             let Warning { paths, message } = warning;
             let reason = format!(
                 "{}, but these times cannot work ({}: {message})",
@@ -165,6 +167,10 @@ fn withdraw_missed_deadlines(outcome: &mut Outcome, warning: &Warning) {
             outcome.violations.push((checker, violation));
         }
     }
+}
+
+fn is_invariant(invariants: &[Invariant], checker: &str, kind: InvariantKind) -> bool {
+    invariants.iter().any(|invariant| (invariant.name, invariant.kind) == (checker, kind))
 }
 
 fn count_by_name(names: impl Iterator<Item = &'static str>) -> SortedMap<String, u64> {
@@ -325,7 +331,12 @@ fn unknown_reasons(
             "{unread} final reads did not end ok ({reasons}), so the final state is not known"
         ));
     }
-    if outcome.ok.is_empty() && outcome.violations.is_empty() && unknown_reasons.is_empty() {
+    let is_coverage =
+        |name: &&str| is_invariant(context.invariants, name, InvariantKind::Sometimes);
+    if outcome.ok.iter().all(is_coverage)
+        && outcome.violations.is_empty()
+        && unknown_reasons.is_empty()
+    {
         unknown_reasons.push("no checker had anything to check".to_owned());
     }
     unknown_reasons

@@ -10,6 +10,7 @@ use elara_base::node::host::{Host, Nodes};
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, SystemConfig};
 use elara_checkers::Checker;
+use elara_checkers::invariant::{Invariant, InvariantKind, InvariantResult, NodeStates};
 use elara_scenario::book::SYSTEMS;
 use elara_scenario::systems::SystemChoice;
 
@@ -28,10 +29,16 @@ pub trait System: Sync {
         Vec::new()
     }
 
-    /// The names of the system's own checkers.
+    /// The system's invariants over the memory of its nodes.
+    fn invariants(&self) -> &[Invariant] {
+        &[]
+    }
+
+    /// The names of the system's own checkers and invariants.
     fn checker_names(&self) -> Vec<&'static str> {
         let checkers = self.checkers(&SystemConfig::default_of(self.description()));
-        checkers.iter().map(|checker| checker.name()).collect()
+        let invariants = self.invariants().iter().map(|invariant| invariant.name);
+        checkers.iter().map(|checker| checker.name()).chain(invariants).collect()
     }
 
     /// Whether its nodes are real programs on elara's kernel. Their runs take far longer, and the kernel calls their disks.
@@ -108,6 +115,7 @@ pub struct OwnSystem<N> {
     description: &'static Description,
     factory: Arc<NodeFactory<N>>,
     checkers: Vec<Box<CheckerFactory>>,
+    invariants: Vec<Invariant>,
 }
 
 impl<N: Node> OwnSystem<N> {
@@ -123,7 +131,53 @@ impl<N: Node> OwnSystem<N> {
         description: &'static Description,
         factory: impl Fn(NodeId, &SystemConfig) -> N + Send + Sync + 'static,
     ) -> Self {
-        Self { description, factory: Arc::new(factory), checkers: Vec::new() }
+        Self {
+            description,
+            factory: Arc::new(factory),
+            checkers: Vec::new(),
+            invariants: Vec::new(),
+        }
+    }
+
+    /// Adds a safety invariant: `holds` must be true after every handler of every node.
+    ///
+    /// Each run gets its own clone of the closure, so it can remember earlier states in variables
+    /// that it has captured with `move`.
+    #[must_use]
+    pub fn always<R: InvariantResult>(
+        mut self,
+        name: &'static str,
+        holds: impl FnMut(&NodeStates<'_, N>) -> R + Clone + Send + Sync + 'static,
+    ) -> Self {
+        self.invariants.push(Invariant::new(name, InvariantKind::Always, holds));
+        self
+    }
+
+    /// Adds a liveness property: `holds` must become true when the faults are over. It sees the
+    /// nodes that the quiet phase has healed.
+    ///
+    /// It is violated if, at the end of the run, it has been false for longer than the system may
+    /// take to recover ([`Description::times`]). `"checks": "safety"` leaves it out.
+    #[must_use]
+    pub fn eventually<R: InvariantResult>(
+        mut self,
+        name: &'static str,
+        holds: impl FnMut(&NodeStates<'_, N>) -> R + Clone + Send + Sync + 'static,
+    ) -> Self {
+        self.invariants.push(Invariant::new(name, InvariantKind::Eventually, holds));
+        self
+    }
+
+    /// Adds a coverage point: `holds` must be true at some moment of some run. If it never is, a
+    /// test over many seeds fails, and a sweep names it.
+    #[must_use]
+    pub fn sometimes<R: InvariantResult>(
+        mut self,
+        name: &'static str,
+        holds: impl FnMut(&NodeStates<'_, N>) -> R + Clone + Send + Sync + 'static,
+    ) -> Self {
+        self.invariants.push(Invariant::new(name, InvariantKind::Sometimes, holds));
+        self
     }
 
     /// Adds a checker, built for each run. If it has nothing to check, the run is *unknown*.
@@ -149,5 +203,9 @@ impl<N: Node> System for OwnSystem<N> {
 
     fn checkers(&self, _: &SystemConfig) -> Vec<Box<dyn Checker>> {
         self.checkers.iter().map(|build| build()).collect()
+    }
+
+    fn invariants(&self) -> &[Invariant] {
+        &self.invariants
     }
 }

@@ -57,6 +57,9 @@ impl Simulation {
         machine.busy_until = self.effects.now;
         self.queue_timers(node);
         self.perform_effects(node, cause);
+        if self.observer.checkers.has_invariants() {
+            self.check_invariants(Some(node), cause);
+        }
     }
 
     /// Queues the events of the timers that were set or rescheduled.

@@ -363,6 +363,8 @@ impl Simulation {
                 self.cause = self.record(0, None, Fact::PhaseBegan("quiet"));
                 self.begin_quiet_phase();
                 self.clients.iter_mut().for_each(|slot| slot.client.begin_quiet_phase());
+                // Idle nodes may never run a handler again.
+                self.check_invariants(None, self.cause);
                 self.cause = 0;
             }
             SimulationPhase::Audit => {

@@ -168,6 +168,14 @@ impl SimulatedMachine {
         self.is_up && self.incarnation == incarnation
     }
 
+    /// Whether the process has run `on_start`, and has not decided to exit. A handler that gives
+    /// up, for example after a disk error, may leave its memory in any state.
+    pub fn has_valid_memory(&self) -> bool {
+        let awaits_start = self.mailbox.front().is_some_and(|it| matches!(it.input, Input::Start));
+        let will_exit = self.pending.iter().any(|it| matches!(it.effect, Effect::Stop(_)));
+        self.is_up && !awaits_start && !will_exit
+    }
+
     /// Whether this fault keeps the machine down, or waits for its process to end.
     pub fn is_held_by(&self, fault: FaultId) -> bool {
         self.stopped_by == Some(fault) || self.stopping.is_some_and(|it| it.fault == fault)

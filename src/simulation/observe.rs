@@ -8,7 +8,8 @@ use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
-use elara_base::trace::{Event, Fact, FactOrigin, Interest, Stop, Trace};
+use elara_base::trace::{Event, Fact, FactOrigin, Interest, Moment, Stop, Trace};
+use elara_checkers::invariant::Inspection;
 use elara_checkers::{Checkers, PANIC, Severity, Verdict, Violation};
 
 use crate::Simulation;
@@ -17,7 +18,7 @@ use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::{
     Cutoff, Downtime, LeaderSpan, OperationCounts, Outcome, RunPhase, TimelineStep,
 };
-use crate::panics::NodePanic;
+use crate::panics::{NodePanic, run_node_code};
 use crate::world::network::NetworkStatistics;
 
 const TIMELINE_STEPS: u64 = 72;
@@ -25,7 +26,7 @@ const TIMELINE_STEPS: u64 = 72;
 /// Everything that observes the run without influencing it.
 pub(super) struct Observer {
     pub trace: Trace,
-    checkers: Checkers,
+    pub checkers: Checkers,
     /// The classes of facts that the trace, the checkers or the summary need.
     interest: Interest,
     /// The same without those that only the tally needs.
@@ -328,6 +329,24 @@ impl Observer {
 }
 
 impl Simulation {
+    /// Shows the memory of the nodes to the invariants, after a node has handled `event`.
+    pub(super) fn check_invariants(&mut self, handled_by: Option<NodeId>, event: u64) {
+        let running = self.machines.iter().filter(|machine| machine.has_valid_memory());
+        let nodes: Vec<_> = running
+            .filter_map(|machine| Some((machine.id, self.host.memory(machine.id)?)))
+            .collect();
+        let moment = Moment { at: self.now, event };
+        let inspection = Inspection { moment, handled_by, nodes: &nodes };
+
+        // An invariant catches its own panics. As node code, it does not print them.
+        let observer = &mut self.observer;
+        let node = handled_by.unwrap_or(NodeId(0));
+        for (name, violation) in run_node_code(node, || observer.checkers.inspect(inspection)) {
+            observer.stopped |= observer.stop_at.as_deref() == Some(name);
+            observer.outcome.violations.push((name, violation));
+        }
+    }
+
     /// Records a fact. Returns the number of its trace event, which later facts name as their `cause`; 0 means no cause.
     #[inline]
     pub(super) fn record(&mut self, cause: u64, node: Option<NodeId>, fact: Fact) -> u64 {

@@ -49,6 +49,13 @@ pub(super) fn proof<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
         if let (Some(event), Observation::Fact(_)) = (event, &fact.observation) {
             return with_reason(inquiry, event);
         }
+        if let (Some(event), Observation::Breaks(name)) = (event, &fact.observation) {
+            return Draft::new(event, move |step| {
+                inquiry.retell(event, step);
+                let node = inquiry.words.node(node);
+                step.text += &format!("; when {node} has handled that, `{name}` is false");
+            });
+        }
         // The nodes say at the end of the run what they wait for.
         let at = fact.at.unwrap_or(Instant::from_nanos(inquiry.run.virtual_ns));
         let (subject, text) = (inquiry.words.node(node), fact.clause(inquiry.words));

@@ -4,6 +4,7 @@
 //! their messages, and refers to messages and timers by small keys. So the loop is compiled once for all systems. [`Nodes`] is
 //! the host for any type of [`Node`].
 
+use std::any::Any;
 use std::fmt;
 
 use slab::Slab;
@@ -73,6 +74,9 @@ pub trait Host {
     /// Runs one handler of a running process. Its messages go to [`Effects::messages`](crate::node::effects::Effects), one for
     /// each `Send`; its timers go to `timers`.
     fn handle(&mut self, input: Input, machine: Machine<'_>, timers: &mut Timers);
+
+    /// The memory of a running process, for invariants.
+    fn memory(&self, node: NodeId) -> Option<&dyn Any>;
 
     /// Describes the event that a running process waits for; empty if the node does not implement it.
     fn waits_for(&self, node: NodeId) -> String;
@@ -199,6 +203,10 @@ impl<N: Node> Host for Nodes<N> {
                 }
             }
         });
+    }
+
+    fn memory(&self, node: NodeId) -> Option<&dyn Any> {
+        Some(self.processes.get(node.index())?.node.as_ref()?)
     }
 
     fn waits_for(&self, node: NodeId) -> String {
