@@ -1,66 +1,229 @@
-//! elara: a deterministic simulator of distributed systems.
+//! Deterministic simulation testing of distributed systems.
 //!
-//! It runs a whole cluster (network, disks, clocks, power) in one thread. The same seed always gives the same run.
+//! elara runs a whole cluster (network, disks, clocks, power) in one thread, injects faults, and
+//! checks invariants. The same seed always gives the same run.
 //!
-//! # The data flow, which is also the reading order
+//! ```
+//! use elara::prelude::*;
 //!
-//! ```text
-//! scenario.json -> scenario -> run -> simulation (event queue + world + nodes + clients)
-//!                                          |
-//!                                    trace + history -> checkers -> verdict -> report
+//! /// Spreads the highest id that it knows.
+//! struct Gossip(NodeId);
 //!
-//! explore = many runs: sweep, shrink
+//! #[derive(Clone, Debug, Hash)]
+//! struct Highest(NodeId);
+//! impl Message for Highest {}
+//!
+//! impl Node for Gossip {
+//!     type Message = Highest;
+//!     type Timer = ();
+//!
+//!     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+//!         self.on_timer((), ctx);
+//!     }
+//!
+//!     fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+//!         ctx.broadcast(&Highest(self.0));
+//!         ctx.set_timer((), Duration::from_millis(500));
+//!     }
+//!
+//!     fn on_message(&mut self, _: NodeId, Highest(id): Highest, _: &mut Context<'_, Self>) {
+//!         self.0 = self.0.max(id);
+//!     }
+//! }
+//!
+//! let gossip = OwnSystem::new(Gossip)
+//!     .eventually("all-agree", |nodes| nodes.pairs().all(|(a, b)| a.0 == b.0));
+//! let scenario = elara::scenario::parse(&gossip, r#"{
+//!     "elara": 1, "name": "gossip", "system": { "kind": "own" }, "cluster": { "nodes": 3 },
+//!     "workload": { "clients": [] }, "nemesis": "swarm", "duration": "5s"
+//! }"#)?;
+//! elara::testing::expect_ok_on(&gossip, &scenario, 1..=20);
+//! # Ok::<(), elara::scenario::ScenarioError>(())
 //! ```
 //!
-//! - A [`scenario`] describes the cluster, the workload and the faults.
-//! - The [`primitives`] are time, the event queue and random numbers. The [`node`] interface and the [`world`] (network, disks,
-//!   clocks, faults) use them.
-//! - [`client`]s send operations, and write a [`history`]. Nodes report what they do as [`claim`]s, such as "leads generation 3".
-//!   The [`trace`] has all events of a run.
-//! - The [`simulation`] is the event loop. It orders events, and leaves their effects to the world and the nodes.
-//! - [`checkers`] check the trace and the history. They do not depend on any system.
-//! - [`patterns`] are the parts that [`systems`] are built from. Everything else knows a system only by its description
-//!   ([`system`]).
-//! - [`run`](mod@run) runs a scenario once and returns a report. [`explore`] runs many seeds, and shrinks the failures.
-//! - [`words`] gives each event its sentence and its label. [`story`] explains what led to a violation.
-//! - [`report`] renders the results; [`cli`] is the command line.
+//! 1. Implement a [`node`]. The [`prelude`] has the imports.
+//! 2. Make it a [`system`], with its invariants.
+//! 3. Describe the cluster, the workload and the faults in a [`scenario`].
+//! 4. Test it with [`testing`], or with the crate `elara-proptest`.
 //!
 //! # Features
 //!
-//! Both are on by default.
+//! All are on by default. A test of your own nodes needs none: use `default-features = false`.
 //!
-//! - `book`: [`patterns`], [`components`], [`systems`] and [`SCENARIOS`]. Without it, a scenario can name only your own systems.
-//! - `cli`: [`cli`] and [`report`].
+//! - `book`: the eight systems that come with elara, such as Raft, and their scenarios.
+//! - `cli`: the command line, also for your own systems.
+//! - `programs`: the kernel on which real programs and crash tests run, on Linux.
 //!
-//! # A node of your own
+//! # Stability
 //!
-//! Implement [`node::Node`], report claims for the checkers, and start with
-//! [`Simulation::builder`](simulation::Simulation::builder). `docs/examples/own_node.rs` is a complete example. [`prelude`] has
-//! the imports that you need, and `cli::main` gives your program the whole command line.
+//! Semantic versioning covers all that these pages show, and nothing else. A struct with hidden
+//! fields may get more fields, so build it with `..Default::default()` or `..Description::new(name)`.
 
-pub mod prelude;
+/// The imports for a node, its system and its checkers: `use elara::prelude::*;`.
+pub mod prelude {
+    #[doc(no_inline)]
+    pub use std::{process::ExitCode, time::Duration};
 
-#[doc(inline)]
-pub use elara_base::{claim, command_line, history, node, primitives, system, trace, words};
-#[doc(inline)]
-pub use elara_explore::crash_test;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
-#[doc(inline)]
-pub use elara_process as process;
-#[doc(inline)]
-pub use elara_simulation::{client, world};
-#[doc(inline)]
-pub use {
-    elara_checkers as checkers, elara_crash as crash, elara_explore as explore, elara_run as run,
-    elara_scenario as scenario, elara_simulation as simulation, elara_story as story,
-};
+    #[doc(no_inline)]
+    pub use crate::{
+        checker::{
+            Checker, Event, Fact, Instant as VirtualInstant, Interest, QuietPeriod, Rule, Verdict,
+            Violation,
+        },
+        claim::{Claim, Digest, Generation, LogIndex, Role},
+        history::{ClientId, RequestId, Value, functions},
+        node::{
+            Context, DiskError, DiskTicket, FileId, Journal, LinkState, LocalTime, Machine,
+            Message, Node, NodeId, OpenMode, ReplicatedMap, Reply, ReplyToken, Request, Unhashed,
+        },
+        scenario::Scenario,
+        system::{
+            Ablation, Assumption, Description, LatencyBounds, NodeStates, OptionKind, OptionSchema,
+            OwnSystem, SessionSupport, System, SystemConfig, TimeBounds,
+        },
+    };
+}
+
+/// The code under test: a [`Node`](node::Node), and its view of the simulated machine.
+///
+/// A node is a state machine. It handles messages, timers and client requests, and acts through
+/// its [`Context`](node::Context). A crash drops its memory; only its disk survives.
+pub mod node {
+    pub use elara_base::node::context::{Context, Disk, Machine, PartContext};
+    pub use elara_base::node::disk::{DiskError, DiskTicket, FileId, OpenMode};
+    pub use elara_base::node::effects::Outbox;
+    pub use elara_base::node::hosted::Unhashed;
+    pub use elara_base::node::note::Note;
+    pub use elara_base::node::state::{ShownState, StoredKey, StoredVersion};
+    pub use elara_base::node::{LinkState, Message, Node, Reply, ReplyToken, Request};
+    pub use elara_base::primitives::ids::{GroupId, NodeId};
+    pub use elara_base::primitives::random::{Probability, Stream};
+    pub use elara_base::primitives::time::{LocalTime, WallReading, WallTime};
+    pub use elara_kit::journal::Journal;
+    pub use elara_kit::replicated_map::ReplicatedMap;
+}
+
+/// A system under test: its nodes, its invariants, and the [`Description`](system::Description) of
+/// its options, its guarantees and the faults that it survives.
+pub mod system {
+    pub use elara_base::system::{
+        Ablation, Assumption, Description, LatencyBounds, LowerBound, OptionKind, OptionSchema,
+        SessionSupport, SystemConfig, TimeBounds,
+    };
+    pub use elara_checkers::invariant::{InvariantResult, NodeStates};
+    pub use elara_run::systems::{OwnSystem, System};
+}
+
+/// The operations of clients, and their results.
+pub mod history {
+    pub use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions};
+    pub use elara_base::primitives::ids::{ClientId, RequestId};
+}
+
+/// The reports of a node about what it does, such as "I lead term 3". With them, elara's own
+/// checkers test the protocol, faults can aim at its leader, and explanations have more detail.
+pub mod claim {
+    pub use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
+    pub use elara_base::claim::delivery::{ChannelFrame, Delivery};
+    pub use elara_base::claim::membership::{Membership, Opinion};
+    pub use elara_base::claim::ownership::{KeyRange, Ownership};
+    pub use elara_base::claim::versioning::{Stamp, VersionId, Versioning};
+    pub use elara_base::claim::{Claim, Role};
+    pub use elara_base::primitives::digest::Digest;
+    pub use elara_base::primitives::ids::{Generation, LogIndex};
+}
+
+/// Your own checkers of the events of a run. For a rule about the state of the nodes, an
+/// [invariant](system::OwnSystem::always) is simpler.
+pub mod checker {
+    pub use elara_base::primitives::time::Instant;
+    pub use elara_base::trace::{Endpoint, Event, Fact, Interest, Moment, Stop};
+    pub use elara_checkers::{Actor, Checker, Evidence, QuietPeriod, Rule, Verdict, Violation};
+}
+
+/// An experiment: the cluster, the workload, the faults and the checks.
+///
+/// Its JSON format is the one way to describe it, in files and in code. `docs/scenarios.md` has
+/// the keys.
+pub mod scenario {
+    pub use elara_scenario::{ErrorLocation, Scenario, ScenarioError};
+
+    /// Reads a scenario of this system from JSON text.
+    ///
+    /// # Errors
+    /// The first problem, with its line and the fix.
+    pub fn parse(
+        system: &dyn crate::system::System,
+        json: &str,
+    ) -> Result<Scenario, ScenarioError> {
+        Scenario::parse_with(&[system.description()], "scenario", json.as_bytes(), &[])
+    }
+}
+
+/// One run of a scenario, and its report.
+pub mod run {
+    pub use elara_run::options::RunOptions;
+    pub use elara_run::report::{
+        Latency, MessageCounts, OperationCounts, RunRecording, RunReport, RunVerdict,
+        ViolationReport,
+    };
+    pub use elara_run::{RunError, RunErrorKind, run_on};
+}
+
+/// Many runs: a sweep finds a failing seed, and shrinking reduces it to a counterexample.
+pub mod explore {
+    pub use elara_explore::causes::CauseReport;
+    pub use elara_explore::failure::{Failure, failure_scenario};
+    pub use elara_explore::pool::Pool;
+    pub use elara_explore::seeds::Seeds;
+    pub use elara_explore::shrink::{ShrinkError, ShrinkOptions, Shrunk, Size, shrink};
+    pub use elara_explore::summary::SweepReport;
+    pub use elara_explore::sweep::{SweepOptions, sweep};
+}
+
+/// Scenarios as `#[test]` functions. A failure prints the shrunk counterexample, its explanation,
+/// and the command that replays it. Paths are relative to the root of the package.
+pub mod testing {
+    #[cfg(feature = "book")]
+    pub use elara_explore::testing::{expect_ok, load};
+    pub use elara_explore::testing::{expect_ok_on, load_for, replay_on};
+}
+
+/// Crash-consistency tests: power fails at every step of a closure that uses real files.
+#[cfg(feature = "programs")]
+pub mod crash_test {
+    pub use elara_explore::crash_test::report::CrashReport;
+    pub use elara_explore::crash_test::{
+        ClosureResult, CrashTest, FileSystem, KeyValueStore, StoreEntries, StoreResult,
+        StoreWorkload,
+    };
+}
+
+/// The systems and the scenarios that come with elara.
+#[cfg(feature = "book")]
+pub mod book {
+    /// The name of each scenario (its path in `scenarios/`, without `.json`), and its text. Those
+    /// of real servers are left out.
+    pub static SCENARIOS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
+
+    /// The system of this name, as `elara list systems` shows it.
+    ///
+    /// # Panics
+    /// If there is none; the message names a similar one.
+    #[must_use]
+    #[track_caller]
+    pub fn system(name: &str) -> &'static dyn crate::system::System {
+        let systems = elara_run::systems::all();
+        let Some(system) = systems.iter().find(|system| system.description().name == name) else {
+            let names = systems.iter().map(|system| system.description().name);
+            panic!("there is no system `{name}`; {}", elara_scenario::name_hint(name, names));
+        };
+        *system
+    }
+}
+
+/// The whole command line, for your own systems.
 #[cfg(feature = "cli")]
-#[doc(inline)]
-pub use {elara_cli as cli, elara_report as report};
-#[cfg(feature = "book")]
-#[doc(inline)]
-pub use {elara_patterns as patterns, elara_systems as systems, elara_systems::components};
-
-/// The files of `scenarios/`, except for those of real servers: the name of each (its path there, without `.json`), and its text.
-#[cfg(feature = "book")]
-pub static SCENARIOS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
+pub mod cli {
+    pub use elara_cli::main;
+}

@@ -4,7 +4,7 @@
 //! node returns a number twice.
 
 use elara::prelude::*;
-use elara::simulation::outcome::Outcome;
+use elara::run::{RunOptions, run_on};
 
 /// The file with the count, and the count.
 #[derive(Default)]
@@ -41,20 +41,31 @@ pub fn never_twice() -> impl Checker {
     })
 }
 
-/// One run: two clients send requests to three nodes, which all lose power after two seconds.
-fn run(seed: u64) -> Outcome {
-    let failure = PowerFailure::of(Target::All, Duration::from_secs(1));
-    Simulation::builder(|_| Counter::default())
-        .seed(seed)
-        .clients(2, &[("increment", 1)])
-        .fault(Duration::from_secs(2), Fault::PowerFailure(failure))
-        .checker(never_twice())
-        .simulate()
+/// Each node has its own count, so the system promises only answers, not linearizable numbers.
+pub static COUNTERS: Description = Description {
+    about: "Gives out numbers, none of them twice on one node.",
+    promises: Some(&["progress"]),
+    ..Description::new("counters")
+};
+
+/// The system, with its own checker.
+pub fn counters() -> impl System {
+    OwnSystem::described(&COUNTERS, |_, _| Counter::default()).checker(never_twice)
 }
 
-/// Runs seeds until one shows the bug.
+/// Two clients send requests to three nodes, which all lose power after two seconds.
+const SCENARIO: &str = r#"{
+  "elara": 1, "name": "counters", "system": { "kind": "counters" }, "cluster": { "nodes": 3 },
+  "workload": { "clients": [{ "count": 2 }], "operations": { "increment": 1 } },
+  "disk": { "survival": 0 },
+  "faults": [{ "at": "2s", "power-failure": "all", "restart": "1s" }],
+  "duration": "5s"
+}"#;
+
+/// Makes one run, which shows the bug.
 pub fn main() {
-    let found = (0..20).find_map(|seed| run(seed).violations.pop().map(|found| (seed, found)));
-    let (seed, (checker, violation)) = found.expect("elara finds the planted bug");
-    println!("seed {seed}: {checker}, at {}: {}", violation.at, violation.message);
+    let scenario = elara::scenario::parse(&counters(), SCENARIO).expect("it is valid");
+    let run = run_on(&counters(), &scenario, &RunOptions::default()).expect("it can be run");
+    assert_eq!(run.violations[0].checker, "never-twice", "elara finds the planted bug");
+    println!("{run}");
 }

@@ -208,7 +208,7 @@ impl BuiltInChecker for InvariantChecker {
                 self.evaluate(moment.at, &healed.copied().collect::<Vec<_>>());
             }
             (InvariantKind::Sometimes, Some(_)) if !self.has_held => {
-                self.evaluate(moment.at, nodes)
+                self.evaluate(moment.at, nodes);
             }
             _ => {}
         }

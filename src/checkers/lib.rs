@@ -6,6 +6,8 @@
 //!
 //! The run is *unknown* if all checkers are vacuous, or if a required one is: one that the system's description lists under
 //! `promises`, one that the scenario asks for, or a custom one.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 mod checker_set;
 pub mod delivery;

@@ -2,6 +2,8 @@
 //!
 //! Results go to standard output, everything else to standard error. Scripts can rely on the exit code: 0 as expected, 1 an
 //! unexpected violation, 2 bad usage or input, 3 unknown, 4 not deterministic.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 #![allow(
     clippy::format_push_string,

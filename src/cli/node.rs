@@ -13,9 +13,10 @@ use crate::terminal::Terminal;
 use crate::{Failure, files};
 
 /// The files, by their paths in the crate.
-const FILES: [(&str, &str); 4] = [
+const FILES: [(&str, &str); 5] = [
     ("Cargo.toml", include_str!("node/manifest.toml")),
     (".gitignore", "/target\n"),
+    ("src/lib.rs", include_str!("node/lib.rs")),
     ("src/main.rs", include_str!("node/main.rs")),
     ("scenarios/first.json", include_str!("node/first.json")),
 ];
@@ -23,7 +24,11 @@ const FILES: [(&str, &str); 4] = [
 /// The name of the crate and of its system in these files.
 const TEMPLATE_NAME: &str = "\"tickets\"";
 
-const TEMPLATE_DEPENDENCY: &str = "elara = \"*\"";
+/// The name of the crate in a path of Rust.
+const TEMPLATE_PATH: &str = "&tickets::";
+
+/// The crates of elara that the manifest names, each with its folder in a clone.
+const DEPENDENCIES: [(&str, &str); 2] = [("elara", ""), ("elara-proptest", "src/proptest")];
 
 /// The end of the manifest if the crate is inside elara's own folder. Without it, cargo would treat the crate as a member of
 /// elara's workspace.
@@ -44,7 +49,11 @@ pub fn new_node(folder: &Path) -> Result<Exit, Failure> {
         files::create_folder(parent)?;
         let mut text = text
             .replace(TEMPLATE_NAME, &format!("\"{name}\""))
-            .replace(TEMPLATE_DEPENDENCY, &dependency());
+            .replace(TEMPLATE_PATH, &format!("&{}::", name.replace('-', "_")));
+        for (package, folder) in DEPENDENCIES {
+            let any_version = format!("{package} = {{ version = \"*\"");
+            text = text.replace(&any_version, &format!("{package} = {{ {}", source(folder)));
+        }
         if path.ends_with("Cargo.toml") && is_in_workspace(folder) {
             text += WORKSPACE;
         }
@@ -52,27 +61,31 @@ pub fn new_node(folder: &Path) -> Result<Exit, Failure> {
     }
     let folder = quoted(&path_text.to_string());
     Terminal::print(&format!(
-        "Wrote {path_text}: nodes that give out numbers, a checker, a scenario and a test. Try:\n\n  \
+        "Wrote {path_text}: nodes that give out numbers, their invariants, a scenario and a property test. Try:\n\n  \
          cd {folder}\n  \
-         cargo test                                                     # 100 seeds are ok\n  \
-         cargo run -- run scenarios/first.json                          # one of them\n  \
-         cargo run -- run scenarios/first.json --without sync-first     # one line less, and a bug\n  \
-         cargo run -- shrink scenarios/first.json --without sync-first  # the shortest run with it\n  \
-         cargo run -- --help                                            # what else it can do\n\n\
-         Then read src/main.rs, and make the node yours.\n"
+         cargo test                                                            # 256 runs with random faults\n  \
+         cargo run -F cli -- run scenarios/first.json                          # one run, with its report\n  \
+         cargo run -F cli -- run scenarios/first.json --without sync-first     # one line less, and a bug\n  \
+         cargo run -F cli -- shrink scenarios/first.json --without sync-first  # the shortest run with it\n  \
+         cargo run -F cli -- --help                                            # what else it can do\n\n\
+         Then read src/lib.rs, and make the node yours.\n"
     ))?;
     Ok(Exit::AsExpected)
 }
 
-/// elara itself, and names that cargo does not allow for a program.
-const RESERVED_NAMES: [&str; 6] = ["elara", "build", "deps", "examples", "incremental", "test"];
+/// The dependencies, names that cargo does not allow for a program, and the keywords of Rust.
+const RESERVED_NAMES: &str = "elara elara-proptest proptest alloc core std \
+    build deps examples incremental test \
+    abstract as async await become box break const continue crate do dyn else enum extern false \
+    final fn for gen if impl in let loop macro match mod move mut override priv pub ref return \
+    self static struct super trait true try type typeof unsafe unsized use virtual where while yield";
 
 /// Whether the name is valid for a system, and for a crate that depends on elara.
 fn is_valid_name(name: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     name.starts_with(|first: char| first.is_ascii_lowercase())
         && name.bytes().all(is_allowed)
-        && !RESERVED_NAMES.contains(&name)
+        && RESERVED_NAMES.split_whitespace().all(|reserved| reserved != name)
 }
 
 /// The clone of elara from which this program was built, if it is still there. Sources from a registry are no clone.
@@ -92,12 +105,13 @@ fn is_in_workspace(folder: &Path) -> bool {
     })
 }
 
-/// The dependency on the elara that built this program: the path of its clone, or else its version.
-fn dependency() -> String {
-    match clone().and_then(Path::to_str) {
+/// The source of a crate of the elara that built this program: this folder of its clone, or else
+/// its version.
+fn source(folder: &str) -> String {
+    match clone().map(|clone| clone.join(folder)).as_deref().and_then(Path::to_str) {
         // JSON strings are valid in TOML.
-        Some(path) => format!("elara = {{ path = {} }}", serde_json::Value::from(path)),
-        None => format!("elara = \"{}\"", env!("CARGO_PKG_VERSION")),
+        Some(path) => format!("path = {}", serde_json::Value::from(path)),
+        None => format!("version = \"{}\"", env!("CARGO_PKG_VERSION")),
     }
 }
 
@@ -117,12 +131,12 @@ mod tests {
 
     #[test]
     fn the_files_contain_the_texts_that_are_replaced() {
-        for (path, expected) in [("Cargo.toml", 1), ("src/main.rs", 1), ("scenarios/first.json", 1)]
+        for (path, expected) in [("Cargo.toml", 2), ("src/lib.rs", 1), ("scenarios/first.json", 1)]
         {
             let (_, text) =
                 FILES.iter().find(|(name, _)| *name == path).expect("it is one of them");
             assert_eq!(text.matches(TEMPLATE_NAME).count(), expected, "{path}");
         }
-        assert!(FILES[0].1.contains(TEMPLATE_DEPENDENCY));
+        assert!(FILES.iter().any(|(_, text)| text.contains(TEMPLATE_PATH)));
     }
 }

@@ -12,17 +12,27 @@
 //! Source: Pillai et al. 2014, *All File Systems Are Not Created Equal* (ALICE), for recording once and checking many states;
 //! Gu et al. 2025, *Scalable and Accurate Application-Level Crash-Consistency Testing via Representative Testing* (Pathfinder),
 //! for trying a few of each kind of crash point first.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod diagnosis;
 mod execution;
 pub mod export;
 pub mod finding;
 #[cfg_attr(
-    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
+    not(all(
+        feature = "programs",
+        target_os = "linux",
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    )),
     path = "no_kernel.rs"
 )]
 mod kernel;
-#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(all(
+    feature = "programs",
+    target_os = "linux",
+    any(target_arch = "x86_64", target_arch = "aarch64")
+))]
 mod recorder;
 pub mod recording;
 mod sentences;

@@ -10,6 +10,8 @@
 //! ```
 //!
 //! Paired runs (`ablate.rs`) repeat a sweep with a pattern on and off.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod ablate;
 pub mod account;

@@ -1,43 +1,35 @@
 //! Scenarios as tests: one-line helpers for `#[test]` functions and property tests.
 //!
-//! ```no_run
-//! # mod elara {
-//! #     pub use elara_explore as explore;
-//! # }
-//! use elara::explore::testing::expect_ok;
-//!
-//! #[test]
-//! fn the_west_waits_while_the_coasts_are_cut() {
-//!     expect_ok("scenarios/west-coast-partition.json", 1..=20);
-//! }
-//! ```
-//!
-//! A failing test reports the violation and how to replay it. A failing scenario that exists only in code is first written to a
-//! file in [`FOLDER`]. Paths are relative to the working directory, which `cargo test` sets to the root of the package.
+//! A failing test shrinks the run, saves it in [`FOLDER`], explains it, and says how to replay it.
+//! Paths are relative to the working directory, which `cargo test` sets to the root of the package.
 //!
 //! This is the only library code that uses files, because a test has no command line to do it.
 
+mod counterexample;
+
+use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
-use std::path::Path;
-use std::{env, fmt, fs, io, process, thread};
+use std::{env, fs, thread};
 
 use elara_base::command_line::quoted;
 use elara_base::system::Description;
+use elara_checkers::invariant::InvariantKind;
 use elara_run::options::RunOptions;
-use elara_run::repeat::Repeater;
-use elara_run::report::{NodeSymptoms, RunReport, RunVerdict};
+use elara_run::repeat::{Repeater, difference_notice};
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
 use elara_run::systems::{System, shipped};
-use elara_run::{RunError, run_on};
-use elara_scenario::Scenario;
 use elara_scenario::book::descriptions;
 use elara_scenario::expectations::Expectation;
-use elara_scenario::systems::is_built_in;
+use elara_scenario::{Scenario, seed};
 
-use crate::account::Account;
-use crate::failure::{failure_scenario, file_name};
 use crate::seeds::Seeds;
-use crate::summary::SweepReport;
-use crate::sweep::{SweepOptions, sweep};
+use crate::sweep::{SweepOptions, is_run_twice, sweep};
+pub use crate::testing::counterexample::ShrinkBudget;
+use crate::testing::counterexample::explanation;
+
+/// The environment variable with the only seed that tests run.
+const SEED_VARIABLE: &str = "ELARA_SEED";
 
 /// The folder for recorded failures.
 pub const FOLDER: &str = "target/elara";
@@ -68,129 +60,117 @@ fn read(systems: &[&'static Description], file: &str) -> Scenario {
     Scenario::parse_with(systems, file, &bytes, &[]).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Runs a scenario file with each of these seeds in parallel, and expects every run to be ok.
+/// As [`expect_ok_on`], for a scenario file of a system that comes with elara.
 ///
 /// # Panics
-/// If a run is not ok, with the first such seed, the violation and the replay command; if the file is invalid; or if there are no
-/// seeds.
+/// As [`expect_ok_on`] and [`load`].
 #[inline]
 #[track_caller]
 pub fn expect_ok(file: &str, seeds: RangeInclusive<u64>) {
     let scenario = load(file);
     let system = shipped(&scenario.system).unwrap_or_else(|error| panic!("{file}: {error}"));
-    let report = sweep_seeds(system, &scenario, seeds, format!("elara run {file}"));
-    if let Some(problem) = first_problem(system, &scenario, &report) {
-        panic!("{problem}");
-    }
+    expect_ok_on(system, &scenario, seeds);
 }
 
-/// Runs a scenario of your own system with each of these seeds in parallel, and expects every run to be ok.
+/// Runs a scenario with each of these seeds in parallel, and expects every run to be ok. If the
+/// environment variable `ELARA_SEED` is set, only that seed runs.
 ///
 /// # Panics
-/// Like [`expect_ok`]; the failing run is recorded in [`FOLDER`].
+/// At the first violation: with its shrunk counterexample, which is saved in `target/elara`, and
+/// the command that replays it. Also if a run is unknown or not deterministic, if no run has
+/// reached a `sometimes` of the system, or if there are no seeds.
 #[track_caller]
 pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclusive<u64>) {
-    let mut report = sweep_seeds(system, scenario, seeds, String::new());
-    if let Some(run) = &mut report.first_failure {
-        record_failure(scenario, run);
-    }
-    if let Some(problem) = first_problem(system, scenario, &report) {
-        panic!("{problem}");
-    }
-}
-
-#[track_caller]
-fn sweep_seeds(
-    system: &dyn System,
-    scenario: &Scenario,
-    seeds: RangeInclusive<u64>,
-    command: String,
-) -> SweepReport {
-    let (from, to) = seeds.into_inner();
+    let (from, to) = chosen_seed().map_or(seeds.into_inner(), |seed| (seed, seed));
     assert!(from <= to, "the range of seeds is empty, so the test would run nothing");
-    let scenario = Scenario { expect: Expectation::Ok, ..scenario.clone() };
+    let scenario = &expecting_ok(scenario);
     let options = SweepOptions {
         seeds: Seeds { from, to },
-        command,
         repeats_first: true,
+        failures_max: NonZeroU64::new(1),
         ..SweepOptions::default()
     };
-    let report = sweep(system, &scenario, &options);
-    report.unwrap_or_else(|error| panic!("cannot run {}: {error}", scenario.name))
-}
+    let name = &scenario.name;
+    let report = sweep(system, scenario, &options);
+    let report = report.unwrap_or_else(|error| panic!("cannot run {name}: {error}"));
 
-/// The problem with the first run that was not ok or not deterministic.
-fn first_problem(system: &dyn System, scenario: &Scenario, report: &SweepReport) -> Option<String> {
-    let (name, runs) = (&report.scenario, report.runs);
-    if let Some(run) = &report.first_failure {
-        let failed = report.failures.len();
-        let first = failure_text(system, scenario, run);
-        return Some(format!("{first}\n{failed} of {runs} runs failed; this is the first"));
+    if let Some(run) = report.examples.into_values().next() {
+        panic!("{}", counterexample::report(system, scenario, run, ShrinkBudget::default()));
     }
-    if let Some((seed, difference)) = report.differences.first_key_value() {
-        let notice =
-            system.machine_notice().map(|it| format!("\nnotice: {it}")).unwrap_or_default();
-        return Some(format!(
-            "two runs of {name} with seed {seed} differ, so the nodes are not deterministic; {difference}{notice}"
-        ));
+    if let Some((&seed, difference)) = report.differences.first_key_value() {
+        panic!("{}", not_deterministic(system, seed, difference));
     }
-    let (text, reason) = report.unknown_because.first_key_value()?;
-    let (unknown, seed) = (reason.runs, reason.first_seed);
-    Some(format!("{unknown} of {runs} runs of {name} are unknown, with seed {seed} first: {text}"))
-}
-
-/// The error of [`hold`]: a violation, or a scenario that cannot be run. With `?`, it fails a case of a property test.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HoldError {
-    /// The violation, and how to replay it.
-    pub message: String,
-}
-
-impl fmt::Display for HoldError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
+    let runs = report.runs;
+    if let Some((text, reason)) = report.unknown_because.first_key_value() {
+        let (unknown, seed) = (reason.runs, reason.first_seed);
+        panic!("{unknown} of {runs} runs of {name} are unknown, with seed {seed} first: {text}");
     }
+    let is_unreached = |name: &&str| report.checkers.get(*name).is_some_and(|runs| runs.held == 0);
+    expect_reached(&coverage_points(system).filter(is_unreached).collect::<Vec<_>>(), runs);
 }
 
-impl std::error::Error for HoldError {}
-
-impl From<RunError> for HoldError {
-    fn from(error: RunError) -> Self {
-        Self { message: format!("the scenario cannot be run: {error}") }
-    }
-}
-
-/// Runs a scenario once, with its own seed, as the body of a property test. An unknown verdict is not an error, so check the
-/// report's verdict if the run must be ok.
+/// Runs a scenario with its own seed, as a sweep would, for one case of a property test. The
+/// verdict of the result is ok or unknown.
 ///
 /// # Errors
-/// If a checker finds a violation. The scenario is recorded in [`FOLDER`], and the message says how to replay it. Property tests
-/// end with the smallest failing case, so the last file has that one.
-pub fn hold(system: &dyn System, scenario: &Scenario) -> Result<RunReport, HoldError> {
-    let mut run = run_on(system, scenario, &RunOptions::default())?;
-    if run.verdict != RunVerdict::Violation {
-        return Ok(run);
+/// The message of the failed test: for a violation, for nodes that are not deterministic, or for a
+/// scenario that cannot run.
+pub fn hold(
+    system: &dyn System,
+    scenario: &Scenario,
+    budget: ShrinkBudget,
+) -> Result<RunReport, String> {
+    let (scenario, options) = (&expecting_ok(scenario), &RunOptions::default());
+    let cannot_run = |error| format!("cannot run {}: {error}", scenario.name);
+    let mut run = run_on(system, scenario, options).map_err(cannot_run)?;
+    if is_run_twice(run.seed) {
+        Repeater::new(system, scenario).repeat(&mut run, options).map_err(cannot_run)?;
     }
-    record_failure(scenario, &mut run);
-    Err(HoldError { message: failure_text(system, scenario, &run) })
+    match (run.verdict, &run.difference) {
+        (RunVerdict::Violation, _) => Err(counterexample::report(system, scenario, run, budget)),
+        (_, Some(difference)) => Err(not_deterministic(system, run.seed, difference)),
+        (_, None) => Ok(run),
+    }
 }
 
-/// The story of a run that has a violation, then which run it was, and how to repeat it.
-fn failure_text(system: &dyn System, scenario: &Scenario, run: &RunReport) -> String {
-    let mut lines = Account::repeating(system, scenario, &mut run.clone()).story;
-    // The nodes run the same code, so one is enough. One that has ended or panicked has the most to show.
-    let broken = run.symptoms.iter().rev().max_by_key(|it| it.symptoms.standard_error.len());
-    if let Some(NodeSymptoms { node, symptoms }) = broken {
-        lines.push(format!("{node} {}.", symptoms.state));
-        lines.extend(symptoms.standard_error.iter().map(|line| format!("  | {line}")));
-    }
-    let without = match &run.without[..] {
-        [] => String::new(),
-        off => format!(" without {}", off.join(", ")),
-    };
-    lines.push(format!("run: {} seed {}{without}", run.scenario, run.seed));
-    lines.extend((!run.replay.is_empty()).then(|| format!("replay: {}", run.replay)));
-    lines.join("\n")
+/// In a test, each violation is a failure, whatever the file expects or records.
+fn expecting_ok(scenario: &Scenario) -> Scenario {
+    Scenario { expect: Expectation::Ok, failure: None, ..scenario.clone() }
+}
+
+fn not_deterministic(system: &dyn System, seed: u64, difference: &str) -> String {
+    let notice = system.machine_notice().map(|it| format!("\nnotice: {it}")).unwrap_or_default();
+    format!("{}{notice}", difference_notice(seed, difference))
+}
+
+/// The names of the invariants that must be true sometimes.
+pub fn coverage_points(system: &dyn System) -> impl Iterator<Item = &'static str> {
+    let invariants = system.invariants().iter();
+    invariants.filter(|it| it.kind == InvariantKind::Sometimes).map(|it| it.name)
+}
+
+/// Ends a test whose runs were all ok.
+///
+/// # Panics
+/// If some coverage points are `unreached`, unless the test has only replayed one seed.
+#[track_caller]
+pub fn expect_reached(unreached: &[&str], runs: u64) {
+    assert!(
+        unreached.is_empty() || chosen_seed().is_some(),
+        "`{}` must be true sometimes, but never was in {runs} runs; try more runs or other faults",
+        unreached.join("`, `")
+    );
+}
+
+/// The seed in `ELARA_SEED`, which replaces those of a test.
+///
+/// # Panics
+/// If the variable is set, but is no seed.
+#[must_use]
+pub fn chosen_seed() -> Option<u64> {
+    let text = env::var_os(SEED_VARIABLE).filter(|text| !text.is_empty())?;
+    let seed = text.to_str().and_then(seed::parse);
+    Some(seed.unwrap_or_else(|| panic!("{SEED_VARIABLE} must be {}", seed::EXPECTED)))
 }
 
 /// Replays a recorded failure on the system in which it was found.
@@ -204,39 +184,20 @@ pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
     let scenario = load_for(system, file);
     let recorded = scenario.failure.as_ref();
     let recorded = recorded.unwrap_or_else(|| panic!("{file} is not a recorded failure"));
-    let run = run_on(system, &scenario, &RunOptions::default());
-    let mut run = run.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
-    if let Ok(Some(reason)) = Repeater::new(system, &scenario).replay_mismatch(&mut run, recorded) {
-        let now = match run.verdict {
-            RunVerdict::Violation => failure_text(system, &scenario, &run),
-            RunVerdict::Ok | RunVerdict::Unknown => run.to_string(),
+    let replayed = run_on(system, &scenario, &RunOptions::default()).and_then(|mut run| {
+        let mismatch = Repeater::new(system, &scenario).replay_mismatch(&mut run, recorded)?;
+        Ok((run, mismatch))
+    });
+    let (mut run, mismatch) = replayed.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
+    if let Some(reason) = mismatch {
+        let mut now = match run.verdict {
+            RunVerdict::Violation => explanation(system, &scenario, &mut run),
+            RunVerdict::Ok | RunVerdict::Unknown => vec![run.to_string()],
         };
-        panic!("this is not the run that {file} records: {reason}\n{now}");
+        now.extend(run.difference_notice());
+        panic!("this is not the run that {file} records: {reason}\n{}", now.join("\n"));
     }
     run
-}
-
-/// Records a failing run, and adds the replay command to the report.
-fn record_failure(scenario: &Scenario, run: &mut RunReport) {
-    let path = Path::new(FOLDER).join(file_name(run));
-    let file = path.display();
-    // The scenario of a program names it, so the command line can run it.
-    let is_custom =
-        !is_built_in(scenario.system.description) && scenario.system.commands().is_empty();
-    let command = if is_custom {
-        test_name().map_or_else(|| "cargo test".to_owned(), |test| format!("cargo test {test}"))
-    } else {
-        format!("elara run {file}")
-    };
-    run.replay.clone_from(&command);
-    let Some(record) = failure_scenario(scenario, run) else { return };
-    run.replay = match write_atomically(&path, &record.to_json()) {
-        Err(error) => format!("{command} (not kept: cannot write {file}: {error})"),
-        Ok(()) if is_custom => {
-            format!("{command}, or this run alone: testing::replay_on(&system, \"{file}\")")
-        }
-        Ok(()) => command,
-    };
 }
 
 /// The name of the current test: the harness names threads after their tests. `None` in the `main` of a program.
@@ -257,13 +218,4 @@ pub fn command_of_this_test() -> String {
         None => words.extend(env::args().skip(1)),
     }
     words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
-}
-
-/// Writes atomically, because another test may write the same file.
-fn write_atomically(path: &Path, content: &str) -> io::Result<()> {
-    fs::create_dir_all(FOLDER)?;
-    let thread = thread::current().id();
-    let temporary = path.with_extension(format!("{}-{thread:?}.tmp", process::id()));
-    fs::write(&temporary, content)?;
-    fs::rename(&temporary, path)
 }

@@ -14,6 +14,8 @@
 //! from its start when that has changed. When all threads are blocked, the [`Step`] is over, and virtual time may pass.
 //!
 //! To add a system call, change its row in `table.rs`, write its handler in `calls/`, and a probe in `tests/linux/probes`.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 #![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #![allow(clippy::too_many_arguments, reason = "a handler has those of its system call")]

@@ -4,6 +4,8 @@
 //! A pattern is a state machine without I/O: it gets the time as an argument, and returns what your code must do. The header
 //! of each file has the same parts: the problem, the rule, the invariant that a checker tests, what your code must do, and the
 //! source.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod bloom_filter;
 pub mod clock_bound_wait;

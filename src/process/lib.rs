@@ -15,6 +15,8 @@
 //! - [`call_notes`]: names the system call at which two runs differ. [`source`]: places in a program's code.
 //! - `claims`: what programs report to elara's checkers. [`assertions`]: those of the Antithesis SDK. [`exit`]: the checker of
 //!   their ends.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 #![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 

@@ -1,242 +1,206 @@
-//! Strategies for `proptest` that generate faults and workloads, so that property tests also shrink the scenario of a
-//! failing run.
+//! Property tests of distributed protocols: elara's simulation as a strategy of `proptest`.
 //!
-//! A failing case first gets fewer faults and clients, then earlier and shorter faults. The seed and the `stream_id` of
-//! each fault do not shrink. So removing one fault does not change the random choices of the others, and the smaller
-//! case usually fails for the same reason.
+//! ```no_run
+//! use elara_proptest::cases;
 //!
-//! The faults are those of a swarm ([`elara::world::nemesis::swarm`]). They can be held back
-//! ([`ScheduledFault::can_be_held_back`]): one that would break what the system relies on, or that finds no running node,
-//! does not make the verdict unknown.
+//! proptest::proptest! {
+//! #   /*
+//!     #[test]
+//! #   */
+//!     fn raft_is_safe(nodes in 3..=5, case in cases("scenarios/raft-kv/swarm.json")) {
+//!         case.set(format!("cluster.nodes={nodes}")).check(elara::book::system("raft-kv"))?;
+//!     }
+//! }
+//! ```
+//!
+//! A [`Case`] is a scenario with a random seed. The seed draws the faults and the operations as in
+//! a sweep, so a property test finds what a sweep finds, and injects only the faults that the
+//! scenario and the system allow.
+//!
+//! proptest counts the cases, shrinks the other arguments of the test, and saves a failure in
+//! `proptest-regressions`, to try it first the next time. The run itself is shrunk by elara, which
+//! knows its faults, operations and messages.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use std::{fmt, fs, thread};
 
-use elara::client::workload::{ClientGroup, Routing, Workload};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::time::Instant;
+use elara::run::{RunReport, RunVerdict};
 use elara::scenario::Scenario;
-use elara::world::cluster::Cluster;
-use elara::world::fault::ScheduledFault;
-use elara::world::nemesis::Nemesis;
-use elara::world::nemesis::swarm::draw_one_fault;
-use elara::world::options::NetworkOptions;
-use proptest::collection::vec;
-use proptest::option;
-use proptest::prelude::{Strategy, any};
-use proptest::sample::{select, subsequence};
-use proptest::strategy::BoxedStrategy;
+use elara::system::System;
+use elara_explore::testing::{ShrinkBudget, chosen_seed, coverage_points, expect_reached, hold};
+use proptest::arbitrary::any;
+use proptest::strategy::{Just, NewTree, Strategy, ValueTree};
+use proptest::test_runner::{Config, TestCaseError, TestRunner};
 
-/// The maximum number of faults in a schedule.
-const FAULTS_MAX: usize = 6;
-/// The maximum duration of a generated fault, in milliseconds.
-const LASTS_MAX: u64 = 3_000;
-
-/// Up to six faults of all kinds that the cluster allows, but no fault points, whose names only a system knows. They begin
-/// within `window`, in time order.
-pub fn fault_schedule(cluster: &Cluster, window: Duration) -> BoxedStrategy<Vec<ScheduledFault>> {
-    fault_schedule_of(&[], cluster, window)
-}
-
-/// Like [`fault_schedule`], but only with these kinds, named as in the `swarm` of a scenario; with all if there are none.
+/// The cases of a scenario file: each has another seed. Under `cargo test`, the path is relative to
+/// the root of the package. If the environment variable `ELARA_SEED` is set, all have that seed.
 ///
 /// # Panics
-/// If a name is unknown, or if a kind cannot happen in this cluster: without regions, no link between them can fail.
-pub fn fault_schedule_of(
-    kinds: &[&str],
-    cluster: &Cluster,
-    window: Duration,
-) -> BoxedStrategy<Vec<ScheduledFault>> {
-    let is_possible = |kind| draw_one_fault(0, cluster, &[kind]).is_some();
-    assert!(
-        kinds.iter().copied().all(is_possible),
-        "not all of {kinds:?} can happen in this cluster"
-    );
-    let kinds: Vec<String> = kinds.iter().map(ToString::to_string).collect();
-    let cluster = cluster.clone();
-    let at = 0..=window.as_millis() as u64;
-    let lasts = option::weighted(0.9, 50..=LASTS_MAX);
-    let scheduled = move |(at, lasts, number): (u64, Option<u64>, u32)| {
-        let kinds: Vec<&str> = kinds.iter().map(String::as_str).collect();
-        let drawn = draw_one_fault(number.into(), &cluster, &kinds).expect("each kind is possible");
-        ScheduledFault {
-            at: Instant::ZERO + Duration::from_millis(at),
-            lasts: drawn.lasts.and(lasts).map(Duration::from_millis),
-            fault: drawn.fault,
-            trigger: drawn.trigger,
-            stream_id: Some(number.into()),
-            can_be_held_back: true,
-        }
-    };
-    let sorted = |mut schedule: Vec<ScheduledFault>| {
-        schedule.sort_by_key(|scheduled| scheduled.at);
-        schedule
-    };
-    let fault = (at, lasts, any::<u32>().no_shrink()).prop_map(scheduled);
-    vec(fault, 0..=FAULTS_MAX).prop_map(sorted).boxed()
+/// If the file cannot be read.
+#[track_caller]
+pub fn cases(file: &str) -> Cases {
+    match fs::read(file) {
+        Ok(text) => Cases::new(file, text),
+        Err(error) => panic!("cannot read {file}: {error}"),
+    }
 }
 
-/// One to three groups of clients that use some of these functions, near any region or none.
+/// As [`cases`], for a scenario that is not in a file.
+pub fn cases_of(scenario: &Scenario) -> Cases {
+    Cases::new(&scenario.name, scenario.to_json().into_bytes())
+}
+
+/// The strategy of [`cases`].
 ///
 /// # Panics
-/// If there is no function.
-pub fn workload(cluster: &Cluster, functions: &[&str]) -> BoxedStrategy<Workload> {
-    assert!(!functions.is_empty(), "clients need at least one function");
-    let functions: Vec<String> = functions.iter().map(ToString::to_string).collect();
-    let count = functions.len();
-    let weighted = (subsequence(functions, 1..=count), vec(1..=4_u32, count))
-        .prop_map(|(functions, weights)| functions.into_iter().zip(weights).collect());
-    (vec(group(cluster), 1..=3), weighted, 1..=8_u64, 2..=40_u64)
-        .prop_map(|(clients, operations, keys, think)| Workload {
-            clients,
-            operations,
-            keys,
-            think: Distribution::Exponential(Duration::from_millis(think)),
-            ..Workload::default()
-        })
-        .boxed()
+/// When it is dropped at the end of a test that has passed all its cases, if no case has reached
+/// some [`sometimes`](elara::system::OwnSystem::sometimes) of the system.
+#[derive(Debug)]
+#[must_use]
+pub struct Cases(Arc<SharedByCases>);
+
+#[derive(Debug)]
+struct SharedByCases {
+    file: String,
+    text: Vec<u8>,
+    tally: Mutex<CaseTally>,
 }
 
-fn group(cluster: &Cluster) -> BoxedStrategy<ClientGroup> {
-    let near = match cluster.regions.len() {
-        0 => proptest::strategy::Just(None).boxed(),
-        regions => option::of(0..regions).boxed(),
-    };
-    let routing = option::of(select(vec![Routing::Leader, Routing::ReadsNear, Routing::Roaming]));
-    (1..=3_u32, near, routing)
-        .prop_map(|(count, near, routing)| ClientGroup { near, routing, ..ClientGroup::of(count) })
-        .boxed()
+#[derive(Debug, Default)]
+struct CaseTally {
+    /// The number of cases that the test must pass.
+    required: u64,
+    passed: u64,
+    /// Whether each coverage point was reached.
+    reached: BTreeMap<&'static str, bool>,
+    /// proptest prints a line for each distinct reason, so all unknown runs give the first one.
+    first_rejection: Option<String>,
 }
 
-/// The scenario with other faults, another workload of the same functions, and another seed. Cluster, options, system,
-/// times and checkers stay. Parts that refer to the old faults or operations (the watched window, the service level,
-/// explicit fates, ablations, a recorded failure) are removed.
-///
-/// # Panics
-/// If the scenario's clients have no functions.
-pub fn scenario(base: &Scenario) -> BoxedStrategy<Scenario> {
-    scenario_with(base, fault_schedule(&base.cluster, base.duration))
+impl SharedByCases {
+    fn tally(&self) -> MutexGuard<'_, CaseTally> {
+        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
-/// Like [`scenario`], with faults from this strategy.
-///
-/// # Panics
-/// As [`scenario`].
-pub fn scenario_with(
-    base: &Scenario,
-    faults: BoxedStrategy<Vec<ScheduledFault>>,
-) -> BoxedStrategy<Scenario> {
-    let mut functions: Vec<&str> = Vec::new();
-    let groups = base.workload.clients.iter().map(|group| &group.operations);
-    for (name, weight) in groups.chain([&base.workload.operations]).flatten() {
-        if *weight > 0 && !functions.contains(&name.as_str()) {
-            functions.push(name);
+impl Cases {
+    fn new(file: &str, text: Vec<u8>) -> Self {
+        Self(Arc::new(SharedByCases { file: file.to_owned(), text, tally: Mutex::default() }))
+    }
+}
+
+impl Strategy for Cases {
+    type Tree = Just<Case>;
+    type Value = Case;
+
+    fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
+        // 32 bits are enough for any test, and short enough to type.
+        let drawn = any::<u32>().new_tree(runner)?.current();
+        self.0.tally().required = runner.config().cases.into();
+        Ok(Just(Case {
+            shared: Arc::clone(&self.0),
+            seed: chosen_seed().unwrap_or(drawn.into()),
+            set: Vec::new(),
+            without: Vec::new(),
+            budget: shrink_budget(runner.config()),
+        }))
+    }
+}
+
+/// A strategy learns of the end of its test in no other way.
+impl Drop for Cases {
+    fn drop(&mut self) {
+        let tally = self.0.tally();
+        if tally.passed >= tally.required && !thread::panicking() {
+            let unreached = tally.reached.iter().filter(|(_, is_reached)| !**is_reached);
+            expect_reached(&unreached.map(|(name, _)| *name).collect::<Vec<_>>(), tally.passed);
         }
     }
-    let workload = workload(&base.cluster, &functions);
-    let base = Scenario {
-        network: NetworkOptions { fates: Vec::new(), ..base.network.clone() },
-        nemesis: Nemesis::default(),
-        watch: None,
-        service_level: None,
-        availability: None,
-        ablations: Vec::new(),
-        failure: None,
-        ..base.clone()
-    };
-    (faults, workload, any::<u32>().no_shrink())
-        .prop_map(move |(faults, drawn, seed)| Scenario {
-            seed: seed.into(),
-            faults,
-            workload: Workload {
-                clients: drawn.clients,
-                operations: drawn.operations,
-                keys: drawn.keys,
-                think: drawn.think,
-                script: None,
-                ..base.workload.clone()
-            },
-            ..base.clone()
-        })
-        .boxed()
 }
 
-#[cfg(test)]
-mod tests {
-    use elara::primitives::sorted::SortedSet;
-    use elara::scenario::fault::FAULTS;
-    use elara::scenario::systems::SystemChoice;
-    use elara::world::cluster::Region;
-    use proptest::strategy::ValueTree;
-    use proptest::test_runner::TestRunner;
+/// proptest's limits on shrinking, where the user has set them.
+fn shrink_budget(config: &Config) -> ShrinkBudget {
+    let mut budget = ShrinkBudget::default();
+    if config.max_shrink_iters != u32::MAX {
+        budget.runs = config.max_shrink_iters.into();
+    }
+    if config.max_shrink_time != 0 {
+        budget.time = Duration::from_millis(config.max_shrink_time.into());
+    }
+    budget
+}
 
-    use super::*;
+/// One case of a property test: a scenario and a seed.
+#[derive(Clone)]
+#[must_use = "a case tests nothing until `check` runs it"]
+pub struct Case {
+    shared: Arc<SharedByCases>,
+    seed: u64,
+    set: Vec<String>,
+    without: Vec<String>,
+    budget: ShrinkBudget,
+}
 
-    /// Five nodes in two regions, or a single node.
-    fn base(nodes: usize) -> Scenario {
-        let mut cluster = Cluster::of_size(nodes);
-        if nodes > 1 {
-            let mut all: Vec<_> = cluster.nodes().collect();
-            let west = all.split_off(nodes / 2);
-            let region = |name: &str, nodes| Region { name: name.to_owned(), nodes };
-            cluster.regions = vec![region("east", all), region("west", west)];
-        }
-        Scenario {
-            workload: Workload::of(1, &[("write", 1), ("read", 1), ("cas", 1)]),
-            ..Scenario::new("drawn", SystemChoice::named("raft-kv"), cluster)
-        }
+impl Case {
+    /// Changes the scenario, as `--set` does on the command line: `cluster.nodes=5`.
+    pub fn set(mut self, change: impl Into<String>) -> Self {
+        self.set.push(change.into());
+        self
     }
 
-    #[test]
-    fn every_kind_of_fault_is_drawn_and_can_be_written_down() {
-        let mut runner = TestRunner::deterministic();
-        let mut drawn = SortedSet::new();
-        for base in [base(5), base(1)] {
-            let strategy = scenario(&base);
-            for _ in 0..300 {
-                let case = strategy.new_tree(&mut runner).expect("nothing is rejected").current();
-                let again = Scenario::parse("drawn.json", case.to_json().as_bytes(), &[]);
-                drawn.extend(case.faults.iter().map(|scheduled| scheduled.fault.kind()));
-                assert_eq!(again, Ok(case));
+    /// Switches a pattern off, as `--without` does on the command line.
+    pub fn without(mut self, pattern: impl Into<String>) -> Self {
+        self.without.push(pattern.into());
+        self
+    }
+
+    /// The seed.
+    #[must_use]
+    pub const fn seed(&self) -> u64 {
+        self.seed
+    }
+
+    /// Runs the case on a system, with its invariants and checkers. Returns the report of a run
+    /// that is ok, for further assertions.
+    ///
+    /// # Errors
+    /// A failure if the run has a violation: with the shrunk counterexample, which is saved in
+    /// `target/elara`, its explanation, and the command that replays it. Also a failure if the
+    /// nodes are not deterministic, or the scenario is invalid.
+    ///
+    /// A rejection if the verdict is *unknown*. Such a run proves nothing, so proptest draws
+    /// another case, and fails the test after `max_global_rejects` of them.
+    pub fn check(&self, system: &dyn System) -> Result<RunReport, TestCaseError> {
+        let SharedByCases { file, text, .. } = &*self.shared;
+        let mut scenario = Scenario::parse_with(&[system.description()], file, text, &self.set)?;
+        scenario.seed = self.seed;
+        scenario.without = scenario.without_also(&self.without);
+        let run = hold(system, &scenario, self.budget).map_err(TestCaseError::fail)?;
+
+        let mut tally = self.shared.tally();
+        if run.verdict == RunVerdict::Unknown {
+            let reason = tally.first_rejection.get_or_insert_with(|| {
+                format!("unknown runs; with seed {}: {}", run.seed, run.unknown_because.join("; "))
+            });
+            return Err(TestCaseError::reject(reason.clone()));
+        }
+        tally.passed += 1;
+        for name in coverage_points(system) {
+            // The scenario may have left it out.
+            let has_held = run.held.iter().any(|held| held == name);
+            if has_held || run.nothing_to_check.contains_key(name) {
+                *tally.reached.entry(name).or_default() |= has_held;
             }
         }
-        let not_in_a_swarm = ["administer", "fault-point", "heal", "restart"];
-        let all = FAULTS.iter().map(|form| form.name).filter(|name| !not_in_a_swarm.contains(name));
-        assert_eq!(drawn, all.collect());
+        Ok(run)
     }
+}
 
-    #[test]
-    fn only_the_kinds_that_were_asked_for_are_drawn() {
-        let mut runner = TestRunner::deterministic();
-        let cluster = Cluster::of_size(3);
-        let strategy = fault_schedule_of(&["crash", "clock"], &cluster, Duration::from_secs(1));
-        for _ in 0..100 {
-            let schedule = strategy.new_tree(&mut runner).expect("nothing is rejected").current();
-            assert!(schedule.is_sorted_by_key(|scheduled| scheduled.at));
-            let kinds = schedule.iter().map(|scheduled| scheduled.fault.kind());
-            assert!(kinds.into_iter().all(|kind| ["crash", "clock"].contains(&kind)));
-        }
-    }
-
-    #[test]
-    fn functions_keep_the_ranges_of_their_arguments() {
-        let mut base = base(3);
-        base.workload.arguments = vec![("write".into(), (1, 5))];
-        let case = scenario(&base).new_tree(&mut TestRunner::deterministic());
-        let drawn = case.expect("nothing is rejected").current().workload;
-        assert_eq!(drawn.arguments, base.workload.arguments);
-    }
-
-    /// The smallest case has no fault, one client, one function, and the original seed.
-    #[test]
-    fn a_case_shrinks_to_nothing_but_its_seed() {
-        let mut runner = TestRunner::deterministic();
-        let mut tree = scenario(&base(5)).new_tree(&mut runner).expect("nothing is rejected");
-        let seed = tree.current().seed;
-        while tree.simplify() {}
-        let smallest = tree.current();
-        assert_eq!(smallest.faults, []);
-        assert_eq!(smallest.workload.clients, [ClientGroup::of(1)]);
-        assert_eq!(smallest.workload.operations.len(), 1);
-        assert_eq!((smallest.seed, smallest.workload.keys), (seed, 1));
+/// One line, because proptest prints it, and writes it into its file of regressions.
+impl fmt::Debug for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} --seed {}", self.shared.file, self.seed)
     }
 }

@@ -1,4 +1,6 @@
 //! Reports: pure functions from the data of a run to a text or a picture. One format per file.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 #![allow(
     clippy::format_push_string,

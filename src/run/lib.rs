@@ -1,5 +1,7 @@
 //! Runs a scenario. [`run`] is the one function behind the command line, the tests and every search over seeds: it looks up the
 //! system, switches patterns off, selects the checkers, simulates and returns a report.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 mod assumptions;
 pub mod check;
@@ -8,7 +10,11 @@ mod checker_selection;
 mod nemesis;
 pub mod options;
 #[cfg_attr(
-    not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))),
+    not(all(
+        feature = "programs",
+        target_os = "linux",
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    )),
     path = "no_programs.rs"
 )]
 pub mod programs;

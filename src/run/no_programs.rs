@@ -35,5 +35,5 @@ pub(crate) fn explain_divergence(_: [(&[Event], &Event); 2]) -> Option<String> {
 }
 
 pub(crate) fn first_disks(_: &Deployment) -> Result<Arc<[FirstDisk]>, String> {
-    Err("real servers need Linux on x86-64 or arm64; see docs/docker.md".to_owned())
+    Err("real servers need the feature `programs`, and Linux on x86-64 or arm64; see docs/docker.md".to_owned())
 }

@@ -16,7 +16,7 @@ use elara_checkers::{Evidence, Observation, Severity, Violation, registry};
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
 use elara_scenario::expectations::Expectation;
-use elara_simulation::outcome::{FaultSpan, Outcome};
+use elara_simulation::outcome::{FaultSpan, MissedFault, Outcome};
 use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption};
 use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
 
@@ -284,10 +284,36 @@ fn unknown_reasons(
             "the {kind} of faults[{index}] was due during the set-up, so what it ends has lasted no time; move the faults later"
         ));
     }
-    for missed in &outcome.missed {
+    let missed = outcome.missed.iter();
+    unknown_reasons.extend(missed.map(|it| why_missed(it, context.scenario, overview)));
+    let checkers = outcome.ok.iter().copied().chain(context.required.iter().map(String::as_str));
+    let needs_reads =
+        |name: &str| registry::entry(name).is_some_and(|entry| entry.needs_final_reads);
+    let unread: u64 = outcome.failed_final_reads.values().sum();
+    if unread > 0 && checkers.into_iter().any(needs_reads) {
+        let reasons =
+            outcome.failed_final_reads.iter().map(|(reason, count)| format!("{count}: {reason}"));
+        let reasons = reasons.collect::<Vec<_>>().join("; ");
+        unknown_reasons.push(format!(
+            "{unread} final reads did not end ok ({reasons}), so the final state is not known"
+        ));
+    }
+    let is_coverage =
+        |name: &&str| is_invariant(context.invariants, name, InvariantKind::Sometimes);
+    if outcome.ok.iter().all(is_coverage)
+        && outcome.violations.is_empty()
+        && unknown_reasons.is_empty()
+    {
+        unknown_reasons.push("no checker had anything to check".to_owned());
+    }
+    unknown_reasons
+}
+
+/// The reason why a scheduled fault never took effect.
+fn why_missed(missed: &MissedFault, scenario: &Scenario, overview: &Overview) -> String {
         let (kind, index) = (missed.kind, missed.index);
         let has_begun = overview.faults.iter().any(|span| span.index == index);
-        let scheduled = context.scenario.faults.get(index as usize);
+        let scheduled = scenario.faults.get(index as usize);
         let reason = match scheduled {
             Some(ScheduledFault { fault, .. })
                 if overview.leaders.is_empty() && fault.targets().contains(&&Target::Leader) =>
@@ -317,29 +343,7 @@ fn unknown_reasons(
             }
             _ => "no matching node was up",
         };
-        unknown_reasons.push(format!("the {kind} of faults[{index}] never took effect: {reason}"));
-    }
-    let checkers = outcome.ok.iter().copied().chain(context.required.iter().map(String::as_str));
-    let needs_reads =
-        |name: &str| registry::entry(name).is_some_and(|entry| entry.needs_final_reads);
-    let unread: u64 = outcome.failed_final_reads.values().sum();
-    if unread > 0 && checkers.into_iter().any(needs_reads) {
-        let reasons =
-            outcome.failed_final_reads.iter().map(|(reason, count)| format!("{count}: {reason}"));
-        let reasons = reasons.collect::<Vec<_>>().join("; ");
-        unknown_reasons.push(format!(
-            "{unread} final reads did not end ok ({reasons}), so the final state is not known"
-        ));
-    }
-    let is_coverage =
-        |name: &&str| is_invariant(context.invariants, name, InvariantKind::Sometimes);
-    if outcome.ok.iter().all(is_coverage)
-        && outcome.violations.is_empty()
-        && unknown_reasons.is_empty()
-    {
-        unknown_reasons.push("no checker had anything to check".to_owned());
-    }
-    unknown_reasons
+        format!("the {kind} of faults[{index}] never took effect: {reason}")
 }
 
 /// Moves large data out of the outcome instead of copying it.

@@ -140,6 +140,12 @@ impl<'a> Repeater<'a> {
     }
 }
 
+/// The sentence about a seed whose runs have this [difference](RunReport::difference).
+#[must_use]
+pub fn difference_notice(seed: u64, difference: &str) -> String {
+    format!("2 runs differ with seed {seed}, so the nodes are not deterministic; {difference}")
+}
+
 /// Violations are compared too, because a panic or the memory of a node is not in the digest.
 fn is_same_run(one: &RunReport, other: &RunReport) -> bool {
     let stops = (&one.overview.stop_at, &other.overview.stop_at);

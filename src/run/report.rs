@@ -315,10 +315,7 @@ impl RunReport {
     /// The sentence about its [`difference`](Self::difference), if it has one.
     #[must_use]
     pub fn difference_notice(&self) -> Option<String> {
-        let (seed, difference) = (self.seed, self.difference.as_ref()?);
-        Some(format!(
-            "2 runs differ with seed {seed}, so the nodes are not deterministic; {difference}"
-        ))
+        Some(crate::repeat::difference_notice(self.seed, self.difference.as_ref()?))
     }
 
     /// The beginning of the audit; `Instant::MAX` if the run did not reach it.

@@ -34,6 +34,7 @@ use crate::systems::distinct_nodes;
 use crate::target::{self, FAULT_TARGET};
 use crate::trigger::{self, TRIGGER};
 use crate::values::{duration, duration_text, list_of, one_of};
+use crate::write::one_line;
 
 /// A kind of fault: its syntax and its effect.
 #[derive(Clone, Copy, Debug)]
@@ -241,6 +242,13 @@ pub(super) const TIMELINE: Codec<Vec<ScheduledFault>> = Codec::new(
         faults.iter().map(write).collect()
     },
 );
+
+/// A fault on one line, in the syntax of scenarios, without the keys that only a replay needs.
+#[must_use]
+pub fn format_fault(scheduled: &ScheduledFault, cluster: &Cluster) -> String {
+    let plain = ScheduledFault { stream_id: None, can_be_held_back: false, ..scheduled.clone() };
+    one_line(&Keys::write(cluster, |keys| scheduled_keys(&mut plain.clone(), keys)))
+}
 
 fn scheduled_keys(scheduled: &mut ScheduledFault, keys: &mut Keys<'_>) {
     let ScheduledFault { at, lasts, fault, trigger, stream_id, can_be_held_back } = scheduled;

@@ -8,6 +8,8 @@
 //! Reading is strict: anything unknown is an error, because a run would look clean if a fault were silently ignored. Each key is
 //! defined once, for reading, for writing and for the JSON Schema (see `keys.rs`). To add a key, add a line to the function that
 //! lists the keys of its object.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod book;
 mod cluster;
@@ -245,6 +247,15 @@ impl Scenario {
             scenario.failure = None;
         }
         Ok(scenario)
+    }
+
+    /// The scenario with one field changed, as by `--set` on the command line: `network.loss=0.05`.
+    ///
+    /// # Errors
+    /// If the path or the value is invalid.
+    pub fn set(&self, change: &str) -> Result<Self, ScenarioError> {
+        let systems = [self.system.description];
+        Self::parse_with(&systems, "scenario", self.to_json().as_bytes(), &[change.to_owned()])
     }
 
     /// Finds the location for the warning `problem`: the first of `paths` that the file sets, or else the whole scenario.

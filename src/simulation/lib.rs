@@ -27,6 +27,8 @@
 //! keeps connections between nodes; `faults` executes the fault schedule; `clients` runs the clients; `servers` has what only
 //! real servers need; `observe` passes facts to trace and checkers; `limits` stops a run that would not end; `outcome` is the
 //! result of a run; `inspection` runs a part of it, to look inside the machines.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 use std::ops::ControlFlow;
 

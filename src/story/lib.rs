@@ -11,6 +11,8 @@
 //! - A run that passed has no mistakes, and loses nothing.
 //! - Finding the candidates for steps takes a few passes over parts of the trace. Only the selected ones get their words and
 //!   their reasons, which may take a search.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 #![allow(
     clippy::format_push_string,

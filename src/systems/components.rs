@@ -4,7 +4,6 @@
 
 pub mod codec;
 pub mod encodable;
-pub mod journal;
 pub mod storage;
 pub mod lsm;
 pub mod engine;
@@ -17,7 +16,6 @@ pub mod paxos;
 pub(crate) mod every_node_orders;
 pub mod replicated;
 pub mod key_value;
-pub mod replicated_map;
 pub mod group;
 pub mod durable_clock;
 pub mod membership;

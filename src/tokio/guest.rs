@@ -7,11 +7,11 @@ use std::os::fd::AsFd;
 use std::process::exit;
 use std::rc::Rc;
 
-use elara::history::{Operation, Value};
-use elara::node::Reply;
-use elara::primitives::ids::NodeId;
-use elara::primitives::names::interned;
-use elara::process::operations;
+use elara_base::history::{Operation, Value};
+use elara_base::node::Reply;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::names::interned;
+use elara_process::operations;
 use serde_json::{Value as Json, json};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::net::unix::pipe::Receiver;
@@ -40,7 +40,7 @@ impl Node {
     }
 
     fn address_of(index: u32) -> IpAddr {
-        elara::process::address_of(NodeId(index)).into()
+        elara_process::address_of(NodeId(index)).into()
     }
 }
 

@@ -25,7 +25,7 @@
 //! # How it works
 //!
 //! elara starts the test program again for each node. In that process, [`client`](Service::client) never returns: it runs the
-//! service and its clients until the process ends. The process is traced as any [program](elara::process), so its time is
+//! service and its clients until the process ends. The process is traced as any program, so its time is
 //! virtual, its files are on the node's disk, and its connections go over the simulated network. A crash kills it, so nothing
 //! survives but the disk.
 //!
@@ -42,8 +42,7 @@ mod service;
 mod tests;
 
 pub use elara::history::{Operation, Value};
-pub use elara::node::Reply;
-pub use elara::primitives::ids::NodeId;
+pub use elara::node::{NodeId, Reply};
 
 pub use crate::guest::{IntoReply, Node};
 pub use crate::service::{Cluster, Service, service};

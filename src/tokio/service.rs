@@ -5,17 +5,17 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::{env, fs};
 
-use elara::checkers::Checker;
-use elara::command_line::quoted;
-use elara::explore::testing::{command_of_this_test, expect_ok_on};
-use elara::history::Operation;
-use elara::node::host::Host;
-use elara::process::program::ProgramSettings;
-use elara::process::workloads::{PROGRAM, SERVICE};
-use elara::run::programs::TokioService;
-use elara::run::systems::System;
-use elara::scenario::Scenario;
-use elara::system::{Description, SystemConfig};
+use elara_base::command_line::quoted;
+use elara_base::history::Operation;
+use elara_base::node::host::Host;
+use elara_base::system::{Description, SystemConfig};
+use elara_checkers::Checker;
+use elara_explore::testing::{command_of_this_test, expect_ok_on};
+use elara_process::program::ProgramSettings;
+use elara_process::workloads::{PROGRAM, SERVICE};
+use elara_run::programs::TokioService;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
 use serde_json::{Value as Json, json};
 
 use crate::guest::{self, IntoReply, Node};

@@ -21,9 +21,9 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use elara::run::options::RunOptions;
-use elara::run::report::RunReport;
-use elara::run::run_on;
+use elara_run::options::RunOptions;
+use elara_run::report::RunReport;
+use elara_run::run_on;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};

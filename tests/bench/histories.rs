@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use elara::checkers::histories::linearizability::{self, Linearizability};
-use elara::checkers::models::{KeyValue, Kv, SequentialSpecification};
-use elara::checkers::recorded::{HistoryVerdict, SearchOptions};
-use elara::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
-use elara::primitives::ids::{ClientId, RequestId};
-use elara::primitives::random::{Purpose, Stream};
-use elara::primitives::time::Instant;
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+use elara_checkers::histories::linearizability::{self, Linearizability};
+use elara_checkers::models::{KeyValue, Kv, SequentialSpecification};
+use elara_checkers::recorded::{HistoryVerdict, SearchOptions};
 
 /// One operation of a recorded history. Times are in microseconds.
 struct Planned {

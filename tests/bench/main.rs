@@ -19,7 +19,7 @@ mod stories;
 #[path = "recorded_transactions.rs"]
 mod recorded;
 
-use elara::checkers::transactions::Workload::{self, ListAppend, RwRegister};
+use elara_checkers::transactions::Workload::{self, ListAppend, RwRegister};
 
 /// Judges a recorded history of transactions.
 fn c2(workload: Workload, size: u64) -> u64 {

@@ -1,6 +1,6 @@
 //! Histories of transactions for the benchmark and for measuring memory, by a store that the tests use too.
 
-use elara::checkers::transactions::{
+use elara_checkers::transactions::{
     Consistency, TransactionEvent, TransactionsVerdict, Workload, check,
 };
 

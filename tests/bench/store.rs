@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use elara::checkers::transactions::{Function, MicroOperation, TransactionEvent, Workload};
-use elara::history::{Phase, Value};
-use elara::primitives::random::{Purpose, Stream};
+use elara_base::history::{Phase, Value};
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_checkers::transactions::{Function, MicroOperation, TransactionEvent, Workload};
 
 /// The bug of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

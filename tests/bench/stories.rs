@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use elara::report::page::{self, RunPage};
-use elara::report::scene::Scene;
-use elara::run::options::RunOptions;
-use elara::run::report::RunReport;
-use elara::scenario::Scenario;
-use elara::story::Story;
+use elara_report::page::{self, RunPage};
+use elara_report::scene::Scene;
+use elara_run::options::RunOptions;
+use elara_run::report::RunReport;
+use elara_scenario::Scenario;
+use elara_story::Story;
 
 /// The calm part of R1: five nodes, eight clients that ask without a pause, for this many virtual seconds.
 const R1: &str = r#"{
@@ -22,7 +22,7 @@ const R1: &str = r#"{
 }"#;
 
 fn west_coast() -> &'static str {
-    let found = elara::SCENARIOS.iter().find(|(name, _)| *name == "west-coast-partition");
+    let found = elara::book::SCENARIOS.iter().find(|(name, _)| *name == "west-coast-partition");
     found.expect("it comes with elara").1
 }
 
@@ -32,7 +32,7 @@ fn scenario(text: &str) -> Scenario {
 
 fn run(scenario: &Scenario, seed: u64) -> RunReport {
     let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    elara::run::run(scenario, &options).expect("a run")
+    elara_run::run(scenario, &options).expect("a run")
 }
 
 /// Returns how many operations ended ok.
@@ -63,12 +63,9 @@ fn stretched(times: u64) -> Scenario {
 pub fn failing(times: u64) -> u64 {
     let (scenario, without) = (stretched(times), vec!["majority-quorum".to_owned()]);
     let options = RunOptions { without, ..RunOptions::default() };
-    assert!(
-        !elara::run::run(&scenario, &options).expect("a run").violations.is_empty(),
-        "it fails"
-    );
+    assert!(!elara_run::run(&scenario, &options).expect("a run").violations.is_empty(), "it fails");
     let run =
-        elara::run::run(&scenario, &RunOptions { keep_events: true, ..options }).expect("a run");
+        elara_run::run(&scenario, &RunOptions { keep_events: true, ..options }).expect("a run");
     assert!(Story::of_first(&scenario, &run).is_some_and(|it| it.root_cause().is_some()));
     run.events
 }
@@ -77,7 +74,7 @@ pub fn failing(times: u64) -> u64 {
 pub fn page(times: u64) -> u64 {
     let (scenario, without) = (stretched(times), vec!["majority-quorum".to_owned()]);
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
-    let run = elara::run::run(&scenario, &options).expect("a run");
+    let run = elara_run::run(&scenario, &options).expect("a run");
     let scene = Scene::of(&run, Story::of_first(&scenario, &run).as_ref());
     assert!(!page::render(&RunPage { run: &run, scene: &scene, scenario: "" }).is_empty());
     run.events

@@ -3,21 +3,21 @@
 
 use std::time::Duration;
 
-use elara::checkers::Checkers;
-use elara::client::workload::Workload;
-use elara::components::lsm::{LsmOptions, LsmRules, LsmStore};
-use elara::components::storage::{ReadRetries, StorageStart};
-use elara::node::context::Context;
-use elara::node::disk::{FileId, OpenMode};
-use elara::node::{Message, Node};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::{LogIndex, NodeId};
-use elara::primitives::random::Probability;
-use elara::simulation::Simulation;
-use elara::simulation::options::SimulationOptions;
-use elara::simulation::outcome::Outcome;
-use elara::world::cluster::Cluster;
-use elara::world::options::{DiskOptions, LinkOptions, NetworkOptions};
+use elara_base::node::context::Context;
+use elara_base::node::disk::{FileId, OpenMode};
+use elara_base::node::{Message, Node};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::random::Probability;
+use elara_checkers::Checkers;
+use elara_simulation::Simulation;
+use elara_simulation::client::workload::Workload;
+use elara_simulation::options::SimulationOptions;
+use elara_simulation::outcome::Outcome;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::options::{DiskOptions, LinkOptions, NetworkOptions};
+use elara_systems::components::lsm::{LsmOptions, LsmRules, LsmStore};
+use elara_systems::components::storage::{ReadRetries, StorageStart};
 
 const PAYLOAD: [u8; 64] = [7; 64];
 

@@ -6,14 +6,14 @@ mod sentences;
 
 use std::collections::BTreeSet;
 
-use elara::claim::agreement::Agreement;
-use elara::claim::membership::Membership;
-use elara::claim::{Claim, Role};
-use elara::history::Phase;
-use elara::primitives::ids::NodeId;
-use elara::primitives::time::Instant;
-use elara::run::report::{Actor, Event, Fact, Observation, RunReport};
-use elara::story::{StepSeverity, Story, StoryStep};
+use elara_base::claim::agreement::Agreement;
+use elara_base::claim::membership::Membership;
+use elara_base::claim::{Claim, Role};
+use elara_base::history::Phase;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+use elara_run::report::{Actor, Event, Fact, Observation, RunReport};
+use elara_story::{StepSeverity, Story, StoryStep};
 
 type Check = Result<(), String>;
 
@@ -77,7 +77,7 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
         invoked.client, answer.operation.value, invoked.operation.key
     );
     let (_, gap) = read.split_once(&start).ok_or("the headline has another read")?;
-    let is_write = |it: &&elara::history::HistoryEvent| {
+    let is_write = |it: &&elara_base::history::HistoryEvent| {
         (it.phase, &it.operation.key) == (Phase::Ok, &invoked.operation.key)
             && write.starts_with(&format!("{}'s write of {} was", it.client, it.operation.value))
             && it.operation.function == "write"
@@ -257,8 +257,8 @@ impl Judge<'_> {
 fn named_node(claim: &Claim) -> Option<NodeId> {
     match *claim {
         Claim::Vote { candidate: node, .. }
-        | Claim::Role { reason: Some(elara::claim::RoleEvent::HeardLeader(node)), .. }
-        | Claim::Ownership(elara::claim::ownership::Ownership::Placed { on: node, .. })
+        | Claim::Role { reason: Some(elara_base::claim::RoleEvent::HeardLeader(node)), .. }
+        | Claim::Ownership(elara_base::claim::ownership::Ownership::Placed { on: node, .. })
         | Claim::Membership(
             Membership::Thinks { of: node, .. }
             | Membership::Viewed { leader: node, .. }
@@ -269,7 +269,7 @@ fn named_node(claim: &Claim) -> Option<NodeId> {
 }
 
 fn numbers_of(claim: &Claim) -> Vec<(&'static str, u64)> {
-    use elara::claim::ownership::Ownership::{Owns, Placed, WriteAccepted};
+    use elara_base::claim::ownership::Ownership::{Owns, Placed, WriteAccepted};
     match *claim {
         Claim::Role { generation, .. }
         | Claim::Vote { generation, .. }

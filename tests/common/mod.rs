@@ -13,21 +13,34 @@ pub mod user;
 
 use std::fmt::Debug;
 use std::fs;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
 use std::time::Duration;
 
-use elara::primitives::distribution::Distribution;
-use elara::primitives::time::Instant;
-use elara::run::options::RunOptions;
-use elara::run::report::RunReport;
-use elara::scenario::Scenario;
-use elara::world::cluster::Cluster;
-use elara::world::fault::{Fault, ScheduledFault};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::time::Instant;
+use elara_run::options::RunOptions;
+use elara_run::report::RunReport;
+use elara_scenario::Scenario;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{Fault, ScheduledFault};
 
 /// The text that a program printed on standard error.
 pub fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).expect("it is text")
+}
+
+/// The message of a test that fails.
+pub fn failure_of(test: impl FnOnce()) -> String {
+    let panic = catch_unwind(AssertUnwindSafe(test)).expect_err("the test fails");
+    *panic.downcast::<String>().expect("a message that was put together")
+}
+
+/// The file in which a failed test has saved its run.
+pub fn saved_file(message: &str) -> &str {
+    let (_, rest) = message.split_once("\nsaved: ").unwrap_or_else(|| panic!("{message}"));
+    rest.split(' ').next().expect("there is a first word")
 }
 
 /// Sends Ctrl-C to a program. It uses the shell, because not every machine has a program `kill`.
@@ -108,7 +121,7 @@ pub fn short_power_failure() -> Scenario {
 pub fn run(scenario: &Scenario, seed: u64, without: &[String]) -> RunReport {
     let options =
         RunOptions { seed: Some(seed), without: without.to_vec(), ..RunOptions::default() };
-    elara::run::run(scenario, &options).unwrap_or_else(|error| panic!("{error}"))
+    elara_run::run(scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// The message of a failed expectation: enough to run it again.

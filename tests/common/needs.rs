@@ -26,7 +26,7 @@ pub fn tool(name: &str) {
 /// Fails unless elara can trace a program.
 #[track_caller]
 pub fn ptrace() {
-    let systems = elara::run::programs::programs();
+    let systems = elara_run::programs::programs();
     let system = systems.first().expect("this test needs Linux on x86-64 or arm64");
     system.check_machine().unwrap_or_else(|reason| panic!("{reason}"));
 }

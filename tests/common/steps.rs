@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use elara::node::context::Context;
-use elara::node::disk::OpenMode;
-use elara::node::{Message, Node};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::NodeId;
-use elara::simulation::Simulation;
-use elara::simulation::builder::SimulationBuilder;
-use elara::simulation::options::RecordingLevel;
-use elara::simulation::outcome::Outcome;
-use elara::trace::Fact;
-use elara::world::fault::{Fault, Target};
-use elara::world::options::DiskOptions;
+use elara_base::node::context::Context;
+use elara_base::node::disk::OpenMode;
+use elara_base::node::{Message, Node};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::trace::Fact;
+use elara_simulation::Simulation;
+use elara_simulation::builder::SimulationBuilder;
+use elara_simulation::options::RecordingLevel;
+use elara_simulation::outcome::Outcome;
+use elara_simulation::world::fault::{Fault, Target};
+use elara_simulation::world::options::DiskOptions;
 
 pub const MILLI: Duration = Duration::from_millis(1);
 
@@ -70,7 +70,7 @@ pub fn steps() -> SimulationBuilder {
 
 /// The messages that node 1 received, with their times.
 pub fn heard(outcome: &Outcome) -> Vec<(u64, String)> {
-    let of = |event: &elara::trace::Event| match &event.fact {
+    let of = |event: &elara_base::trace::Event| match &event.fact {
         Fact::Note(note) if note.text.starts_with("heard") => {
             Some((event.at.as_nanos() / 1_000_000, note.text["heard ".len()..].to_owned()))
         }

@@ -6,9 +6,9 @@ use std::panic::catch_unwind;
 use std::process::Command;
 use std::{env, thread};
 
-use elara::crash::finding::Mistake;
-use elara::crash_test::{CrashTest, FileSystem};
-use elara::run::report::RunVerdict;
+use elara_crash::finding::Mistake;
+use elara_explore::crash_test::{CrashTest, FileSystem};
+use elara_run::report::RunVerdict;
 use temp_dir::TempDir;
 
 /// Replaces a file and acknowledges that, with or without the sync of the file and that of its directory.

@@ -1,17 +1,17 @@
 //! Stories that once said something false. `tests/long/exploring/true_stories.rs` looks for more.
 
-use elara::claim::Claim;
-use elara::node::Node;
-use elara::node::context::Context;
-use elara::node::disk::OpenMode;
-use elara::primitives::ids::{Generation, NodeId};
-use elara::report::compare::{ComparedRun, Comparison, Side};
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, ViolationReport};
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::scenario::Scenario;
-use elara::story::{Story, StoryStep, side_by_side};
+use elara_base::claim::Claim;
+use elara_base::node::Node;
+use elara_base::node::context::Context;
+use elara_base::node::disk::OpenMode;
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_report::compare::{ComparedRun, Comparison, Side};
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, ViolationReport};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
+use elara_story::{Story, StoryStep, side_by_side};
 
 use crate::common::judge;
 
@@ -38,7 +38,7 @@ fn runs() -> (Scenario, [RunReport; 2]) {
         Scenario::parse("test", SNAPSHOT_AFTER_EACH_ENTRY.as_bytes(), &[]).expect("it is right");
     let runs = [Vec::new(), vec!["write-ahead-log".to_owned()]].map(|without| {
         let options = RunOptions { without, keep_events: true, ..RunOptions::default() };
-        elara::run::run(&scenario, &options).expect("it runs")
+        elara_run::run(&scenario, &options).expect("it runs")
     });
     (scenario, runs)
 }

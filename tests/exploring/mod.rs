@@ -5,4 +5,5 @@ mod explanations;
 mod closures;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod stores;
+mod invariants;
 mod losses;

@@ -5,8 +5,10 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 
-use elara::crash_test::{CrashTest, KeyValueStore, StoreEntries, StoreResult, StoreWorkload};
-use elara::run::report::RunVerdict;
+use elara_explore::crash_test::{
+    CrashTest, KeyValueStore, StoreEntries, StoreResult, StoreWorkload,
+};
+use elara_run::report::RunVerdict;
 
 const RIGHT: u8 = 0;
 const NO_SYNC: u8 = 1;

@@ -36,11 +36,16 @@ impl Own {
         // The versions that these tests were built with, which are there without a network.
         let lock = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.lock");
         fs::copy(lock, folder.join("Cargo.lock")).expect("there is room");
-        cargo(&folder, &["tree", "--offline"]);
-        let code = fs::read_to_string(folder.join("src/main.rs")).expect("it was written");
+        let crates = cargo(&folder, &["tree", "--offline", "--prefix=none"]);
+        let is_built = |name: &str| crates.contains(&format!("\n{name} v"));
+        assert!(is_built("elara-proptest"), "{crates}");
+        for name in ["elara-linux", "elara-process", "elara-cli", "elara-report", "elara-systems"] {
+            assert!(!is_built(name), "a property test does not need {name}");
+        }
+        let code = fs::read_to_string(folder.join("src/lib.rs")).expect("it was written");
         assert_eq!(
             code,
-            include_str!("../../src/cli/node/main.rs"),
+            include_str!("../../src/cli/node/lib.rs"),
             "the program of this package is the same code"
         );
         Self { _place: place, folder }
@@ -65,12 +70,13 @@ impl Own {
     }
 }
 
-/// Runs cargo.
-fn cargo(folder: &Path, arguments: &[&str]) {
+/// Runs cargo, and returns what it prints.
+fn cargo(folder: &Path, arguments: &[&str]) -> String {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| OsString::from("cargo"));
     let built = Command::new(cargo).args(arguments).current_dir(folder).output();
     let built = built.expect("cargo built these tests");
     assert!(built.status.success(), "cargo {arguments:?}\n{}", text_of(&built));
+    text_of(&built)
 }
 
 fn text_of(output: &Output) -> String {
@@ -86,10 +92,13 @@ fn blocks(language: &str) -> impl Iterator<Item = &'static str> {
 
 #[test]
 fn the_guide_shows_code_that_is_there() {
-    let node = include_str!("../../src/cli/node/main.rs");
+    let node = concat!(
+        include_str!("../../src/cli/node/lib.rs"),
+        include_str!("../../src/cli/node/main.rs")
+    );
     assert!(blocks("rust").count() > 3);
     for block in blocks("rust") {
-        assert!(node.contains(block), "src/cli/node/main.rs does not have\n{block}");
+        assert!(node.contains(block), "src/cli/node does not have\n{block}");
     }
 }
 
@@ -100,7 +109,7 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
     // well if it finds one.
     let mut printed = String::new();
     for line in blocks("sh").flat_map(str::lines) {
-        let Some(arguments) = line.strip_prefix("cargo run -- ") else { continue };
+        let Some(arguments) = line.strip_prefix("cargo run -F cli -- ") else { continue };
         let fails = arguments.starts_with("run") && arguments.contains("--without");
         let fails = fails || arguments.starts_with("replay");
         printed += &own.expect(arguments, i32::from(fails));
@@ -145,4 +154,41 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
     }
     assert!(!list.contains("raft"), "{list}");
     assert!(own.expect("schema", 0).contains("\"never-twice\""));
+}
+
+#[test]
+fn no_command_loses_a_violation_that_does_not_repeat() {
+    let place = TempDir::new().expect("there is room");
+    let scenario = r#"{ "elara": 1, "name": "s", "system": { "kind": "own" },
+        "cluster": { "nodes": 1 }, "workload": { "clients": [] }, "duration": "1s" }"#;
+    fs::write(place.child("s.json"), scenario).expect("there is room");
+    let run = |arguments: &str, fails_in: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_flaky"));
+        command.args(arguments.split(' ')).env("FAILS_IN", fails_in).current_dir(place.path());
+        command.output().expect("the program starts")
+    };
+    assert_eq!(run("replay s.json --seed 1", "").status.code(), Some(0));
+    assert_eq!(run("run s.json", "1,2").status.code(), Some(1));
+    for (arguments, fails_in) in [
+        ("run s.json", "1"),
+        ("run s.json -q", "1"),
+        ("run s.json --format json", "1"),
+        ("run s.json --format junit", "1"),
+        ("run s.json --strace", "1"),
+        ("run s.json --strace", "2"),
+        ("run s.json --check-determinism --report page.html", "2"),
+        ("replay s.json --seed 1", "2"),
+        ("sweep s.json --seeds 1 --no-remember -q --keep found", "1"),
+        ("sweep s.json --seeds 1 --no-remember --report page.html", "1,2"),
+        ("replay found/s-seed-1.json", "1"),
+        ("replay found/s-seed-1.json", "3"),
+        ("shrink s.json", "1"),
+        ("shrink s.json", "1,2"),
+        ("shrink s.json --runs 1", "1,2"),
+    ] {
+        let output = run(arguments, fails_in);
+        let shown = format!("{arguments}, failing in {fails_in}:\n{}", text_of(&output));
+        assert_eq!(output.status.code(), Some(4), "{shown}");
+        assert!(shown.contains("bad luck") && shown.contains("not deterministic"), "{shown}");
+    }
 }

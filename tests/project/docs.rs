@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use elara::checkers::registry::{AppliesTo, CheckerEntry, checkers};
 use elara::prelude::*;
+use elara_checkers::registry::{AppliesTo, CheckerEntry, checkers};
 use serde_json::{Value, json};
 
 /// All pages, with their texts.
@@ -219,7 +219,7 @@ fn the_table_of_system_calls_is_fresh() {
         A call that is not listed fails with `ENOSYS`.\n";
     assert_fresh(
         "docs/system-calls.md",
-        &(introduction.to_owned() + &elara::process::system_calls_page()),
+        &(introduction.to_owned() + &elara_process::system_calls_page()),
     );
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use elara::patterns::PATTERNS;
+use elara_patterns::PATTERNS;
 
 use crate::common;
 
@@ -411,7 +411,7 @@ fn systems_name_the_patterns_that_they_use() {
         names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
     };
     let mut problems = Vec::new();
-    for system in elara::scenario::book::descriptions() {
+    for system in elara_scenario::book::descriptions() {
         let mut modules = vec![format!("systems/{}", system.name.replace('-', "_"))];
         let mut patterns = BTreeSet::new();
         let mut next = 0;
@@ -435,7 +435,7 @@ fn systems_name_the_patterns_that_they_use() {
 #[test]
 fn a_system_can_switch_off_every_pattern_that_it_lists() {
     let mut problems = Vec::new();
-    for system in elara::scenario::book::descriptions() {
+    for system in elara_scenario::book::descriptions() {
         let has_switch = |name: &str| system.ablations.iter().any(|it| it.name == name);
         for name in system.patterns.iter().filter(|name| !has_switch(name)) {
             problems.push(format!("{}: add {name} to its `ablations.rs`", system.name));

@@ -1,7 +1,7 @@
 //! The errors of wrong scenarios: the place, the path, the problem and the fix, to the letter; and nothing whatever makes the
 //! parser panic.
 
-use elara::scenario::Scenario;
+use elara_scenario::Scenario;
 use proptest::prelude::*;
 
 /// A scenario that uses a little of everything.
@@ -50,11 +50,11 @@ fn line<'a>(block: &'a str, name: &str) -> Option<&'a str> {
 fn each_mistake_is_reported_with_its_place_and_its_fix() {
     let blocks: Vec<&str> = CASES.split("\n\n").collect();
     assert!(blocks.len() > 90, "all cases are read");
-    let systems = elara::scenario::book::descriptions();
+    let systems = elara_scenario::book::descriptions();
     let systems: Vec<String> = systems.iter().map(|it| format!("`{}`", it.name)).collect();
     let (last, others) = systems.split_last().expect("there are several");
     let systems = format!("{} or {last}", others.join(", "));
-    let checkers = elara::checkers::registry::names().len().to_string();
+    let checkers = elara_checkers::registry::names().len().to_string();
     for block in blocks {
         let expected = line(block, "error").expect("a block has an error");
         let expected = expected.replace("<systems>", &systems).replace("<checkers>", &checkers);

@@ -1,12 +1,12 @@
 //! The shipped scenarios and the reference fit the parser and the JSON Schema. `tests/long/scenario_files/` tries random
 //! scenarios and wrong keys.
 
-use elara::SCENARIOS;
-use elara::primitives::file_system::FileSystem;
-use elara::scenario::Scenario;
-use elara::scenario::systems::SystemChoice;
-use elara::system::Description;
-use elara::world::cluster::Cluster;
+use elara::book::SCENARIOS;
+use elara_base::primitives::file_system::FileSystem;
+use elara_base::system::Description;
+use elara_scenario::Scenario;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::world::cluster::Cluster;
 use serde_json::{Value, json};
 
 use crate::common::schema::{self, complaint, objects, parse, schema};
@@ -44,7 +44,7 @@ static OWN: Description =
 #[test]
 fn the_fault_examples_of_the_reference_are_read() {
     let reference = include_str!("../../docs/scenarios.md");
-    for form in elara::scenario::fault::FAULTS {
+    for form in elara_scenario::fault::FAULTS {
         assert!(reference.contains(form.example), "docs/scenarios.md shows: {}", form.example);
         // It needs real servers; the tests of the command line run it.
         if form.name == "administer" {
@@ -72,7 +72,7 @@ fn every_key_is_in_the_reference() {
     let mut keys = Vec::new();
     schema::keys(schema(), &mut keys);
     // `elara explain` describes what belongs to one system.
-    let systems = elara::scenario::book::descriptions();
+    let systems = elara_scenario::book::descriptions();
     let options = systems.iter().flat_map(|system| system.options).map(|option| option.name);
     let functions = systems.iter().flat_map(|system| system.functions).copied();
     let explained: Vec<&str> = options.chain(functions).collect();

@@ -3,27 +3,27 @@
 
 use std::time::Duration;
 
-use elara::client::script::ScriptedOperation;
-use elara::client::workload::Workload;
-use elara::explore::shrink::{ShrinkOptions, shrink};
-use elara::explore::sweep::{SweepOptions, sweep};
-use elara::history::{Operation, Value};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::NodeId;
-use elara::primitives::time::Instant;
-use elara::run::options::RunOptions;
-use elara::run::run;
-use elara::run::systems::shipped;
-use elara::scenario::Scenario;
-use elara::scenario::expectations::Checks;
-use elara::scenario::systems::SystemChoice;
-use elara::system::OptionValue;
-use elara::world::cluster::{Cluster, Region};
-use elara::world::fault::{
+use elara_base::history::{Operation, Value};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+use elara_base::system::OptionValue;
+use elara_explore::shrink::{ShrinkOptions, shrink};
+use elara_explore::sweep::{SweepOptions, sweep};
+use elara_proptest as strategies;
+use elara_run::options::RunOptions;
+use elara_run::run;
+use elara_run::systems::shipped;
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Checks;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::client::script::ScriptedOperation;
+use elara_simulation::client::workload::Workload;
+use elara_simulation::world::cluster::{Cluster, Region};
+use elara_simulation::world::fault::{
     Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
 };
-use elara::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
-use elara_proptest as strategies;
+use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -44,7 +44,7 @@ fn a_function_that_is_misspelt_in_code_is_refused_by_whoever_runs_the_scenario()
         checker: None,
         runs_max: 1,
         against: None,
-        pool: elara::explore::pool::Pool::default(),
+        pool: elara_explore::pool::Pool::default(),
         command: String::new(),
         stop: &|| false,
         watch: &|_| {},

@@ -1,8 +1,8 @@
 //! Settings that defeat the purpose of a scenario get a warning, which names the place and the effect.
 
-use elara::SCENARIOS;
-use elara::run::warnings::warnings;
-use elara::scenario::Scenario;
+use elara::book::SCENARIOS;
+use elara_run::warnings::warnings;
+use elara_scenario::Scenario;
 
 /// A scenario without such settings.
 const SENSIBLE: &str = r#"{
@@ -23,7 +23,7 @@ fn warnings_of(set: &[&str]) -> Vec<String> {
     let (text, set) =
         (SENSIBLE.as_bytes(), set.iter().map(|it| (*it).to_owned()).collect::<Vec<_>>());
     let scenario = Scenario::parse("s.json", text, &set).unwrap_or_else(|error| panic!("{error}"));
-    let place = |it: elara::run::warnings::Warning| {
+    let place = |it: elara_run::warnings::Warning| {
         let place = Scenario::locate("s.json", text, &set, (&it.paths, &it.message));
         place.expect("it was read before").to_string()
     };

@@ -4,10 +4,10 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use elara::node::context::Context;
-use elara::node::{Message, Node};
-use elara::primitives::ids::NodeId;
-use elara::simulation::Simulation;
+use elara_base::node::context::Context;
+use elara_base::node::{Message, Node};
+use elara_base::primitives::ids::NodeId;
+use elara_simulation::Simulation;
 
 use crate::common;
 

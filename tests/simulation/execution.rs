@@ -4,19 +4,19 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use elara::node::context::Context;
-use elara::node::disk::{DiskError, DiskTicket, OpenMode};
-use elara::node::{Node, Reply, Request};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::NodeId;
-use elara::primitives::random::Probability;
-use elara::primitives::time::Instant;
-use elara::simulation::Simulation;
-use elara::simulation::builder::SimulationBuilder;
-use elara::simulation::options::RecordingLevel;
-use elara::trace::{Fact, Stop};
-use elara::world::fault::{DiskFault, Fault, MachineFault, PowerFailure, Target};
-use elara::world::options::DiskOptions;
+use elara_base::node::context::Context;
+use elara_base::node::disk::{DiskError, DiskTicket, OpenMode};
+use elara_base::node::{Node, Reply, Request};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Fact, Stop};
+use elara_simulation::Simulation;
+use elara_simulation::builder::SimulationBuilder;
+use elara_simulation::options::RecordingLevel;
+use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, PowerFailure, Target};
+use elara_simulation::world::options::DiskOptions;
 
 use crate::common::steps::{MILLI, Reached, Steps, crash, heard, list, millis, n, steps};
 
@@ -120,7 +120,7 @@ fn a_stopped_node_hears_nothing_until_it_starts_again() {
     let stopped = outcome.trace.iter().filter(|event| event.fact == Fact::Stopped(Stop::Crash));
     assert_eq!(stopped.count(), 1);
     // The quiet tail starts it again.
-    let starts = |event: &&elara::trace::Event| {
+    let starts = |event: &&elara_base::trace::Event| {
         event.node == Some(NodeId(1)) && matches!(event.fact, Fact::Started { .. })
     };
     let last = outcome.trace.iter().rfind(starts).expect("it started");
@@ -323,7 +323,7 @@ fn a_run_in_which_time_stands_still_ends() {
     assert_eq!(outcome.unknown[0].0, "limits");
     assert_eq!(
         outcome.cutoff.map(|cutoff| cutoff.cause),
-        Some(elara::simulation::outcome::StopCause::Pace)
+        Some(elara_simulation::outcome::StopCause::Pace)
     );
     assert_eq!(outcome.end, Instant::ZERO + millis(10));
 }

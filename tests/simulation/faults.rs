@@ -5,20 +5,22 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use elara::claim::Claim;
-use elara::node::Node;
-use elara::node::context::Context;
-use elara::node::disk::{DiskError, DiskTicket, OpenMode};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::NodeId;
-use elara::primitives::random::Probability;
-use elara::primitives::time::Instant;
-use elara::simulation::Simulation;
-use elara::simulation::options::RecordingLevel;
-use elara::simulation::outcome::{MissedFault, Outcome};
-use elara::trace::{Fact, Stop};
-use elara::world::fault::{ClockFault, DiskFault, Fault, MachineFault, PowerFailure, Target};
-use elara::world::options::DiskOptions;
+use elara_base::claim::Claim;
+use elara_base::node::Node;
+use elara_base::node::context::Context;
+use elara_base::node::disk::{DiskError, DiskTicket, OpenMode};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Fact, Stop};
+use elara_simulation::Simulation;
+use elara_simulation::options::RecordingLevel;
+use elara_simulation::outcome::{MissedFault, Outcome};
+use elara_simulation::world::fault::{
+    ClockFault, DiskFault, Fault, MachineFault, PowerFailure, Target,
+};
+use elara_simulation::world::options::DiskOptions;
 
 use crate::common::steps::{MILLI, Reached, crash, heard, list, millis, n, steps};
 

@@ -1,14 +1,16 @@
 //! A crate that owns its storage runs inside a node: its writes reach the machine of the running handler, power can fail between
 //! any two of them, and a panic of the crate can be the end of the process.
 
-use elara::components::journal::Journal;
-use elara::node::context::Machine;
 use elara::prelude::*;
-use elara::simulation::options::RecordingLevel;
-use elara::simulation::outcome::Outcome;
-use elara::trace::Stop;
-use elara::world::fault::{DiskFault, MachineFault, Trigger};
-use elara::world::options::DiskOptions;
+use elara_base::node::context::Machine;
+use elara_base::trace::Stop;
+use elara_kit::journal::Journal;
+use elara_simulation::Simulation;
+use elara_simulation::options::RecordingLevel;
+use elara_simulation::outcome::Outcome;
+use elara_simulation::world::fault::{DiskFault, MachineFault, Trigger};
+use elara_simulation::world::fault::{Fault, PowerFailure};
+use elara_simulation::world::options::DiskOptions;
 
 use crate::common::steps::{MILLI, millis, n};
 
@@ -68,7 +70,7 @@ impl Node for Host {
 
 fn run(trigger: Option<Trigger>, fault: Fault) -> Outcome {
     let slow = DiskOptions {
-        sync: elara::primitives::distribution::Distribution::Constant(MILLI),
+        sync: elara_base::primitives::distribution::Distribution::Constant(MILLI),
         ..DiskOptions::default()
     };
     let run = Simulation::builder(|_| Host::default())
@@ -110,7 +112,7 @@ fn power_can_fail_between_two_writes_of_the_crate() {
 #[test]
 fn a_panic_of_the_crate_ends_the_process_and_is_no_violation() {
     let effect = DiskFault {
-        sync_failure: Some(elara::primitives::random::Probability::ALWAYS),
+        sync_failure: Some(elara_base::primitives::random::Probability::ALWAYS),
         ..DiskFault::default()
     };
     let outcome = run(None, MachineFault::Disk(effect).on(n(0)));

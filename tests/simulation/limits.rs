@@ -3,16 +3,16 @@
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use elara::explore::failure::failure_scenario;
-use elara::explore::seeds::Seeds;
-use elara::explore::shrink::{ShrinkError, ShrinkOptions, shrink};
-use elara::explore::summary::Stopped;
-use elara::explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
 use elara::prelude::*;
-use elara::run::options::RunOptions;
-use elara::run::report::{Deed, RunReport, RunVerdict, StopCause};
-use elara::run::{run_on, run_until, systems};
-use elara::system::DEFAULT_DESCRIPTION;
+use elara_base::system::DEFAULT_DESCRIPTION;
+use elara_explore::failure::failure_scenario;
+use elara_explore::seeds::Seeds;
+use elara_explore::shrink::{ShrinkError, ShrinkOptions, shrink};
+use elara_explore::summary::Stopped;
+use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
+use elara_run::options::RunOptions;
+use elara_run::report::{Deed, RunReport, RunVerdict, StopCause};
+use elara_run::{run_on, run_until, systems};
 use temp_dir::TempDir;
 
 use crate::common;

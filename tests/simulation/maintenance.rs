@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use elara::node::context::Context;
-use elara::node::disk::{DiskAction, OpenMode};
-use elara::node::{Message, Node};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::NodeId;
-use elara::simulation::Simulation;
-use elara::simulation::builder::SimulationBuilder;
-use elara::simulation::options::RecordingLevel;
-use elara::simulation::outcome::Outcome;
-use elara::trace::Fact;
-use elara::world::fault::{
+use elara_base::node::context::Context;
+use elara_base::node::disk::{DiskAction, OpenMode};
+use elara_base::node::{Message, Node};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::trace::Fact;
+use elara_simulation::Simulation;
+use elara_simulation::builder::SimulationBuilder;
+use elara_simulation::options::RecordingLevel;
+use elara_simulation::outcome::Outcome;
+use elara_simulation::world::fault::{
     DamageKind, Fault, FileDamage, MachineFault, Target, Trigger, TriggerSign, Upgrade,
 };
-use elara::world::options::DiskOptions;
+use elara_simulation::world::options::DiskOptions;
 
 use crate::common::steps::{MILLI, crash, heard, millis, n, steps};
 

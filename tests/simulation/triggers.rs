@@ -1,17 +1,17 @@
 //! Faults that wait for something to happen: each hits in the moment it names, at the node where it happened, and what
 //! that node would have done next does not happen.
 
-use elara::claim::{Claim, Role};
-use elara::node::Node;
-use elara::node::context::Context;
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::{Generation, LogIndex, NodeId};
-use elara::simulation::Simulation;
-use elara::simulation::builder::SimulationBuilder;
-use elara::simulation::options::RecordingLevel;
-use elara::simulation::outcome::Outcome;
-use elara::trace::{Fact, Stop};
-use elara::world::fault::{Fault, MachineFault, PowerFailure, Target, Trigger};
+use elara_base::claim::{Claim, Role};
+use elara_base::node::Node;
+use elara_base::node::context::Context;
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::trace::{Fact, Stop};
+use elara_simulation::Simulation;
+use elara_simulation::builder::SimulationBuilder;
+use elara_simulation::options::RecordingLevel;
+use elara_simulation::outcome::Outcome;
+use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, Target, Trigger};
 
 use crate::common::steps::{MILLI, Reached, crash, heard, list, millis, n, steps};
 

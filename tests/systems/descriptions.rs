@@ -3,27 +3,27 @@
 
 use std::time::Duration;
 
-use elara::checkers::{Checker, Verdict, Violation};
-use elara::claim::Claim;
-use elara::claim::agreement::Agreement;
-use elara::client::workload::{Routing, Workload};
-use elara::history::{Value, functions};
-use elara::node::context::Context;
-use elara::node::{Message, Node, Reply, ReplyToken, Request};
-use elara::primitives::ids::{Generation, LogIndex, NodeId};
-use elara::primitives::time::Instant;
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
-use elara::run::systems::{OwnSystem, System};
-use elara::scenario::Scenario;
-use elara::scenario::systems::SystemChoice;
-use elara::system::{
+use elara_base::claim::Claim;
+use elara_base::claim::agreement::Agreement;
+use elara_base::history::{Value, functions};
+use elara_base::node::context::Context;
+use elara_base::node::{Message, Node, Reply, ReplyToken, Request};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::time::Instant;
+use elara_base::system::{
     Ablation, Assumption, Description, OptionKind, OptionSchema, OptionValue, SystemConfig,
 };
-use elara::trace::{Event, Interest};
-use elara::world::cluster::Cluster;
-use elara::world::fault::{Fault, ScheduledFault, Target};
+use elara_base::trace::{Event, Interest};
+use elara_checkers::{Checker, Verdict, Violation};
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::{OwnSystem, System};
+use elara_scenario::Scenario;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::client::workload::{Routing, Workload};
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
 
 fn scenario(system: &'static Description) -> Scenario {
     let operations = [(functions::WRITE, 1), (functions::READ, 1)];
@@ -102,7 +102,7 @@ impl Node for Register {
 
 #[test]
 fn a_system_that_says_nothing_is_judged_by_what_clients_see() {
-    let scenario = scenario(&elara::system::DEFAULT_DESCRIPTION);
+    let scenario = scenario(&elara_base::system::DEFAULT_DESCRIPTION);
     let correct = run(&OwnSystem::new(|_| Register::new(true)), &scenario);
     assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
     let broken = run(&OwnSystem::new(|_| Register::new(false)), &scenario);
@@ -133,7 +133,7 @@ impl Checker for Content {
 #[test]
 fn a_checker_of_ones_own_is_added_to_the_others() {
     let system = OwnSystem::new(|_| Register::new(false)).checker(|| Content);
-    let broken = run(&system, &scenario(&elara::system::DEFAULT_DESCRIPTION));
+    let broken = run(&system, &scenario(&elara_base::system::DEFAULT_DESCRIPTION));
     assert_eq!(objecting(&broken), ["linearizability"], "{broken}");
 }
 
@@ -179,8 +179,10 @@ impl Node for Decree {
 
 #[test]
 fn a_system_that_says_nothing_is_judged_by_what_it_claims() {
-    let calm =
-        Scenario { workload: Workload::default(), ..scenario(&elara::system::DEFAULT_DESCRIPTION) };
+    let calm = Scenario {
+        workload: Workload::default(),
+        ..scenario(&elara_base::system::DEFAULT_DESCRIPTION)
+    };
     let decree = |chooses| OwnSystem::new(move |_| Decree { chooses, chosen: None });
     let correct = run(&decree(true), &calm);
     assert_eq!(correct.verdict, RunVerdict::Ok, "{correct}");
@@ -213,7 +215,7 @@ fn only_who_promises_the_invariants_of_one_design_is_held_to_them() {
         Description { invariants: &["log-matching"], ..Description::new("strict") };
     let slots = run(
         &OwnSystem::new(|_| Slots),
-        &scenario_without_clients(&elara::system::DEFAULT_DESCRIPTION),
+        &scenario_without_clients(&elara_base::system::DEFAULT_DESCRIPTION),
     );
     assert_eq!(slots.verdict, RunVerdict::Ok, "{slots}");
     let strict = OwnSystem::described(&STRICT, |_, _| Slots);

@@ -1,10 +1,10 @@
 //! A correct system is not accused because of its scenario: of its clocks, its time limits, its workload or its administrators.
 
-use elara::history::{Phase, functions};
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::warnings::warnings;
-use elara::scenario::{Scenario, ScenarioError};
+use elara_base::history::{Phase, functions};
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::warnings::warnings;
+use elara_scenario::{Scenario, ScenarioError};
 
 fn parse(system: &str, set: &[&str]) -> Result<Scenario, ScenarioError> {
     let text = format!(
@@ -21,7 +21,7 @@ fn run(system: &str, set: &[&str]) -> (Vec<String>, RunReport) {
     let scenario = parse(system, set).unwrap_or_else(|error| panic!("{error}"));
     let options = RunOptions { keep_history: true, ..RunOptions::default() };
     let warnings = warnings(&scenario).into_iter().map(|warning| warning.message).collect();
-    (warnings, elara::run::run(&scenario, &options).expect("it can be run"))
+    (warnings, elara_run::run(&scenario, &options).expect("it can be run"))
 }
 
 #[test]
@@ -81,7 +81,8 @@ fn a_minority_has_as_long_to_refuse_as_its_clients_wait() {
     let mut scenario = crate::common::load("scenarios/west-coast-partition.json");
     let seconds = std::time::Duration::from_secs;
     (scenario.workload.timeout, scenario.workload.backoff) = (seconds(10), seconds(2));
-    scenario.workload.think = elara::primitives::distribution::Distribution::Constant(seconds(1));
+    scenario.workload.think =
+        elara_base::primitives::distribution::Distribution::Constant(seconds(1));
     let run = crate::common::run(&scenario, 1, &[]);
     assert!(run.held.contains(&"quiet-minority".to_owned()), "{run}");
 }

@@ -1,6 +1,6 @@
 //! The runs that the README begins with. `tests/long/systems/stories.rs` looks at more seeds.
 
-use elara::run::report::RunVerdict;
+use elara_run::report::RunVerdict;
 
 use crate::common;
 

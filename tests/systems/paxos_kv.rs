@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::NodeId;
-use elara::simulation::Simulation;
-use elara::simulation::options::RecordingLevel;
-use elara::system::SystemConfig;
-use elara::systems::paxos_kv::PaxosKv;
-use elara::systems::paxos_kv::description::{DESCRIPTION, settings};
-use elara::world::fault::{Fault, Target};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::SystemConfig;
+use elara_simulation::Simulation;
+use elara_simulation::options::RecordingLevel;
+use elara_simulation::world::fault::{Fault, Target};
+use elara_systems::paxos_kv::PaxosKv;
+use elara_systems::paxos_kv::description::{DESCRIPTION, settings};
 
 /// An acceptor that does not know what it promised must not answer: it would be a majority's missing node, and say yes twice.
 #[test]
@@ -24,14 +24,17 @@ fn a_node_whose_disk_was_replaced_stops_and_says_why_and_the_others_go_on() {
         .duration(Duration::from_secs(4))
         .recording(RecordingLevel::Trace)
         .simulate();
-    let says = |event: &elara::trace::Event| {
+    let says = |event: &elara_base::trace::Event| {
         event.node == Some(NodeId(2))
             && format!("{:?}", event.fact).contains("its disk lost what it had promised")
     };
     let stopped = outcome.trace.iter().find(|event| says(event)).expect("it says why it stops");
-    let later = |event: &&elara::trace::Event| event.at > stopped.at;
+    let later = |event: &&elara_base::trace::Event| event.at > stopped.at;
     let applied = outcome.trace.iter().filter(later).filter(|event| {
-        matches!(event.fact, elara::trace::Fact::Claimed(elara::claim::Claim::Apply { .. }))
+        matches!(
+            event.fact,
+            elara_base::trace::Fact::Claimed(elara_base::claim::Claim::Apply { .. })
+        )
     });
     assert!(applied.count() > 100, "two of three are a majority");
 }

@@ -4,17 +4,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use elara::checkers::CheckerOptions;
-use elara::history::{Operation, Value, functions};
-use elara::node::context::Context;
-use elara::node::{Node, Reply, Request};
-use elara::primitives::random::Probability;
-use elara::primitives::time::LocalTime;
-use elara::run::report::RunVerdict;
-use elara::scenario::Scenario;
-use elara::simulation::Simulation;
-use elara::simulation::builder::SimulationBuilder;
-use elara::world::fault::{Fault, Target};
+use elara_base::history::{Operation, Value, functions};
+use elara_base::node::context::Context;
+use elara_base::node::{Node, Reply, Request};
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::LocalTime;
+use elara_checkers::CheckerOptions;
+use elara_run::report::RunVerdict;
+use elara_scenario::Scenario;
+use elara_simulation::Simulation;
+use elara_simulation::builder::SimulationBuilder;
+use elara_simulation::world::fault::{Fault, Target};
 
 use crate::common;
 

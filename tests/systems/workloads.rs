@@ -4,14 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use elara::client::workload::{Routing, Workload};
-use elara::explore::pool::Pool;
-use elara::explore::shrink::{ShrinkOptions, shrink};
-use elara::history::{HistoryEvent, Phase, Value};
 use elara::prelude::*;
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
+use elara_base::history::{HistoryEvent, Phase, Value};
+use elara_explore::pool::Pool;
+use elara_explore::shrink::{ShrinkOptions, shrink};
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::client::workload::{Routing, Workload};
+use elara_simulation::world::cluster::Cluster;
 
 static LISTS: Description =
     Description { promises: Some(&["strict-serializable"]), ..Description::new("lists") };
@@ -148,6 +150,6 @@ fn final_reads_go_on_as_long_as_clients_get_them_done() {
     let text = r#"{ "elara": 1, "name": "slow", "cluster": { "nodes": 1 }, "duration": "5s", "system": { "kind": "raft-kv" },
         "workload": { "keys": 60, "think": "1s", "clients": [{ "count": 1 }] } }"#;
     let scenario = Scenario::parse("slow", text.as_bytes(), &[]).expect("it is right");
-    let run = elara::run::run(&scenario, &RunOptions::default()).expect("it runs");
+    let run = elara_run::run(&scenario, &RunOptions::default()).expect("it runs");
     assert_eq!(run.verdict, RunVerdict::Ok, "{:?}", run.unknown_because);
 }

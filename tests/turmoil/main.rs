@@ -10,9 +10,7 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use elara::run::options::RunOptions;
-use elara::run::report::RunVerdict;
-use elara::run::run_on;
+use elara::run::{RunOptions, RunVerdict, run_on};
 use elara_tokio::{Cluster, Node, Operation, Value};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;

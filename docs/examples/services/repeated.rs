@@ -4,9 +4,7 @@ use std::env;
 use std::process::Command;
 use std::thread;
 
-use elara::run::options::RunOptions;
-use elara::run::report::RunVerdict;
-use elara::run::run_on;
+use elara::run::{RunOptions, RunVerdict, run_on};
 use elara_tokio::Cluster;
 
 /// Expects that a run is ok, and has the same digest in three processes. `SEEDS=50` in the environment makes it 50 runs.

@@ -161,7 +161,7 @@ fn short_paths(panic: &str) -> String {
 }
 
 /// Gives `run` its standard output.
-#[cfg(target_os = "linux")]
+#[cfg(all(feature = "programs", target_os = "linux"))]
 fn restore_output() -> io::Result<()> {
     use nix::unistd::{dup2_stdin, dup2_stdout};
 
@@ -170,7 +170,7 @@ fn restore_output() -> io::Result<()> {
     Ok(dup2_stdin(std::fs::File::open("/dev/null")?)?)
 }
 
-#[cfg(not(target_os = "linux"))]
+#[cfg(not(all(feature = "programs", target_os = "linux")))]
 fn restore_output() -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }

@@ -13,12 +13,12 @@ use elara_base::node::context::Machine;
 use elara_base::node::disk::DiskError;
 use elara_base::node::note::{Note, NoteKind};
 use elara_base::primitives::sorted::SortedMap;
+use elara_kit::journal::Journal;
 use elara_patterns::emergent_leader::Member;
 use elara_patterns::fencing_token::Fence;
 
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::{Encodable, impl_encodable};
-use crate::components::journal::Journal;
 
 /// The coverage marks of the store.
 pub const MARKS: &[&str] = &["store.fenced-off", "store.repeat-recognised"];

@@ -10,10 +10,10 @@ use elara_base::node::disk::DiskResult;
 use elara_base::node::{Message, Node, Reply, Request};
 use elara_base::primitives::ids::{LogIndex, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_kit::journal::Journal;
 
 use crate::components::codec::{Reader, Writer};
 use crate::components::engine::Command;
-use crate::components::journal::Journal;
 use crate::components::storage::stop_on_failure;
 use crate::partition_log::ProducedEvent;
 use crate::partition_log::broker::POLL_EVENTS_MAX;

@@ -11,10 +11,10 @@ use elara_base::node::state::{SHOWN_KEYS_MAX, ShownState, StoredKey};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::{count_of, format_duration};
+use elara_kit::journal::Journal;
 use elara_patterns::lamport_clock::Timestamp;
 
 use crate::components::codec::{Reader, Writer};
-use crate::components::journal::Journal;
 use crate::quorum_kv::object::{Key, Object, contents, decode, encode, items};
 
 /// An item that is in one of two versions of a cart, but not in the merged one.

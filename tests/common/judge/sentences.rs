@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use elara::claim::Claim;
-use elara::claim::agreement::Agreement;
-use elara::history::Phase;
-use elara::primitives::ids::NodeId;
-use elara::run::report::{DiskAction, Event, Fact};
+use elara_base::claim::Claim;
+use elara_base::claim::agreement::Agreement;
+use elara_base::history::Phase;
+use elara_base::primitives::ids::NodeId;
+use elara_run::report::{DiskAction, Event, Fact};
 
 use super::{Check, Judge, is_span, require, words};
 
@@ -99,7 +99,7 @@ impl Judge<'_> {
     }
 
     /// Who had a write in the log, and who had synced it, when it was acknowledged.
-    fn early_answer(&self, request: elara::primitives::ids::RequestId, sent: &Event) -> Check {
+    fn early_answer(&self, request: elara_base::primitives::ids::RequestId, sent: &Event) -> Check {
         let trace = &self.run.recording.trace;
         let entry = |event: &Event| match event.fact {
             Fact::Claimed(

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use elara::node::disk::{DiskDriver, FileId, OpenMode, TimedResult};
-use elara::node::inodes::{DiskTarget, InodeDriver};
-use elara::node::unsynced::{FileSystem, Loss, SyncTarget, Unsynced};
-use elara::primitives::random::{Purpose, Stream};
-use elara::primitives::time::Instant;
-use elara::world::disk::SimulatedDisk;
-use elara::world::options::DiskOptions;
+use elara_base::node::disk::{DiskDriver, FileId, OpenMode, TimedResult};
+use elara_base::node::inodes::{DiskTarget, InodeDriver};
+use elara_base::node::unsynced::{FileSystem, Loss, SyncTarget, Unsynced};
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+use elara_simulation::world::disk::SimulatedDisk;
+use elara_simulation::world::options::DiskOptions;
 
 use super::operations::{Operation, parse};
 

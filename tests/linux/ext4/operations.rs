@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 
-use elara::primitives::random::{Purpose, Stream};
+use elara_base::primitives::random::{Purpose, Stream};
 
 const FILES: [&str; 5] = ["a", "b", "d/a", "d/b", "e/a"];
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use elara::node::unsynced::{Loss, LostPart, PendingChange, PendingFile, SECTOR, Unsynced};
+use elara_base::node::unsynced::{Loss, LostPart, PendingChange, PendingFile, SECTOR, Unsynced};
 
 use super::model::{Model, State};
 

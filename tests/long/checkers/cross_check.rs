@@ -4,15 +4,15 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use elara::checkers::histories::bounded_staleness;
-use elara::checkers::histories::linearizability::{self, Linearizability};
-use elara::checkers::histories::sequential_consistency;
-use elara::checkers::models::{KeyValue, MODELS, SequentialSpecification};
-use elara::checkers::recorded::{HistoryVerdict, SearchOptions};
-use elara::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
-use elara::primitives::ids::{ClientId, RequestId};
-use elara::primitives::sorted::SortedMap;
-use elara::primitives::time::Instant;
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_checkers::histories::bounded_staleness;
+use elara_checkers::histories::linearizability::{self, Linearizability};
+use elara_checkers::histories::sequential_consistency;
+use elara_checkers::models::{KeyValue, MODELS, SequentialSpecification};
+use elara_checkers::recorded::{HistoryVerdict, SearchOptions};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use elara::history::Phase;
-use elara::report::history::{edn, json_lines};
-use elara::run::check::{Assumed, CheckReport, History, Objects, read, remarks_of};
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::scenario::Scenario;
+use elara_base::history::Phase;
+use elara_report::history::{edn, json_lines};
+use elara_run::check::{Assumed, CheckReport, History, Objects, read, remarks_of};
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_scenario::Scenario;
 
 use crate::common;
 
@@ -35,12 +35,12 @@ fn checked(run: &RunReport) -> CheckReport {
 fn run(scenario: &Scenario, without: &[String], seed: u64) -> RunReport {
     let (seed, without) = (Some(seed), without.to_vec());
     let options = RunOptions { seed, without, keep_history: true, ..RunOptions::default() };
-    elara::run::run(scenario, &options).expect("it runs")
+    elara_run::run(scenario, &options).expect("it runs")
 }
 
 #[test]
 fn the_history_of_each_system_has_the_verdict_of_its_run() {
-    let models = elara::systems::SYSTEMS.iter().map(|system| {
+    let models = elara_systems::SYSTEMS.iter().map(|system| {
         let name = system.description.name;
         let mut scenario = common::load(&format!("scenarios/{name}/swarm.json"));
         scenario.duration = scenario.duration.min(Duration::from_secs(8));
@@ -102,7 +102,7 @@ fn the_history_of_each_ablation_has_the_verdict_of_its_run() {
 #[cfg(target_os = "linux")]
 #[test]
 fn the_history_of_each_workload_has_the_verdict_of_its_run() {
-    for system in elara::run::programs::programs() {
+    for system in elara_run::programs::programs() {
         let workload = system.description().name;
         if ["commands", "service"].contains(&workload) {
             continue;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use elara::patterns::PATTERNS;
+use elara_patterns::PATTERNS;
 
 /// The output of the program, if it ends with 0.
 fn elara(folder: &Path, arguments: &[&str]) -> String {

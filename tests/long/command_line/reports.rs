@@ -2,15 +2,15 @@
 
 use std::process::Command;
 
-use elara::explore::ablate::{AblateOptions, AblationReport, ablate};
-use elara::explore::seeds::Seeds;
-use elara::explore::sweep::{SweepOptions, sweep};
-use elara::explore::testing::hold;
-use elara::report::text::{Detail, Style};
-use elara::report::{self, junit};
-use elara::run::systems::shipped;
-use elara::scenario::Scenario;
-use elara::scenario::expectations::{Checks, Expectation, PairedRun};
+use elara_explore::ablate::{AblateOptions, AblationReport, ablate};
+use elara_explore::seeds::Seeds;
+use elara_explore::sweep::{SweepOptions, sweep};
+use elara_explore::testing::{ShrinkBudget, hold};
+use elara_report::text::{Detail, Style};
+use elara_report::{self as report, junit};
+use elara_run::systems::shipped;
+use elara_scenario::Scenario;
+use elara_scenario::expectations::{Checks, Expectation, PairedRun};
 
 use crate::common;
 
@@ -101,7 +101,8 @@ fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
         json.lines().filter(|line| !line.contains("digest\": ")).collect(),
         junit::render_sweeps(&swept),
         report::ablate::render(&ablated, verbose),
-        hold(system, scenario).expect_err("it fails").message,
+        hold(system, scenario, ShrinkBudget { runs: 0, ..ShrinkBudget::default() })
+            .expect_err("it fails"),
     ]
 }
 

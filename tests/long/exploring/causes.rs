@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use elara::explore::seeds::Seeds;
-use elara::explore::summary::SweepReport;
-use elara::explore::sweep::{SweepOptions, sweep};
-use elara::run::systems::shipped;
+use elara_explore::seeds::Seeds;
+use elara_explore::summary::SweepReport;
+use elara_explore::sweep::{SweepOptions, sweep};
+use elara_run::systems::shipped;
 
 use crate::common;
 

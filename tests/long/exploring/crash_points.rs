@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use elara::explore::crash_test::scenario::{ScenarioCrashReport, crash_test_scenario};
-use elara::explore::crash_test::{CrashOptions, FileSystem};
-use elara::run::report::RunVerdict;
-use elara::run::systems::shipped;
+use elara_explore::crash_test::scenario::{ScenarioCrashReport, crash_test_scenario};
+use elara_explore::crash_test::{CrashOptions, FileSystem};
+use elara_run::report::RunVerdict;
+use elara_run::systems::shipped;
 
 use crate::common;
 

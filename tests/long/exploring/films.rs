@@ -3,17 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use elara::report::film::Film;
-use elara::report::scene::Scene;
-use elara::run::options::RunOptions;
-use elara::run::report::{
+use elara_report::film::Film;
+use elara_report::scene::Scene;
+use elara_run::options::RunOptions;
+use elara_run::report::{
     Agreement, Claim, Event, Fact, Membership, Opinion, Ownership, Role, RunReport, RunVerdict,
     ShownState, Words,
 };
-use elara::run::run;
-use elara::scenario::Scenario;
-use elara::scenario::expectations::Expectation;
-use elara::story::side_by_side;
+use elara_run::run;
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Expectation;
+use elara_story::side_by_side;
 
 use crate::common;
 
@@ -214,7 +214,7 @@ impl Past<'_> {
         let last = self.events.last().map_or(0, |event| event.number);
         self.words.index().operations().iter().filter_map(move |it| {
             let (end, _) = it.end.filter(|(end, _)| end.number <= last)?;
-            Some(elara::words::format_duration(end.at.since(it.begin.at)))
+            Some(elara_base::words::format_duration(end.at.since(it.begin.at)))
         })
     }
 
@@ -267,7 +267,7 @@ fn is_red(shape: &str) -> bool {
 #[test]
 fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red() {
     let (mut problems, mut checked) = (Vec::new(), BTreeMap::<&str, usize>::new());
-    let lessons = elara::SCENARIOS
+    let lessons = elara::book::SCENARIOS
         .iter()
         .filter(|(name, _)| name.starts_with("without/") || name.contains("short-split-brain"));
     for (file, _) in lessons {
@@ -302,7 +302,7 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
                 }
             }
             let is_lesson_of_the_book =
-                elara::patterns::PATTERNS[..30].iter().any(|it| off.without == [it.name]);
+                elara_patterns::PATTERNS[..30].iter().any(|it| off.without == [it.name]);
             if has_red != (run.verdict == RunVerdict::Violation)
                 && (has_red || is_lesson_of_the_book)
             {
@@ -327,7 +327,7 @@ fn each_shape_of_each_lesson_agrees_with_the_trace_and_only_a_failed_run_is_red(
 fn a_run_without_harm_has_no_red_though_two_nodes_own_a_key() {
     let changes = ["without=[]", "expect=ok", r#"faults=[{"at":"3s","pause":"n1","for":"4s"}]"#]
         .map(String::from);
-    let (_, text) = elara::SCENARIOS
+    let (_, text) = elara::book::SCENARIOS
         .iter()
         .find(|(name, _)| *name == "without/emergent-leader")
         .expect("it is shipped");
@@ -347,7 +347,7 @@ fn the_lost_writes_of_the_two_coasts_turn_red_when_the_link_is_back_and_are_coun
     let scenario = common::load("scenarios/west-coast/9-short-split-brain.json");
     let run =
         run(&scenario, &RunOptions { keep_trace: true, ..RunOptions::default() }).expect("it runs");
-    let scene = Scene::of(&run, elara::story::Story::of_first(&scenario, &run).as_ref());
+    let scene = Scene::of(&run, elara_story::Story::of_first(&scenario, &run).as_ref());
     let film = Film::of(&run, &scene);
     let answers = film.panels.last().expect("the answers");
     let first_red = (0..film.frames.len())

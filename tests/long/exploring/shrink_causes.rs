@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use elara::explore::shrink::{ShrinkOptions, Shrunk, shrink};
-use elara::history::Value;
 use elara::prelude::*;
-use elara::primitives::time::WallTime;
-use elara::run::options::RunOptions;
-use elara::run::run_on;
+use elara_base::history::Value;
+use elara_base::primitives::time::WallTime;
+use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
+use elara_run::options::RunOptions;
+use elara_run::run_on;
 
 /// When a value was written, and where; earlier than all is what was never written.
 type Stamp = Option<(WallTime, NodeId)>;

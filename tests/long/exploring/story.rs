@@ -3,21 +3,21 @@
 use std::ffi::OsStr;
 use std::process::Command;
 
-use elara::client::workload::Workload;
-use elara::explore::shrink::explained::explain;
-use elara::history::{HistoryEvent, Value};
-use elara::node::context::Context;
-use elara::node::disk::OpenMode;
-use elara::node::{Message, Node, Reply, Request};
-use elara::primitives::ids::NodeId;
-use elara::report::shrink::story_text;
-use elara::run::options::RunOptions;
-use elara::run::run_on;
-use elara::run::systems::{OwnSystem, shipped};
-use elara::scenario::Scenario;
-use elara::scenario::systems::SystemChoice;
-use elara::story::{StepSeverity, Story};
-use elara::world::cluster::Cluster;
+use elara_base::history::{HistoryEvent, Value};
+use elara_base::node::context::Context;
+use elara_base::node::disk::OpenMode;
+use elara_base::node::{Message, Node, Reply, Request};
+use elara_base::primitives::ids::NodeId;
+use elara_explore::shrink::explained::explain;
+use elara_report::shrink::story_text;
+use elara_run::options::RunOptions;
+use elara_run::run_on;
+use elara_run::systems::{OwnSystem, shipped};
+use elara_scenario::Scenario;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::client::workload::Workload;
+use elara_simulation::world::cluster::Cluster;
+use elara_story::{StepSeverity, Story};
 
 use crate::common;
 
@@ -281,13 +281,13 @@ fn the_wrong_step_is_about_the_write_that_was_lost() {
     let scenario = common::load(common::POWER_FAILURE);
     let without = vec!["write-ahead-log".to_owned()];
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
-    let run = elara::run::run(&scenario, &options).expect("it runs");
+    let run = elara_run::run(&scenario, &options).expect("it runs");
     let story = Story::of_first(&scenario, &run).expect("writes are lost");
     let found =
         run.violations.iter().find(|it| it.checker == story.checker).expect("it is reported");
     let is_first = |event: &&HistoryEvent| event.request == found.found.requests[0];
     let lost = run.recording.history.iter().find(is_first).expect("a write is lost");
-    let lost = elara::words::operations::clause(&lost.operation);
+    let lost = elara_base::words::operations::clause(&lost.operation);
     let wrong = story
         .steps
         .iter()
@@ -328,7 +328,7 @@ fn a_bounded_read_that_is_too_old_is_explained_by_what_it_had_to_see() {
         "checks": ["bounded-staleness"] }"#;
     let scenario = Scenario::parse("slow-clock", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let run = elara::run::run(&scenario, &options).expect("it runs");
+    let run = elara_run::run(&scenario, &options).expect("it runs");
     let story = Story::of_first(&scenario, &run).expect("n3 answers for too long");
     let text = story.lines().join("\n");
     assert!(story.violation.contains(", though the staleness bound is 500 ms"), "{text}");

@@ -4,25 +4,25 @@
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use elara::checkers::{Checker, Rule};
-use elara::explore::failure::failure_scenario;
-use elara::explore::merge::{ShardReport, merge};
-use elara::explore::pool::Pool;
-use elara::explore::seeds::{Seeds, Shard};
-use elara::explore::summary::{Stopped, SweepReport};
-use elara::explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
-use elara::node::context::Context;
-use elara::node::disk::{FileId, OpenMode};
-use elara::node::host::Host;
-use elara::node::{Message, Node, Reply, Request};
-use elara::primitives::ids::NodeId;
-use elara::primitives::sorted::SortedSet;
-use elara::report::json::render_sweeps;
-use elara::run::options::RunOptions;
-use elara::run::run_on;
-use elara::run::systems::{OwnSystem, System};
-use elara::scenario::Scenario;
-use elara::system::{Description, RECOVERY_INTERRUPTED, SystemConfig};
+use elara_base::node::context::Context;
+use elara_base::node::disk::{FileId, OpenMode};
+use elara_base::node::host::Host;
+use elara_base::node::{Message, Node, Reply, Request};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::system::{Description, RECOVERY_INTERRUPTED, SystemConfig};
+use elara_checkers::{Checker, Rule};
+use elara_explore::failure::failure_scenario;
+use elara_explore::merge::{ShardReport, merge};
+use elara_explore::pool::Pool;
+use elara_explore::seeds::{Seeds, Shard};
+use elara_explore::summary::{Stopped, SweepReport};
+use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
+use elara_report::json::render_sweeps;
+use elara_run::options::RunOptions;
+use elara_run::run_on;
+use elara_run::systems::{OwnSystem, System};
+use elara_scenario::Scenario;
 
 /// Keeps a count on its disk, and forgets to sync it: a power failure may take the count back.
 struct Counter(Option<FileId>, u64);

@@ -8,11 +8,11 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use elara::report::compare::{ComparedRun, Comparison, Side};
-use elara::run::options::RunOptions;
-use elara::run::report::RunReport;
-use elara::scenario::Scenario;
-use elara::story::{Story, side_by_side};
+use elara_report::compare::{ComparedRun, Comparison, Side};
+use elara_run::options::RunOptions;
+use elara_run::report::RunReport;
+use elara_scenario::Scenario;
+use elara_story::{Story, side_by_side};
 
 use crate::common::{self, judge};
 
@@ -108,7 +108,7 @@ fn traced(scenario: &Scenario, seed: u64, without: &[String]) -> RunReport {
         keep_events: true,
         ..RunOptions::default()
     };
-    elara::run::run(scenario, &options).expect("it runs")
+    elara_run::run(scenario, &options).expect("it runs")
 }
 
 /// The problems of the story of a failing run.
@@ -116,7 +116,7 @@ fn story_problems(story: &Story, run: &RunReport) -> Vec<String> {
     let mut problems = judge::problems(story, run);
     let mistakes =
         MISTAKES.iter().filter(|(pattern, _)| run.without.iter().any(|off| off == pattern));
-    let cause = story.root_cause().map(elara::story::StoryStep::sentence);
+    let cause = story.root_cause().map(elara_story::StoryStep::sentence);
     let is_expected =
         |cause: &String| mistakes.clone().flat_map(|it| it.1).any(|it| cause.contains(it));
     problems

@@ -5,22 +5,22 @@
 
 use std::time::Duration;
 
-use elara::claim::Claim;
-use elara::claim::versioning::Stamp;
-use elara::history::{Value, functions};
-use elara::node::context::Context;
-use elara::node::disk::OpenMode;
-use elara::node::{Message, Node, Reply, ReplyToken, Request};
-use elara::patterns::clock_bound_wait::ClockBoundWait;
-use elara::patterns::hybrid_clock::{HybridClock, HybridTime};
-use elara::patterns::versioned_value::VersionedStore;
-use elara::primitives::ids::NodeId;
-use elara::primitives::time::WallTime;
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::scenario::Scenario;
+use elara_base::claim::Claim;
+use elara_base::claim::versioning::Stamp;
+use elara_base::history::{Value, functions};
+use elara_base::node::context::Context;
+use elara_base::node::disk::OpenMode;
+use elara_base::node::{Message, Node, Reply, ReplyToken, Request};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::WallTime;
+use elara_patterns::clock_bound_wait::ClockBoundWait;
+use elara_patterns::hybrid_clock::{HybridClock, HybridTime};
+use elara_patterns::versioned_value::VersionedStore;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
 
 use crate::common::Mutants;
 

@@ -5,23 +5,23 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use elara::components::core_state::{MemberReport, Owners};
-use elara::components::fenced_store::StoreAction;
-use elara::node::context::{Context, PartContext};
-use elara::node::disk::{DiskError, DiskTicket};
-use elara::node::effects::Outbox;
-use elara::node::{Node, Request};
-use elara::patterns::emergent_leader::Member;
-use elara::primitives::ids::{GroupId, NodeId};
-use elara::primitives::time::LocalTime;
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::scenario::Scenario;
-use elara::system::SystemConfig;
-use elara::systems::consistent_core::description::{DESCRIPTION, settings};
-use elara::systems::consistent_core::{
+use elara_base::node::context::{Context, PartContext};
+use elara_base::node::disk::{DiskError, DiskTicket};
+use elara_base::node::effects::Outbox;
+use elara_base::node::{Node, Request};
+use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::primitives::time::LocalTime;
+use elara_base::system::SystemConfig;
+use elara_patterns::emergent_leader::Member;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
+use elara_systems::components::core_state::{MemberReport, Owners};
+use elara_systems::components::fenced_store::StoreAction;
+use elara_systems::consistent_core::description::{DESCRIPTION, settings};
+use elara_systems::consistent_core::{
     ConsistentCoreNode, CoreUpdate, Message, OnTable, OwnerUpdate, Parts, Subscription, Timer,
 };
 

@@ -8,29 +8,29 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use elara::claim::Claim;
-use elara::claim::membership::Membership;
-use elara::claim::ownership::{KeyRange, Ownership};
-use elara::client::workload::Workload;
-use elara::node::context::Context;
-use elara::node::{Message, Node};
-use elara::patterns::emergent_leader::{Member, SplitDecision, SplitRule, View};
-use elara::patterns::gossip_dissemination::{Record, Records, Version};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::{Generation, NodeId};
-use elara::primitives::time::{Instant, LocalTime, WallTime};
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::scenario::Scenario;
-use elara::scenario::systems::SystemChoice;
-use elara::system::{Description, TimeBounds};
-use elara::world::cluster::Cluster;
-use elara::world::fault::{
+use elara_base::claim::Claim;
+use elara_base::claim::membership::Membership;
+use elara_base::claim::ownership::{KeyRange, Ownership};
+use elara_base::node::context::Context;
+use elara_base::node::{Message, Node};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::time::{Instant, LocalTime, WallTime};
+use elara_base::system::{Description, TimeBounds};
+use elara_patterns::emergent_leader::{Member, SplitDecision, SplitRule, View};
+use elara_patterns::gossip_dissemination::{Record, Records, Version};
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::client::workload::Workload;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{
     Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
 };
-use elara::world::nemesis::HealScope;
+use elara_simulation::world::nemesis::HealScope;
 
 const ROUND: Duration = Duration::from_millis(50);
 

@@ -3,13 +3,13 @@
 //!
 //! Time-outs are so short that leaders and connections change all the time.
 
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::scenario::Scenario;
-use elara::systems::partition_log::description::{DESCRIPTION, settings};
-use elara::systems::partition_log::{PartitionLog, Parts, Settings};
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
+use elara_systems::partition_log::description::{DESCRIPTION, settings};
+use elara_systems::partition_log::{PartitionLog, Parts, Settings};
 
 use crate::common::Mutants;
 

@@ -1,29 +1,29 @@
 //! Mistakes that people make in Paxos, each a small wrong part in a correct system, and the judge that finds it.
 //!
-//! The system is the plainest that there is: one instance of [`paxos`](elara::patterns::paxos) for each slot of a log, and no
+//! The system is the plainest that there is: one instance of [`paxos`](elara_patterns::paxos) for each slot of a log, and no
 //! leader. All nodes race for the next slots, and each finds out for itself what was chosen.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use elara::claim::Claim;
-use elara::claim::agreement::Agreement;
-use elara::client::workload::Workload;
-use elara::node::context::Context;
-use elara::node::{Message, Node};
-use elara::patterns::paxos::{Acceptor, BallotNumber, Proposal, Proposer};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::{LogIndex, NodeId};
-use elara::primitives::random::Probability;
-use elara::primitives::time::Instant;
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::scenario::Scenario;
-use elara::scenario::systems::SystemChoice;
-use elara::world::cluster::Cluster;
-use elara::world::fault::{Fault, ScheduledFault, Target};
+use elara_base::claim::Claim;
+use elara_base::claim::agreement::Agreement;
+use elara_base::node::context::Context;
+use elara_base::node::{Message, Node};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_patterns::paxos::{Acceptor, BallotNumber, Proposal, Proposer};
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::client::workload::Workload;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
 
 use crate::common::Mutants;
 

@@ -1,16 +1,16 @@
 //! Mistakes that people make with version vectors and Lamport clocks, each a small wrong part in quorum-kv, and the checker that
 //! finds it.
 
-use elara::patterns::lamport_clock::Timestamp;
-use elara::primitives::ids::NodeId;
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::system::SystemConfig;
-use elara::systems::quorum_kv::description::{DESCRIPTION, settings};
-use elara::systems::quorum_kv::object::write_cart;
-use elara::systems::quorum_kv::{Parts, QuorumKv};
+use elara_base::primitives::ids::NodeId;
+use elara_base::system::SystemConfig;
+use elara_patterns::lamport_clock::Timestamp;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_systems::quorum_kv::description::{DESCRIPTION, settings};
+use elara_systems::quorum_kv::object::write_cart;
+use elara_systems::quorum_kv::{Parts, QuorumKv};
 
 use crate::common::{Mutants, load};
 

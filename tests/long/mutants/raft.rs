@@ -6,16 +6,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use elara::claim::{Claim, Role};
-use elara::node::context::Context;
-use elara::node::disk::OpenMode;
-use elara::node::{Message, Node};
-use elara::primitives::ids::{Generation, LogIndex, NodeId};
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::scenario::Scenario;
+use elara_base::claim::{Claim, Role};
+use elara_base::node::context::Context;
+use elara_base::node::disk::OpenMode;
+use elara_base::node::{Message, Node};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
 
 use crate::common::Mutants;
 

@@ -3,30 +3,30 @@
 
 use std::collections::BTreeMap;
 
-use elara::components::codec::{Reader, Writer};
-use elara::components::engine::{Command, Engine, EngineContext, EngineTimer, Output};
-use elara::components::key_value::{KeyValue, Update};
-use elara::components::raft::{Raft, RaftSettings};
-use elara::components::replicated::sessions::Sessions;
-use elara::components::replicated::state_machine::{ApplyResult, StateMachine};
-use elara::components::replicated::{Replicated, ServiceSettings};
-use elara::components::storage::ReadRetries;
-use elara::history::{Value, functions};
-use elara::node::context::Machine;
-use elara::node::disk::{DiskError, DiskResult, DiskTicket};
-use elara::node::{Node, Reply, Request};
-use elara::patterns::majority_quorum::Voters;
-use elara::patterns::replicated_log::Position;
-use elara::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
-use elara::primitives::time::LocalTime;
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::scenario::Scenario;
-use elara::system::SystemConfig;
-use elara::systems::raft_kv::description::{DESCRIPTION, settings};
-use elara::systems::raft_kv::{self, Settings};
+use elara_base::history::{Value, functions};
+use elara_base::node::context::Machine;
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::node::{Node, Reply, Request};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
+use elara_base::primitives::time::LocalTime;
+use elara_base::system::SystemConfig;
+use elara_patterns::majority_quorum::Voters;
+use elara_patterns::replicated_log::Position;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
+use elara_systems::components::codec::{Reader, Writer};
+use elara_systems::components::engine::{Command, Engine, EngineContext, EngineTimer, Output};
+use elara_systems::components::key_value::{KeyValue, Update};
+use elara_systems::components::raft::{Raft, RaftSettings};
+use elara_systems::components::replicated::sessions::Sessions;
+use elara_systems::components::replicated::state_machine::{ApplyResult, StateMachine};
+use elara_systems::components::replicated::{Replicated, ServiceSettings};
+use elara_systems::components::storage::ReadRetries;
+use elara_systems::raft_kv::description::{DESCRIPTION, settings};
+use elara_systems::raft_kv::{self, Settings};
 
 use crate::common::Mutants;
 

@@ -6,24 +6,24 @@
 
 use std::time::Duration;
 
-use elara::claim::agreement::{Agreement, CommitVote, Decision};
-use elara::claim::ownership::{KeyRange, Ownership};
-use elara::client::workload::Workload;
-use elara::node::context::Context;
-use elara::node::{Message, Node};
-use elara::patterns::key_range_partitions::{KeyInterval, KeyRanges};
-use elara::patterns::two_phase_commit::{Coordinator, Participant};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::{Generation, NodeId};
-use elara::primitives::random::Probability;
-use elara::primitives::sorted::SortedMap;
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::scenario::Scenario;
-use elara::scenario::systems::SystemChoice;
-use elara::world::cluster::Cluster;
+use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
+use elara_base::claim::ownership::{KeyRange, Ownership};
+use elara_base::node::context::Context;
+use elara_base::node::{Message, Node};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::sorted::SortedMap;
+use elara_patterns::key_range_partitions::{KeyInterval, KeyRanges};
+use elara_patterns::two_phase_commit::{Coordinator, Participant};
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::client::workload::Workload;
+use elara_simulation::world::cluster::Cluster;
 
 use crate::common::Mutants;
 

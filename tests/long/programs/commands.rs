@@ -5,17 +5,17 @@ use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
 use std::process::Command;
 
-use elara::crash::export::export;
-use elara::node::context::{Disk, Machine, MachineParts};
-use elara::node::disk::{DiskAction, OpenMode};
-use elara::node::effects::{Effect, Effects};
-use elara::primitives::ids::NodeId;
-use elara::primitives::random::{Probability, Purpose, Stream};
-use elara::primitives::time::{ClockLine, Instant};
-use elara::process::source::place_of_disk_call;
-use elara::process::{Kernel, command};
-use elara::world::disk::SimulatedDisk;
-use elara::world::options::DiskOptions;
+use elara_base::node::context::{Disk, Machine, MachineParts};
+use elara_base::node::disk::{DiskAction, OpenMode};
+use elara_base::node::effects::{Effect, Effects};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::{Probability, Purpose, Stream};
+use elara_base::primitives::time::{ClockLine, Instant};
+use elara_crash::export::export;
+use elara_process::source::place_of_disk_call;
+use elara_process::{Kernel, command};
+use elara_simulation::world::disk::SimulatedDisk;
+use elara_simulation::world::options::DiskOptions;
 use temp_dir::TempDir;
 
 use crate::common::needs;

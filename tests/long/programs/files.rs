@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use elara::run::report::{RunReport, RunVerdict};
+use elara_run::report::{RunReport, RunVerdict};
 
 use super::run;
 

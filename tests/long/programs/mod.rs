@@ -20,13 +20,13 @@ use std::process::Command;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use elara::cli::maelstrom::Test;
-use elara::run::options::RunOptions;
-use elara::run::programs::programs;
-use elara::run::report::RunReport;
-use elara::run::run_on;
-use elara::run::systems::System;
-use elara::scenario::Scenario;
+use elara_cli::maelstrom::Test;
+use elara_run::options::RunOptions;
+use elara_run::programs::programs;
+use elara_run::report::RunReport;
+use elara_run::run_on;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
 
 use crate::common::needs;
 

@@ -4,7 +4,7 @@
 use std::process::Command;
 use std::{fs, thread};
 
-use elara::run::report::{RunReport, RunVerdict};
+use elara_run::report::{RunReport, RunVerdict};
 use temp_dir::TempDir;
 
 use super::{run, runnable};

@@ -6,32 +6,32 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use elara::SCENARIOS;
-use elara::checkers::ServiceLevel;
-use elara::client::script::ScriptedOperation;
-use elara::client::workload::{ClientGroup, Routing, Workload, WorkloadEnd};
-use elara::history::{self, Operation};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::file_system::FileSystem;
-use elara::primitives::ids::{ClientId, NodeId};
-use elara::primitives::random::Probability;
-use elara::primitives::time::Instant;
-use elara::scenario::Scenario;
-use elara::scenario::expectations::{
+use elara::book::SCENARIOS;
+use elara_base::history::{self, Operation};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::file_system::FileSystem;
+use elara_base::primitives::ids::{ClientId, NodeId};
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::system::OptionValue;
+use elara_checkers::ServiceLevel;
+use elara_scenario::Scenario;
+use elara_scenario::expectations::{
     Checks, Expectation, PairedRun, RecordedFailure, WatchedMinority,
 };
-use elara::scenario::systems::SystemChoice;
-use elara::system::OptionValue;
-use elara::world::assumptions::Budget;
-use elara::world::cluster::{Cluster, Region};
-use elara::world::fault::{
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::client::script::ScriptedOperation;
+use elara_simulation::client::workload::{ClientGroup, Routing, Workload, WorkloadEnd};
+use elara_simulation::world::assumptions::Budget;
+use elara_simulation::world::cluster::{Cluster, Region};
+use elara_simulation::world::fault::{
     ClockFault, DamageKind, DiskFault, DropMessage, Fault, FileDamage, LinkChange, LinkFault,
     MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault, Target,
     Trigger, TriggerSign, Upgrade,
 };
-use elara::world::nemesis::{Generator, HealScope, Nemesis};
-use elara::world::network::fates::{DeliveryPlan, ExplicitFate, LinkEnd, MessageFate};
-use elara::world::options::{
+use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis};
+use elara_simulation::world::network::fates::{DeliveryPlan, ExplicitFate, LinkEnd, MessageFate};
+use elara_simulation::world::options::{
     ClockOptions, CpuOptions, DiskOptions, LinkOptions, NetworkOptions, RegionLink,
 };
 use proptest::collection::vec;
@@ -279,7 +279,7 @@ fn trigger() -> BoxedStrategy<Trigger> {
         TriggerSign::Mark("a.b"),
         TriggerSign::Log("^a+"),
         TriggerSign::Message("vote"),
-        TriggerSign::File("*.wal", Some(elara::node::disk::DiskAction::Sync)),
+        TriggerSign::File("*.wal", Some(elara_base::node::disk::DiskAction::Sync)),
     ]);
     prop_oneof![
         (signs, of(Just(NodeId(1))), 1_u64..).prop_map(|(sign, node, nth)| Trigger::Sign {
@@ -519,7 +519,7 @@ fn judged() -> BoxedStrategy<Scenario> {
                 nodes: nodes.map(NodeId).to_vec(),
             };
             Scenario {
-                limits: elara::world::options::Limits::default(),
+                limits: elara_simulation::world::options::Limits::default(),
                 name: text.clone(),
                 about: text,
                 seed,

@@ -10,12 +10,12 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use elara::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
-use elara::primitives::distribution::Distribution;
-use elara::primitives::random::{Purpose, Stream};
-use elara::primitives::time::Instant;
-use elara::world::disk::SimulatedDisk;
-use elara::world::options::DiskOptions;
+use elara_base::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+use elara_simulation::world::disk::SimulatedDisk;
+use elara_simulation::world::options::DiskOptions;
 use proptest::prelude::*;
 use temp_dir::TempDir;
 

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use elara::client::script::script_from_trace;
-use elara::primitives::random::Probability;
-use elara::primitives::time::Instant;
-use elara::run::options::RunOptions;
-use elara::run::report::{Event, Fact, RunReport, RunVerdict};
-use elara::scenario::Scenario;
-use elara::scenario::expectations::Checks;
-use elara::world::fault::Target;
-use elara::world::network::fates::{DeliveryPlan, ExplicitFate, fates_from_trace};
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_run::options::RunOptions;
+use elara_run::report::{Event, Fact, RunReport, RunVerdict};
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Checks;
+use elara_simulation::client::script::script_from_trace;
+use elara_simulation::world::fault::Target;
+use elara_simulation::world::network::fates::{DeliveryPlan, ExplicitFate, fates_from_trace};
 
 use crate::common;
 
@@ -24,7 +24,7 @@ const SEEDS: std::ops::Range<u64> = 1..3;
 
 fn traced(scenario: &Scenario, seed: u64) -> RunReport {
     let options = RunOptions { seed: Some(seed), keep_trace: true, ..RunOptions::default() };
-    elara::run::run(scenario, &options).unwrap_or_else(|error| panic!("{error}"))
+    elara_run::run(scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// A shipped scenario whose clients ask everything there is, a while. Judges do not change a run, and one is enough.
@@ -70,7 +70,7 @@ fn the_run_of_a_script_is_the_run_that_drew_it() {
             let again = traced(&read, seed);
             let (drawn, again) = (before_the_audit(&drawn), before_the_audit(&again));
             assert!(drawn.len() > 1_000, "{file} seed {seed}: much happens before the audit");
-            let difference = elara::trace::first_difference(drawn, again);
+            let difference = elara_base::trace::first_difference(drawn, again);
             assert_eq!(difference, None, "{file} seed {seed}");
         }
     }
@@ -119,7 +119,7 @@ fn a_run_is_the_same_if_the_fates_of_its_messages_are_said_and_not_drawn() {
                 fates_from_trace(&drawn.recording.trace, scenario.cluster.size());
             let again = traced(&explicit, seed);
             let difference =
-                elara::trace::first_difference(&drawn.recording.trace, &again.recording.trace);
+                elara_base::trace::first_difference(&drawn.recording.trace, &again.recording.trace);
             assert_eq!(difference, None, "{file} seed {seed}");
             assert_eq!(drawn.digest, again.digest, "{file} seed {seed}");
         }
@@ -173,7 +173,7 @@ fn a_run_ends_when_the_checker_objects_that_it_is_to_stop_at() {
         stop_at: Some("election-safety".into()),
         ..RunOptions::default()
     };
-    let stopped = elara::run::run(&scenario, &options).expect("it can be run");
+    let stopped = elara_run::run(&scenario, &options).expect("it can be run");
     assert_eq!(found(&stopped), found(&whole));
     assert_eq!(stopped.verdict, RunVerdict::Violation);
     assert_eq!(stopped.virtual_ns, found(&whole).at_ns);
@@ -182,12 +182,12 @@ fn a_run_ends_when_the_checker_objects_that_it_is_to_stop_at() {
     assert_eq!(stopped.unknown_because.last().map(String::as_str), Some(why));
 
     let sound = RunOptions { without: Vec::new(), ..options.clone() };
-    let sound = elara::run::run(&scenario, &sound).expect("it can be run");
+    let sound = elara_run::run(&scenario, &sound).expect("it can be run");
     let plain = common::run(&scenario, 1, &[]);
     assert_eq!((sound.verdict, sound.digest), (RunVerdict::Ok, plain.digest));
 
     let nobody = RunOptions { stop_at: Some("stability".into()), ..options };
-    let error = elara::run::run(&scenario, &nobody).expect_err("it does not watch");
+    let error = elara_run::run(&scenario, &nobody).expect_err("it does not watch");
     let expected = "the run cannot stop at a violation of stability: this checker does not run";
     assert_eq!(error.message, expected);
 }

@@ -4,24 +4,24 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::NodeId;
-use elara::primitives::random::Probability;
-use elara::primitives::time::Instant;
-use elara::run::options::RunOptions;
-use elara::run::report::{Overview, RunVerdict};
-use elara::run::{expand, resolve_swarm};
-use elara::scenario::Scenario;
-use elara::scenario::nemesis::format_generator;
-use elara::system::{Assumption, Description};
-use elara::world::assumptions::Budget;
-use elara::world::cluster::{Cluster, Region};
-use elara::world::fault::{
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::system::{Assumption, Description};
+use elara_run::options::RunOptions;
+use elara_run::report::{Overview, RunVerdict};
+use elara_run::{expand, resolve_swarm};
+use elara_scenario::Scenario;
+use elara_scenario::nemesis::format_generator;
+use elara_simulation::world::assumptions::Budget;
+use elara_simulation::world::cluster::{Cluster, Region};
+use elara_simulation::world::fault::{
     DiskFault, Fault, MachineFault, Partition, PartitionMode, PartitionShape, ScheduledFault,
     Target, Trigger,
 };
-use elara::world::nemesis::swarm::{SwarmScope, swarm};
-use elara::world::nemesis::{Generator, HealScope, Nemesis};
+use elara_simulation::world::nemesis::swarm::{SwarmScope, swarm};
+use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis};
 
 use crate::common;
 
@@ -74,7 +74,7 @@ fn a_fault_that_is_taken_out_does_not_change_what_the_others_draw() {
         (listed.collect::<Vec<_>>(), report.overview.faults)
     };
     let (all, before) = met(&expanded);
-    let pauses = |spans: &[elara::run::report::FaultSpan]| -> Vec<_> {
+    let pauses = |spans: &[elara_run::report::FaultSpan]| -> Vec<_> {
         let pauses = spans.iter().filter(|span| span.fault.kind() == "pause");
         pauses.map(|span| (span.from, span.nodes.clone())).collect()
     };
@@ -206,7 +206,7 @@ fn swarming() -> Scenario {
 fn a_swarm_that_can_draw_nothing_is_refused() {
     let mut scenario = common::load("scenarios/paxos-kv/swarm.json");
     scenario.nemesis = Nemesis::Swarm(vec!["reconfigure".into(), "wipe".into()]);
-    let reasons = elara::run::run(&scenario, &RunOptions::default()).expect_err("nothing happens");
+    let reasons = elara_run::run(&scenario, &RunOptions::default()).expect_err("nothing happens");
     assert!(
         reasons.to_string().contains("a swarm of reconfigure, wipe draws nothing"),
         "{reasons}"

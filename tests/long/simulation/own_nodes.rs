@@ -3,42 +3,35 @@
 
 #[allow(dead_code, reason = "its `main` is run by tests/project/examples.rs")]
 #[path = "../../../docs/examples/own_node_sweep.rs"]
-mod counters;
+mod example;
 
 use std::fs;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::catch_unwind;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use elara::client::workload::{Routing, Workload};
-use elara::explore::testing::{expect_ok, expect_ok_on, hold, load, load_for, replay_on};
-use elara::history::{Value, functions};
-use elara::node::context::Context;
-use elara::node::{Node, Reply, Request};
-use elara::run::options::RunOptions;
-use elara::run::report::RunVerdict;
-use elara::run::run_on;
-use elara::run::systems::OwnSystem;
-use elara::scenario::Scenario;
-use elara::scenario::expectations::Checks;
-use elara::scenario::systems::SystemChoice;
-use elara::system::Description;
-use elara::world::cluster::Cluster;
-use elara::world::fault::{Fault, ScheduledFault};
-use elara::world::nemesis::Nemesis;
-use elara_proptest::{fault_schedule_of, scenario_with};
-use proptest::prelude::ProptestConfig;
-use proptest::test_runner::{RngAlgorithm, TestError, TestRng, TestRunner};
+use elara_base::history::{Value, functions};
+use elara_base::node::context::Context;
+use elara_base::node::{Node, Reply, Request};
+use elara_base::system::Description;
+use elara_explore::testing::{expect_ok, expect_ok_on, load, replay_on};
+use elara_run::options::RunOptions;
+use elara_run::report::RunVerdict;
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Checks;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::client::workload::{Routing, Workload};
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::nemesis::Nemesis;
 
-/// The message of a test that fails.
-fn failure_of(test: impl FnOnce()) -> String {
-    let panic = catch_unwind(AssertUnwindSafe(test)).expect_err("the test fails");
-    *panic.downcast::<String>().expect("a message that was put together")
-}
+use self::example::own_node as counters;
+use crate::common::{failure_of, saved_file};
 
 fn calm() -> Scenario {
-    Scenario { nemesis: Nemesis::default(), name: "calm-counters".into(), ..counters::scenario() }
+    Scenario { nemesis: Nemesis::default(), name: "calm-counters".into(), ..example::scenario() }
 }
 
 #[test]
@@ -55,10 +48,9 @@ fn a_failing_file_is_reported_with_the_command_that_runs_it_again() {
     let file = path.to_str().expect("it is text");
     let message = failure_of(|| expect_ok(file, 3..=3));
     assert!(message.starts_with("Violation: "), "{message}");
-    let run = "\nrun: west-coast-partition seed 3 without majority-quorum\n";
-    assert!(message.contains(run), "{message}");
-    assert!(message.contains(&format!("replay: elara run {file} --seed 3\n")), "{message}");
-    assert!(message.ends_with("\n1 of 1 runs failed; this is the first"), "{message}");
+    assert!(message.contains("\nreplay: ELARA_SEED=3 cargo test -p elara "), "{message}");
+    let replayed = crate::common::program::elara(&["replay", saved_file(&message)]);
+    assert_eq!(replayed.status.code(), Some(1), "{message}");
 }
 
 #[test]
@@ -84,14 +76,14 @@ fn a_test_without_a_seed_fails() {
 #[test]
 fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     expect_ok_on(&counters::counters(), &calm(), 1..=5);
-    let message = failure_of(|| expect_ok_on(&counters::counters(), &counters::scenario(), 1..=30));
+    let message = failure_of(|| expect_ok_on(&counters::counters(), &example::scenario(), 1..=30));
     assert!(message.contains("(never-twice)"), "{message}");
     assert!(message.contains("loses 1 sector that it had not synced"), "{message}");
     assert!(
-        message.contains("replay: cargo test simulation::own_nodes::a_failing_run_of_ones_own"),
+        message.contains(" cargo test -p elara simulation::own_nodes::a_failing_run_of_ones_own"),
         "{message}"
     );
-    let file = message.split('"').nth(1).expect("the file is named");
+    let file = saved_file(&message);
     let run = replay_on(&counters::counters(), file);
     assert_eq!(run.verdict, RunVerdict::Violation);
     // Another system makes another run of it.
@@ -217,28 +209,4 @@ impl Node for Deaf {
             ctx.reply(request.token, Reply::ok(self.0 as i64));
         }
     }
-}
-
-/// A property finds the bug of the counters, and shrinks to one power failure.
-#[test]
-fn a_property_of_ones_own_nodes_shrinks_to_what_breaks_it() {
-    let base = Scenario { name: "counter-property".into(), ..calm() };
-    let kinds = ["power-failure", "pause", "partition", "clock"];
-    let faults = fault_schedule_of(&kinds, &base.cluster, base.duration);
-    let config = ProptestConfig { failure_persistence: None, ..ProptestConfig::default() };
-    let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-    let mut runner = TestRunner::new_with_rng(config, rng);
-    let result = runner.run(&scenario_with(&base, faults), |scenario| {
-        hold(&counters::counters(), &scenario)?;
-        Ok(())
-    });
-    let Err(TestError::Fail(reason, smallest)) = result else { panic!("not found: {result:?}") };
-    assert!(
-        matches!(smallest.faults[..], [ScheduledFault { fault: Fault::PowerFailure(_), .. }]),
-        "{smallest:?}"
-    );
-    assert!(reason.message().contains("replay: cargo test"), "{reason}");
-    let file = reason.message().split('"').nth(1).expect("the file is named");
-    let kept = load_for(&counters::counters(), file);
-    assert_eq!(kept.faults, smallest.faults, "the smallest case is the one that is kept");
 }

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use elara::primitives::time::Instant;
-use elara::run::report::RunVerdict;
-use elara::run::{expand, resolve_swarm};
-use elara::scenario::Scenario;
-use elara::scenario::fault::FAULTS;
-use elara::system::deployment::{Deployment, ServerKind};
-use elara::world::cluster::Cluster;
-use elara::world::fault::{Fault, MachineFault, ScheduledFault, Target};
-use elara::world::nemesis::{HealScope, Nemesis};
+use elara_base::primitives::time::Instant;
+use elara_base::system::deployment::{Deployment, ServerKind};
+use elara_run::report::RunVerdict;
+use elara_run::{expand, resolve_swarm};
+use elara_scenario::Scenario;
+use elara_scenario::fault::FAULTS;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{Fault, MachineFault, ScheduledFault, Target};
+use elara_simulation::world::nemesis::{HealScope, Nemesis};
 
 use crate::common;
 

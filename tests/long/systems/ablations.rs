@@ -3,18 +3,18 @@
 
 use std::time::Duration;
 
-use elara::client::workload::{Routing, Workload};
-use elara::explore::ablate::{AblateOptions, ablate};
-use elara::history::Value;
-use elara::node::context::Context;
-use elara::node::{Node, Reply, Request};
-use elara::primitives::random::Probability;
-use elara::run::systems::{OwnSystem, System};
-use elara::scenario::Scenario;
-use elara::scenario::expectations::PairedRun;
-use elara::scenario::systems::SystemChoice;
-use elara::system::{Ablation, Description};
-use elara::world::cluster::Cluster;
+use elara_base::history::Value;
+use elara_base::node::context::Context;
+use elara_base::node::{Node, Reply, Request};
+use elara_base::primitives::random::Probability;
+use elara_base::system::{Ablation, Description};
+use elara_explore::ablate::{AblateOptions, ablate};
+use elara_run::systems::{OwnSystem, System};
+use elara_scenario::Scenario;
+use elara_scenario::expectations::PairedRun;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::client::workload::{Routing, Workload};
+use elara_simulation::world::cluster::Cluster;
 
 use crate::common;
 
@@ -108,19 +108,19 @@ fn every_naive_design_passes_a_calm_run() {
     let stories = [
         (
             "scenarios/west-coast-partition.json",
-            elara::systems::raft_kv::description::DESCRIPTION.ablations,
+            elara_systems::raft_kv::description::DESCRIPTION.ablations,
         ),
         (
             "scenarios/paxos-kv/west-coast-partition.json",
-            elara::systems::paxos_kv::description::DESCRIPTION.ablations,
+            elara_systems::paxos_kv::description::DESCRIPTION.ablations,
         ),
         (
             "scenarios/patterns/29-emergent-leader.json",
-            elara::systems::gossip_membership::description::DESCRIPTION.ablations,
+            elara_systems::gossip_membership::description::DESCRIPTION.ablations,
         ),
         (
             "scenarios/patterns/25-consistent-core.json",
-            elara::systems::consistent_core::description::DESCRIPTION.ablations,
+            elara_systems::consistent_core::description::DESCRIPTION.ablations,
         ),
     ];
     for (story, ablations) in stories {

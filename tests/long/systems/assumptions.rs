@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use elara::primitives::ids::NodeId;
-use elara::primitives::random::Probability;
-use elara::primitives::time::Instant;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::scenario::Scenario;
-use elara::scenario::expectations::Checks;
-use elara::world::fault::{DiskFault, Fault, MachineFault, ScheduledFault, Target};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Checks;
+use elara_simulation::world::fault::{DiskFault, Fault, MachineFault, ScheduledFault, Target};
 
 use crate::common;
 

@@ -4,20 +4,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use elara::checkers::{Checker, Verdict, Violation};
-use elara::claim::Claim;
-use elara::claim::membership::{Membership, Opinion};
-use elara::claim::ownership::Ownership;
-use elara::primitives::ids::NodeId;
-use elara::primitives::random::Probability;
-use elara::primitives::time::Instant;
-use elara::simulation::Simulation;
-use elara::simulation::outcome::Outcome;
-use elara::system::SystemConfig;
-use elara::systems::gossip_membership::GossipMembership;
-use elara::systems::gossip_membership::description::{DESCRIPTION, settings};
-use elara::trace::{Event, Fact, Interest};
-use elara::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
+use elara_base::claim::Claim;
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::claim::ownership::Ownership;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::system::SystemConfig;
+use elara_base::trace::{Event, Fact, Interest};
+use elara_checkers::{Checker, Verdict, Violation};
+use elara_simulation::Simulation;
+use elara_simulation::outcome::Outcome;
+use elara_simulation::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
+use elara_systems::gossip_membership::GossipMembership;
+use elara_systems::gossip_membership::description::{DESCRIPTION, settings};
 
 /// Judges that all others suspect a node soon after it stopped, and nobody else.
 struct CrashIsKnown {

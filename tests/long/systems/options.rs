@@ -1,10 +1,10 @@
 //! No system is accused or panics because of its options: without any, or with one at ten times or a tenth of its default.
 
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::warnings::warnings;
-use elara::scenario::Scenario;
-use elara::scenario::book::descriptions;
-use elara::system::{DEFAULT_DESCRIPTION, Description, OptionValue};
+use elara_base::system::{DEFAULT_DESCRIPTION, Description, OptionValue};
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::warnings::warnings;
+use elara_scenario::Scenario;
+use elara_scenario::book::descriptions;
 
 use crate::common;
 

@@ -3,26 +3,26 @@
 
 use std::time::Duration;
 
-use elara::checkers::{CheckerOptions, Checkers, checkers};
-use elara::claim::{Claim, Role};
-use elara::client::workload::{ClientGroup, Routing, Workload};
-use elara::components::engine::EngineOptions;
-use elara::primitives::distribution::Distribution;
-use elara::primitives::ids::NodeId;
-use elara::primitives::random::Probability;
-use elara::primitives::time::Instant;
-use elara::simulation::Simulation;
-use elara::simulation::options::{RecordingLevel, SimulationOptions};
-use elara::simulation::outcome::Outcome;
-use elara::system::{SessionSupport, SystemConfig};
-use elara::systems::raft_kv::RaftKv;
-use elara::systems::raft_kv::description::{DESCRIPTION, settings};
-use elara::trace::Fact;
-use elara::world::cluster::Cluster;
-use elara::world::fault::{
+use elara_base::claim::{Claim, Role};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::system::{SessionSupport, SystemConfig};
+use elara_base::trace::Fact;
+use elara_checkers::{CheckerOptions, Checkers, checkers};
+use elara_simulation::Simulation;
+use elara_simulation::client::workload::{ClientGroup, Routing, Workload};
+use elara_simulation::options::{RecordingLevel, SimulationOptions};
+use elara_simulation::outcome::Outcome;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{
     Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault,
     Target,
 };
+use elara_systems::components::engine::EngineOptions;
+use elara_systems::raft_kv::RaftKv;
+use elara_systems::raft_kv::description::{DESCRIPTION, settings};
 
 /// One situation.
 struct Situation {
@@ -158,11 +158,11 @@ fn assert_sound(outcome: &Outcome) {
 /// The claims that a node made between two moments, in milliseconds.
 fn claims(outcome: &Outcome, node: u32, from: u64, to: u64) -> Vec<Claim> {
     let at = |millis| Instant::ZERO + Duration::from_millis(millis);
-    let within = |event: &&elara::trace::Event| {
+    let within = |event: &&elara_base::trace::Event| {
         event.node == Some(NodeId(node)) && event.at >= at(from) && event.at < at(to)
     };
     let events = outcome.trace.iter().filter(within);
-    let claim = |event: &elara::trace::Event| match event.fact {
+    let claim = |event: &elara_base::trace::Event| match event.fact {
         Fact::Claimed(claim) => Some(claim),
         _ => None,
     };

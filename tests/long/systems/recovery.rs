@@ -1,9 +1,9 @@
 //! Crash points of recovery, enumerated: all nodes lose power under load, and each loses it again right after the k-th
 //! disk operation of its recovery, for every k. Nothing that was acknowledged may be missing, whatever k is.
 
-use elara::primitives::random::Probability;
-use elara::run::report::RunVerdict;
-use elara::world::fault::Fault;
+use elara_base::primitives::random::Probability;
+use elara_run::report::RunVerdict;
+use elara_simulation::world::fault::Fault;
 
 use crate::common;
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use elara::run::report::RunVerdict;
+use elara_run::report::RunVerdict;
 
 use crate::common;
 

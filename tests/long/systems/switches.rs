@@ -1,11 +1,11 @@
 //! Every switch of every system removes something that the system needs. `elara ablate` shows that for the switches that a
 //! shipped scenario of the same system uses. This file shows it for all others, mostly with the pattern's lesson on that system.
 
-use elara::run::options::RunOptions;
-use elara::scenario::Scenario;
-use elara::scenario::book::descriptions;
-use elara::story::Story;
-use elara::system::Ablation;
+use elara_base::system::Ablation;
+use elara_run::options::RunOptions;
+use elara_scenario::Scenario;
+use elara_scenario::book::descriptions;
+use elara_story::Story;
 
 use crate::common::{self, judge};
 
@@ -61,7 +61,7 @@ fn problem(system: &str, ablation: &Ablation) -> Option<String> {
         let without = vec![ablation.name.to_owned()];
         let options =
             RunOptions { seed: Some(seed), without, keep_events: true, ..RunOptions::default() };
-        elara::run::run(&scenario, &options).expect("it runs")
+        elara_run::run(&scenario, &options).expect("it runs")
     });
     let failing = runs.find(|run| {
         run.conclusive_violations().any(|found| ablation.violates.contains(&found.checker.as_str()))

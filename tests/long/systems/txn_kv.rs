@@ -1,9 +1,9 @@
 //! The promises of txn-kv that need a test of their own.
 
-use elara::run::options::RunOptions;
-use elara::run::report::{RunReport, RunVerdict};
-use elara::run::run;
-use elara::scenario::Scenario;
+use elara_run::options::RunOptions;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run;
+use elara_scenario::Scenario;
 
 /// Lists grow in transactions, and no client tells a server what another one has seen.
 fn lists(set: &[&str]) -> Scenario {

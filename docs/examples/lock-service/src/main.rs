@@ -134,7 +134,7 @@ fn locks() -> impl System {
 
 #[cfg(test)]
 mod tests {
-    use elara::explore::testing::{expect_ok_on, load_for};
+    use elara::testing::{expect_ok_on, load_for};
 
     #[test]
     fn the_store_has_one_writer_at_a_time() {

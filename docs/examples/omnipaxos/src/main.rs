@@ -3,8 +3,6 @@
 //! omnipaxos owns its [`storage`]. Each handler enters omnipaxos through the machine, so that the storage finds the disk.
 //! omnipaxos needs ordered links and notice of each new connection, so the scenario sets `"ordered": true`.
 
-use elara::components::replicated_map::ReplicatedMap;
-use elara::node::hosted::Unhashed;
 use elara::prelude::*;
 use omnipaxos::messages::Message as Wire;
 use omnipaxos::storage::{Entry, NoSnapshot};
@@ -131,7 +129,7 @@ fn main() -> ExitCode {
 
 #[cfg(test)]
 mod tests {
-    use elara::explore::testing::{expect_ok_on, load_for};
+    use elara::testing::{expect_ok_on, load_for};
 
     use super::*;
 

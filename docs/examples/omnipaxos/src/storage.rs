@@ -3,8 +3,7 @@
 //! omnipaxos passes no context to its storage. So the storage gets the disk from the machine of the running handler, which has
 //! [entered](Machine::enter) omnipaxos.
 
-use elara::components::journal::Journal;
-use elara::node::context::Machine;
+use elara::node::{Journal, Machine};
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{NoSnapshot, StopSign, Storage, StorageOp, StorageResult};
 use serde::{Deserialize, Serialize};

@@ -3,8 +3,6 @@
 //! raft has no storage on disk. It returns the entries that must be durable before its messages are sent, and this node writes
 //! them to a journal.
 
-use elara::components::replicated_map::ReplicatedMap;
-use elara::node::hosted::Unhashed;
 use elara::prelude::*;
 use protobuf::Message as Protobuf;
 use raft::eraftpb::{Entry, Message as Wire};
@@ -188,7 +186,7 @@ fn main() -> ExitCode {
 
 #[cfg(test)]
 mod tests {
-    use elara::explore::testing::{expect_ok_on, load_for};
+    use elara::testing::{expect_ok_on, load_for};
 
     use super::*;
 

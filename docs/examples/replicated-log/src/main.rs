@@ -4,10 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use elara::claim::Role;
-use elara::components::replicated_map::ReplicatedMap;
 use elara::prelude::*;
-use elara::primitives::digest::Digest;
 
 fn main() -> ExitCode {
     elara::cli::main(&[&logs()])
@@ -201,7 +198,7 @@ fn logs() -> impl System {
 
 #[cfg(test)]
 mod tests {
-    use elara::explore::testing::{expect_ok_on, load_for};
+    use elara::testing::{expect_ok_on, load_for};
 
     #[test]
     fn it_loses_nothing() {

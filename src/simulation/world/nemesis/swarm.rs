@@ -18,7 +18,7 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::role::Role;
 use elara_base::system::deployment::{ASSUMPTIONS, Deployment};
-use elara_base::system::{DEFAULT_DESCRIPTION, Description, OptionKind};
+use elara_base::system::{Description, OptionKind};
 
 use crate::world::assumptions::exclusion_reason;
 use crate::world::cluster::Cluster;
@@ -124,13 +124,6 @@ fn candidates(seed: u64, scope: &SwarmScope<'_>, only: &[&str]) -> Vec<(&'static
     let mut all: Vec<_> = builtin.chain(points).collect();
     all.retain_mut(|(name, it)| only.is_empty() || fit_to_kinds(only, name, &mut it.fault));
     all
-}
-
-/// Draws one fault of these kinds, or of all kinds if the list is empty. `None` if the cluster is too small for them.
-#[must_use]
-pub fn draw_one_fault(seed: u64, cluster: &Cluster, only: &[&str]) -> Option<Generator> {
-    let all = candidates(seed, &SwarmScope::of(cluster, &DEFAULT_DESCRIPTION), only);
-    stream_of(seed, "one fault").pick(&all).map(|(_, generator)| generator.clone())
 }
 
 /// Draws a swarm of these kinds of faults. If the list is empty, they are all that the system must survive, or for real servers

@@ -3,10 +3,10 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use elara::checkers::transactions::{
+use elara_base::history::{Phase, Value};
+use elara_checkers::transactions::{
     Consistency, Function, MicroOperation, TransactionEvent, TransactionsVerdict, Workload, check,
 };
-use elara::history::{Phase, Value};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 

@@ -4,10 +4,10 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use elara::checkers::transactions::{
+use elara_base::history::{Phase, Value};
+use elara_checkers::transactions::{
     CONSISTENCIES, Function, TransactionEvent, TransactionsVerdict, Workload, check,
 };
-use elara::history::{Phase, Value};
 use proptest::prelude::*;
 
 use super::brute_force::{Placed, histories, placed, runner};

@@ -7,7 +7,7 @@ mod store;
 
 use std::collections::BTreeSet;
 
-use elara::checkers::transactions::{
+use elara_checkers::transactions::{
     Anomalies, Consistency, TransactionEvent, TransactionsVerdict, Workload, check,
 };
 use store::{Bug, Load, run};

@@ -1,5 +1,5 @@
 //! A journal: a simple append-only file that survives a power failure, for your own nodes. The consensus engines need more, so
-//! they use [`Storage`](crate::components::storage::Storage).
+//! they use `Storage` of `elara-systems`.
 //!
 //! Its records have the format of the [write-ahead log](elara_patterns::write_ahead_log). Each record states how far the file
 //! was synced. So after a power failure, the journal drops an append that was never synced, and reports durable records that the
@@ -76,41 +76,43 @@ impl Journal {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::node::effects::Effects;
+    use elara_base::primitives::random::{Purpose, Stream};
     use elara_patterns::write_ahead_log::framed_bytes;
+    use elara_simulation::world::disk::SimulatedDisk;
+    use elara_simulation::world::options::DiskOptions;
 
     use super::*;
-    use crate::components::engine_bench::on_machine;
-    use crate::components::storage::test_disk::TestDisk;
 
     const NAME: &str = "journal";
 
     /// A disk whose journal has three records, of which the first `synced` were synced one by one.
-    fn disk(synced: u8) -> TestDisk {
-        let mut disk = TestDisk::default();
-        on_machine(&mut disk, |machine| {
-            let disk = &mut machine.disk();
-            let (mut journal, _) = Journal::open(disk, NAME)?;
-            for record in 1..=3 {
-                journal.append(disk, &[record])?;
-                if record <= synced {
-                    journal.sync(disk)?;
-                }
+    fn disk(synced: u8) -> SimulatedDisk {
+        let stream = || Stream::new(1, Purpose::Power, 0, 0);
+        let mut device = SimulatedDisk::new(DiskOptions::default(), stream(), stream());
+        let effects = &mut Effects::default();
+        let disk = &mut Disk::new(&mut device, effects);
+        let (mut journal, _) = Journal::open(disk, NAME).expect("the disk works");
+        for record in 1..=3 {
+            journal.append(disk, &[record]).expect("the disk works");
+            if record <= synced {
+                journal.sync(disk).expect("the disk works");
             }
-            Ok::<_, DiskError>(())
-        })
-        .expect("the disk works");
-        disk
+        }
+        device
     }
 
     /// Damages the record at index `damaged`, and returns the records that the journal then finds.
-    fn recover_after_damage(mut disk: TestDisk, damaged: u64) -> Result<Vec<Vec<u8>>, DiskError> {
-        on_machine(&mut disk, |machine| {
-            let disk = &mut machine.disk();
-            let file = disk.open(NAME, OpenMode::Existing)?;
-            disk.write(file, damaged * framed_bytes(1) as u64, &[0xff])?;
-            disk.close(file);
-            Journal::open(disk, NAME).map(|(_, records)| records)
-        })
+    fn recover_after_damage(
+        mut device: SimulatedDisk,
+        damaged: u64,
+    ) -> Result<Vec<Vec<u8>>, DiskError> {
+        let effects = &mut Effects::default();
+        let disk = &mut Disk::new(&mut device, effects);
+        let file = disk.open(NAME, OpenMode::Existing)?;
+        disk.write(file, damaged * framed_bytes(1) as u64, &[0xff])?;
+        disk.close(file);
+        Journal::open(disk, NAME).map(|(_, records)| records)
     }
 
     #[test]

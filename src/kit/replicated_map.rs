@@ -5,8 +5,8 @@
 //! ```
 //!
 //! Reads go through the log too, so the map is linearizable if the log is correct. There are no sessions, so a client must not
-//! retry an update that got no response: it could execute twice. The shipped systems serve reads faster, and use
-//! [`Replicated`](crate::components::replicated::Replicated).
+//! retry an update that got no response: it could execute twice. The shipped systems have sessions, and serve
+//! reads faster.
 
 use elara_base::history::{Operation, Value, functions};
 use elara_base::node::context::Machine;
@@ -14,7 +14,7 @@ use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::SortedMap;
 
-use crate::components::key_value::Update;
+use crate::update::Update;
 
 /// The map, and the clients of this node that wait for a response.
 #[derive(Clone, Debug, Default)]

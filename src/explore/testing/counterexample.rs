@@ -1,0 +1,177 @@
+//! The message of a test that has found a violation: the explanation, the shrunk counterexample,
+//! and the command that replays it. With the lines of the test runner, it fits on one screen.
+
+#![allow(clippy::disallowed_types, reason = "shrinking may be limited by the wall clock")]
+
+use std::path::Path;
+use std::time::{Duration, Instant as WallClock};
+use std::{env, fs, io, process, thread};
+
+use elara_base::words::count_of;
+use elara_run::report::{NodeSymptoms, RunReport};
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+use elara_scenario::fault::format_fault;
+use elara_scenario::systems::is_built_in;
+
+use crate::account::{Account, also_violated};
+use crate::failure::{failure_scenario, file_name};
+use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, Size, shrink};
+use crate::testing::{FOLDER, SEED_VARIABLE, command_of_this_test, test_name};
+
+/// The lines of the explanation of a shrunk run.
+const EXPLANATION_LINES_MAX: usize = 19;
+/// The faults that are listed. The saved file has all.
+const FAULTS_MAX: usize = 4;
+
+/// The work that a test may spend on shrinking its failure.
+#[derive(Clone, Copy, Debug)]
+pub struct ShrinkBudget {
+    /// The number of runs; with 0, the failure is not shrunk.
+    pub runs: u64,
+    /// The real time.
+    pub time: Duration,
+}
+
+impl Default for ShrinkBudget {
+    fn default() -> Self {
+        Self { runs: RUNS_MAX_DEFAULT, time: Duration::from_secs(60) }
+    }
+}
+
+/// Shrinks and saves a failing run of this scenario, and returns the message about it.
+pub(super) fn report(
+    system: &dyn System,
+    scenario: &Scenario,
+    mut run: RunReport,
+    budget: ShrinkBudget,
+) -> String {
+    run.replay = replay_command(run.seed);
+    let (mut lines, saved) = if let Some(shrunk) = try_shrink(system, scenario, &mut run, budget) {
+        let mut story = shrunk.story.lines();
+        story.extend(also_violated(&shrunk.report, &shrunk.story.checker));
+        let lines = [shortened(story), counterexample(&shrunk)].concat();
+        (lines, save(&shrunk.scenario, &shrunk.file_name))
+    } else {
+        let record = failure_scenario(scenario, &run).expect("the violation was not expected");
+        (explanation(system, scenario, &mut run), save(&record, &file_name(&run)))
+    };
+    lines.extend(run.difference_notice());
+    // proptest ends the message with a full stop, so the command must not come last.
+    lines.extend([format!("replay: {}", run.replay), saved]);
+    lines.join("\n")
+}
+
+/// `None` if the run is reported as it is. Real programs are left to `elara shrink`, because each
+/// of their runs may take seconds, and a test shows no progress.
+fn try_shrink(
+    system: &dyn System,
+    scenario: &Scenario,
+    run: &mut RunReport,
+    budget: ShrinkBudget,
+) -> Option<Shrunk> {
+    if budget.runs == 0 || system.runs_programs() || run.difference.is_some() {
+        return None;
+    }
+    let start = WallClock::now();
+    let options = ShrinkOptions {
+        runs_max: budget.runs,
+        command: run.replay.clone(),
+        stop: &|| start.elapsed() >= budget.time,
+        ..ShrinkOptions::default()
+    };
+    let result = shrink(system, &Scenario { seed: run.seed, ..scenario.clone() }, &options);
+    match &result {
+        Err(ShrinkError::NotDeterministic(other)) => run.difference.clone_from(&other.difference),
+        Err(ShrinkError::DoesNotFail { .. }) => {
+            run.difference = Some("only the first one has the violation".to_owned());
+        }
+        _ => {}
+    }
+    result.ok()
+}
+
+/// The story of a run that has a violation, and the last words of a node that is broken.
+pub(super) fn explanation(
+    system: &dyn System,
+    scenario: &Scenario,
+    run: &mut RunReport,
+) -> Vec<String> {
+    let mut lines = Account::repeating(system, scenario, run).story;
+    // The nodes run the same code, so one is enough. One that has ended has the most to show.
+    let broken = run.symptoms.iter().rev().max_by_key(|it| it.symptoms.standard_error.len());
+    if let Some(NodeSymptoms { node, symptoms }) = broken {
+        lines.push(format!("{node} {}.", symptoms.state));
+        lines.extend(symptoms.standard_error.iter().map(|line| format!("  | {line}")));
+    }
+    lines
+}
+
+/// Keeps the headline, and the lines that are nearest to the violation.
+fn shortened(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > EXPLANATION_LINES_MAX {
+        let count = lines.len() + 1 - EXPLANATION_LINES_MAX;
+        let gap = format!("({count} lines are left out; the saved run has them.)");
+        lines.splice(1..=count, [gap]);
+    }
+    lines
+}
+
+/// The size of the shrunk run, and its faults.
+fn counterexample(Shrunk { scenario, before, after, complete, .. }: &Shrunk) -> Vec<String> {
+    let size = |size: &Size| {
+        let parts = [(size.nodes, "node"), (size.operations, "operation"), (size.faults, "fault")];
+        parts.map(|(count, noun)| count_of(count as u64, noun)).join(", ")
+    };
+    let shrunk = if *complete { "shrunk" } else { "partly shrunk" };
+    let mut lines =
+        vec![format!("counterexample: {} ({shrunk} from {})", size(after), size(before))];
+    let faults = scenario.faults.iter().map(|fault| format_fault(fault, &scenario.cluster));
+    lines.extend(faults.map(|fault| format!("  {fault}")));
+    if after.faults > FAULTS_MAX {
+        lines.splice(FAULTS_MAX.., [format!("  and {} more", after.faults + 1 - FAULTS_MAX)]);
+    }
+    lines
+}
+
+/// The command that runs the current test with this seed. It needs no file from the failed job.
+fn replay_command(seed: u64) -> String {
+    let Some(test) = test_name() else {
+        return format!("{SEED_VARIABLE}={seed} {}", command_of_this_test());
+    };
+    let package = env::var_os("CARGO_PKG_NAME").map(|name| format!(" -p {}", name.display()));
+    let (package, target) = (package.unwrap_or_default(), example_option().unwrap_or_default());
+    format!("{SEED_VARIABLE}={seed} cargo test{package}{target} {test}")
+}
+
+/// Cargo tests an example only if it is named. Its program is `examples/NAME-HASH`.
+fn example_option() -> Option<String> {
+    let program = env::current_exe().ok()?;
+    let (name, _) = program.file_name()?.to_str()?.rsplit_once('-')?;
+    program.parent()?.ends_with("examples").then(|| format!(" --example {name}"))
+}
+
+/// Saves a recorded failure, and returns the line that says where.
+fn save(record: &Scenario, name: &str) -> String {
+    let path = Path::new(FOLDER).join(name);
+    let (file, system) = (path.display(), &record.system);
+    // The scenario of a program names it, so elara's own command line can run it.
+    let reader = if is_built_in(system.description) || !system.commands().is_empty() {
+        "`elara replay` and `elara shrink`"
+    } else {
+        "`elara::testing::replay_on`, or the `replay` of your own command line"
+    };
+    match write_atomically(&path, &record.to_json()) {
+        Ok(()) => format!("saved: {file} (for {reader})"),
+        Err(error) => format!("not saved: cannot write {file}: {error}"),
+    }
+}
+
+/// Writes atomically, because another test may write the same file.
+fn write_atomically(path: &Path, content: &str) -> io::Result<()> {
+    fs::create_dir_all(FOLDER)?;
+    let thread = thread::current().id();
+    let temporary = path.with_extension(format!("{}-{thread:?}.tmp", process::id()));
+    fs::write(&temporary, content)?;
+    fs::rename(&temporary, path)
+}

@@ -1,0 +1,152 @@
+//! Invariants over the memory of nodes: when they look, what they see, and what they report.
+
+use elara::prelude::*;
+use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
+use elara::testing::expect_ok_on;
+use elara_proptest::cases_of;
+use proptest::proptest;
+use proptest::test_runner::Config;
+
+use crate::common::failure_of;
+
+/// Counts the seconds since its start, from 1. It gives up if its disk fails.
+#[derive(Default)]
+struct Ticker(u64);
+
+impl Node for Ticker {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        match Journal::open(&mut ctx.disk(), "journal") {
+            Ok(_) => self.on_timer((), ctx),
+            Err(_) => ctx.stop("its disk has failed"),
+        }
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        self.0 += 1;
+        ctx.set_timer((), Duration::from_secs(1));
+    }
+}
+
+fn tickers() -> OwnSystem<Ticker> {
+    OwnSystem::new(|_| Ticker::default())
+}
+
+fn started() -> OwnSystem<Ticker> {
+    tickers().always("started", |nodes| nodes.iter().all(|node| node.0 > 0))
+}
+
+/// The quiet phase lasts from 3 s to 23 s, and the system has about 8 s to recover.
+fn scenario(changes: &[&str]) -> Scenario {
+    let json = r#"{ "elara": 1, "name": "tickers", "system": { "kind": "own" },
+        "cluster": { "nodes": 3 }, "workload": { "clients": [] }, "disk": { "sync": "5ms" },
+        "duration": "3s", "quiet": "20s" }"#;
+    let base = elara::scenario::parse(&tickers(), json).expect("it is valid");
+    changes.iter().fold(base, |scenario, change| scenario.set(change).expect("it is valid"))
+}
+
+fn run(system: &OwnSystem<Ticker>, changes: &[&str]) -> RunReport {
+    run_on(system, &scenario(changes), &RunOptions::default()).expect("it can be run")
+}
+
+fn few_cases() -> Config {
+    Config { cases: 5, max_global_rejects: 5, failure_persistence: None, ..Config::default() }
+}
+
+#[test]
+fn a_state_that_lasts_for_one_step_is_seen_and_the_digest_stays() {
+    let is_uneven = |(a, b): (&Ticker, &Ticker)| (a.0, b.0) == (3, 2);
+    let found = run(&tickers().always("even", move |nodes| !nodes.pairs().any(is_uneven)), &[]);
+    assert_eq!(found.violations[0].message, "`even` is false after a step of n1");
+    assert_eq!(found.violations[0].at_ns / 1_000_000_000, 2);
+    assert_eq!(found.digest, run(&tickers(), &[]).digest);
+}
+
+#[test]
+fn an_error_or_a_failed_assertion_describes_the_problem() {
+    let system = tickers()
+        .always("result", |nodes| match nodes.with_ids().find(|(_, node)| node.0 > 2) {
+            Some((id, node)) => Err(format!("{id} has {}", node.0)),
+            None => Ok(()),
+        })
+        .always("assertion", |nodes| nodes.iter().for_each(|node| assert_ne!(node.0, 4)));
+    let found = run(&system, &[]);
+    let [result, assertion] = &found.violations[..] else { panic!("{found}") };
+    assert!(result.message.ends_with(": n1 has 3"), "{found}");
+    assert!(assertion.message.ends_with("failed; left: 4; right: 4"), "{found}");
+}
+
+#[test]
+fn a_closure_remembers_earlier_states_of_its_own_run_only() {
+    let mut last = 0;
+    let system = tickers().always("monotonic", move |nodes| {
+        nodes.get(NodeId(0)).is_none_or(|node| std::mem::replace(&mut last, node.0) <= node.0)
+    });
+    expect_ok_on(&system, &scenario(&[]), 1..=3);
+    let crash = scenario(&[r#"faults=[{ "at": "2.5s", "crash": "n1", "restart": "0s" }]"#]);
+    let message = failure_of(|| expect_ok_on(&system, &crash, 1..=1));
+    assert!(message.contains("when n1 has handled that, `monotonic` is false"), "{message}");
+    assert!(message.contains("\ncounterexample: 1 node, 0 operations, 1 fault "), "{message}");
+}
+
+#[test]
+fn a_node_that_has_not_started_or_has_given_up_is_not_shown() {
+    let faults = r#"nemesis={ "swarm": ["sync-failure", "crash", "pause"] }"#;
+    expect_ok_on(&started(), &scenario(&[faults, "quiet=1s"]), 1..=40);
+}
+
+#[test]
+fn eventually_needs_a_state_that_comes_after_the_faults_and_is_not_lost_for_good() {
+    let verdict = |holds: fn(u64) -> bool, changes: &[&str]| {
+        let system = started().eventually("goal", move |nodes| nodes.iter().all(|it| holds(it.0)));
+        run(&system, changes).verdict
+    };
+    assert_eq!(verdict(|count| count > 9, &[]), RunVerdict::Ok);
+    assert_eq!(verdict(|count| count % 5 == 0, &[]), RunVerdict::Ok);
+    assert_eq!(verdict(|count| count < 2, &[]), RunVerdict::Violation);
+    assert_eq!(verdict(|count| count < 6, &[]), RunVerdict::Violation);
+    assert_eq!(verdict(|count| count > 9, &["quiet=2s"]), RunVerdict::Unknown);
+    assert_eq!(verdict(|_| false, &["checks=safety"]), RunVerdict::Ok);
+}
+
+#[test]
+fn a_test_fails_if_no_run_reaches_a_sometimes() {
+    let system = started()
+        .sometimes("reached", |nodes| nodes.iter().any(|node| node.0 == 7))
+        .sometimes("too-late", |nodes| nodes.iter().any(|node| node.0 == 70));
+    let of_seeds = failure_of(|| expect_ok_on(&system, &scenario(&[]), 1..=5));
+    let of_cases = failure_of(|| {
+        proptest!(few_cases(), |(case in cases_of(&scenario(&[])))| {
+            case.check(&system)?;
+        });
+    });
+    assert!(of_seeds.starts_with("`too-late` must be true sometimes, but never was in 5 runs"));
+    assert_eq!(of_seeds, of_cases);
+}
+
+#[test]
+fn a_property_test_whose_runs_test_nothing_fails() {
+    let message = failure_of(|| {
+        proptest!(few_cases(), |(case in cases_of(&scenario(&[])))| {
+            case.check(&tickers().sometimes("only-coverage", |_| true))?;
+        });
+    });
+    assert!(message.contains("no checker had anything to check"), "{message}");
+}
+
+#[test]
+fn a_name_that_is_taken_or_a_misspelled_fault_is_refused() {
+    static TYPO: Description = Description { survives: &["partitions"], ..Description::new("own") };
+    let error = |system: OwnSystem<Ticker>| {
+        let scenario = elara::scenario::parse(&system, &scenario(&["nemesis=swarm"]).to_json());
+        let run = run_on(&system, &scenario.expect("it is valid"), &RunOptions::default());
+        run.expect_err("it is refused").message
+    };
+    for name in ["started", "log-matching"] {
+        assert!(error(started().always(name, |_| true)).contains("another name"));
+    }
+    let typo = error(OwnSystem::described(&TYPO, |_, _| Ticker::default()));
+    assert!(typo.ends_with("did you mean `partition`?"), "{typo}");
+}

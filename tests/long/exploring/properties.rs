@@ -1,0 +1,96 @@
+//! Property tests of a protocol that is not Raft, makes no claims, and survives no crash.
+
+#[path = "../../../docs/examples/viewstamped/src/protocol.rs"]
+mod protocol;
+
+use std::cell::RefCell;
+use std::process::Command;
+use std::{env, fs};
+
+use elara::explore::{Seeds, SweepOptions, sweep};
+use elara::run::{RunOptions, run_on};
+use elara::testing::{load_for, replay_on};
+use elara_proptest::cases;
+use proptest::test_runner::{Config, FileFailurePersistence, RngSeed};
+use proptest::{prop_assert_eq, proptest};
+use temp_dir::TempDir;
+
+use self::protocol::viewstamped;
+use crate::common::{failure_of, saved_file};
+
+const SCENARIO: &str = "docs/examples/viewstamped/scenario.json";
+const BUG: &str = "last-normal-view";
+
+fn config(cases: u32, seed: u64) -> Config {
+    Config { cases, rng_seed: RngSeed::Fixed(seed), failure_persistence: None, ..Config::default() }
+}
+
+#[test]
+fn a_sweep_injects_only_the_faults_that_the_protocol_survives() {
+    let system = viewstamped();
+    let options = SweepOptions { seeds: Seeds { from: 1, to: 300 }, ..SweepOptions::default() };
+    let report = sweep(&system, &load_for(&system, SCENARIO), &options).expect("it can be run");
+    assert_eq!(report.ok, 300, "{:?} {:?}", report.causes, report.unknown_because);
+    assert_eq!(Vec::from_iter(report.faults.keys()), ["link", "partition", "pause"]);
+}
+
+#[test]
+fn the_protocol_fails_if_the_scenario_asks_for_crashes() {
+    let config = Config { max_shrink_iters: 0, ..config(100, 1) };
+    let message = failure_of(|| {
+        proptest!(config, |(case in cases(SCENARIO))| {
+            case.set(r#"nemesis={ "swarm": ["crash"] }"#).check(&viewstamped())?;
+        });
+    });
+    assert!(message.contains("Violation: ") && !message.contains("shrunk"), "{message}");
+}
+
+#[test]
+fn a_case_is_the_run_that_a_sweep_makes_of_its_seed() {
+    let system = viewstamped();
+    let scenario = load_for(&system, SCENARIO);
+    proptest!(config(20, 1), |(case in cases(SCENARIO))| {
+        let options = RunOptions { seed: Some(case.seed()), ..RunOptions::default() };
+        prop_assert_eq!(case.check(&system)?.digest, run_on(&system, &scenario, &options)?.digest);
+    });
+}
+
+#[test]
+fn a_failure_is_short_replays_and_is_tried_first_the_next_time() {
+    let place = TempDir::new().expect("there is room");
+    let regressions: &str = place.child("regressions.txt").display().to_string().leak();
+    let seeds = RefCell::new(Vec::new());
+    let test = |seed| {
+        let persistence = Box::new(FileFailurePersistence::Direct(regressions));
+        let config = Config { failure_persistence: Some(persistence), ..config(2_000, seed) };
+        proptest!(config, |(case in cases(SCENARIO))| {
+            seeds.borrow_mut().push(case.seed());
+            case.without(BUG).check(&viewstamped())?;
+        });
+    };
+    // This is the replay that the end of this test starts.
+    if env::var_os("ELARA_SEED").is_some() {
+        return test(3);
+    }
+
+    let message = failure_of(|| test(1));
+    let seed = *seeds.take().last().expect("a case has failed");
+    assert!(message.contains("\ncounterexample: 3 nodes, "), "{message}");
+    assert!(!replay_on(&viewstamped(), saved_file(&message)).violations.is_empty());
+    let saved = fs::read_to_string(regressions).expect("proptest has written it");
+    assert!(saved.ends_with(&format!("# shrinks to case = {SCENARIO} --seed {seed}\n")), "{saved}");
+
+    failure_of(|| test(2));
+    assert_eq!(seeds.take(), [seed]);
+
+    let command = format!("replay: ELARA_SEED={seed} cargo test -p elara ");
+    let name = message.lines().find_map(|line| line.strip_prefix(&command));
+    let replay = Command::new(env::current_exe().expect("a running program has a path"))
+        .args([name.unwrap_or_else(|| panic!("{message}")), "--nocapture"])
+        .env("ELARA_SEED", seed.to_string())
+        .env("RUST_BACKTRACE", "0")
+        .output();
+    let printed = crate::common::stderr(&replay.expect("it starts"));
+    assert!(printed.contains(&command) && printed.contains("successes: 0\n"), "{printed}");
+    assert!(printed.lines().count() <= 40, "{printed}");
+}
