@@ -106,6 +106,7 @@ pub mod node {
 /// A system under test: its nodes, its invariants, and the [`Description`](system::Description) of
 /// its options, its guarantees and the faults that it survives.
 pub mod system {
+    pub use elara_base::primitives::file_system::FileSystem;
     pub use elara_base::system::{
         Ablation, Assumption, Description, LatencyBounds, LowerBound, OptionKind, OptionSchema,
         SessionSupport, SystemConfig, TimeBounds,
@@ -128,7 +129,7 @@ pub mod claim {
     pub use elara_base::claim::membership::{Membership, Opinion};
     pub use elara_base::claim::ownership::{KeyRange, Ownership};
     pub use elara_base::claim::versioning::{Stamp, VersionId, Versioning};
-    pub use elara_base::claim::{Claim, Role};
+    pub use elara_base::claim::{Claim, Role, RoleEvent};
     pub use elara_base::primitives::digest::Digest;
     pub use elara_base::primitives::ids::{Generation, LogIndex};
 }
@@ -162,6 +163,7 @@ pub mod scenario {
 
 /// One run of a scenario, and its report.
 pub mod run {
+    pub use elara_base::primitives::sorted::{SortedMap, SortedSet};
     pub use elara_run::options::RunOptions;
     pub use elara_run::report::{
         Latency, MessageCounts, OperationCounts, RunRecording, RunReport, RunVerdict,

@@ -27,6 +27,7 @@ use crate::primitives::time::WallTime;
 
 /// One claim. It is plain `Copy` data, so a claim allocates nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum Claim {
     /// The node has this role in this generation from now on.
     Role {

@@ -286,6 +286,7 @@ pub struct HistoryEvent {
     /// Why the operation failed or is unknown; empty otherwise.
     pub reason: &'static str,
     /// The event that ended the operation; `Nothing` only in `Invoke`.
+    #[doc(hidden)]
     pub ended_by: EndedBy,
 }
 

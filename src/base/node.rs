@@ -97,6 +97,7 @@ pub trait Node: Sized + 'static {
 
     /// The client on this machine invokes an operation, which is meant for `server`. Only the machines of the clients of
     /// [real servers](crate::system::deployment) get this input. Answer as for a request.
+    #[doc(hidden)]
     fn on_invocation(&mut self, server: NodeId, request: Request, ctx: &mut Context<'_, Self>) {
         let _ = server;
         self.on_request(request, ctx);
@@ -120,6 +121,7 @@ pub trait Node: Sized + 'static {
 
     /// The process ends, and its machine keeps its power. Returns the messages that the operating system sends for it, such as
     /// the resets of its connections.
+    #[doc(hidden)]
     fn last_messages(&mut self) -> Vec<(NodeId, Self::Message)> {
         Vec::new()
     }
@@ -130,11 +132,13 @@ pub trait Node: Sized + 'static {
     }
 
     /// Describes the node if it has stopped itself, or no longer answers. Reports show this, whatever the verdict is.
+    #[doc(hidden)]
     fn symptoms(&self) -> Option<Symptoms> {
         None
     }
 
     /// Gives up the node's real processes for a debugger, if it has any. The run ends with this.
+    #[doc(hidden)]
     fn detach(&mut self) -> Option<Detached> {
         None
     }

@@ -70,8 +70,10 @@ pub struct Description {
     /// that calls another one is rejected.
     pub standard_functions: &'static [&'static str],
     /// If it is a workload for programs and real servers: the operations that their clients draw by default.
+    #[doc(hidden)]
     pub usual_operations: Option<UsualOperations>,
     /// Whether clients and random faults wait until a node has reached the mark [`SETUP_DONE`].
+    #[doc(hidden)]
     pub has_setup: bool,
     /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of each operation is nil.
     pub keys_max: u64,
@@ -79,6 +81,7 @@ pub struct Description {
     pub converges: bool,
     /// For nodes that know their names and may compute with them: the number in the name of the first one, such as 0 for `n0`.
     /// Shrinking then leaves no gaps in the names. With `None`, the first node is `n1`, unless the scenario names it.
+    #[doc(hidden)]
     pub first_node_number: Option<usize>,
     /// The smallest cluster that a swarm may try instead of the scenario's, if the nodes are all alike. With `None`, a swarm
     /// keeps all nodes.
@@ -204,6 +207,7 @@ pub enum SessionSupport {
 /// An assumption of a system. Random faults respect it. A scheduled fault that violates it makes the run *unknown*, because the
 /// run proves nothing about the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Assumption {
     /// Its members never change.
     FixedMembers,
@@ -263,6 +267,7 @@ pub struct OptionSchema {
 
 /// The kind of an option's value, with its default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum OptionKind {
     /// A duration above zero.
     Duration(Duration),
@@ -312,6 +317,7 @@ pub enum OptionValue {
 impl OptionKind {
     /// The default value; `None` for voters and nodes.
     #[must_use]
+    #[doc(hidden)]
     pub fn default_value(self) -> Option<OptionValue> {
         Some(match self {
             Self::Duration(duration) => OptionValue::Duration(duration),

@@ -44,6 +44,7 @@ impl From<NodeId> for Endpoint {
 ///
 /// The position of a variant is part of the digest. A new one goes last, so that recorded digests stay valid.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum Fact {
     /// A node started, for the `incarnation`-th time (from 1).
     Started {
@@ -83,6 +84,7 @@ pub enum Fact {
         kind: &'static str,
     },
     /// A message was lost.
+    #[doc(hidden)]
     Lost {
         /// The receiver.
         to: Endpoint,
@@ -108,6 +110,7 @@ pub enum Fact {
     /// A client's request reached a node.
     Requested(RequestId),
     /// A node answered a client.
+    #[doc(hidden)]
     Replied {
         /// The client.
         to: Endpoint,
@@ -117,6 +120,7 @@ pub enum Fact {
         reply: Traced<Reply>,
     },
     /// A disk operation completed.
+    #[doc(hidden)]
     Disk {
         /// The operation.
         action: DiskAction,
@@ -128,6 +132,7 @@ pub enum Fact {
         file: Traced<DiskFile>,
     },
     /// A power failure decided which unsynced sectors and changes of a disk survived.
+    #[doc(hidden)]
     DiskLost {
         /// The number of unsynced sectors lost.
         lost: u64,
@@ -181,12 +186,13 @@ pub enum Fact {
         peer: NodeId,
     },
     /// The quiet phase leaves this node partitioned: the others must work without it. See `HealScope::Core` in
-    /// `elara::world::nemesis`.
+    /// `elara_simulation::world::nemesis`.
     LeftCutOff {
         /// The index of the partition in the schedule. The node is back when this fault ends.
         index: u32,
     },
     /// A real program showed a sign of a bug.
+    #[doc(hidden)]
     Incident(Box<Incident>),
     /// An operator asked a node to stop.
     StopRequested,
@@ -195,10 +201,13 @@ pub enum Fact {
     /// A node's disk was replaced by a copy of it that was made at this time.
     Restored(Instant),
     /// A file on a node's disk was damaged.
+    #[doc(hidden)]
     Damaged(Box<DamagedFile>),
     /// The command of the fault `administer` ended.
+    #[doc(hidden)]
     CommandEnded(CommandEnd),
     /// A client of real servers passed an operation to its program. Only the program knows whether the server got it.
+    #[doc(hidden)]
     Addressed {
         /// The operation.
         request: RequestId,
@@ -216,55 +225,6 @@ impl Fact {
             Self::Note(note) => note.client,
             Self::Incident(incident) => incident.client,
             _ => None,
-        }
-    }
-
-    /// The class of this fact.
-    #[must_use]
-    pub const fn class(&self) -> Interest {
-        match self {
-            Self::Claimed(claim) => match claim {
-                Claim::Role { .. } | Claim::Vote { .. } => Interest::ELECTIONS,
-                Claim::Append { .. }
-                | Claim::Truncate { .. }
-                | Claim::Snapshot { .. }
-                | Claim::Recovering
-                | Claim::Recovered { .. } => Interest::ENTRIES,
-                Claim::Durable { .. } | Claim::Commit { .. } => Interest::COMMITS,
-                Claim::Apply { .. } => Interest::APPLIED,
-                Claim::Custom { .. } => Interest::CUSTOM_CLAIMS,
-                _ => Interest::PROTOCOL_CLAIMS,
-            },
-            Self::History(_) => Interest::HISTORY,
-            Self::Started { .. }
-            | Self::Stopped(_)
-            | Self::Paused
-            | Self::Resumed
-            | Self::Wiped
-            | Self::DiskSuspect
-            | Self::FaultBegan { .. }
-            | Self::FaultEnded { .. }
-            | Self::LeftCutOff { .. }
-            | Self::Incident(_)
-            | Self::StopRequested
-            | Self::Upgraded(_)
-            | Self::Restored(_)
-            | Self::Damaged(_)
-            | Self::CommandEnded(_)
-            | Self::PhaseBegan(_) => Interest::FAULTS,
-            Self::Sent { .. } => Interest::SENT,
-            Self::Delivered { .. }
-            | Self::Lost { .. }
-            | Self::Held { .. }
-            | Self::Misaddressed { .. } => Interest::ARRIVALS,
-            Self::Disk { .. } | Self::DiskLost { .. } => Interest::DISK,
-            Self::TimerFired { .. }
-            | Self::Requested(_)
-            | Self::Addressed { .. }
-            | Self::Replied { .. }
-            | Self::LinkDown { .. }
-            | Self::Marked(_)
-            | Self::Note(_) => Interest::OTHER,
         }
     }
 }

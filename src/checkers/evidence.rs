@@ -21,12 +21,15 @@ pub struct Violation {
     /// The client requests involved, the most important one first.
     pub requests: Vec<RequestId>,
     /// The events of two facts that contradict each other, if that is the violation.
+    #[doc(hidden)]
     pub contradiction: Option<(u64, u64)>,
     /// The event in which a node itself decided against the rule, if the checker knows that no other node can be blamed.
+    #[doc(hidden)]
     pub mistake: Option<u64>,
     /// Tells apart the bugs that one checker finds, such as panics at different places. It is equal in all runs with one bug.
     pub signature: Option<String>,
     /// Whether the run ends with it, because the rest could show only its consequences.
+    #[doc(hidden)]
     pub ends_run: bool,
 }
 
@@ -137,6 +140,7 @@ pub struct Evidence {
     /// The request of the operation involved, if there is one.
     pub request: Option<RequestId>,
     /// The fact.
+    #[doc(hidden)]
     pub observation: Observation,
 }
 
@@ -179,6 +183,7 @@ impl Evidence {
 
     /// The fact without its time and its actor.
     #[must_use]
+    #[doc(hidden)]
     pub fn clause(&self, words: &Words<'_>) -> String {
         match &self.observation {
             Observation::Fact(fact) => words.predicate(fact).clause,
@@ -190,6 +195,7 @@ impl Evidence {
 
     /// The fact with its time and its actor.
     #[must_use]
+    #[doc(hidden)]
     pub fn line(&self, words: &Words<'_>) -> String {
         let actor = self.actor.map(|actor| match actor {
             Actor::Node(node) => words.node(node),

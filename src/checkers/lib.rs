@@ -86,6 +86,7 @@ pub trait Checker {
     }
 
     /// Returns its measurements of the run so far. Reports show them; they do not affect the verdict.
+    #[doc(hidden)]
     fn figures(&self) -> Vec<Figure> {
         Vec::new()
     }

@@ -4,7 +4,8 @@ use elara_simulation::world::disk::SimulatedDisk;
 
 use crate::execution::{CommandRun, Execution};
 
-const NEEDS_LINUX: &str = "a crash test of a program needs the feature `programs`, and Linux on x86-64 or arm64; see docs/docker.md";
+const NEEDS_LINUX: &str = "a crash test of a program needs the feature `programs`, \
+    and Linux on x86-64 or arm64; see docs/docker.md";
 
 pub(crate) fn check_machine() -> Result<(), String> {
     Err(NEEDS_LINUX.to_owned())

@@ -35,6 +35,7 @@ const WRONG_ANSWER: &str = "wrong answer";
 /// The failures with one cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
 pub struct CauseReport {
     /// The cause.
     pub cause: String,
@@ -57,6 +58,7 @@ pub struct CauseReport {
 impl CauseReport {
     /// The cause of this many runs, with an example and its account.
     #[must_use]
+    #[doc(hidden)]
     pub fn new(runs: u64, example: Failure, account: Account) -> Self {
         let Account { message, first_broken, story, diagnosis } = account;
         Self {

@@ -30,6 +30,7 @@ pub struct Failure {
     pub cause: String,
     /// Why the run was stopped before its end, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub stopped: Option<EarlyStop>,
     /// The digest of the run.
     pub digest: String,
@@ -42,6 +43,7 @@ pub struct Failure {
 impl Failure {
     /// The predicate for a number of such runs. One that only lacks its expected violation has not failed in the usual sense.
     #[must_use]
+    #[doc(hidden)]
     pub fn predicate(failures: &[Self]) -> &'static str {
         match failures.iter().filter(|it| it.cause.starts_with(NO_VIOLATION_OF)).count() {
             0 => "failed",

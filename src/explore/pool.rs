@@ -45,6 +45,7 @@ impl Pool {
     ///
     /// # Panics
     /// With the panic of `work`, unless an earlier item has ended the work. Also if the system cannot start a thread.
+    #[doc(hidden)]
     pub fn in_order<T: Send, B: Send>(
         &self,
         count: u64,

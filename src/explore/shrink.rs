@@ -86,6 +86,7 @@ pub struct ShrinkOptions<'a> {
     /// Called before and during each run; returns whether to stop with the best result so far.
     pub stop: &'a (dyn Fn() -> bool + Sync),
     /// Called after each step.
+    #[doc(hidden)]
     pub watch: &'a (dyn Fn(ShrinkProgress<'_>) + Sync),
 }
 
@@ -125,8 +126,10 @@ pub struct Shrunk {
     /// Its run.
     pub report: RunReport,
     /// The story of the run.
+    #[doc(hidden)]
     pub story: Story,
     /// The mistake behind the loss of data that the violation needs, if it needs one. The story has its sentences.
+    #[doc(hidden)]
     pub finding: Option<CrashFinding>,
     /// The seed of the original run. The shrunk run may have another.
     pub seed: u64,
@@ -144,6 +147,14 @@ pub struct Shrunk {
     pub complete: bool,
     /// A file name for the record: the scenario, the seed and the ablations of the original run, and the checker.
     pub file_name: String,
+}
+
+impl Shrunk {
+    /// The violation and the steps that led to it, one sentence each.
+    #[must_use]
+    pub fn explanation(&self) -> Vec<String> {
+        self.story.lines()
+    }
 }
 
 /// Shrinks a failing run of this scenario, with its seed and its ablations.

@@ -32,9 +32,11 @@ pub struct SweepReport {
     pub seeds: Seeds,
     /// The shard; `None` for the whole range.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub shard: Option<Shard>,
     /// Why it ended early, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub stopped: Option<Stopped>,
     /// The number of seeds of the range that were run.
     pub runs: u64,
@@ -45,17 +47,21 @@ pub struct SweepReport {
     /// Runs with an unknown verdict.
     pub unknown: u64,
     /// Runs of remembered seeds outside the range.
+    #[doc(hidden)]
     pub remembered: RememberedRuns,
     /// The failures, grouped by cause; the worst first.
     pub causes: Vec<CauseReport>,
     /// The runs with an unexpected verdict, including remembered ones, sorted by seed.
     pub failures: Vec<Failure>,
     /// For each checker, the number of runs with each verdict.
+    #[doc(hidden)]
     pub checkers: SortedMap<String, CheckerRuns>,
     /// The reasons for unknown verdicts.
+    #[doc(hidden)]
     pub unknown_because: SortedMap<String, UnknownReason>,
     /// Whether there were more reasons than [`REASONS_MAX`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
     pub unknown_because_cut: bool,
     /// The number of runs that were repeated and compared.
     pub run_twice: u64,
@@ -83,6 +89,7 @@ pub struct SweepReport {
     pub first_failure: Option<Box<RunReport>>,
     /// The run of each cause's example, by its seed. A merged report has none.
     #[serde(skip)]
+    #[doc(hidden)]
     pub examples: SortedMap<u64, RunReport>,
 }
 
@@ -215,6 +222,7 @@ impl SweepReport {
     }
 
     /// Lists the seed of a run as not deterministic, if a repetition has differed from the run.
+    #[doc(hidden)]
     pub fn add_difference(&mut self, run: &RunReport) {
         if let Some(difference) = &run.difference
             && self.differences.insert(run.seed, difference.clone()).is_none()

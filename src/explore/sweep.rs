@@ -36,6 +36,7 @@ pub struct SweepOptions {
     /// The range of seeds.
     pub seeds: Seeds,
     /// The shard; `None` for the whole range.
+    #[doc(hidden)]
     pub shard: Option<Shard>,
     /// The threads.
     pub pool: Pool,
@@ -48,6 +49,7 @@ pub struct SweepOptions {
     /// The command that runs the scenario. ` --seed N` is added for each failure. Empty if there is none.
     pub command: String,
     /// Whether the first seed of the range is run twice too, so that even a short sweep checks determinism.
+    #[doc(hidden)]
     pub repeats_first: bool,
 }
 

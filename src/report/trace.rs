@@ -68,7 +68,8 @@ fn number<T: Copy + Into<i128> + Into<Value> + ToString>(number: T) -> Value {
     if is_exact { number.into() } else { number.to_string().into() }
 }
 
-pub(super) const fn kind(fact: &Fact) -> &'static str {
+#[deny(clippy::wildcard_enum_match_arm)]
+pub(super) fn kind(fact: &Fact) -> &'static str {
     match fact {
         Fact::Started { .. } => "started",
         Fact::Stopped(_) => "stopped",
@@ -102,9 +103,11 @@ pub(super) const fn kind(fact: &Fact) -> &'static str {
         Fact::History(_) => "operation",
         Fact::Note(_) => "note",
         Fact::Incident(_) => "incident",
+        _ => unreachable!("the lint on this function finds a variant without an arm"),
     }
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 fn fields(event: &Event, run: &RunReport) -> Fields {
     let name_of = |endpoint| json!(run.overview.endpoint_name(endpoint));
     match &event.fact {
@@ -171,10 +174,8 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
             vec![("text", json!(event.fact.to_string()))]
         }
         Fact::Note(note) => {
-            let known_node = match note.kind {
-                NoteKind::Knows(node) => Some(("knows-of", json!(run.overview.name(node)))),
-                _ => None,
-            };
+            let known = if let NoteKind::Knows(node) = note.kind { Some(node) } else { None };
+            let known_node = known.map(|node| ("knows-of", json!(run.overview.name(node))));
             let text = json!(run.with_names(&event.fact.to_string()));
             known_node.into_iter().chain([("text", text)]).collect()
         }
@@ -184,6 +185,7 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         | Fact::DiskSuspect
         | Fact::StopRequested
         | Fact::TimerFired { .. } => Vec::new(),
+        _ => unreachable!("the lint on this function finds a variant without an arm"),
     }
 }
 

@@ -27,8 +27,10 @@ pub struct RunOptions {
     /// Stops the run after this number of events, even if the `limits` of the scenario allow more.
     pub events_max: Option<u64>,
     /// A sync that the disk of this node adds to the node's own, to prove that it is missing.
+    #[doc(hidden)]
     pub added_sync: Option<(NodeId, AddedSync)>,
     /// Updated during the run.
+    #[doc(hidden)]
     pub progress: Progress,
 }
 

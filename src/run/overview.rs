@@ -311,39 +311,37 @@ fn unknown_reasons(
 
 /// The reason why a scheduled fault never took effect.
 fn why_missed(missed: &MissedFault, scenario: &Scenario, overview: &Overview) -> String {
-        let (kind, index) = (missed.kind, missed.index);
-        let has_begun = overview.faults.iter().any(|span| span.index == index);
-        let scheduled = scenario.faults.get(index as usize);
-        let reason = match scheduled {
-            Some(ScheduledFault { fault, .. })
-                if overview.leaders.is_empty() && fault.targets().contains(&&Target::Leader) =>
-            {
-                "no node has ever reported that it leads"
-            }
-            Some(scheduled) if scheduled.trigger.is_some() && !has_begun => {
-                "its trigger never occurred at a time when the fault had a target"
-            }
-            Some(ScheduledFault { fault: Fault::DropMessage(_), .. }) => "no such message was sent",
-            Some(ScheduledFault { fault: Fault::Partition(_) | Fault::Link(_), .. })
-                if has_begun =>
-            {
-                "there is no link between the nodes that it named"
-            }
-            Some(ScheduledFault { fault: Fault::Administer { .. }, .. }) if has_begun => {
-                "its command did not succeed; `--logs DIR` keeps its output, and with `for` it may fail"
-            }
-            Some(scheduled) if scheduled.fault.needs_administrator() => {
-                "too many earlier changes were still unanswered, or no node matched"
-            }
-            Some(ScheduledFault { fault: Fault::Damage(_), .. }) => {
-                "no matching node had such a file with data at that place"
-            }
-            Some(ScheduledFault { fault: Fault::Upgrade(_), .. }) => {
-                "no matching node had that version"
-            }
-            _ => "no matching node was up",
-        };
-        format!("the {kind} of faults[{index}] never took effect: {reason}")
+    let (kind, index) = (missed.kind, missed.index);
+    let has_begun = overview.faults.iter().any(|span| span.index == index);
+    let scheduled = scenario.faults.get(index as usize);
+    let reason = match scheduled {
+        Some(ScheduledFault { fault, .. })
+            if overview.leaders.is_empty() && fault.targets().contains(&&Target::Leader) =>
+        {
+            "no node has ever reported that it leads"
+        }
+        Some(scheduled) if scheduled.trigger.is_some() && !has_begun => {
+            "its trigger never occurred at a time when the fault had a target"
+        }
+        Some(ScheduledFault { fault: Fault::DropMessage(_), .. }) => "no such message was sent",
+        Some(ScheduledFault { fault: Fault::Partition(_) | Fault::Link(_), .. }) if has_begun => {
+            "there is no link between the nodes that it named"
+        }
+        Some(ScheduledFault { fault: Fault::Administer { .. }, .. }) if has_begun => {
+            "its command did not succeed; `--logs DIR` keeps its output, and with `for` it may fail"
+        }
+        Some(scheduled) if scheduled.fault.needs_administrator() => {
+            "too many earlier changes were still unanswered, or no node matched"
+        }
+        Some(ScheduledFault { fault: Fault::Damage(_), .. }) => {
+            "no matching node had such a file with data at that place"
+        }
+        Some(ScheduledFault { fault: Fault::Upgrade(_), .. }) => {
+            "no matching node had that version"
+        }
+        _ => "no matching node was up",
+    };
+    format!("the {kind} of faults[{index}] never took effect: {reason}")
 }
 
 /// Moves large data out of the outcome instead of copying it.

@@ -66,6 +66,7 @@ pub struct RunReport {
     pub unknown_because: Vec<String>,
     /// Why the run was stopped before its end, if it was. Then it is unknown, unless it has a violation.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
     pub stopped: Option<EarlyStop>,
     /// How a repetition of this run has differed from it. Then the nodes are not deterministic.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -85,6 +86,7 @@ pub struct RunReport {
     /// Messages, by outcome.
     pub messages: MessageCounts,
     /// The operations of all disks together.
+    #[doc(hidden)]
     pub disk: DiskStatistics,
     /// Faults that took effect, by kind.
     pub faults: SortedMap<String, u64>,
@@ -96,9 +98,11 @@ pub struct RunReport {
     pub latency_ns: Latency,
     /// The measurements of the checkers, by name.
     #[serde(skip_serializing_if = "SortedMap::is_empty")]
+    #[doc(hidden)]
     pub figures: SortedMap<String, FigureValue>,
     /// The nodes that stopped themselves or no longer answer, if they describe that.
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
     pub symptoms: Vec<NodeSymptoms>,
     /// How often each coverage mark was reached.
     pub coverage: SortedMap<String, u64>,
@@ -108,6 +112,7 @@ pub struct RunReport {
     pub replay: String,
     /// Further data for the text report.
     #[serde(skip)]
+    #[doc(hidden)]
     pub overview: Overview,
     /// The trace and the history, if they were kept.
     #[serde(skip)]
@@ -144,12 +149,14 @@ pub struct ViolationReport {
     pub excused: bool,
     /// The checker's own data, with the events and requests that it refers to.
     #[serde(skip)]
+    #[doc(hidden)]
     pub found: Violation,
 }
 
 impl ViolationReport {
     /// How much harm the violation does; `InternalRule` for custom checkers.
     #[must_use]
+    #[doc(hidden)]
     pub fn severity(&self) -> Severity {
         Severity::of(&self.checker)
     }
@@ -268,6 +275,7 @@ pub struct RunRecording {
     /// Every event.
     pub trace: Vec<Event>,
     /// Texts for some events, by event number, such as the content of a message or the name of a timer.
+    #[doc(hidden)]
     pub texts: SortedMap<u64, String>,
     /// The history of the clients.
     pub history: Vec<HistoryEvent>,
@@ -302,6 +310,7 @@ impl RunReport {
 
     /// Whether the run was stopped for this reason.
     #[must_use]
+    #[doc(hidden)]
     pub fn was_stopped_by(&self, cause: StopCause) -> bool {
         self.stopped.as_ref().is_some_and(|stop| stop.cause == cause)
     }
@@ -314,6 +323,7 @@ impl RunReport {
 
     /// The sentence about its [`difference`](Self::difference), if it has one.
     #[must_use]
+    #[doc(hidden)]
     pub fn difference_notice(&self) -> Option<String> {
         Some(crate::repeat::difference_notice(self.seed, self.difference.as_ref()?))
     }
@@ -336,6 +346,7 @@ impl RunReport {
 
     /// The words for the events of this run, and the index of its trace. This takes a pass over the trace, so do it once.
     #[must_use]
+    #[doc(hidden)]
     pub fn words(&self) -> Words<'_> {
         let RunRecording { trace, texts, .. } = &self.recording;
         self.overview.words().with_trace(trace, texts)
@@ -343,6 +354,7 @@ impl RunReport {
 
     /// The node or client at which an event happened, if any. The loss of a message happens at its sender.
     #[must_use]
+    #[doc(hidden)]
     pub fn endpoint_of(&self, event: &Event) -> Option<Endpoint> {
         event.endpoint(self.overview.cluster.size(), |number| self.recording.event(number))
     }

@@ -17,11 +17,14 @@ use elara_scenario::systems::SystemChoice;
 use crate::RunError;
 
 /// A system under test. One value serves many runs, on several threads.
+///
+/// Build one with [`OwnSystem`]. Only elara implements this trait.
 pub trait System: Sync {
     /// Its description.
     fn description(&self) -> &'static Description;
 
     /// Creates the nodes of one run. They are not started yet.
+    #[doc(hidden)]
     fn host(&self, config: SystemConfig) -> Box<dyn Host>;
 
     /// Creates the system's own checkers for one run, in addition to elara's.
@@ -30,6 +33,7 @@ pub trait System: Sync {
     }
 
     /// The system's invariants over the memory of its nodes.
+    #[doc(hidden)]
     fn invariants(&self) -> &[Invariant] {
         &[]
     }
@@ -42,6 +46,7 @@ pub trait System: Sync {
     }
 
     /// Whether its nodes are real programs on elara's kernel. Their runs take far longer, and the kernel calls their disks.
+    #[doc(hidden)]
     fn runs_programs(&self) -> bool {
         false
     }
@@ -50,11 +55,13 @@ pub trait System: Sync {
     ///
     /// # Errors
     /// The reason why it cannot, and the fix.
+    #[doc(hidden)]
     fn check_machine(&self) -> Result<(), String> {
         Ok(())
     }
 
     /// A notice with the loss and the remedy, if the nodes run here with a restriction.
+    #[doc(hidden)]
     fn machine_notice(&self) -> Option<&'static str> {
         None
     }
@@ -63,6 +70,7 @@ pub trait System: Sync {
     ///
     /// # Errors
     /// The name of the missing file or command, and the fix.
+    #[doc(hidden)]
     fn check_options(&self, _config: &SystemConfig) -> Result<(), String> {
         Ok(())
     }
@@ -71,6 +79,7 @@ pub trait System: Sync {
     ///
     /// # Errors
     /// The name of the missing program, and the fix.
+    #[doc(hidden)]
     fn check_command(&self, _config: &SystemConfig, _command: &str) -> Result<(), String> {
         Ok(())
     }

@@ -8,6 +8,7 @@ use crate::syntax::{self, Diagnosis};
 
 /// A scenario that cannot be used. Its text is one line: location, path, problem, fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ScenarioError {
     /// Where the problem is.
     pub location: ErrorLocation,
@@ -18,6 +19,7 @@ pub struct ScenarioError {
     /// How to fix it; empty if there is no obvious way.
     pub hint: String,
     /// The line of the file, if the error is about one.
+    #[doc(hidden)]
     pub excerpt: Option<Box<SourceExcerpt>>,
 }
 
@@ -32,6 +34,7 @@ pub struct SourceExcerpt {
 
 /// The location of a problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum ErrorLocation {
     /// A whole file.
     File(String),

@@ -98,6 +98,8 @@ const SEED_DEFAULT: u64 = 1;
 const DURATION_DEFAULT: Duration = Duration::from_secs(10);
 
 /// A test as plain data: the system, the cluster, the workload, the faults and the checks.
+///
+/// Read it from JSON, and change it with [`set`](Self::set).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
     /// The name in reports.
@@ -107,84 +109,79 @@ pub struct Scenario {
     /// The seed, unless the command line gives another.
     pub seed: u64,
     /// The system under test.
+    #[doc(hidden)]
     pub system: SystemChoice,
     /// The nodes and their regions.
+    #[doc(hidden)]
     pub cluster: Cluster,
     /// The network.
+    #[doc(hidden)]
     pub network: NetworkOptions,
     /// Each node's disk.
+    #[doc(hidden)]
     pub disk: DiskOptions,
     /// Each node's clock.
+    #[doc(hidden)]
     pub clock: ClockOptions,
     /// Each node's processor.
+    #[doc(hidden)]
     pub cpu: CpuOptions,
     /// The operations of the clients.
+    #[doc(hidden)]
     pub workload: Workload,
     /// The faults at stated times, in the file's order.
+    #[doc(hidden)]
     pub faults: Vec<ScheduledFault>,
     /// The random faults.
+    #[doc(hidden)]
     pub nemesis: Nemesis,
     /// The time without random faults at the beginning.
     pub calm: Duration,
     /// The limits on random faults.
+    #[doc(hidden)]
     pub budget: Budget,
     /// The time in which faults happen. Then all faults are healed, and the quiet phase begins.
     pub duration: Duration,
     /// The length of the quiet phase, without faults. Clients continue, which shows whether the system makes progress again.
     pub quiet: Duration,
     /// The nodes that the quiet phase heals; `None` means all, unless a swarm chooses.
+    #[doc(hidden)]
     pub tail: Option<HealScope>,
     /// The budget of a run.
+    #[doc(hidden)]
     pub limits: Limits,
     /// The patterns that are off.
     pub without: Vec<String>,
     /// The checkers.
+    #[doc(hidden)]
     pub checks: Checks,
     /// The nodes and the time window for `quiet-minority` and `stability`.
+    #[doc(hidden)]
     pub watch: Option<WatchedMinority>,
     /// The required latency and throughput.
+    #[doc(hidden)]
     pub service_level: Option<ServiceLevel>,
     /// The share of the operations that must succeed.
+    #[doc(hidden)]
     pub availability: Option<Probability>,
     /// The coverage marks that a run must reach, or its verdict is *unknown*.
     pub coverage: Vec<String>,
     /// The expected verdict.
+    #[doc(hidden)]
     pub expect: Expectation,
     /// Patterns that this scenario needs, and the violations without them, for `elara ablate`.
+    #[doc(hidden)]
     pub ablations: Vec<PairedRun>,
     /// The violation, if this is a recorded failure.
+    #[doc(hidden)]
     pub failure: Option<RecordedFailure>,
 }
 
 impl Scenario {
     /// A scenario without faults and clients, like a file with the required keys only: seed 1, ten seconds, the quiet phase
-    /// that the system needs, and the default checkers of the system. Set the rest by struct update:
-    ///
-    /// ```
-    /// # mod elara {
-    /// #     pub use elara_base::primitives;
-    /// #     pub use elara_scenario as scenario;
-    /// #     pub use elara_simulation::{client, world};
-    /// # }
-    /// use std::time::Duration;
-    ///
-    /// use elara::client::workload::Workload;
-    /// use elara::primitives::time::Instant;
-    /// use elara::scenario::Scenario;
-    /// use elara::scenario::systems::SystemChoice;
-    /// use elara::world::cluster::Cluster;
-    /// use elara::world::fault::{Fault, ScheduledFault, Target};
-    ///
-    /// let crash = Fault::Crash { target: Target::Leader, restart: None };
-    /// let scenario = Scenario {
-    ///     workload: Workload::of(2, &[("write", 1), ("read", 1)]),
-    ///     faults: vec![ScheduledFault::new(Instant::ZERO + Duration::from_secs(2), crash)],
-    ///     ..Scenario::new("leader-crash", SystemChoice::named("raft-kv"), Cluster::of_size(3))
-    /// };
-    /// let again = Scenario::parse("leader-crash.json", scenario.to_json().as_bytes(), &[]);
-    /// assert_eq!(again, Ok(scenario));
-    /// ```
+    /// that the system needs, and the default checkers of the system. Set the rest by struct update.
     #[must_use]
+    #[doc(hidden)]
     pub fn new(name: &str, system: SystemChoice, cluster: Cluster) -> Self {
         Self {
             name: name.to_owned(),
@@ -262,6 +259,7 @@ impl Scenario {
     ///
     /// # Errors
     /// If the bytes are not a scenario.
+    #[doc(hidden)]
     pub fn locate(
         file: &str,
         bytes: &[u8],
@@ -283,6 +281,7 @@ impl Scenario {
 
     /// The patterns that the scenario switches off, followed by those in `extra`.
     #[must_use]
+    #[doc(hidden)]
     pub fn without_also(&self, extra: &[String]) -> Vec<String> {
         let mut without = self.without.clone();
         without.extend(extra.iter().filter(|name| !self.without.contains(name)).cloned());
@@ -297,6 +296,7 @@ impl Scenario {
 
     /// The time window in which random faults begin.
     #[must_use]
+    #[doc(hidden)]
     pub fn chaos(&self) -> FaultWindow {
         FaultWindow { from: Instant::ZERO + self.calm, to: Instant::ZERO + self.duration }
     }

@@ -32,6 +32,7 @@ const DAMAGED_BYTES_MAX: u64 = 1 << 26;
 impl Scenario {
     /// The commands that a run executes: those of its system, and those of its faults.
     #[must_use]
+    #[doc(hidden)]
     pub fn commands(&self) -> Vec<ShellCommand> {
         let administered = self.administered_commands().into_iter();
         let of_faults =
@@ -41,6 +42,7 @@ impl Scenario {
 
     /// The different commands of its faults `administer`, also of the random ones.
     #[must_use]
+    #[doc(hidden)]
     pub fn administered_commands(&self) -> SortedSet<&str> {
         let generators = match &self.nemesis {
             Nemesis::Generators(generators) => &generators[..],

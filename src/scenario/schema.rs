@@ -209,6 +209,7 @@ fn system_schema(system: &Description) -> Value {
     object
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 fn option_schema(kind: OptionKind) -> Value {
     match kind {
         OptionKind::Duration(_) => reference("duration"),
@@ -220,5 +221,6 @@ fn option_schema(kind: OptionKind) -> Value {
         OptionKind::Text(_) | OptionKind::Command => text(),
         OptionKind::Voters => non_empty_list(&reference("name")),
         OptionKind::Node => reference("name"),
+        _ => unreachable!("the lint on this function finds a variant without an arm"),
     }
 }

@@ -204,6 +204,7 @@ fn read_options(
     Ok(options)
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 fn read_option(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<OptionValue> {
     Ok(match kind {
         OptionKind::Duration(_) => OptionValue::Duration(positive_duration(json)?),
@@ -218,6 +219,7 @@ fn read_option(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<Opti
         OptionKind::Text(_) | OptionKind::Command => OptionValue::Text(text(json)?.to_owned()),
         OptionKind::Voters => OptionValue::Nodes(distinct_nodes(json, cluster)?),
         OptionKind::Node => OptionValue::Node(read_node(cluster)(json)?),
+        _ => unreachable!("the lint on this function finds a variant without an arm"),
     })
 }
 

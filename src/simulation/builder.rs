@@ -1,7 +1,7 @@
 //! Describes one run in code: any [`Node`], any [`Checker`], any fault schedule.
 //!
 //! The builder returns everything that the simulation knows about the run. To run many seeds, to record failures and to replay
-//! them, describe a `Scenario` (`elara::scenario`) instead, with the node as an `OwnSystem` (`elara::run::systems`).
+//! them, describe a `Scenario` (`elara::scenario`) instead, with the node as an `OwnSystem` (`elara::system`).
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -46,14 +46,10 @@ impl Simulation {
     /// Describes a run of three nodes. `factory` builds a node at each start and restart.
     ///
     /// ```
-    /// # mod elara {
-    /// #     pub use elara_base::{node, primitives};
-    /// #     pub use elara_simulation as simulation;
-    /// # }
-    /// use elara::primitives::ids::NodeId;
-    /// use elara::node::context::Context;
-    /// use elara::node::{Message, Node};
-    /// use elara::simulation::Simulation;
+    /// use elara_base::node::context::Context;
+    /// use elara_base::node::{Message, Node};
+    /// use elara_base::primitives::ids::NodeId;
+    /// use elara_simulation::Simulation;
     ///
     /// /// Greets everyone, once.
     /// struct Greeter;

@@ -144,7 +144,7 @@ pub struct Story {
     /// The number of steps that are not shown.
     pub omitted: usize,
     /// If the violation needs data that a power failure has lost: sentences about that loss, and the sync that is missing. Only
-    /// further runs can prove them, so they are added by `elara::explore::diagnosis`.
+    /// further runs can prove them, so they are added by `elara_explore::diagnosis`.
     pub diagnosis: Vec<String>,
 }
 

@@ -10,10 +10,9 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::OptionValue;
 use elara_explore::shrink::{ShrinkOptions, shrink};
 use elara_explore::sweep::{SweepOptions, sweep};
-use elara_proptest as strategies;
 use elara_run::options::RunOptions;
-use elara_run::run;
 use elara_run::systems::shipped;
+use elara_run::{expand, run};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
@@ -23,6 +22,7 @@ use elara_simulation::world::cluster::{Cluster, Region};
 use elara_simulation::world::fault::{
     Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
 };
+use elara_simulation::world::nemesis::Nemesis;
 use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -152,12 +152,15 @@ const SLIPS: &[Slip] = &[
 proptest! {
     #[test]
     fn only_valid_scenarios_are_read_back_unchanged(
-        valid in strategies::scenario(&base()),
+        seed in 0..u64::MAX,
         (slip, make) in select(SLIPS),
     ) {
         let read = |scenario: &Scenario| {
             Scenario::parse("drawn.json", scenario.to_json().as_bytes(), &[])
         };
+        let swarm = Scenario { seed, nemesis: Nemesis::Swarm(Vec::new()), ..base() };
+        let faults = expand(&swarm, seed)?.faults.into_iter().take(6).collect();
+        let valid = Scenario { seed, faults, ..base() };
         prop_assert_eq!(valid.validate(), Ok(()));
         prop_assert_eq!(read(&valid), Ok(valid.clone()));
         let mut invalid = valid;

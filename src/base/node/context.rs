@@ -175,6 +175,7 @@ pub struct PartContext<'a, M, T> {
 
 impl<'a, M, T> PartContext<'a, M, T> {
     /// The interface for one handler.
+    #[doc(hidden)]
     pub const fn new(machine: Machine<'a>, outbox: &'a mut Outbox<M, T>) -> Self {
         Self { machine, outbox }
     }
@@ -282,6 +283,7 @@ pub struct MachineParts<'a> {
 impl<'a> Machine<'a> {
     /// The machine of a node for one handler.
     #[must_use]
+    #[doc(hidden)]
     pub fn new(parts: MachineParts<'a>) -> Self {
         let MachineParts { node, nodes, clock, random, disk, effects, first_start, fault_points } =
             parts;
@@ -302,12 +304,14 @@ impl<'a> Machine<'a> {
 
     /// The same machine with this [version](Self::version) of the node's software.
     #[must_use]
+    #[doc(hidden)]
     pub const fn with_version(self, version: &'static str) -> Self {
         Self { version, ..self }
     }
 
     /// A machine outside a simulation: the only node, at its first start.
     #[must_use]
+    #[doc(hidden)]
     pub fn alone(
         clock: &'a ClockLine,
         random: &'a mut Stream,
@@ -338,6 +342,7 @@ impl<'a> Machine<'a> {
     }
 
     /// Reports a sign of a bug in a real program.
+    #[doc(hidden)]
     pub fn report(&mut self, incident: Incident) {
         self.effects.push(Effect::Incident(Box::new(incident)));
     }
@@ -387,6 +392,7 @@ pub(super) enum Subject<'a> {
 
 impl<'a> Disk<'a> {
     /// A disk outside a simulation, for tests of code that stores something.
+    #[doc(hidden)]
     pub fn new(driver: &'a mut dyn DiskDriver, effects: &'a mut Effects) -> Self {
         Self { driver, effects, group: GroupId(0) }
     }

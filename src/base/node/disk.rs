@@ -42,6 +42,7 @@ impl DiskTicket {
 
 /// Why a disk operation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
 pub enum DiskError {
     /// There is no such file or directory.
     NotFound,

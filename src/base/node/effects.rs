@@ -125,8 +125,10 @@ impl Effects {
 /// The messages and timers of one handler of a node or of a part.
 pub struct Outbox<M, T> {
     /// The messages for the `Send` effects, in order.
+    #[doc(hidden)]
     pub messages: Vec<M>,
     /// The timers that were set (with their deadline) or cancelled (`None`), in order.
+    #[doc(hidden)]
     pub timers: Vec<(T, Option<Instant>)>,
 }
 

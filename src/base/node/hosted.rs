@@ -73,9 +73,7 @@ pub fn panic_text(panic: &(dyn Any + Send)) -> &str {
 /// which must depend only on the value.
 ///
 /// ```
-/// # use elara_base as elara;
-/// use elara::node::Message;
-/// use elara::node::hosted::Unhashed;
+/// # use elara_base::node::{Message, hosted::Unhashed};
 ///
 /// #[derive(Clone, Debug)]
 /// enum ForeignMessage {

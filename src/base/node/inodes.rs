@@ -96,6 +96,7 @@ impl Disk<'_> {
     /// # Errors
     /// `NotFound`, `Exists`, `WrongKind`, `Full`, `Write`.
     #[track_caller]
+    #[doc(hidden)]
     pub fn link(&mut self, file: FileId, path: &str) -> DiskResult {
         let now = self.effects.now;
         let timed = self.inodes().link(now, file, path);
@@ -107,6 +108,7 @@ impl Disk<'_> {
     /// # Errors
     /// `NotFound`; `WrongKind` if one contains the other; `Write`.
     #[track_caller]
+    #[doc(hidden)]
     pub fn exchange(&mut self, first: &str, second: &str) -> DiskResult {
         let now = self.effects.now;
         let timed = self.inodes().exchange(now, first, second);
@@ -115,6 +117,7 @@ impl Disk<'_> {
 
     /// Like [`start_sync`](Self::start_sync), but only for the sectors with these bytes, and for the length that is needed to
     /// read them. Other writes stay unsynced.
+    #[doc(hidden)]
     pub fn start_range_sync(&mut self, file: FileId, bytes: Range<u64>) -> DiskTicket {
         let now = self.effects.now;
         let started = self.inodes().start_range_sync(now, file, bytes);
@@ -125,6 +128,7 @@ impl Disk<'_> {
     ///
     /// # Errors
     /// `NotFound`; `WrongKind` if the path leads through a file.
+    #[doc(hidden)]
     pub fn set_attributes(&mut self, target: DiskTarget<'_>, attributes: &[u8]) -> DiskResult {
         let now = self.effects.now;
         self.inodes().set_attributes(now, target, attributes)
@@ -138,6 +142,7 @@ impl Disk<'_> {
     ///
     /// # Panics
     /// If a power failure could bring back another inode with this name.
+    #[doc(hidden)]
     pub fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult {
         self.inodes().install(path, attributes, content)
     }
@@ -146,6 +151,7 @@ impl Disk<'_> {
     ///
     /// # Errors
     /// `NotFound`; `WrongKind` if the path leads through a file.
+    #[doc(hidden)]
     pub fn metadata(&mut self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata> {
         self.inodes().metadata(target)
     }
@@ -154,23 +160,27 @@ impl Disk<'_> {
     ///
     /// # Errors
     /// `NotFound`, `WrongKind`.
+    #[doc(hidden)]
     pub fn names(&mut self, path: &str) -> DiskResult<Vec<String>> {
         self.inodes().names(path)
     }
 
     /// The first run of data at or after `offset`, up to the next hole or the end of the file. `None` if only a hole follows,
     /// or if the file is not open. Holes consist of whole sectors of 512 bytes. It is [free](self).
+    #[doc(hidden)]
     pub fn next_data(&mut self, file: FileId, offset: u64) -> Option<Range<u64>> {
         self.inodes().next_data(file, offset)
     }
 
     /// The size of the disk, and its use. It is [free](self).
+    #[doc(hidden)]
     pub fn space(&mut self) -> DiskSpace {
         self.inodes().space()
     }
 
     /// The number of the last call. It is [free](self).
     #[must_use]
+    #[doc(hidden)]
     pub fn last_call(&self) -> u64 {
         self.driver.last_effect().call
     }
@@ -184,6 +194,7 @@ impl Machine<'_> {
     /// How often this node's power has failed, or its disk was wiped. If the number is the same as at the last start, then only
     /// the process has crashed, and the memory of the operating system has survived.
     #[must_use]
+    #[doc(hidden)]
     pub fn power_failures(&self) -> u64 {
         self.disk.power_failures()
     }
@@ -191,6 +202,7 @@ impl Machine<'_> {
     /// How often this node's disk was wiped, restored or damaged while the machine was off. Nothing that the operating system
     /// had to write before may be written afterwards.
     #[must_use]
+    #[doc(hidden)]
     pub fn disk_alterations(&self) -> u64 {
         self.disk.alterations()
     }

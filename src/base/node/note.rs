@@ -13,14 +13,17 @@ pub struct Note {
     /// the mistake. Give it only for facts that no claim shows: stories derive the others themselves.
     pub contradicted_by: String,
     /// The kind of note.
+    #[doc(hidden)]
     pub kind: NoteKind,
     /// The key that the note is about, if any.
     pub key: Option<Value>,
     /// The partition that the node believes it owns, if the note is about one. A story adds the other node that owned it then.
     pub partition: Option<u64>,
     /// The numbers of files: those created or removed, or those that contradict the decision.
+    #[doc(hidden)]
     pub files: Vec<u64>,
     /// The client whose program the note is about; `None` for a note of a node. The simulation sets it.
+    #[doc(hidden)]
     pub client: Option<ClientId>,
     /// The state that a note of the kind [`NoteKind::State`] shows.
     pub state: Option<ShownState>,
@@ -59,6 +62,7 @@ impl Note {
 
     /// Sets the kind.
     #[must_use]
+    #[doc(hidden)]
     pub fn kind(self, kind: NoteKind) -> Self {
         Self { kind, ..self }
     }
@@ -77,6 +81,7 @@ impl Note {
 
     /// Sets the files.
     #[must_use]
+    #[doc(hidden)]
     pub fn files(self, files: impl IntoIterator<Item = u64>) -> Self {
         Self { files: files.into_iter().collect(), ..self }
     }

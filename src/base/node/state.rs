@@ -14,6 +14,7 @@ pub const SHOWN_KEYS_MAX: usize = 8;
 
 /// A part of the state of a node, or of its replica in a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
 pub enum ShownState {
     /// It stores these keys from now on, and no others.
     Stores {

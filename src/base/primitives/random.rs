@@ -109,6 +109,7 @@ pub struct Stream {
 impl Stream {
     /// The stream with this name and `seed`.
     #[must_use]
+    #[doc(hidden)]
     pub const fn new(seed: u64, purpose: Purpose, a: u64, b: u64) -> Self {
         Self { key: [seed, purpose as u64, a, b], source: None, position: 0 }
     }
@@ -135,6 +136,7 @@ impl Stream {
     ///
     /// Do not mix this method with the other methods on one stream.
     #[inline]
+    #[doc(hidden)]
     pub fn draws(&mut self, number: u64) -> Draws {
         let expected = self.position;
         self.position = number + 1;

@@ -25,6 +25,7 @@ impl SystemConfig {
     /// # Panics
     /// If the system has no such option or pattern. Scenarios are validated before.
     #[must_use]
+    #[doc(hidden)]
     pub fn new(
         system: &'static Description,
         options: Vec<(String, OptionValue)>,
@@ -58,18 +59,21 @@ impl SystemConfig {
 
     /// The same, for a cluster whose nodes have these names.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_node_names(self, node_names: Vec<String>) -> Self {
         Self { node_names, ..self }
     }
 
     /// The same, for real servers with this many clients.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_deployment(self, deployment: Deployment, clients: usize) -> Self {
         Self { deployment: Some((deployment, clients)), ..self }
     }
 
     /// The real servers and the number of their clients, if the scenario has `servers`.
     #[must_use]
+    #[doc(hidden)]
     pub fn deployment(&self) -> Option<(&Deployment, usize)> {
         self.deployment.as_ref().map(|(deployment, clients)| (deployment, *clients))
     }

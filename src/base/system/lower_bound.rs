@@ -36,6 +36,7 @@ pub struct TooLow {
 impl SystemConfig {
     /// The options that are too low for the other options, or for these latencies.
     #[must_use]
+    #[doc(hidden)]
     pub fn too_low(&self, latencies: LatencyBounds) -> Vec<TooLow> {
         let mut too_low = Vec::new();
         for option in self.system.options {

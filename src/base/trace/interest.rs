@@ -1,5 +1,8 @@
 //! Classes of facts, so that a checker gets only the facts that it needs.
 
+use crate::claim::Claim;
+use crate::trace::Fact;
+
 /// A set of classes of facts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interest(u16);
@@ -36,6 +39,7 @@ impl Interest {
     /// Nothing.
     pub const NONE: Self = Self(0);
     /// The number of classes.
+    #[doc(hidden)]
     pub const CLASSES: usize = 12;
 
     /// The union.
@@ -45,6 +49,7 @@ impl Interest {
     }
 
     /// The classes in the set, as numbers below [`Interest::CLASSES`].
+    #[doc(hidden)]
     pub fn classes(self) -> impl Iterator<Item = usize> {
         (0..Self::CLASSES).filter(move |class| self.0 & (1 << class) != 0)
     }
@@ -55,6 +60,7 @@ impl Interest {
     /// Unless the set has exactly one class.
     #[must_use]
     #[inline]
+    #[doc(hidden)]
     pub const fn number(self) -> usize {
         assert!(self.0.is_power_of_two(), "a fact has one class");
         self.0.trailing_zeros() as usize
@@ -78,6 +84,57 @@ mod tests {
         let claims = [Interest::ELECTIONS, Interest::APPLIED, Interest::PROTOCOL_CLAIMS];
         for single in claims.into_iter().chain([Interest::HISTORY, Interest::OTHER]) {
             assert_eq!(single.classes().collect::<Vec<_>>(), [single.number()]);
+        }
+    }
+}
+
+impl Fact {
+    /// The class of this fact.
+    #[must_use]
+    pub const fn class(&self) -> Interest {
+        match self {
+            Self::Claimed(claim) => match claim {
+                Claim::Role { .. } | Claim::Vote { .. } => Interest::ELECTIONS,
+                Claim::Append { .. }
+                | Claim::Truncate { .. }
+                | Claim::Snapshot { .. }
+                | Claim::Recovering
+                | Claim::Recovered { .. } => Interest::ENTRIES,
+                Claim::Durable { .. } | Claim::Commit { .. } => Interest::COMMITS,
+                Claim::Apply { .. } => Interest::APPLIED,
+                Claim::Custom { .. } => Interest::CUSTOM_CLAIMS,
+                _ => Interest::PROTOCOL_CLAIMS,
+            },
+            Self::History(_) => Interest::HISTORY,
+            Self::Started { .. }
+            | Self::Stopped(_)
+            | Self::Paused
+            | Self::Resumed
+            | Self::Wiped
+            | Self::DiskSuspect
+            | Self::FaultBegan { .. }
+            | Self::FaultEnded { .. }
+            | Self::LeftCutOff { .. }
+            | Self::Incident(_)
+            | Self::StopRequested
+            | Self::Upgraded(_)
+            | Self::Restored(_)
+            | Self::Damaged(_)
+            | Self::CommandEnded(_)
+            | Self::PhaseBegan(_) => Interest::FAULTS,
+            Self::Sent { .. } => Interest::SENT,
+            Self::Delivered { .. }
+            | Self::Lost { .. }
+            | Self::Held { .. }
+            | Self::Misaddressed { .. } => Interest::ARRIVALS,
+            Self::Disk { .. } | Self::DiskLost { .. } => Interest::DISK,
+            Self::TimerFired { .. }
+            | Self::Requested(_)
+            | Self::Addressed { .. }
+            | Self::Replied { .. }
+            | Self::LinkDown { .. }
+            | Self::Marked(_)
+            | Self::Note(_) => Interest::OTHER,
         }
     }
 }

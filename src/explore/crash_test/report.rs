@@ -19,18 +19,23 @@ pub struct CrashReport {
     /// The rules of its disk.
     pub file_system: FileSystem,
     /// The shard, if it is one.
+    #[doc(hidden)]
     pub shard: Option<Shard>,
     /// The crash points of the run.
+    #[doc(hidden)]
     pub points: Covered,
     /// Those of the recoveries, if they were crashed too.
+    #[doc(hidden)]
     pub recovery_points: Option<Covered>,
     /// The errors that could be injected, if that was asked for: up to two for each write and sync.
+    #[doc(hidden)]
     pub errors: Option<Covered>,
     /// The number of different states that were checked.
     pub states: u64,
     /// The number of those that failed.
     pub failed_states: u64,
     /// The failures, grouped by their mistakes, in the order in which the program makes them.
+    #[doc(hidden)]
     pub groups: Vec<FailureGroup>,
     /// Without a check: all that a power failure at the end could lose, one sentence each.
     pub at_risk: Option<Vec<String>>,
@@ -40,6 +45,7 @@ pub struct CrashReport {
     pub remarks: Vec<String>,
     /// For a shard: the digest of each state, and the index of its group if it has failed. Shards meet the same states.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
     pub shard_states: Vec<(u64, Option<usize>)>,
 }
 
@@ -143,6 +149,7 @@ impl CrashReport {
     ///
     /// # Errors
     /// Unless they are the shards of one test, each of them once.
+    #[doc(hidden)]
     pub fn merge(mut shards: Vec<Self>) -> Result<Self, String> {
         shards.sort_by_key(|report| report.shard);
         let first = shards.first().ok_or("there is no report")?;

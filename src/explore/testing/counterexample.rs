@@ -48,7 +48,7 @@ pub(super) fn report(
 ) -> String {
     run.replay = replay_command(run.seed);
     let (mut lines, saved) = if let Some(shrunk) = try_shrink(system, scenario, &mut run, budget) {
-        let mut story = shrunk.story.lines();
+        let mut story = shrunk.explanation();
         story.extend(also_violated(&shrunk.report, &shrunk.story.checker));
         let lines = [shortened(story), counterexample(&shrunk)].concat();
         (lines, save(&shrunk.scenario, &shrunk.file_name))

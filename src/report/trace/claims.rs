@@ -91,6 +91,7 @@ pub(crate) fn topic(claim: Claim) -> &'static str {
     }
 }
 
+#[deny(clippy::wildcard_enum_match_arm)]
 fn named(claim: Claim, run: &Overview) -> Named {
     match claim {
         Claim::Role { generation, role, reason } => {
@@ -144,6 +145,7 @@ fn named(claim: Claim, run: &Overview) -> Named {
         Claim::Membership(claim) => membership(claim, run),
         Claim::Ownership(claim) => ownership(claim, run),
         Claim::Delivery(claim) => delivery(claim, run),
+        _ => unreachable!("the lint on this function finds a variant without an arm"),
     }
 }
 

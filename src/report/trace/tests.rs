@@ -39,6 +39,7 @@ fn a_line_has_the_names_of_nodes_and_clients_and_the_content_of_a_message() {
 
 /// Returns facts of all kinds, one after the other, with all fields that they can have. A new kind breaks this `match`:
 /// describe it in `docs/trace.md`.
+#[deny(clippy::wildcard_enum_match_arm)]
 fn next_fact(fact: &Fact) -> Option<Fact> {
     let (from, to, number, kind, digest) = (Endpoint(0), Endpoint(1), 0, "append", 0);
     Some(match fact {
@@ -111,6 +112,7 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
             String::new(),
         ))),
         Fact::Incident(_) | Fact::Claimed(_) => return None,
+        _ => unreachable!("the lint on this function finds a variant without an arm"),
     })
 }
 

@@ -94,6 +94,7 @@ fn write_logs(patterns: &[(LogMeaning, String)]) -> Value {
 impl Scenario {
     /// Whether the logs of its servers can show a leader without its term.
     #[must_use]
+    #[doc(hidden)]
     pub fn has_leaders_without_terms(&self) -> bool {
         let kinds = self.system.deployment.iter().flat_map(|it| &it.servers);
         kinds.flat_map(|kind| &kind.logs).any(|(meaning, pattern)| {

@@ -51,7 +51,7 @@ pub struct Replica {
     takes_longest_log: bool,
 }
 
-/// The first field of each is the sender's view.
+/// Each has the sender's view.
 #[derive(Clone, Debug, Hash)]
 pub enum VrMessage {
     Prepare { view: u64, after: usize, commands: Vec<Command>, commit: usize },
@@ -134,8 +134,8 @@ impl Node for Replica {
 impl Replica {
     /// The commands that it has executed, in order.
     #[allow(dead_code, reason = "only invariants look at them")]
-    pub fn committed(&self) -> impl Iterator<Item = &Command> {
-        self.log.iter().take(self.commit)
+    pub fn committed(&self) -> &[Command] {
+        &self.log[..self.commit.min(self.log.len())]
     }
 
     fn primary(&self, ctx: &Context<'_, Self>) -> NodeId {
