@@ -1,6 +1,9 @@
 //! One execution of a command: the order for it, and all that it leaves.
 
-#![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only the kernel uses some of it"))]
+#![cfg_attr(
+    not(all(feature = "programs", target_os = "linux")),
+    allow(dead_code, reason = "only the kernel uses some of it")
+)]
 
 use std::time::Duration;
 

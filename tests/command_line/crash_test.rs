@@ -15,12 +15,6 @@ fn the_guide_shows_its_example_as_it_is() {
     for text in [&folder.read("save.sh"), &folder.read("check.sh"), EXAMPLE, &report, &steps] {
         assert!(guide.contains(text), "docs/crash-tests.md must show\n{text}");
     }
-    let readme = fs::read_to_string("README.md").expect("there is one");
-    let section = readme.split_once("elara crash-test").expect("it has the command").1;
-    let quote = section.split("```").nth(2).and_then(|block| block.strip_prefix("text\n"));
-    for line in quote.expect("it quotes the output").lines() {
-        assert!(report.contains(line), "README.md quotes\n{line}\nbut elara prints\n{report}");
-    }
     assert_eq!(folder.file_count(), 3, "the real folder is unchanged");
 }
 

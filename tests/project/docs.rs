@@ -89,6 +89,7 @@ fn every_command_line_has_options_that_exist() {
                 .split(" #")
                 .next()
                 .unwrap_or(line)
+                .replace(" -F cli", "")
                 .replace("cargo run --release --locked", "cargo run");
             let line =
                 line.replace("cargo run --release --", "elara").replace("cargo run --", "elara");
@@ -174,7 +175,7 @@ fn every_piece_of_a_scenario_can_be_read() {
 fn claims() -> String {
     let mut page = String::from(
         "# Claims and checkers\n\n\
-         elara cannot look into a node. So nodes claim what they do, with `ctx.claim(..)`, and clients write a history. The\n\
+         Checkers cannot look into a node. So nodes claim what they do, with `ctx.claim(..)`, and clients write a history. The\n\
          checkers read both. A node that claims nothing is checked by its answers only. Each claim is described where it is\n\
          declared, in and below [`src/base/claim.rs`](../src/base/claim.rs).\n\
          [`docs/examples/replicated-log`](examples/replicated-log/src/main.rs) makes the claims of a log.\n\

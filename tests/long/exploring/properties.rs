@@ -19,7 +19,7 @@ use self::protocol::viewstamped;
 use crate::common::{failure_of, saved_file};
 
 const SCENARIO: &str = "docs/examples/viewstamped/scenario.json";
-const BUG: &str = "last-normal-view";
+const BUG: &str = "log-transfer";
 
 fn config(cases: u32, seed: u64) -> Config {
     Config { cases, rng_seed: RngSeed::Fixed(seed), failure_persistence: None, ..Config::default() }

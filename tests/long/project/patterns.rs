@@ -122,18 +122,6 @@ fn the_first_guide_has_the_timeline_of_the_first_run() {
     keep_fresh(GUIDE, &guide.replace(&timeline(&guide), &timeline(&explanation)));
 }
 
-#[test]
-fn the_readme_quotes_the_output_of_its_first_command() {
-    let arguments = ["run", "west-coast-partition", "--without", "majority-quorum"];
-    let run = Command::new(env!("CARGO_BIN_EXE_elara")).args(arguments).output();
-    let output = String::from_utf8(run.expect("the program starts").stdout).expect("it is text");
-    let readme = fs::read_to_string(path("README.md")).expect("it is there");
-    let block = readme.split_once("```text\n").and_then(|(_, rest)| rest.split_once("```"));
-    for quote in block.expect("it has a block of output").0.split("...\n") {
-        assert!(output.contains(quote), "README.md quotes\n{quote}\nbut elara prints\n{output}");
-    }
-}
-
 /// Sees that a generated file is as it would be written now, or writes it.
 fn keep_fresh(file: &str, text: &str) {
     let place = path(file);

@@ -19,8 +19,8 @@ static VIEWSTAMPED: Description = Description {
     survives: &["partition", "link", "pause"],
     times: |_, _| TimeBounds { recovery: 8 * VIEW_TIMEOUT, staleness: Duration::ZERO },
     ablations: &[Ablation {
-        name: "last-normal-view",
-        about: "A view change takes the longest log, however old its view is.",
+        name: "log-transfer",
+        about: "A new primary keeps its own log, though it may lack committed commands.",
         violates: &["linearizability"],
     }],
     ..Description::new("viewstamped")
@@ -28,7 +28,7 @@ static VIEWSTAMPED: Description = Description {
 
 pub fn viewstamped() -> OwnSystem<Replica> {
     OwnSystem::described(&VIEWSTAMPED, |_, config| Replica {
-        takes_longest_log: config.is_off("last-normal-view"),
+        keeps_own_log: config.is_off("log-transfer"),
         ..Replica::default()
     })
 }
@@ -48,7 +48,7 @@ pub struct Replica {
     /// On the next primary: the last normal view and the log of each replica that has joined.
     offers: BTreeMap<NodeId, (u64, Vec<Command>)>,
     map: ReplicatedMap,
-    takes_longest_log: bool,
+    keeps_own_log: bool,
 }
 
 /// Each has the sender's view.
@@ -190,10 +190,13 @@ impl Replica {
         if self.offers.len() <= ctx.cluster_size() / 2 {
             return;
         }
-        let best = self.offers.values().max_by_key(|(normal_view, log)| {
-            (if self.takes_longest_log { 0 } else { *normal_view }, log.len())
-        });
-        let (view, (source, log)) = (self.view, best.expect("a majority has offered").clone());
+        let offers = self.offers.values().cloned();
+        let best = offers.max_by_key(|(normal_view, log)| (*normal_view, log.len()));
+        let (source, log) = match best {
+            Some(best) if !self.keeps_own_log => best,
+            _ => (self.normal_view, self.log.clone()),
+        };
+        let view = self.view;
         ctx.note(|| {
             format!("starts view {view} with a log of view {source}, of length {}", log.len())
         });
