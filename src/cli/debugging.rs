@@ -75,7 +75,10 @@ pub fn stop_for_debugger(
     );
     terminal.notice("when you have left the debugger, press Enter or Ctrl-C to kill the processes");
     #[allow(clippy::disallowed_methods, reason = "the run is over, and Ctrl-C does not end a read")]
-    let reader = thread::spawn(|| io::stdin().read_line(&mut String::new()));
+    let reader = thread::Builder::new().spawn(|| io::stdin().read_line(&mut String::new()));
+    let reader = reader.map_err(|error| {
+        Failure::Other(format!("cannot start a thread: {error}; raise `ulimit -u`"))
+    })?;
     while !reader.is_finished() && !interrupt::is_interrupted() {
         thread::sleep(Duration::from_millis(50));
     }

@@ -113,7 +113,7 @@ fn spawn_and_wait(
     let text = scenario.to_json();
     thread::scope(|scope| {
         // If the program does not read its input, its own error message explains why.
-        scope.spawn(move || input.write_all(text.as_bytes()));
+        thread::Builder::new().spawn_scoped(scope, move || input.write_all(text.as_bytes()))?;
         child.wait_with_output()
     })
 }

@@ -29,7 +29,8 @@ pub fn with_bar<T>(
     }
     let (end, ended) = channel::<()>();
     thread::scope(|scope| {
-        scope.spawn(move || {
+        // If the machine has no room for a thread, there is no bar.
+        let _ = thread::Builder::new().spawn_scoped(scope, move || {
             if ended.recv_timeout(BAR_DELAY) != Err(RecvTimeoutError::Timeout) {
                 return;
             }

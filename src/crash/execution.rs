@@ -63,6 +63,8 @@ pub(crate) enum End {
     Failed(String),
     /// elara could not run it to its end, which says nothing about the command.
     Aborted(String),
+    /// The real machine has failed. The text has the remedy.
+    HostError(String),
 }
 
 /// All that an execution leaves.
@@ -109,7 +111,11 @@ impl Execution {
 
     /// An error unless it has succeeded. `role` is "setup" or "run".
     pub fn demand_success(self, role: &str) -> Result<Self, String> {
-        let (End::Failed(reason) | End::Aborted(reason)) = &self.end else { return Ok(self) };
+        let reason = match &self.end {
+            End::Succeeded => return Ok(self),
+            End::HostError(error) => return Err(error.clone()),
+            End::Failed(reason) | End::Aborted(reason) => reason,
+        };
         let lines: String = self.last_lines().iter().flat_map(|line| ["\n  | ", line]).collect();
         Err(format!(
             "the {role} command must succeed when power does not fail, but {reason}{lines}"

@@ -15,7 +15,7 @@ use elara_base::primitives::time::{ClockLine, Instant};
 use elara_base::words::{count_of, format_duration};
 use elara_process::assertions::{GREETING, SdkLine, SdkReader};
 use elara_process::last_words::LastWords;
-use elara_process::{Kernel, StartError, Step, command};
+use elara_process::{Kernel, StartError, Step, catch_host_error, command};
 use elara_simulation::world::disk::SimulatedDisk;
 
 use crate::execution::{CommandRun, End, Execution, LoggedCall, StepMark};
@@ -59,7 +59,8 @@ pub(crate) fn execute(run: &CommandRun<'_>, disk: SimulatedDisk) -> Execution {
         tail: Vec::new(),
         file_in_memory: None,
     };
-    let end = machine.run_to_end();
+    let (end, host_error) = catch_host_error(|| machine.run_to_end());
+    let end = host_error.map_or(end, End::HostError);
     let clause = if end == End::Succeeded { "exited with code 0" } else { "ended" };
     machine.disk.begin_step(machine.effects.now);
     // A command that fails may be in the middle of a line.

@@ -69,6 +69,8 @@ type Verdicts = Mutex<BTreeMap<u64, Arc<OnceLock<StateVerdict>>>>;
 struct Origin {
     commands: Arc<Commands>,
     verdicts: Arc<Verdicts>,
+    /// The first error of the real machine in any command of the test.
+    host_error: Arc<OnceLock<String>>,
     file_system: FileSystem,
     start: Instant,
     /// For a recovery: the output of the run before it, which it reads, as its own checks do.
@@ -86,7 +88,15 @@ impl Origin {
                 ..CommandRun::new(commands, &commands.run, *start)
             },
         };
-        kernel::execute(&CommandRun { is_recorded: true, failing: *failing, stop, ..run }, disk)
+        self.run(&CommandRun { is_recorded: true, failing: *failing, stop, ..run }, disk)
+    }
+
+    fn run(&self, run: &CommandRun<'_>, disk: SimulatedDisk) -> Execution {
+        let execution = kernel::execute(run, disk);
+        if let End::HostError(error) = &execution.end {
+            self.host_error.get_or_init(|| error.clone());
+        }
+        execution
     }
 }
 
@@ -125,6 +135,7 @@ impl<'a> RecordedCommand<'a> {
         let origin = Origin {
             commands: Arc::new(commands.clone()),
             verdicts: Arc::default(),
+            host_error: Arc::default(),
             file_system,
             start,
             input: None,
@@ -132,6 +143,14 @@ impl<'a> RecordedCommand<'a> {
         };
         let execution = origin.execute(disk.clone(), stop).demand_success("run")?;
         Ok(Self::new(origin, disk, execution, stop))
+    }
+
+    /// Checks that the real machine has not disturbed any command of this test so far.
+    ///
+    /// # Errors
+    /// Its first error, with the remedy.
+    pub fn check_host(&self) -> Result<(), String> {
+        self.origin.host_error.get().cloned().map_or(Ok(()), Err)
     }
 
     /// The same run, in which a write or a sync fails. It may end in any way.
@@ -273,10 +292,12 @@ impl Subject for RecordedCommand<'_> {
                 &|| (self.stop)() && late_steps.fetch_add(1, Ordering::Relaxed) >= STEPS_AFTER_STOP;
             let run =
                 CommandRun { stop, ..CommandRun::of_check(&self.origin.commands, input, start) };
-            let check = kernel::execute(&run, disk);
+            let check = self.origin.run(&run, disk);
             match &check.end {
                 End::Succeeded => StateVerdict::Passed,
-                End::Aborted(reason) => StateVerdict::Unknown(reason.clone()),
+                End::Aborted(reason) | End::HostError(reason) => {
+                    StateVerdict::Unknown(reason.clone())
+                }
                 End::Failed(reason) => StateVerdict::Failed(Complaint {
                     message: format!("The check failed: {reason}."),
                     output: check.last_lines(),

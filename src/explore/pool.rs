@@ -44,22 +44,26 @@ impl Pool {
     /// the first item in this order for which either function breaks.
     ///
     /// # Panics
-    /// With the panic of `work`, unless an earlier item has ended the work. Also if the system cannot start a thread.
+    /// With the panic of `work`, unless an earlier item has ended the work.
     pub fn in_order<T: Send, B: Send>(
         &self,
         count: u64,
         work: impl Fn(u64) -> ControlFlow<B, T> + Sync,
-        consume: impl FnMut(u64, T) -> ControlFlow<B>,
+        mut consume: impl FnMut(u64, T) -> ControlFlow<B>,
     ) -> ControlFlow<B> {
         let queue = WorkQueue { next: AtomicU64::new(0), end: AtomicU64::new(count) };
         let (results, receiver) = channel();
         thread::scope(|scope| {
-            for _ in 0..count.min(self.jobs.get() as u64) {
+            let start_worker = |_: &u64| {
                 let (queue, work, results) = (&queue, &work, results.clone());
                 thread::Builder::new()
                     .stack_size(STACK_BYTES)
                     .spawn_scoped(scope, move || queue.run_worker(work, &results))
-                    .expect("the system has room for a thread");
+                    .is_ok()
+            };
+            // A machine at its limit of threads does the same work with fewer, or with only this one.
+            if (0..count.min(self.jobs.get() as u64)).take_while(start_worker).count() == 0 {
+                return (0..count).try_for_each(|item| consume(item, work(item)?));
             }
             drop(results);
             // The threads end when the receiver is dropped.

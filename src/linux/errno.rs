@@ -4,6 +4,8 @@ use std::{fmt, io};
 
 use nix::libc;
 
+use crate::host_error;
+
 /// Why a system call has no result: an error of errno(3), or one of two values that never reach a program.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Errno(i32);
@@ -34,6 +36,12 @@ impl Errno {
         Self(number)
     }
 
+    /// The error of a call that elara has made for itself. A shortage also fails the whole run.
+    fn of_own_call(number: i32) -> Self {
+        host_error::report_shortage(number);
+        Self(number)
+    }
+
     pub const fn number(self) -> i32 {
         self.0
     }
@@ -46,13 +54,13 @@ pub(crate) const fn ensure(condition: bool, error: Errno) -> Result {
 
 impl From<nix::Error> for Errno {
     fn from(error: nix::Error) -> Self {
-        Self(error as i32)
+        Self::of_own_call(error as i32)
     }
 }
 
 impl From<io::Error> for Errno {
     fn from(error: io::Error) -> Self {
-        error.raw_os_error().map_or(EIO, Self)
+        error.raw_os_error().map_or(EIO, Self::of_own_call)
     }
 }
 

@@ -23,6 +23,7 @@ use crate::calls::futex::Futexes;
 use crate::calls::shared_memory::Segments;
 use crate::clock::Clock;
 use crate::files::{Files, working_directory};
+use crate::host_error::has_host_error;
 use crate::identity::Identity;
 use crate::network::{Network, Packet};
 use crate::pipes::StandardStreams;
@@ -262,6 +263,9 @@ impl Kernel {
             self.end.get_or_insert_with(|| {
                 format!("it wrote more than {} MB without a pause", OUTPUT_MAX >> 20)
             });
+        }
+        if has_host_error() {
+            self.end = Some("the real machine failed".to_owned());
         }
         let next_after = self.next_step_at().map(|at| at.since(machine.now()));
         Step {

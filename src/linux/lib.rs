@@ -28,6 +28,7 @@ mod descriptors;
 mod epoll;
 mod errno;
 mod files;
+mod host_error;
 mod identity;
 mod kernel;
 mod memory;
@@ -43,6 +44,7 @@ mod transport;
 mod wait_queue;
 
 pub use crate::files::PageCache;
+pub use crate::host_error::{catch_host_error, has_host_error};
 pub use crate::kernel::{Kernel, Launch, LaunchKind, StartError, Step, WatchedCall};
 pub use crate::network::{Packet, address_of};
 pub use crate::table::system_calls_page;

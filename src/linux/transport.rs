@@ -38,6 +38,7 @@ pub(crate) use self::stub::{ARGUMENTS_MAX, ClockPage};
 pub use self::unwinding::has_symbol_table;
 use self::watchdog::Watch;
 use crate::errno::{ESRCH, Errno, Result};
+use crate::host_error;
 use crate::memory::{Memory, Pointer};
 
 /// The real descriptors of every process: the socket, the stub's memory, and the file that was last lent.
@@ -127,6 +128,8 @@ pub(crate) struct Tracer {
     group: RealPid,
     /// The processes that have not been reaped. Only their ids are sure not to be somebody else's.
     living: BTreeSet<RealPid>,
+    /// Those among them that elara has killed.
+    killed: BTreeSet<RealPid>,
     /// The file that each process still has as [`LENT_FD`]. A library is mapped in several parts, and lent only for the first.
     lent: BTreeMap<RealPid, real_calls::FileKey>,
     /// A new thread whose first stop came before its parent's report.
@@ -202,7 +205,12 @@ impl Tracer {
                 Ok(status) => {
                     match status {
                         WaitStatus::Exited(id, _) | WaitStatus::Signaled(id, ..) => {
-                            self.living.remove(&id);
+                            let is_unexpected = self.living.remove(&id) && !self.killed.remove(&id);
+                            if is_unexpected
+                                && matches!(status, WaitStatus::Signaled(_, Signal::SIGKILL, _))
+                            {
+                                host_error::report(host_error::KILLED);
+                            }
                             self.lent.remove(&id);
                         }
                         WaitStatus::Stopped(id, Signal::SIGSTOP) => self.newborn = Some(id),
@@ -288,11 +296,19 @@ impl Tracer {
         Err(ESRCH)
     }
 
+    fn send_kill(&mut self, leader: RealPid) {
+        // Only SIGKILL takes a thread out of its stop. So if this fails, somebody else was first.
+        if ptrace::getevent(leader).is_ok() {
+            self.killed.insert(leader);
+        }
+        // It fails only if the process is already dying.
+        let _ = kill(leader, Signal::SIGKILL);
+    }
+
     /// Ends the process that has this memory.
     pub fn kill(&mut self, Memory(leader): Memory) {
         if self.living.contains(&leader) {
-            // It fails only if the process is already dying.
-            let _ = kill(leader, Signal::SIGKILL);
+            self.send_kill(leader);
             while self.living.contains(&leader) && self.wait_for_any().is_ok() {}
         }
     }
@@ -326,8 +342,8 @@ impl Tracee {
 
 impl Drop for Tracer {
     fn drop(&mut self) {
-        for &process in &self.living {
-            let _ = kill(process, Signal::SIGKILL);
+        for process in self.living.clone() {
+            self.send_kill(process);
         }
         while !self.living.is_empty() && self.wait_for_any().is_ok() {}
     }

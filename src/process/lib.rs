@@ -38,5 +38,6 @@ pub mod topology;
 pub mod workloads;
 
 pub use elara_linux::{
-    Kernel, Launch, StartError, Step, address_of, check_machine, system_calls_page,
+    Kernel, Launch, StartError, Step, address_of, catch_host_error, check_machine, has_host_error,
+    system_calls_page,
 };

@@ -147,7 +147,11 @@ pub fn run_valid(
     with_simulation(system, scenario, options, |simulation, context| {
         let outcome = simulation.run_with_progress(&mut |now| {
             options.progress.reached(now);
-            if stop() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if stop() || programs::has_host_error() {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
         });
         overview::report(context, outcome)
     })
@@ -193,6 +197,17 @@ fn with_simulation<T>(
     then: impl FnOnce(Simulation, RunContext<'_>) -> T,
 ) -> Result<T, RunError> {
     system.check_machine().map_err(RunError::new)?;
+    let (result, host_error) =
+        programs::catch_host_error(|| simulate(system, scenario, options, then));
+    host_error.map_or(result, |error| Err(RunError::new(error)))
+}
+
+fn simulate<T>(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+    then: impl FnOnce(Simulation, RunContext<'_>) -> T,
+) -> Result<T, RunError> {
     let seed = options.seed.unwrap_or(scenario.seed);
     let (resolved, swarm) = nemesis::draw_swarm(scenario, seed);
     let scenario = &expand(&resolved, seed)?;

@@ -37,3 +37,11 @@ pub(crate) fn explain_divergence(_: [(&[Event], &Event); 2]) -> Option<String> {
 pub(crate) fn first_disks(_: &Deployment) -> Result<Arc<[FirstDisk]>, String> {
     Err("real servers need Linux on x86-64 or arm64; see docs/docker.md".to_owned())
 }
+
+pub(crate) fn catch_host_error<T>(run: impl FnOnce() -> T) -> (T, Option<String>) {
+    (run(), None)
+}
+
+pub(crate) const fn has_host_error() -> bool {
+    false
+}

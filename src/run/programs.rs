@@ -14,6 +14,7 @@ use elara_process::servers::checkers::CleanLogs;
 pub use elara_process::source::name_frames;
 pub use elara_process::source::place_of_disk_call;
 use elara_process::workloads::{PROGRAM, SERVICE, WORKLOADS, Workload};
+pub(crate) use elara_process::{catch_host_error, has_host_error};
 
 pub(crate) use crate::programs::first_disks::first_disks;
 use crate::systems::System;

@@ -24,17 +24,17 @@ const ACKNOWLEDGEMENTS_AFTER_ERROR: usize = 2;
 /// # Errors
 /// If this machine cannot run programs, the set-up or the run fails, or the check refuses the first state.
 pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<CrashReport, String> {
-    let mut tally = Tally::new(commands.run.clone(), options);
     let run = match RecordedCommand::of_run(commands, options.file_system, options.stop) {
         Err(_) if (options.stop)() => {
-            tally
-                .report
-                .doubts
-                .push("The test was stopped before the program had ended.".to_owned());
-            return Ok(tally.report);
+            let mut report = Tally::new(commands.run.clone(), options).report;
+            report.doubts.push("The test was stopped before the program had ended.".to_owned());
+            return Ok(report);
         }
         recorded => recorded?,
     };
+    let stop = &|| (options.stop)() || run.check_host().is_err();
+    let options = &CrashOptions { stop, ..*options };
+    let mut tally = Tally::new(commands.run.clone(), options);
     review(&run, &mut tally.report);
     if commands.check.is_none() {
         tally.report.at_risk = Some(at_risk(&run.unsynced(&run.point(run.steps().len()))));
@@ -63,7 +63,8 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
         inject_errors(&run, &mistakes, &mut tally);
     }
     tally.explain(&explain);
-    Ok(tally.finish(&|group| add_places(&run, group)))
+    let report = tally.finish(&|group| add_places(&run, group));
+    run.check_host().map(|()| report)
 }
 
 /// Tests one state. With `export`, also writes its folder there, and the input of the check to [`printed_path`].
@@ -99,7 +100,7 @@ pub fn replay_case(
             with_subject(&run, case, |subject, crash| export_state(subject, crash, folder))?;
         report.remarks.extend(notices?);
     }
-    Ok(report)
+    run.check_host().map(|()| report)
 }
 
 /// Returns the ways in which the folder differs from the crashed one.
@@ -202,6 +203,7 @@ fn validate(
     subject: &RecordedCommand<'_>,
     ChosenCrash { at, loses }: &ChosenCrash,
 ) -> Result<(), String> {
+    subject.check_host()?;
     let (name, steps) = (subject.name().to_lowercase(), subject.steps().len());
     if *at > steps {
         return Err(format!(
@@ -230,6 +232,7 @@ fn explain(
 ) -> Option<Explained> {
     let explained =
         with_subject(run, case, |subject, crash| groups::explain(subject, case, crash, options));
+    run.check_host().ok()?;
     let mut explained = explained.expect("the case was tested")?;
     if case.recovery_crash.is_some() {
         let ChosenCrash { at, loses } = &case.crash;
@@ -250,8 +253,8 @@ fn explain(
 
 fn add_places(run: &RecordedCommand<'_>, group: &mut Explained) {
     let case = group.case.clone();
-    with_subject(run, &case, |subject, _| groups::add_places(subject, group))
-        .expect("the case was tested");
+    let added = with_subject(run, &case, |subject, _| groups::add_places(subject, group));
+    assert!(added.is_ok() || run.check_host().is_err(), "the case was tested");
 }
 
 /// Visits the crash points of the check, on each state that has passed.

@@ -99,7 +99,11 @@ pub fn crash_test_scenario(
         moments,
         steps,
     };
-    let mut result = search(system, &subject, options);
+    let stop = &|| (options.stop)() || reruns.error.get().is_some();
+    let mut result = search(system, &subject, &CrashOptions { stop, ..*options });
+    if let Some(error) = reruns.error.get() {
+        return Err(error.clone());
+    }
     result.report.remarks.append(&mut remarks);
     if subject.steps.is_empty() {
         result
@@ -207,9 +211,10 @@ fn explain(
 ) -> Option<(CrashDiagnosis, (String, Scenario))> {
     let point = options.point(case.crash.at);
     let (scenario, _) = subject.decide(&point, &case.crash.loses);
-    let first = run_until(system, &scenario, &RunOptions::default(), &|| false).ok()?;
+    let first = subject.reruns.report(&scenario, RunOptions::default()).ok()?;
     let failure = *violations_by_harm(&first).first()?;
-    let reruns = Reruns::new(system, Some(failure), usize::MAX, &|| false);
+    let mut reruns = Reruns::new(system, Some(failure), usize::MAX, &|| false);
+    reruns.error.clone_from(&subject.reruns.error);
     let cause = LossCause::reduced(&reruns, &scenario, losses::of_run(&scenario, &first))?;
     let diagnosed =
         if cause.has_faulty_disk() { None } else { cause.diagnose(DiagnosisEffort::Whole) };
@@ -219,7 +224,7 @@ fn explain(
         (CrashDiagnosis { finding, point, losses, steps: Vec::new() }, cause.scenario.clone())
     });
     let traced = RunOptions { keep_events: true, ..RunOptions::default() };
-    let run: RunReport = run_until(system, &scenario, &traced, &|| false).ok()?;
+    let run: RunReport = subject.reruns.report(&scenario, traced).ok()?;
     let found = run.conclusive_violations().find(|it| it.is_same_failure(failure))?;
     let story = Story::of(&scenario, &run, found);
     let message = if story.checker == found.checker { &story.violation } else { &found.message };

@@ -1,7 +1,7 @@
 //! Runs the variants of one scenario, each at most once, and judges them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::digest::Digest;
@@ -40,6 +40,8 @@ pub(crate) struct Reruns<'a> {
     runs_max: usize,
     /// The number of events after which all other runs are unknown, if there is one.
     pub events_max: Option<u64>,
+    /// The error of the first run that could not be made, as when the real machine has failed.
+    pub error: Arc<OnceLock<String>>,
     events: AtomicU64,
     done: Mutex<SortedMap<u64, Arc<Rerun>>>,
 }
@@ -57,6 +59,7 @@ impl<'a> Reruns<'a> {
             stop,
             runs_max,
             events_max: None,
+            error: Arc::default(),
             events: AtomicU64::new(0),
             done: Mutex::default(),
         }
@@ -68,7 +71,10 @@ impl<'a> Reruns<'a> {
 
     /// Whether runs may have been left out. Conclusions from their verdicts are then worthless.
     pub fn is_exhausted(&self) -> bool {
-        self.done().len() >= self.runs_max || self.events_left() == Some(0) || (self.stop)()
+        self.done().len() >= self.runs_max
+            || self.events_left() == Some(0)
+            || self.error.get().is_some()
+            || (self.stop)()
     }
 
     fn events_left(&self) -> Option<u64> {
@@ -101,8 +107,8 @@ impl<'a> Reruns<'a> {
         }
         let stop_at = self.failure.map(|it| it.checker.clone());
         let options = RunOptions { stop_at, events_max: self.events_left(), ..options };
-        let run =
-            run_valid(self.system, scenario, &options, self.stop).map_err(|error| error.message)?;
+        let run = run_valid(self.system, scenario, &options, self.stop)
+            .map_err(|error| self.error.get_or_init(|| error.message).clone())?;
         self.events.fetch_add(run.events, Ordering::Relaxed);
         Ok(run)
     }

@@ -15,6 +15,7 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use crate::call::Call;
 use crate::clock::ClockKind;
 use crate::errno::{EACCES, EEXIST, EINVAL, ENOENT, ENOMEM, ENOSPC, Result, ensure};
+use crate::host_error::checked;
 use crate::identity::{GROUP, MEMORY_BYTES, USER};
 use crate::memory::{Memory, PAGE, Pointer, Structure};
 use crate::processes::Pid;
@@ -72,7 +73,7 @@ impl Attachment {
     }
 
     fn all_in(memory: Memory) -> Vec<Self> {
-        let maps = std::fs::read(format!("/proc/{}/maps", memory.0)).unwrap_or_default();
+        let maps = checked(std::fs::read(format!("/proc/{}/maps", memory.0))).unwrap_or_default();
         String::from_utf8_lossy(&maps).lines().filter_map(Self::parse).collect()
     }
 }

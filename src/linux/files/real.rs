@@ -20,6 +20,7 @@ use crate::errno::{EACCES, Result, ensure};
 use crate::files::content::{Content, Store};
 use crate::files::inode::{Body, Directory, Inode, Volume, number_of_path};
 use crate::files::open_file::DirectoryEntry;
+use crate::host_error::checked;
 
 /// The times of everything that has none of its own, such as a real directory: a day before each run begins.
 pub(super) const INSTALLED_AT: Duration = Duration::from_secs(1_699_913_600);
@@ -63,7 +64,7 @@ pub(super) fn directory(path: PathBuf, volume: Volume, directory: Directory) -> 
 
 /// The entries of a real directory, in any order. They need no inodes: an interpreter lists hundreds at each start.
 pub(super) fn entries(directory: &Path) -> impl Iterator<Item = DirectoryEntry> + use<> {
-    fs::read_dir(directory).into_iter().flatten().flatten().filter_map(|entry| {
+    checked(fs::read_dir(directory)).into_iter().flatten().flatten().filter_map(|entry| {
         let kind = match entry.file_type().ok()? {
             it if it.is_dir() => libc::S_IFDIR,
             it if it.is_file() => libc::S_IFREG,

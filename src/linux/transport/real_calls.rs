@@ -13,7 +13,8 @@ use nix::sys::wait::WaitStatus;
 use nix::unistd::Pid as RealPid;
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
 
-use crate::errno::{EFAULT, ESRCH, Errno, Result, ensure};
+use crate::errno::{EAGAIN, EFAULT, ENOMEM, ESRCH, Result, ensure};
+use crate::host_error;
 use crate::identity::{GROUP, USER};
 use crate::memory::{Pointer, Structure};
 use crate::transport::{CONTROL_FD, LENT_FD, Mapping, STUB_FD, Tracee, Tracer, arch, stub};
@@ -42,7 +43,7 @@ impl Tracer {
             &mut rights,
             SendFlags::DONTWAIT,
         )
-        .map_err(|error| Errno::from_number(error.raw_os_error()))?;
+        .map_err(std::io::Error::from)?;
         // A `msghdr` with only a control buffer, which follows it.
         let header = tracee.stub + stub::SCRATCH;
         self.stub
@@ -87,7 +88,13 @@ impl Tracer {
         let flags = flags & (libc::CLONE_VM | libc::CLONE_SETTLS) | kind;
         self.newborn = None;
         // The processors differ in whether the thread pointer is the fourth or the fifth argument.
-        let id = self.execute(parent, libc::SYS_clone, &[flags as u64, stack.0, 0, tls, tls])?;
+        let id = self.execute(parent, libc::SYS_clone, &[flags as u64, stack.0, 0, tls, tls]);
+        // The limits of the node were checked before, so these are the real machine's.
+        let id = id.inspect_err(|&error| match error {
+            EAGAIN => host_error::report(host_error::NO_PROCESSES),
+            ENOMEM => host_error::report(host_error::NO_MEMORY),
+            _ => {}
+        })?;
         let id = RealPid::from_raw(id as i32);
         // The program may have forged the result. But only a real child of elara stops.
         ensure(id.as_raw() > 0, ESRCH)?;

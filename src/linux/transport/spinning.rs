@@ -21,6 +21,7 @@ use nix::libc;
 use nix::sys::ptrace::{self, regset::NT_PRFPREG};
 
 use crate::errno::Result;
+use crate::host_error::checked;
 use crate::identity::MEMORY_BYTES;
 use crate::memory::{PAGE, Pointer};
 use crate::transport::{Halt, Tracee, Tracer, arch};
@@ -140,7 +141,7 @@ impl Tracer {
     pub fn check_memory(&self) -> Option<String> {
         let sizes = |file: &str, field: &str| {
             let size = |process| {
-                let text = fs::read_to_string(format!("/proc/{process}/{file}")).ok()?;
+                let text = checked(fs::read_to_string(format!("/proc/{process}/{file}")))?;
                 let kibibytes =
                     text.lines().find_map(|it| it.strip_prefix(field)?.strip_suffix("kB"))?;
                 Some(kibibytes.trim().parse::<u64>().ok()? << 10)
@@ -161,7 +162,7 @@ impl Tracer {
 impl Tracee {
     fn processor_time(&self) -> Option<Duration> {
         let status =
-            fs::read_to_string(format!("/proc/{}/task/{}/stat", self.leader, self.id)).ok()?;
+            checked(fs::read_to_string(format!("/proc/{}/task/{}/stat", self.leader, self.id)))?;
         // After the name in brackets, the 12th and 13th fields are the times, in hundredths of a second.
         let times = status.rsplit(") ").next()?.split(' ').skip(11).take(2);
         Some(Duration::from_millis(10 * times.filter_map(|it| it.parse::<u64>().ok()).sum::<u64>()))
@@ -170,7 +171,8 @@ impl Tracee {
     /// A digest of what a loop can change without showing it in the general registers.
     fn fingerprint(&self) -> Result<u64> {
         let vector_registers = format!("{:?}", ptrace::getregset::<NT_PRFPREG>(self.id)?);
-        let maps = fs::read_to_string(format!("/proc/{}/maps", self.leader)).unwrap_or_default();
+        let maps =
+            checked(fs::read_to_string(format!("/proc/{}/maps", self.leader))).unwrap_or_default();
         let writable = maps.lines().filter_map(|line| {
             let (range, rest) = line.split_once(' ')?;
             let (start, end) = range.split_once('-')?;

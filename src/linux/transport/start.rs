@@ -17,7 +17,8 @@ use nix::sys::wait::{WaitPidFlag, waitpid};
 use nix::unistd::Pid as RealPid;
 use rustix::process::{Resource, Rlimit, getrlimit, prlimit, setrlimit};
 
-use crate::errno::{Errno, Result};
+use crate::errno::{EAGAIN, Errno, Result};
+use crate::host_error::{self, catch_host_error};
 use crate::memory::{Memory, Pointer, Structure};
 use crate::transport::filter::filter;
 use crate::transport::pinning::Pinning;
@@ -28,44 +29,94 @@ use crate::transport::{LENT_FD, Tracee, Tracer, arch};
 /// The real limit of the first thread's stack. The layout of memory depends on it, so it must not be that of elara's user.
 pub(crate) const STACK_BYTES: u64 = 8 << 20;
 
+/// The hard limits that programs need, with their options in `ulimit`. They are checked before a
+/// run, because elara cannot see a program hit them: it gets its memory from the real kernel.
+const NEEDED_LIMITS: [(Resource, u64, &str, char); 4] = [
+    (Resource::As, u64::MAX, "the address space of a process", 'v'),
+    (Resource::Data, u64::MAX, "the data of a process", 'd'),
+    (Resource::Stack, STACK_BYTES, "the stack of a process", 's'),
+    (Resource::Fsize, u64::MAX, "the size of a file", 'f'),
+];
+
 /// Checks that this machine lets elara run programs. If it does not, every program would fail, and none is to blame. Returns a
 /// notice if programs run, but with a restriction.
 ///
 /// # Errors
-/// The call that is forbidden, and how to allow it.
+/// The call that is forbidden or the limit that is too low, and the remedy.
 pub fn check_machine() -> std::result::Result<Option<&'static str>, String> {
-    static RESULT: OnceLock<std::result::Result<bool, String>> = OnceLock::new();
-    let try_once = || {
-        let (mut tracer, mut tracee) = Tracer::attach()?;
-        tracer.confine(&mut tracee)
+    // An error is not kept, because a shortage may pass.
+    static HAS_FIXED_ADDRESSES: OnceLock<bool> = OnceLock::new();
+    let has_fixed_addresses = if let Some(&known) = HAS_FIXED_ADDRESSES.get() {
+        known
+    } else {
+        let found = try_machine()?;
+        *HAS_FIXED_ADDRESSES.get_or_init(|| found)
     };
-    let has_fixed_addresses = RESULT.get_or_init(try_once).clone().map_err(|problem| {
-        format!("elara cannot trace programs here, because {problem}; in a container, add `--cap-add SYS_PTRACE`")
-    })?;
     Ok((!has_fixed_addresses).then_some(
         "this machine forbids `personality`, so the addresses of a program differ from run to run, and a run that depends \
          on them may not repeat; in Docker, add `--security-opt seccomp=unconfined`",
     ))
 }
 
+/// Starts a process. Returns whether its addresses are the same in each run.
+fn try_machine() -> std::result::Result<bool, String> {
+    for (resource, needed, name, option) in NEEDED_LIMITS {
+        if let Some(limit) = getrlimit(resource).maximum.filter(|&limit| limit < needed) {
+            return Err(format!(
+                "this machine limits {name} to {} KiB, which could make a correct program fail; \
+                 run elara without the hard limit of `ulimit -{option}`",
+                limit >> 10
+            ));
+        }
+    }
+    let (started, host_error) = catch_host_error(|| Tracer::start_confined().map(|it| it.2));
+    match (started, host_error) {
+        // A process that could not be traced always seems to have been killed by somebody else.
+        (_, Some(error)) if error != host_error::KILLED => Err(error),
+        (started, _) => started.map_err(|problem| {
+            format!("elara cannot trace programs here, because {problem}; in a container, add `--cap-add SYS_PTRACE`")
+        }),
+    }
+}
+
 /// Names the step of the start that has failed.
 fn failed<E: Into<Errno>>(step: &str) -> impl Fn(E) -> String {
-    move |error| format!("{step} failed: {}", error.into())
+    move |error| {
+        let error = error.into();
+        if error == EAGAIN {
+            host_error::report(host_error::NO_PROCESSES);
+        }
+        format!("{step} failed: {error}")
+    }
 }
 
 impl Tracer {
     /// Starts a process that is ready for [`exec`](Self::exec). An error is a clause.
     pub fn start() -> std::result::Result<(Self, Tracee), String> {
-        let (mut tracer, mut tracee) = Self::attach()?;
-        tracer.confine(&mut tracee)?;
+        let (tracer, tracee, _) = Self::start_confined().inspect_err(|problem| {
+            host_error::report(&format!(
+                "this machine could not start a process, because {problem}; run again"
+            ));
+        })?;
         Ok((tracer, tracee))
+    }
+
+    /// Also returns whether the addresses of the process are the same in each run.
+    fn start_confined() -> std::result::Result<(Self, Tracee, bool), String> {
+        let (mut tracer, mut tracee) = Self::attach()?;
+        let has_fixed_addresses = tracer.confine(&mut tracee)?;
+        Ok((tracer, tracee, has_fixed_addresses))
     }
 
     fn attach() -> std::result::Result<(Self, Tracee), String> {
         let pinning = Pinning::of_this_thread();
         // Each real file that a program has open, and each that it has mapped, takes a descriptor of elara.
-        let maximum = getrlimit(Resource::Nofile).maximum;
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+        // A mapped file of the node is a real file in memory.
+        for resource in [Resource::Nofile, Resource::Fsize] {
+            let maximum = getrlimit(resource).maximum;
+            let _ = setrlimit(resource, Rlimit { current: maximum, maximum });
+        }
+        let watch = Watch::new().map_err(failed("the start of a thread"))?;
         let stub = Stub::new().map_err(failed("`memfd_create`"))?;
         let (control, other_end) = UnixDatagram::pair().map_err(failed("`socketpair`"))?;
         let mut shell = Command::new("/bin/sh");
@@ -78,11 +129,12 @@ impl Tracer {
         let mut tracer = Self {
             group: id,
             living,
+            killed: BTreeSet::new(),
             lent: BTreeMap::new(),
             newborn: None,
             control,
             stub,
-            watch: Watch::new(),
+            watch,
             _pinning: pinning,
         };
         let tracee = tracer.trace(id).map_err(failed("`ptrace`"))?;
@@ -119,6 +171,8 @@ impl Tracer {
         tracee.memory().set(scratch, 0_u64).map_err(failed("`process_vm_writev`"))?;
         set_limit(tracee.memory(), Resource::Stack, STACK_BYTES);
         set_limit(tracee.memory(), Resource::Core, 0);
+        set_limit(tracee.memory(), Resource::As, u64::MAX);
+        set_limit(tracee.memory(), Resource::Data, u64::MAX);
         let mut call = |number, arguments: &[u64]| self.execute(tracee, number, arguments);
         call(libc::SYS_close, &[LENT_FD]).map_err(failed("`close`"))?;
         call(libc::SYS_rt_sigprocmask, &[libc::SIG_SETMASK as u64, scratch.0, 0, 8])

@@ -3,9 +3,9 @@
 //! The moment depends on the real time. So nothing that follows may depend on it, except the end of a run at a limit.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Once, PoisonError, Weak};
-use std::thread;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
+use std::{io, thread};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid as RealPid;
@@ -34,10 +34,11 @@ pub(super) struct Watch {
 
 impl Watch {
     #[allow(clippy::disallowed_methods, reason = "the thread only watches")]
-    pub fn new() -> Self {
-        static START: Once = Once::new();
-        START.call_once(|| {
-            thread::spawn(|| {
+    pub fn new() -> io::Result<Self> {
+        static IS_STARTED: Mutex<bool> = Mutex::new(false);
+        let mut is_started = IS_STARTED.lock().unwrap_or_else(PoisonError::into_inner);
+        if !*is_started {
+            thread::Builder::new().spawn(|| {
                 loop {
                     thread::sleep(TICK);
                     WATCHED
@@ -45,12 +46,13 @@ impl Watch {
                         .unwrap_or_else(PoisonError::into_inner)
                         .retain_mut(Watched::tick);
                 }
-            });
-        });
+            })?;
+            *is_started = true;
+        }
         let running = Arc::default();
         let watched = Watched { running: Arc::downgrade(&running), seen: 0, ticks: 0 };
         WATCHED.lock().unwrap_or_else(PoisonError::into_inner).push(watched);
-        Self { running, resumptions: 0 }
+        Ok(Self { running, resumptions: 0 })
     }
 
     pub fn begin(&mut self, process: RealPid) {

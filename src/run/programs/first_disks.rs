@@ -10,6 +10,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::words::format_duration;
 use elara_checkers::Checkers;
+use elara_process::has_host_error;
 use elara_process::servers::init;
 use elara_simulation::Simulation;
 use elara_simulation::options::SimulationOptions;
@@ -35,8 +36,10 @@ pub(crate) fn first_disks(deployment: &Deployment) -> Made {
         return made.clone();
     }
     let made = make(deployment);
-    kept.truncate(KEPT_MAX - 1);
-    kept.push_front((deployment.clone(), made.clone()));
+    if !has_host_error() {
+        kept.truncate(KEPT_MAX - 1);
+        kept.push_front((deployment.clone(), made.clone()));
+    }
     made
 }
 

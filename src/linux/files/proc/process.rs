@@ -12,6 +12,7 @@ use crate::calls::resources::{RESIDENT_KIB, TICK};
 use crate::clock::ClockKind;
 use crate::files::inode::Volume;
 use crate::files::proc::real;
+use crate::host_error::checked;
 use crate::identity::{GROUP, USER};
 use crate::memory::PAGE;
 use crate::processes::{Pid, Process, Thread, ThreadState};
@@ -99,7 +100,8 @@ impl<'a> Task<'a, '_> {
         if self.process.end.is_some() {
             return Vec::new();
         }
-        std::fs::read(format!("/proc/{}/{name}", self.process.memory.0)).unwrap_or_default()
+        checked(std::fs::read(format!("/proc/{}/{name}", self.process.memory.0)))
+            .unwrap_or_default()
     }
 
     /// The signals that are pending for the thread, blocked, ignored and caught.
