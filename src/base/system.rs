@@ -27,6 +27,7 @@
 
 mod config;
 pub mod deployment;
+pub mod inputs;
 mod lower_bound;
 mod times;
 

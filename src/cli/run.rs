@@ -11,6 +11,7 @@ use elara_report::page::RunPage;
 use elara_report::scene::Scene;
 use elara_report::{Exit, history, page};
 use elara_run::check::remarks_of;
+use elara_run::inputs::changed_inputs;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
@@ -103,6 +104,9 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         program.terminal.notice(&difference);
     }
     if report.digest == recorded.digest {
+        if let Some(changes) = changed_inputs(&report) {
+            program.terminal.notice(&format!("this is the recorded run, although {changes}"));
+        }
         return Ok(exit);
     }
     let reason = repeat::explain_replay_mismatch(&report, &recorded, || {

@@ -12,6 +12,7 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 use std::{env, iter};
 
+use elara_run::programs::own_inputs;
 use elara_scenario::systems::ShellCommand;
 use elara_scenario::{ErrorLocation, Scenario};
 
@@ -63,7 +64,10 @@ struct Allowed {
 
 impl Trust {
     pub fn new(has_option: bool) -> Self {
-        Self { has_option, ..Self::default() }
+        // A record that was made here chooses no other programs than the user's shell would.
+        let own = ShellCommand::of_inputs(&own_inputs());
+        let allowed = own.map(|command| Allowed { command, is_saved: false });
+        Self { has_option, allowed: Mutex::new(allowed.into()) }
     }
 
     /// Shows the commands that come from a file, and asks the user about new ones. `name` is the name of the file.

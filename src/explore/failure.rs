@@ -1,6 +1,7 @@
 //! Defines which runs are failures, and records failures for replay.
 
 use elara_run::expand;
+use elara_run::inputs::record_inputs;
 use elara_run::report::{
     EarlyStop, Expectation, RunReport, RunVerdict, Severity, StopCause, ViolationReport,
 };
@@ -120,6 +121,7 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
             elara: run.elara.clone(),
             command: failure.replay,
         }),
+        inputs: record_inputs(run),
         ..explicit
     })
 }

@@ -47,6 +47,7 @@ use std::time::Duration;
 use elara_base::primitives::time::Instant;
 use elara_checkers::registry;
 use elara_crash::finding::CrashFinding;
+use elara_run::inputs::record_inputs;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, StopCause, ViolationReport};
 use elara_run::systems::System;
@@ -358,6 +359,7 @@ impl Shrinker<'_> {
         let effort = (DiagnosisEffort::Whole, self.options.stop);
         let finding = add_diagnosis(system, &scenario, &report, &mut story, effort);
         scenario.about = [story.summary(), story.diagnosis.clone()].concat().join(" ");
+        scenario.inputs = record_inputs(&report);
         scenario.failure = Some(RecordedFailure {
             checker: checker.clone(),
             digest: report.digest.clone(),

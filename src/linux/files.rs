@@ -55,12 +55,16 @@ pub(crate) use crate::files::mount::working_directory;
 pub(crate) use crate::files::notify::Inotify;
 pub(crate) use crate::files::open_file::{OpenFile, check_size_limit};
 pub use crate::files::page_cache::PageCache;
+pub(crate) use crate::files::real::open as open_real;
 pub(crate) use crate::files::resolve::{Follow, NAME_MAX, Place, find, place};
 pub(crate) use crate::files::sync::{resume_sync, sync_all, sync_directory, sync_file};
 use crate::pipes::Pipe;
 
 /// The home directory, and the first working directory of a node.
 pub(crate) const HOME: &str = "/node";
+
+/// The trees whose real files never show.
+pub(crate) const GENERATED: [&str; 3] = ["/dev", "/proc", "/sys"];
 
 /// The size of the memory volume.
 pub(crate) const MEMORY_VOLUME_BYTES: u64 = 1 << 30;

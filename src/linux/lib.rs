@@ -30,6 +30,7 @@ mod errno;
 mod files;
 mod host_error;
 mod identity;
+pub mod inputs;
 mod kernel;
 mod memory;
 mod network;

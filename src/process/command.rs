@@ -14,7 +14,7 @@ use std::rc::Rc;
 
 use elara_base::command_line::quoted;
 use elara_base::primitives::ids::NodeId;
-use elara_linux::{Launch, LaunchKind, PageCache};
+use elara_linux::{Launch, LaunchKind, PageCache, inputs};
 
 use crate::protocol::excerpt;
 use crate::{call_notes, source};
@@ -68,7 +68,7 @@ pub(crate) fn launch_node(
     host_names: Rc<[String]>,
     page_cache: PageCache,
 ) -> Launch {
-    let command = with_absolute_paths(command, &env::current_dir().unwrap_or_default());
+    let command = with_absolute_paths(command, &inputs::directory());
     Launch {
         arguments: in_shell(&format!("exec env {command}")),
         plain_words: without_shell(&command),
@@ -84,7 +84,12 @@ pub(crate) fn launch_node(
 
 /// The only variable that a program gets from elara's user.
 fn search_path() -> Option<String> {
-    env::var_os("PATH").map(|path| format!("PATH={}", path.to_string_lossy()))
+    inputs::search_path().map(|path| format!("PATH={path}"))
+}
+
+/// The real file that programs see at a path. In a replay it may be somewhere else.
+pub(crate) fn real(path: &Path) -> Option<PathBuf> {
+    inputs::resolve(path).map(|path| inputs::real_path(&path))
 }
 
 fn in_shell(command: &str) -> Vec<String> {
@@ -110,7 +115,8 @@ fn with_absolute_paths(command: &str, folder: &Path) -> String {
     let mut open_quote = None;
     let full = |word: &str| {
         let path = folder.join(word);
-        let is_file = word.contains(['/', '.']) && quoted(word) == word && path.exists();
+        let is_relative = word.contains(['/', '.']) && !word.starts_with('/');
+        let is_file = is_relative && quoted(word) == word && real(&path).is_some();
         let path = quoted(&path.to_string_lossy());
         let full = match open_quote {
             _ if !is_file => word.to_owned(),
@@ -144,7 +150,8 @@ pub fn check(command: &str) -> Result<(), String> {
 
 /// Like [`check`], for a command that starts in this directory.
 pub(crate) fn check_in(folder: &Path, command: &str) -> Result<(), String> {
-    let mut search_path = env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+    let mut search_path =
+        OsString::from(inputs::search_path().as_deref().unwrap_or("/bin:/usr/bin"));
     for word in plain_words(command).0 {
         match word.split_once('=') {
             Some(("PATH", value)) => search_path = value.into(),
@@ -181,7 +188,8 @@ fn plain_words(command: &str) -> (Vec<String>, bool) {
 }
 
 fn is_executable(file: &Path) -> bool {
-    file.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
+    let metadata = real(file).and_then(|it| it.metadata().ok());
+    metadata.is_some_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
 }
 
 fn in_path(name: &str, search_path: &OsString) -> Option<PathBuf> {
@@ -190,7 +198,7 @@ fn in_path(name: &str, search_path: &OsString) -> Option<PathBuf> {
 
 /// The file that a word names. One with a dot, such as `node.py`, may be in the working directory.
 fn find(folder: &Path, word: &str, search_path: &OsString) -> Result<PathBuf, String> {
-    let exists = folder.join(word).exists();
+    let exists = real(&folder.join(word)).is_some();
     if word.contains('/') || (word.contains('.') && exists) {
         return Ok(folder.join(word));
     }
@@ -207,7 +215,7 @@ fn find(folder: &Path, word: &str, search_path: &OsString) -> Result<PathBuf, St
 
 fn check_file(file: &Path, search_path: &OsString) -> Result<(), String> {
     let name = excerpt(&quoted(&file.to_string_lossy()));
-    if !file.is_file() {
+    if !real(file).is_some_and(|it| it.is_file()) {
         return Err(format!(
             "there is no file {name}; build it, or correct its path, which starts at the working directory"
         ));
@@ -232,7 +240,7 @@ fn check_file(file: &Path, search_path: &OsString) -> Result<(), String> {
 /// The interpreter that the first line of a script names, if it does not exist.
 fn missing_interpreter(script: &Path, search_path: &OsString) -> Option<String> {
     let mut start = Vec::new();
-    File::open(script).ok()?.take(FIRST_LINE_MAX).read_to_end(&mut start).ok()?;
+    File::open(real(script)?).ok()?.take(FIRST_LINE_MAX).read_to_end(&mut start).ok()?;
     let start = String::from_utf8_lossy(start.strip_prefix(b"#!")?);
     let mut words = start.split('\n').next()?.split([' ', '\t']).filter(|word| !word.is_empty());
     let interpreter = words.next()?;

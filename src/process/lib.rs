@@ -39,5 +39,5 @@ pub mod workloads;
 
 pub use elara_linux::{
     Kernel, Launch, StartError, Step, address_of, catch_host_error, check_machine, has_host_error,
-    system_calls_page,
+    inputs, system_calls_page,
 };

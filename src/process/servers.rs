@@ -58,7 +58,7 @@ pub(crate) fn host(deployment: &Deployment, protocol: Protocol, clients: usize) 
 /// The command that cannot be started, and the remedy.
 pub fn check(deployment: &Deployment) -> Result<(), String> {
     let folder = Path::new(&deployment.folder);
-    if !folder.is_dir() {
+    if command::real(folder).is_none_or(|it| it.is_file()) {
         return Err(format!(
             "there is no directory {}; correct the key `folder`",
             folder.display()

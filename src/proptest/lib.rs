@@ -141,6 +141,7 @@ pub fn scenario_with(
         availability: None,
         ablations: Vec::new(),
         failure: None,
+        inputs: None,
         ..base.clone()
     };
     (faults, workload, any::<u32>().no_shrink())

@@ -5,6 +5,7 @@ mod assumptions;
 pub mod check;
 mod display;
 mod checker_selection;
+pub mod inputs;
 mod nemesis;
 pub mod options;
 #[cfg_attr(
@@ -40,6 +41,7 @@ use crate::checker_selection::RunCheckers;
 pub use crate::nemesis::{expand, resolve_swarm};
 use crate::options::RunOptions;
 use crate::overview::RunContext;
+use crate::programs::RunInputs;
 use crate::report::RunReport;
 use crate::systems::System;
 
@@ -155,6 +157,7 @@ pub fn run_valid(
         });
         overview::report(context, outcome)
     })
+    .map(|(report, inputs)| RunReport { inputs, ..report })
 }
 
 /// Runs a valid scenario up to a time, and gives up the real processes of a node for a debugger. `None` if it has none then.
@@ -172,6 +175,7 @@ pub fn detach_at(
         let exists = node.index() < context.scenario.cluster.size();
         exists.then(|| simulation.detach_at(node, time)).flatten()
     })
+    .map(|(detached, _)| detached)
 }
 
 /// Runs a valid scenario up to a time. Returns the disk of each node that has lost power by then, as its last power failure has
@@ -188,6 +192,7 @@ pub fn disks_after_power_failure(
     with_simulation(system, scenario, options, |simulation, _| {
         simulation.disks_after_power_failure(time)
     })
+    .map(|(disks, _)| disks)
 }
 
 fn with_simulation<T>(
@@ -195,11 +200,22 @@ fn with_simulation<T>(
     scenario: &Scenario,
     options: &RunOptions,
     then: impl FnOnce(Simulation, RunContext<'_>) -> T,
-) -> Result<T, RunError> {
+) -> Result<(T, Option<RunInputs>), RunError> {
     system.check_machine().map_err(RunError::new)?;
-    let (result, host_error) =
-        programs::catch_host_error(|| simulate(system, scenario, options, then));
-    host_error.map_or(result, |error| Err(RunError::new(error)))
+    let run = || simulate(system, scenario, options, then);
+    if !system.runs_programs() {
+        return Ok((run()?, None));
+    }
+    let ((result, seen), host_error) =
+        programs::catch_host_error(|| programs::with_inputs(scenario.inputs.as_ref(), run));
+    match (result, host_error) {
+        (_, Some(error)) => Err(RunError::new(error)),
+        (Ok(result), None) => Ok((result, Some(seen))),
+        (Err(mut error), None) => {
+            error.message.extend(inputs::describe_changes(&seen).map(|it| format!("\n{it}")));
+            Err(error)
+        }
+    }
 }
 
 fn simulate<T>(

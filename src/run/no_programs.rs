@@ -5,6 +5,7 @@ use std::sync::Arc;
 use elara_base::node::StackFrame;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::deployment::Deployment;
+use elara_base::system::inputs::RecordedInputs;
 use elara_base::trace::Event;
 use elara_simulation::world::disk::FirstDisk;
 
@@ -44,4 +45,35 @@ pub(crate) fn catch_host_error<T>(run: impl FnOnce() -> T) -> (T, Option<String>
 
 pub(crate) const fn has_host_error() -> bool {
     false
+}
+
+/// All that programs have seen of the real machine: nothing on this platform.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunInputs;
+
+impl RunInputs {
+    /// There is nothing to record.
+    #[must_use]
+    pub const fn record(&self) -> Option<RecordedInputs> {
+        None
+    }
+
+    /// No file can have changed.
+    #[must_use]
+    pub const fn changes(&self) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+/// The working directory and the `PATH` of programs: none on this platform.
+#[must_use]
+pub fn own_inputs() -> RecordedInputs {
+    RecordedInputs::default()
+}
+
+pub(crate) fn with_inputs<T>(
+    _: Option<&RecordedInputs>,
+    run: impl FnOnce() -> T,
+) -> (T, RunInputs) {
+    (run(), RunInputs)
 }

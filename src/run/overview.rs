@@ -132,6 +132,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         never_reached: never_reached.map(str::to_owned).collect(),
         replay: String::new(),
         overview,
+        inputs: None,
         recording: RunRecording {
             trace: outcome.trace,
             texts: outcome.texts,

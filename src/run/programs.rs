@@ -9,6 +9,8 @@ use elara_checkers::Checker;
 use elara_process::assertions::AssertionsHold;
 pub use elara_process::call_notes::with_call_notes;
 use elara_process::exit::Exit;
+pub(crate) use elara_process::inputs::with_inputs;
+pub use elara_process::inputs::{RunInputs, own_inputs};
 use elara_process::program::ProgramSettings;
 use elara_process::servers::checkers::CleanLogs;
 pub use elara_process::source::name_frames;

@@ -3,6 +3,7 @@
 use elara_base::trace::{Event, Fact};
 use elara_scenario::expectations::RecordedFailure;
 
+use crate::inputs::changed_inputs;
 use crate::programs::{explain_divergence, with_call_notes};
 use crate::report::{RunRecording, RunReport};
 
@@ -69,6 +70,9 @@ pub fn explain_replay_mismatch<E>(
 ) -> Result<String, E> {
     if let Some(difference) = difference(&[&replay.digest], run)? {
         return Ok(format!("the nodes are not deterministic; {difference}"));
+    }
+    if let Some(changes) = changed_inputs(replay) {
+        return Ok(changes);
     }
     let (then, now) = (&recorded.elara, &replay.elara);
     let versions =

@@ -40,6 +40,7 @@ use elara_simulation::world::cluster::Cluster;
 pub use elara_simulation::world::disk::DiskStatistics;
 use serde::Serialize;
 
+use crate::programs::RunInputs;
 pub use crate::stop::{Busy, Deed, EarlyStop, StopCause};
 
 /// The result of one run.
@@ -109,6 +110,9 @@ pub struct RunReport {
     /// The trace and the history, if they were kept.
     #[serde(skip)]
     pub recording: RunRecording,
+    /// All that its programs have seen of the real machine, if it has run any.
+    #[serde(skip)]
+    pub inputs: Option<RunInputs>,
 }
 
 /// The verdict on a run.

@@ -19,6 +19,7 @@ mod error;
 pub mod fault;
 mod fault_kind;
 mod fault_objects;
+mod inputs;
 mod json;
 pub mod expectations;
 mod keys;
@@ -54,6 +55,7 @@ use std::time::Duration;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::Description;
+use elara_base::system::inputs::RecordedInputs;
 use elara_checkers::ServiceLevel;
 use elara_simulation::client::workload::Workload;
 use elara_simulation::world::assumptions::Budget;
@@ -152,6 +154,8 @@ pub struct Scenario {
     pub ablations: Vec<PairedRun>,
     /// The violation, if this is a recorded failure.
     pub failure: Option<RecordedFailure>,
+    /// In a recorded failure of programs: the real machine as they saw it. A run restores it.
+    pub inputs: Option<RecordedInputs>,
 }
 
 impl Scenario {
@@ -212,6 +216,7 @@ impl Scenario {
             expect: Expectation::Ok,
             ablations: Vec::new(),
             failure: None,
+            inputs: None,
         }
     }
 
@@ -242,7 +247,7 @@ impl Scenario {
             .map_err(|problem| document.error(&tree, problem))?;
         if !overrides.is_empty() {
             // With overrides, the run is no longer the recorded one.
-            scenario.failure = None;
+            (scenario.failure, scenario.inputs) = (None, None);
         }
         Ok(scenario)
     }
@@ -400,6 +405,8 @@ impl Scenario {
             .defaulted(&mut self.ablations, objects());
         keys.key("failure", "in a recorded failure: what was found")
             .optional(&mut self.failure, object());
+        keys.key("inputs", "in a recorded failure of programs: their directory, PATH and files")
+            .omit_none(&mut self.inputs, object());
     }
 }
 

@@ -30,13 +30,14 @@ const PATTERN_MAX: usize = 1_000;
 const DAMAGED_BYTES_MAX: u64 = 1 << 26;
 
 impl Scenario {
-    /// The commands that a run executes: those of its system, and those of its faults.
+    /// The commands that a run executes: those of its system and of its faults, and where they run.
     #[must_use]
     pub fn commands(&self) -> Vec<ShellCommand> {
         let administered = self.administered_commands().into_iter();
         let of_faults =
             administered.map(|it| ShellCommand { option: "administer", text: it.into() });
-        self.system.commands().into_iter().chain(of_faults).collect()
+        let of_inputs = self.inputs.iter().flat_map(ShellCommand::of_inputs);
+        self.system.commands().into_iter().chain(of_faults).chain(of_inputs).collect()
     }
 
     /// The different commands of its faults `administer`, also of the random ones.

@@ -4,14 +4,16 @@
 use std::env;
 
 /// The programs that long tests start, with their packages in Debian and Ubuntu. A plain `cargo test` needs none of them.
-const TOOLS: [(&str, &str); 7] = [
+const TOOLS: [(&str, &str); 9] = [
     ("addr2line", "binutils"),
     ("cc", "gcc"),
     ("gdb", "gdb"),
     ("go", "golang-go"),
     ("node", "nodejs"),
+    ("prlimit", "util-linux"),
     ("python3", "python3"),
     ("script", "bsdutils"),
+    ("setpriv", "util-linux"),
 ];
 
 /// Fails unless this program is on the `PATH`.

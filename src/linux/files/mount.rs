@@ -17,18 +17,23 @@ use crate::files::content::{Content, Store};
 use crate::files::generated::{self, Generated};
 use crate::files::inode::{Body, Directory, Inode, Volume, number_of_path};
 use crate::files::real::INSTALLED_AT;
-use crate::files::{HOME, PageCache, disk, real};
+use crate::files::{GENERATED, HOME, PageCache, disk, real};
+use crate::inputs::{self, RealFile};
 
 /// The path without symbolic links of a real directory in which a command can start. An error is a clause.
 pub(crate) fn working_directory(folder: &Path) -> Result<PathBuf, String> {
     let refusal =
         |why: &str| format!("{} cannot be the working directory: {why}", folder.display());
-    let path = folder.canonicalize().map_err(|error| refusal(&error.to_string()))?;
-    let is_generated = ["/dev", "/proc", "/sys"].iter().any(|top| path.starts_with(top));
+    let path = inputs::resolve(folder).ok_or_else(|| refusal("it does not exist"))?;
+    let is_generated = GENERATED.iter().any(|top| path.starts_with(top));
     if is_generated && !path.starts_with("/dev/shm") {
         return Err(refusal("elara generates the files there; change to another directory"));
     }
-    if path.is_dir() { Ok(path) } else { Err(refusal("it is not a directory")) }
+    if inputs::look_up(&path) == RealFile::Directory {
+        Ok(path)
+    } else {
+        Err(refusal("it is not a directory"))
+    }
 }
 
 /// Returns the root, and the root of the disk. That is the real `folder`, or else an empty [`HOME`].

@@ -12,12 +12,10 @@ use crate::files::generated::{self, Generated};
 use crate::files::inode::{Body, Inode, Volume};
 use crate::files::open_file::DirectoryEntry;
 use crate::files::{inode_of, real};
+use crate::inputs::LINKS_MAX;
 
 /// The greatest length of a name.
 pub(crate) const NAME_MAX: usize = 255;
-
-/// The most symbolic links in the resolution of one path.
-const LINKS_MAX: u32 = 40;
 
 /// The last component of a path, in its directory.
 #[derive(Debug)]

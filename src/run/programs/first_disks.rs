@@ -11,6 +11,7 @@ use elara_base::system::deployment::Deployment;
 use elara_base::words::format_duration;
 use elara_checkers::Checkers;
 use elara_process::has_host_error;
+use elara_process::inputs::RunInputs;
 use elara_process::servers::init;
 use elara_simulation::Simulation;
 use elara_simulation::options::SimulationOptions;
@@ -26,19 +27,21 @@ const KEPT_MAX: usize = 8;
 
 type Made = Result<Arc<[FirstDisk]>, String>;
 
-static KEPT: Mutex<VecDeque<(Deployment, Made)>> = Mutex::new(VecDeque::new());
+static KEPT: Mutex<VecDeque<(Deployment, RunInputs, Made)>> = Mutex::new(VecDeque::new());
 
 /// The first disk of each server. An error says which of them could not be made, and why.
 pub(crate) fn first_disks(deployment: &Deployment) -> Made {
     // Other threads wait meanwhile, since they most likely need the same disks.
     let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some((_, made)) = kept.iter().find(|(known, _)| known == deployment) {
+    if let Some((.., made)) =
+        kept.iter().find(|(known, inputs, _)| known == deployment && inputs.try_reuse())
+    {
         return made.clone();
     }
     let made = make(deployment);
-    if !has_host_error() {
+    if let Some(inputs) = RunInputs::so_far().filter(|_| !has_host_error()) {
         kept.truncate(KEPT_MAX - 1);
-        kept.push_front((deployment.clone(), made.clone()));
+        kept.push_front((deployment.clone(), inputs, made.clone()));
     }
     made
 }

@@ -555,6 +555,7 @@ fn judged() -> BoxedStrategy<Scenario> {
                 expect,
                 ablations,
                 failure,
+                inputs: None,
             }
         })
         .boxed()

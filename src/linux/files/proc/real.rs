@@ -1,11 +1,14 @@
 //! The files in `/proc` that describe a process's memory, which only the real kernel has: `maps` and `auxv`. What they contain
 //! of the real machine is replaced. See proc(5) and getauxval(3).
 
+use std::ffi::OsStr;
 use std::io::Write as _;
+use std::os::unix::ffi::OsStrExt;
 
 use nix::libc;
 
 use crate::identity::{GROUP, USER};
+use crate::inputs::visible_path;
 
 /// The column at which the name of a mapping begins.
 const NAME_COLUMN: usize = 73;
@@ -36,7 +39,7 @@ pub(super) fn maps(real: &[u8]) -> Vec<u8> {
         if !name.is_empty() {
             text.resize(text.len().max(start + NAME_COLUMN), b' ');
         }
-        text.extend(name);
+        text.extend(visible_path(OsStr::from_bytes(name).as_ref()).as_os_str().as_bytes());
         text.push(b'\n');
     }
     text

@@ -1,0 +1,178 @@
+//! The only way from a program to the real machine's files, working directory and `PATH`.
+//!
+//! During a run, each lookup and each listing is remembered. So all nodes see the same files, and
+//! a failure can be recorded with them. Checksums are computed only for a record. In a replay,
+//! the answers come through a `View` that makes this machine look like the recorded one.
+//!
+//! All kernels of a run are on one thread, which holds this state. Outside [`with_inputs`],
+//! programs see the machine as it is. Paths are those that programs see, unless they are *real*.
+
+mod machine;
+mod view;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+
+use elara_base::system::inputs::{ListedName, RecordedFile, RecordedInputs};
+
+pub(crate) use self::machine::RealFile;
+pub use self::machine::own_inputs;
+use self::view::{Restoration, View};
+
+/// The most symbolic links in the resolution of one path.
+pub(crate) const LINKS_MAX: u32 = 40;
+
+thread_local!(static CURRENT: RefCell<Option<RunInputs>> = const { RefCell::new(None) });
+
+/// All that the programs of a run have seen of the real machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunInputs {
+    view: Arc<View>,
+    restoration: Restoration,
+    files: BTreeMap<OsString, RealFile>,
+    listings: BTreeMap<OsString, Vec<ListedName>>,
+}
+
+/// Executes `run`, whose programs see the `recorded` machine as far as possible, or else this one.
+pub fn with_inputs<T>(
+    recorded: Option<&RecordedInputs>,
+    run: impl FnOnce() -> T,
+) -> (T, RunInputs) {
+    /// Puts the earlier state back, also after a panic.
+    struct Outer(Option<RunInputs>);
+    impl Drop for Outer {
+        fn drop(&mut self) {
+            CURRENT.set(self.0.take());
+        }
+    }
+    let view = Arc::new(recorded.map_or_else(View::of_this_machine, View::of_record));
+    let (restoration, files, listings) = (view.restoration(), BTreeMap::new(), BTreeMap::new());
+    let _outer = Outer(CURRENT.replace(Some(RunInputs { view, restoration, files, listings })));
+    let result = run();
+    (result, CURRENT.take().expect("it was set above"))
+}
+
+fn in_run<T>(then: impl FnOnce(&mut RunInputs) -> T) -> Option<T> {
+    CURRENT.with_borrow_mut(|current| current.as_mut().map(then))
+}
+
+impl RunInputs {
+    /// Those of the current run so far.
+    #[must_use]
+    pub fn so_far() -> Option<Self> {
+        in_run(|run| run.clone())
+    }
+
+    /// Adds them to those of the current run, which reuses work that has depended on them. Returns
+    /// false, and adds nothing, if that run sees the machine in another way.
+    #[must_use]
+    pub fn try_reuse(&self) -> bool {
+        let add = |run: &mut Self| {
+            let is_same = run.view == self.view;
+            if is_same {
+                run.restoration = run.restoration.min(self.restoration);
+                run.files.extend(self.files.clone());
+                run.listings.extend(self.listings.clone());
+            }
+            is_same
+        };
+        in_run(add).unwrap_or(false)
+    }
+
+    /// Their record. It reads the files, for their checksums. JSON has no room for paths that are
+    /// not UTF-8, so these are left out. `None` if the working directory has no other path.
+    #[must_use]
+    pub fn record(&self) -> Option<RecordedInputs> {
+        let files = (self.files.iter())
+            .map(|(path, file)| (path, file.record(&self.view.real_path(path.as_ref()))));
+        let listings = (self.listings.iter())
+            .map(|(path, names)| (path, RecordedFile::Directory(Some(names.clone()))));
+        let all: BTreeMap<_, _> = files.chain(listings).collect();
+        let named = all.into_iter().filter_map(|(path, it)| Some((path.to_str()?.to_owned(), it)));
+        Some(RecordedInputs {
+            directory: self.view.directory.to_str().filter(|it| !it.is_empty())?.to_owned(),
+            search_path: self.view.search_path.clone(),
+            files: named.collect(),
+        })
+    }
+
+    /// In a replay: a clause about each file that is not as recorded.
+    #[must_use]
+    pub fn changes(&self) -> Vec<String> {
+        self.view.changes(&self.files)
+    }
+
+    fn look_up(&mut self, path: &Path) -> RealFile {
+        if let Some(known) = self.files.get(path.as_os_str()) {
+            return known.clone();
+        }
+        let file = self.view.look_up(path, &mut self.restoration);
+        self.files.insert(path.into(), file.clone());
+        file
+    }
+
+    fn list(&mut self, path: &Path) -> Vec<ListedName> {
+        let list = || self.view.list(path, self.restoration);
+        self.listings.entry(path.into()).or_insert_with(list).clone()
+    }
+}
+
+/// The file at an absolute path that leads through no symbolic link.
+pub(crate) fn look_up(path: &Path) -> RealFile {
+    in_run(|run| run.look_up(path)).unwrap_or_else(|| machine::look_up(path))
+}
+
+pub(crate) fn list(directory: &Path) -> Vec<ListedName> {
+    in_run(|run| run.list(directory)).unwrap_or_else(|| machine::list(directory))
+}
+
+/// The real path of the file at an absolute path that leads through no symbolic link.
+#[must_use]
+pub fn real_path(path: &Path) -> PathBuf {
+    in_run(|run| run.view.real_path(path)).unwrap_or_else(|| path.to_owned())
+}
+
+/// The inverse of [`real_path`].
+pub(crate) fn visible_path(real: &Path) -> PathBuf {
+    in_run(|run| run.view.visible_path(real)).unwrap_or_else(|| real.to_owned())
+}
+
+/// elara's working directory.
+#[must_use]
+pub fn directory() -> PathBuf {
+    in_run(|run| run.view.directory.clone()).unwrap_or_else(machine::directory)
+}
+
+/// The `PATH` of programs.
+#[must_use]
+pub fn search_path() -> Option<String> {
+    in_run(|run| run.view.search_path.clone()).unwrap_or_else(machine::search_path)
+}
+
+/// Like [`Path::canonicalize`], in the tree that programs see.
+#[must_use]
+pub fn resolve(path: &Path) -> Option<PathBuf> {
+    fn walk(mut at: PathBuf, path: &Path, links: &mut u32) -> Option<PathBuf> {
+        for component in path.components() {
+            match component {
+                Component::RootDir | Component::Prefix(_) => at = "/".into(),
+                Component::CurDir => {}
+                Component::ParentDir => _ = at.pop(),
+                Component::Normal(name) if name.len() > crate::files::NAME_MAX => return None,
+                Component::Normal(name) => match look_up(&at.join(name)) {
+                    RealFile::Absent => return None,
+                    RealFile::Link(target) => {
+                        *links = links.checked_sub(1)?;
+                        at = walk(at, &target, links)?;
+                    }
+                    RealFile::Directory | RealFile::Regular { .. } => at.push(name),
+                },
+            }
+        }
+        Some(at)
+    }
+    walk(directory(), path, &mut { LINKS_MAX })
+}

@@ -1,0 +1,121 @@
+//! This machine as it is. All paths here are real.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use std::{env, fs};
+
+use elara_base::system::inputs::{ListedKind, ListedName, RecordedFile, RecordedInputs};
+
+use crate::files::{HOME, open_real};
+use crate::host_error::checked;
+
+/// The number of bytes at the start of a file that its checksum covers.
+const CHECKED_BYTES_MAX: u64 = 1 << 30;
+
+/// All that a program learns by looking up a path. Devices, sockets and FIFOs are absent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum RealFile {
+    Absent,
+    Directory,
+    Link(PathBuf),
+    Regular { size: u64, is_executable: bool, modified: u64 },
+}
+
+impl RealFile {
+    pub(super) fn record(&self, path: &Path) -> RecordedFile {
+        match *self {
+            Self::Absent => RecordedFile::Absent,
+            Self::Directory => RecordedFile::Directory(None),
+            Self::Link(ref target) => RecordedFile::Link(target.to_string_lossy().into_owned()),
+            Self::Regular { is_executable, modified, .. } => RecordedFile::File {
+                checksum: checksum(path).unwrap_or(0),
+                is_executable,
+                modified,
+            },
+        }
+    }
+}
+
+/// The working directory and the `PATH` that a run here would record, without any files.
+#[must_use]
+pub fn own_inputs() -> RecordedInputs {
+    let directory = directory().to_string_lossy().into_owned();
+    RecordedInputs { directory, search_path: search_path(), ..RecordedInputs::default() }
+}
+
+pub(super) fn directory() -> PathBuf {
+    env::current_dir().unwrap_or_default()
+}
+
+/// The user's `PATH`, without repeated folders and those that do not exist: they find no program,
+/// but would change the run of a seed. Folders that a program is likely to create stay.
+pub(super) fn search_path() -> Option<String> {
+    let (whole, own) = (env::var_os("PATH")?.to_string_lossy().into_owned(), directory());
+    let mut kept = Vec::new();
+    for folder in whole.split(':') {
+        let path = own.join(folder);
+        if !kept.contains(&folder)
+            && (path.starts_with(&own) || path.starts_with(HOME) || path.is_dir())
+        {
+            kept.push(folder);
+        }
+    }
+    // An empty `PATH` would mean the working directory.
+    Some(if kept.is_empty() { whole } else { kept.join(":") })
+}
+
+pub(super) fn look_up(path: &Path) -> RealFile {
+    match checked(fs::symlink_metadata(path)) {
+        Some(it) if it.is_dir() => RealFile::Directory,
+        Some(it) if it.is_symlink() => {
+            checked(fs::read_link(path)).map_or(RealFile::Absent, RealFile::Link)
+        }
+        Some(it) if it.is_file() => RealFile::Regular {
+            size: it.len(),
+            is_executable: it.mode() & 0o111 != 0,
+            modified: it.mtime().max(0) as u64,
+        },
+        _ => RealFile::Absent,
+    }
+}
+
+/// The entries of a directory, sorted.
+pub(super) fn list(directory: &Path) -> Vec<ListedName> {
+    let entries = checked(fs::read_dir(directory)).into_iter().flatten().flatten();
+    let names = entries.filter_map(|entry| {
+        let kind = match entry.file_type().ok()? {
+            it if it.is_dir() => ListedKind::Directory,
+            it if it.is_file() => ListedKind::File,
+            it if it.is_symlink() => ListedKind::Link,
+            _ => return None,
+        };
+        Some((entry.file_name().into_vec(), kind))
+    });
+    let mut names: Vec<_> = names.collect();
+    names.sort_unstable();
+    names
+}
+
+/// `None` if the file cannot be read. Each version of a file is read once, because the shrinker
+/// replays a record thousands of times.
+fn checksum(path: &Path) -> Option<u32> {
+    static KNOWN: Mutex<BTreeMap<[u64; 5], u32>> = Mutex::new(BTreeMap::new());
+    let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let file = open_real(path).ok()?;
+    let it = file.metadata().ok()?;
+    let version = [it.dev(), it.ino(), it.len(), it.ctime() as u64, it.ctime_nsec() as u64];
+    if let Some(&checksum) = known().get(&version) {
+        return Some(checksum);
+    }
+    let mut content = file.take(it.len().min(CHECKED_BYTES_MAX));
+    let (mut checksum, mut buffer) = (0, vec![0; 1 << 16]);
+    while let count @ 1.. = content.read(&mut buffer).ok()? {
+        checksum = crc32c::crc32c_append(checksum, &buffer[..count]);
+    }
+    known().insert(version, checksum);
+    Some(checksum)
+}

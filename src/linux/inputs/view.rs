@@ -1,0 +1,225 @@
+//! Makes this machine look like the one on which a failure was recorded.
+//!
+//! Files that have moved show at their recorded paths. Modification times and listings are the
+//! recorded ones, and what was absent stays so. Content always comes from this machine.
+
+use std::collections::BTreeMap;
+use std::env;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use elara_base::primitives::printable::printable_line;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::system::inputs::{ListedName, RecordedFile, RecordedInputs};
+
+use crate::files::GENERATED;
+use crate::inputs::machine::{self, RealFile};
+
+/// The greatest number of characters of a path in a message.
+const SHOWN_MAX: usize = 300;
+
+/// Where times, listings and absent files are restored. Changed code may need new files, and an
+/// old time could make a stale cache look valid. So a change outside the working directory ends
+/// the restoration outside, and a change inside ends all of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Restoration {
+    Nowhere,
+    InDirectory,
+    Everywhere,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct View {
+    pub directory: PathBuf,
+    pub search_path: Option<String>,
+    /// The real path of each file or tree that is not where it was.
+    moves: BTreeMap<PathBuf, PathBuf>,
+    recorded: SortedMap<String, RecordedFile>,
+    /// The recorded files and links that differ here, each with a predicate about it.
+    changed: Vec<(PathBuf, &'static str)>,
+}
+
+impl View {
+    pub fn of_this_machine() -> Self {
+        Self {
+            directory: machine::directory(),
+            search_path: machine::search_path(),
+            ..Self::default()
+        }
+    }
+
+    pub fn of_record(record: &RecordedInputs) -> Self {
+        let mut view = Self {
+            directory: record.directory.clone().into(),
+            search_path: record.search_path.clone(),
+            recorded: record.files.clone(),
+            ..Self::default()
+        };
+        let needed = (record.files.iter())
+            .filter(|(_, it)| matches!(it, RecordedFile::File { .. } | RecordedFile::Link(_)));
+        let needed: Vec<&Path> = needed.map(|(path, _)| Path::new(path)).collect();
+        view.find_project(&needed);
+        for path in &needed {
+            view.moves.extend(view.find_program(path));
+        }
+        view.changed =
+            needed.iter().filter_map(|&it| Some((it.into(), view.change(it)?))).collect();
+        view
+    }
+
+    /// Takes the working directory for a copy of the recorded one. Its neighbours may have been
+    /// copied with it, as `../target` is with a crate of a workspace.
+    fn find_project(&mut self, needed: &[&Path]) {
+        let (then, now) = (&self.directory, machine::directory());
+        let inside: Vec<_> = needed.iter().filter_map(|it| it.strip_prefix(then).ok()).collect();
+        let has_files = |directory: &Path| inside.iter().any(|it| exists(&directory.join(it)));
+        if *then == now || (has_files(then) && !has_files(&now)) {
+            return;
+        }
+        // The root also has the system's files, so only parts of it can have moved.
+        if then.parent().is_some() {
+            self.moves.insert(then.clone(), now.clone());
+        }
+        let neighbour = |path: &&Path| {
+            let mut pairs = then.ancestors().zip(now.ancestors());
+            let (old, new) = pairs.find(|(old, _)| path.starts_with(old))?;
+            let rest = path.strip_prefix(old).ok()?;
+            let (top, is_root) = (rest.iter().next()?, old.parent().is_none());
+            let may_move = if old == then { is_root } else { !is_root && old != new };
+            let to = new.join(top);
+            let is_plain = !to.is_symlink() && !GENERATED.iter().any(|it| to.starts_with(it));
+            (may_move && is_plain && exists(&new.join(rest))).then(|| (old.join(top), to))
+        };
+        self.moves.extend(needed.iter().filter_map(neighbour));
+    }
+
+    /// The move of a program that is missing on the recorded `PATH`, and is on the user's. If its
+    /// whole prefix is missing, such as `/home/ci/.pyenv`, its libraries have moved with it.
+    fn find_program(&self, path: &Path) -> Option<(PathBuf, PathBuf)> {
+        let (old, name) = (path.parent()?, path.file_name()?);
+        let is_on_path = self.search_path.as_ref()?.split(':').any(|it| Path::new(it) == old);
+        if !is_on_path || exists(&self.real_path(path)) {
+            return None;
+        }
+        let new = env::split_paths(&machine::search_path()?).find(|it| it.join(name).is_file())?;
+        let new = new.canonicalize().ok()?;
+        let prefixes =
+            old.parent().zip(new.parent()).filter(|_| old.file_name() == new.file_name());
+        match prefixes.filter(|(old, _)| !exists(&self.real_path(old))) {
+            Some((old, new)) => Some((old.into(), new.into())),
+            None => Some((path.into(), new.join(name).canonicalize().ok()?)),
+        }
+    }
+
+    fn change(&self, path: &Path) -> Option<&'static str> {
+        use RecordedFile::{Absent, File};
+        let real = self.real_path(path);
+        match (self.recorded(path)?, &machine::look_up(&real).record(&real)) {
+            (_, Absent) => Some("is missing"),
+            (File { checksum: then, .. }, File { checksum: 0, .. }) if *then != 0 => {
+                Some("is empty or cannot be read")
+            }
+            (File { checksum: then, .. }, File { checksum: now, .. }) if then != now => {
+                Some("has changed")
+            }
+            (File { is_executable: then, .. }, File { is_executable: now, .. }) => {
+                (then != now).then_some("has other permissions")
+            }
+            (then, now) => (then != now).then_some("has changed"),
+        }
+    }
+
+    /// A clause about each difference from the record, after a run that has seen these files.
+    /// Those in the working directory come first.
+    pub fn changes(&self, seen: &BTreeMap<OsString, RealFile>) -> Vec<String> {
+        let new = seen.iter().filter_map(|(path, file)| {
+            let path = Path::new(path);
+            let was_absent = *self.recorded(path)? == RecordedFile::Absent;
+            let what = if *file == RealFile::Absent {
+                "is new, and was hidden from the run"
+            } else {
+                "is new"
+            };
+            (was_absent && exists(&self.real_path(path))).then(|| (path.to_owned(), what))
+        });
+        let mut all: Vec<_> = self.changed.iter().cloned().chain(new).collect();
+        all.sort_by_key(|(path, _)| !path.starts_with(&self.directory));
+        let shown = |path| printable_line(&self.real_path(path).to_string_lossy(), SHOWN_MAX);
+        all.iter().map(|(path, what)| format!("{} {what}", shown(path))).collect()
+    }
+
+    /// The restoration with which a run begins.
+    pub fn restoration(&self) -> Restoration {
+        let limits = self.changed.iter().map(|(path, _)| self.after_change_of(path));
+        limits.min().unwrap_or(Restoration::Everywhere)
+    }
+
+    fn after_change_of(&self, path: &Path) -> Restoration {
+        if path.starts_with(&self.directory) {
+            Restoration::Nowhere
+        } else {
+            Restoration::InDirectory
+        }
+    }
+
+    fn recorded(&self, path: &Path) -> Option<&RecordedFile> {
+        self.recorded.get(path.to_str()?)
+    }
+
+    fn restored(&self, path: &Path, restoration: Restoration) -> Option<&RecordedFile> {
+        self.recorded(path).filter(|_| restoration > self.after_change_of(path))
+    }
+
+    /// A file that the record does not know counts as a change: the run has taken another way.
+    pub fn look_up(&self, path: &Path, restoration: &mut Restoration) -> RealFile {
+        if self.moves.keys().any(|moved| moved != path && moved.starts_with(path)) {
+            return RealFile::Directory;
+        }
+        let mut file = machine::look_up(&self.real_path(path));
+        match (self.restored(path, *restoration), &mut file) {
+            (Some(RecordedFile::Absent), _) => return RealFile::Absent,
+            (Some(RecordedFile::Directory(_)), RealFile::Absent) => return RealFile::Directory,
+            (
+                Some(RecordedFile::File { modified: then, .. }),
+                RealFile::Regular { modified, .. },
+            ) => *modified = *then,
+            (None, RealFile::Regular { .. }) => {
+                *restoration = self.after_change_of(path).min(*restoration)
+            }
+            _ => {}
+        }
+        file
+    }
+
+    pub fn list(&self, path: &Path, restoration: Restoration) -> Vec<ListedName> {
+        match self.restored(path, restoration) {
+            Some(RecordedFile::Directory(Some(names))) => names.clone(),
+            _ => machine::list(&self.real_path(path)),
+        }
+    }
+
+    pub fn real_path(&self, path: &Path) -> PathBuf {
+        translate(path, self.moves.iter())
+    }
+
+    pub fn visible_path(&self, real: &Path) -> PathBuf {
+        if self.recorded(real).is_some() && self.real_path(real) == real {
+            return real.to_owned();
+        }
+        translate(real, self.moves.iter().map(|(visible, real)| (real, visible)))
+    }
+}
+
+fn exists(real: &Path) -> bool {
+    machine::look_up(real) != RealFile::Absent
+}
+
+/// Replaces the longest prefix of a path that has a replacement.
+fn translate<'a>(
+    path: &Path,
+    prefixes: impl Iterator<Item = (&'a PathBuf, &'a PathBuf)>,
+) -> PathBuf {
+    let matches = prefixes.filter_map(|(from, to)| Some((to, path.strip_prefix(from).ok()?)));
+    let best = matches.min_by_key(|(_, rest)| rest.as_os_str().len());
+    best.map_or_else(|| path.to_owned(), |(to, rest)| to.iter().chain(rest).collect())
+}

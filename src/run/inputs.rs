@@ -1,0 +1,31 @@
+//! The real files of a run of programs: their record, and their changes since a recording.
+
+use elara_base::system::inputs::RecordedInputs;
+
+use crate::programs::RunInputs;
+use crate::report::RunReport;
+
+/// The number of changed files that are named. A new version of an interpreter changes hundreds.
+const NAMED_MAX: usize = 10;
+
+/// The `inputs` for the record of this run, if it has run programs. It reads all their files.
+#[must_use]
+pub fn record_inputs(run: &RunReport) -> Option<RecordedInputs> {
+    run.inputs.as_ref()?.record()
+}
+
+/// Names the files that differ from the `inputs` of the replayed scenario, if there are any.
+#[must_use]
+pub fn changed_inputs(replay: &RunReport) -> Option<String> {
+    describe_changes(replay.inputs.as_ref()?)
+}
+
+pub(crate) fn describe_changes(inputs: &RunInputs) -> Option<String> {
+    let mut lines = inputs.changes();
+    if lines.len() > NAMED_MAX + 1 {
+        let rest = lines.split_off(NAMED_MAX).len();
+        lines.push(format!("and {rest} more"));
+    }
+    (!lines.is_empty())
+        .then(|| format!("these files differ from the recording:\n  {}", lines.join("\n  ")))
+}

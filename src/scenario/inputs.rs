@@ -1,0 +1,178 @@
+//! The key `inputs` of a recorded failure. Each file takes one line, so that two records can be
+//! compared with `diff`.
+
+use std::fmt::Write;
+
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::system::inputs::{ListedKind, ListedName, RecordedFile, RecordedInputs};
+
+use crate::codec::{Codec, TEXT};
+use crate::entries::entries;
+use crate::error::Problem;
+use crate::json::JsonEntry;
+use crate::keys::{Keys, Object};
+use crate::schema;
+use crate::systems::ShellCommand;
+use crate::values::text;
+
+const HINT: &str = "elara writes `inputs`; remove that key to run with the files as they are here";
+
+impl ShellCommand {
+    /// The directory and the `PATH`. They decide which program a command starts, so they need the
+    /// same trust as the command.
+    #[must_use]
+    pub fn of_inputs(inputs: &RecordedInputs) -> [Self; 2] {
+        let path =
+            inputs.search_path.as_deref().map_or("no PATH".into(), |it| format!("PATH={it}"));
+        [
+            Self { option: "inputs.directory", text: inputs.directory.clone() },
+            Self { option: "inputs.path", text: path },
+        ]
+    }
+}
+
+impl Object for RecordedInputs {
+    fn blank() -> Self {
+        Self::default()
+    }
+
+    fn keys(&mut self, keys: &mut Keys<'_>) {
+        keys.object(
+            "the inputs",
+            "The real machine, as the programs of a recorded failure saw it.",
+        );
+        keys.key("directory", "the path at which programs see the working directory")
+            .required(&mut self.directory, DIRECTORY);
+        keys.key("path", "their variable PATH").omit_none(&mut self.search_path, TEXT);
+        keys.key("files", "the paths that they looked up, and what they found")
+            .required(&mut self.files, FILES);
+    }
+}
+
+const DIRECTORY: Codec<String> = Codec {
+    read: |json, _| match text(json)? {
+        path if is_plain_path(path) => Ok(path.to_owned()),
+        _ => Err(Problem::expected(json, "an absolute path without `..`").hint(HINT)),
+    },
+    ..TEXT
+};
+
+const FILES: Codec<SortedMap<String, RecordedFile>> = Codec::new(
+    || schema::map(None, &schema::text()),
+    |json, _| {
+        let read = |entry: &JsonEntry| match parse(text(&entry.value)?) {
+            Some(file) if is_plain_path(&entry.key) => Ok((entry.key.clone(), file)),
+            _ => Err(Problem::at_id(entry.id, "this is not the record of a file").hint(HINT)),
+        };
+        entries(json, "paths with their files")?.iter().map(read).collect()
+    },
+    |files, _| files.iter().map(|(path, file)| (path.clone(), format(file))).collect(),
+);
+
+fn is_plain_path(path: &str) -> bool {
+    let has_names = |names: &str| names.split('/').all(|name| is_name(name.as_bytes()));
+    path == "/" || path.strip_prefix('/').is_some_and(has_names)
+}
+
+fn is_name(name: &[u8]) -> bool {
+    !matches!(name, b"" | b"." | b"..")
+        && name.len() <= 255
+        && !name.iter().any(|byte| b"/\0".contains(byte))
+}
+
+fn format(file: &RecordedFile) -> String {
+    match file {
+        RecordedFile::Absent => "absent".to_owned(),
+        RecordedFile::Directory(None) => "directory".to_owned(),
+        RecordedFile::Directory(Some(names)) => {
+            names.iter().fold("directory:".to_owned(), |text, it| text + " " + &format_name(it))
+        }
+        RecordedFile::Link(target) => format!("link {target}"),
+        RecordedFile::File { checksum, is_executable, modified } => {
+            let kind = if *is_executable { "executable" } else { "file" };
+            format!("{kind} crc32c={checksum:08x} mtime={modified}")
+        }
+    }
+}
+
+fn parse(text: &str) -> Option<RecordedFile> {
+    Some(match text.split_once(' ').unwrap_or((text, "")) {
+        ("absent", "") => RecordedFile::Absent,
+        ("directory", "") => RecordedFile::Directory(None),
+        ("directory:", names) => {
+            let names = names.split_ascii_whitespace().map(parse_name);
+            RecordedFile::Directory(Some(names.collect::<Option<_>>()?))
+        }
+        ("link", target) => RecordedFile::Link(target.to_owned()),
+        (kind @ ("file" | "executable"), rest) => {
+            let (checksum, modified) = rest.strip_prefix("crc32c=")?.split_once(" mtime=")?;
+            RecordedFile::File {
+                checksum: u32::from_str_radix(checksum, 16).ok()?,
+                is_executable: kind == "executable",
+                modified: modified.parse::<i64>().ok()?.try_into().ok()?,
+            }
+        }
+        _ => return None,
+    })
+}
+
+/// A name as `ls -F` marks it, with unusual bytes as in a URL.
+fn format_name((name, kind): &ListedName) -> String {
+    let mut text = String::new();
+    for &byte in name {
+        if byte.is_ascii_graphic() && !b"%@".contains(&byte) {
+            text.push(byte.into());
+        } else {
+            write!(text, "%{byte:02X}").expect("a string grows");
+        }
+    }
+    text + match kind {
+        ListedKind::File => "",
+        ListedKind::Directory => "/",
+        ListedKind::Link => "@",
+    }
+}
+
+fn parse_name(text: &str) -> Option<ListedName> {
+    let (text, kind) = match (text.strip_suffix('/'), text.strip_suffix('@')) {
+        (Some(text), _) => (text, ListedKind::Directory),
+        (_, Some(text)) => (text, ListedKind::Link),
+        _ => (text, ListedKind::File),
+    };
+    let mut parts = text.split('%');
+    let mut name = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (code, rest) = part.split_at_checked(2)?;
+        name.push(u8::from_str_radix(code, 16).ok()?);
+        name.extend(rest.bytes());
+    }
+    is_name(&name).then_some((name, kind))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_of_file_is_written_as_it_was_read() {
+        for text in [
+            "absent",
+            "directory",
+            "directory:",
+            "directory: a%20b%FF%40 lib/ python3@",
+            "link ../a b",
+            "file crc32c=00000001 mtime=0",
+            "executable crc32c=ffffffff mtime=1700000000",
+        ] {
+            assert_eq!(format(&parse(text).expect(text)), text);
+        }
+    }
+
+    #[test]
+    fn names_cannot_lead_out_of_their_directory() {
+        for text in ["directory: ../", "directory: a%2Fb", "directory: %0", "file"] {
+            assert_eq!(parse(text), None, "{text}");
+        }
+        assert!(is_plain_path("/a/b") && !is_plain_path("/a/../b") && !is_plain_path("a"));
+    }
+}

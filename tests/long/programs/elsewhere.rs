@@ -1,0 +1,147 @@
+//! A recorded failure replays in a copy of its project, with another `PATH`.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, UNIX_EPOCH};
+
+use serde_json::{Value, json};
+use temp_dir::TempDir;
+
+use crate::common::stderr;
+use crate::common::user::{ELARA, assert_refused};
+use crate::programs::runnable;
+
+const RECORD: &str = "failures/it-seed-1.json";
+
+/// A project with a library beside its working directory, and a tool on its user's `PATH`.
+struct Checkout {
+    home: TempDir,
+    name: &'static str,
+}
+
+impl Checkout {
+    fn new(name: &'static str) -> Self {
+        let checkout = Self { home: TempDir::new().expect("there is room"), name };
+        checkout.write("main.py", include_str!("../../programs/surroundings.py"));
+        checkout.write("../library/helper.py", "VERSION = 1");
+        fs::create_dir_all(checkout.tools()).expect("there is room");
+        // If this process wrote it, the child of another test could inherit the open file.
+        let copied = Command::new("cp").arg("/bin/sh").arg(checkout.tools().join("tool")).status();
+        assert!(copied.expect("it starts").success());
+        checkout
+    }
+
+    fn path(&self, file: &str) -> PathBuf {
+        self.home.path().join(self.name).join("app").join(file)
+    }
+
+    fn tools(&self) -> PathBuf {
+        self.home.path().join(format!("{}-tools/bin", self.name))
+    }
+
+    fn write(&self, file: &str, content: &str) {
+        let path = self.path(file);
+        fs::create_dir_all(path.parent().expect("it has a folder")).expect("there is room");
+        fs::write(&path, content).expect("there is room");
+        let modified = UNIX_EPOCH + Duration::from_secs(self.name.len() as u64);
+        File::open(path).and_then(|it| it.set_modified(modified)).expect("it is ours");
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.path(file)).expect("it was written")
+    }
+
+    fn elara(&self, arguments: &str) -> Command {
+        let mut command = Command::new(ELARA);
+        command.args(arguments.split(' ')).current_dir(self.path("")).env_clear();
+        command.env("HOME", self.home.path());
+        command.env("PATH", format!("{}:/usr/bin:/bin", self.tools().display()));
+        command
+    }
+
+    /// Returns all that elara has printed.
+    #[track_caller]
+    fn expect(&self, code: i32, arguments: &str) -> String {
+        let output = self.elara(arguments).output().expect("it starts");
+        let printed = stderr(&output) + &String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(code), "{arguments}: {printed}");
+        printed
+    }
+}
+
+fn command(argument: &str) -> String {
+    format!("tool -c '{} {argument} || exit'", runnable("python3 main.py"))
+}
+
+fn node() -> Value {
+    let system = json!({ "kind": "echo", "options": { "program": command("node") } });
+    json!({ "elara": 1, "name": "it", "system": system, "cluster": { "nodes": 1 }, "duration": "1s" })
+}
+
+/// Records a failure in one checkout, removes that, and returns another one with the record.
+fn recorded_elsewhere(scenario: &Value) -> Checkout {
+    let (first, second) = (Checkout::new("ci"), Checkout::new("a/longer path"));
+    first.write("it.json", &scenario.to_string());
+    first.expect(1, "sweep it.json --seeds 1 --keep failures --trust");
+    second.write(RECORD, &first.read(RECORD));
+    second
+}
+
+#[test]
+fn a_failure_of_a_node_replays_and_shrinks_in_another_checkout() {
+    let (second, third) = (recorded_elsewhere(&node()), Checkout::new("third"));
+    assert!(!second.expect(1, &format!("replay {RECORD} --trust")).contains("differ"));
+    second.elara(&format!("shrink {RECORD} --runs 3 -o small.json")).output().expect("it starts");
+    third.write("small.json", &second.read("small.json"));
+    third.write("settings", "");
+    let printed = third.expect(1, "replay small.json --trust");
+    assert!(printed.contains("third/app/settings is new, and was hidden"), "{printed}");
+}
+
+#[test]
+fn a_failure_of_a_server_replays_in_another_checkout() {
+    let server = json!({ "init": command("init"), "run": format!("sleep 1; {}; kill -SEGV $$", command("run")) });
+    let clients = json!({ "run": "sleep 2", "workload": "commands", "count": 1 });
+    let scenario = json!({ "elara": 1, "name": "it", "servers": { "db": server }, "clients": clients, "duration": "2s" });
+    recorded_elsewhere(&scenario).expect(1, &format!("replay {RECORD} --trust"));
+}
+
+#[test]
+fn replay_names_the_file_that_differs() {
+    let (checkout, replay) = (recorded_elsewhere(&node()), format!("replay {RECORD} --trust"));
+    checkout.write("../library/helper.py", "from added import VERSION");
+    checkout.write("../library/added.py", "VERSION = 2");
+    let printed = checkout.expect(4, &replay);
+    assert!(printed.contains("longer path/library/helper.py has changed"), "{printed}");
+    assert!(printed.contains("saw "), "changed code can use new files: {printed}");
+    fs::remove_file(checkout.tools().join("tool")).expect("it is ours");
+    assert!(checkout.expect(2, &replay).contains("bin/tool is missing"));
+}
+
+#[test]
+fn a_recorded_path_needs_trust_even_if_the_command_has_it() {
+    let checkout = recorded_elsewhere(&node());
+    checkout.write("it.json", &node().to_string());
+    checkout.expect(1, "sweep it.json --seeds 1 --keep own --trust");
+    let error = assert_refused(&mut checkout.elara(&format!("replay {RECORD}")));
+    assert!(
+        error.contains("inputs.path: PATH=") && error.contains("inputs.directory: "),
+        "{error}"
+    );
+    let own = checkout.elara("replay own/it-seed-1.json").env("PATH", "/bin").output();
+    assert_eq!(own.expect("it starts").status.code(), Some(1));
+}
+
+#[test]
+fn useless_folders_on_the_path_do_not_change_a_run() {
+    let checkout = Checkout::new("ci");
+    checkout.write("it.json", &node().to_string());
+    let [plain, longer] = ["", ":/no/such/folder:/bin"].map(|more| {
+        let path = format!("{}:/bin{more}", checkout.tools().display());
+        let output = checkout.elara("run it.json --trust --format json").env("PATH", path).output();
+        let report = String::from_utf8(output.expect("it starts").stdout).expect("it is JSON");
+        report.split_once("\"digest\"").expect("it has run").1[..20].to_owned()
+    });
+    assert_eq!(plain, longer);
+}
