@@ -61,7 +61,7 @@ impl Pool {
                     .spawn_scoped(scope, move || queue.run_worker(work, &results))
                     .is_ok()
             };
-            // A machine at its limit of threads does the same work with fewer, or with only this one.
+            // A machine at its limit of threads does the work with fewer, or on this one.
             if (0..count.min(self.jobs.get() as u64)).take_while(start_worker).count() == 0 {
                 return (0..count).try_for_each(|item| consume(item, work(item)?));
             }

@@ -82,8 +82,8 @@ impl RunInputs {
         in_run(add).unwrap_or(false)
     }
 
-    /// Their record. It reads the files, for their checksums. JSON has no room for paths that are
-    /// not UTF-8, so these are left out. `None` if the working directory has no other path.
+    /// Their record. It reads the files, for their checksums. Paths that are not UTF-8 are left
+    /// out, and if that of the working directory is one, there is no record.
     #[must_use]
     pub fn record(&self) -> Option<RecordedInputs> {
         let files = (self.files.iter())

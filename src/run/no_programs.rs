@@ -49,9 +49,11 @@ pub(crate) const fn has_host_error() -> bool {
 
 /// All that programs have seen of the real machine: nothing on this platform.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RunInputs;
+pub struct NoInputs;
 
-impl RunInputs {
+pub use self::NoInputs as RunInputs;
+
+impl NoInputs {
     /// There is nothing to record.
     #[must_use]
     pub const fn record(&self) -> Option<RecordedInputs> {

@@ -130,14 +130,13 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         symptoms: symptoms.collect(),
         coverage: coverage.collect(),
         never_reached: never_reached.map(str::to_owned).collect(),
-        replay: String::new(),
         overview,
-        inputs: None,
         recording: RunRecording {
             trace: outcome.trace,
             texts: outcome.texts,
             history: outcome.history,
         },
+        ..RunReport::default()
     }
 }
 

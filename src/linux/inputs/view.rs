@@ -184,7 +184,7 @@ impl View {
                 RealFile::Regular { modified, .. },
             ) => *modified = *then,
             (None, RealFile::Regular { .. }) => {
-                *restoration = self.after_change_of(path).min(*restoration)
+                *restoration = self.after_change_of(path).min(*restoration);
             }
             _ => {}
         }

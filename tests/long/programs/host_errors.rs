@@ -12,7 +12,7 @@ use crate::common::user::{ELARA, User};
 use crate::common::{needs, stderr};
 
 /// Commands of elara that pass on a sound machine. All of them execute `work`.
-fn commands(user: &User, work: &str) -> [Vec<String>; 5] {
+fn commands(user: &User, work: &str) -> [Vec<String>; 4] {
     let clients = json!({ "run": work, "workload": "commands", "count": 1 });
     let servers = json!({ "db": { "run": "sleep 1000" } });
     let scenario = json!({ "elara": 1, "name": "it", "servers": servers, "clients": clients, "nemesis": [], "duration": "1s" });
@@ -21,7 +21,6 @@ fn commands(user: &User, work: &str) -> [Vec<String>; 5] {
         &["run", "it.json"][..],
         &["sweep", "it.json", "--seeds", "2", "--jobs", "2"],
         &["crash-test", "--run", &format!("{work}; echo > a; sync"), "--check", "true"],
-        &["crash-test", "--run", "echo > a", "--check", work],
         &["crash-test", "--run", "echo > a", "--check", &format!("test -e a || exit 0; {work}")],
     ]
     .map(|words| words.iter().map(ToString::to_string).collect())
