@@ -2,11 +2,12 @@
 
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
+mod replay;
+
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Instant as WallClock;
 
-use elara_base::command_line::quoted;
 use elara_base::primitives::time::nanos;
 use elara_explore::diagnosis::{DiagnosisEffort, add_diagnosis};
 use elara_report::page::RunPage;
@@ -24,11 +25,12 @@ use elara_story::Story;
 use serde::Serialize;
 
 use crate::arguments::program::LogArguments;
-use crate::arguments::{Format, OutputArguments, ReplayArguments, RunArguments, TraceFile};
+use crate::arguments::{Format, OutputArguments, RunArguments, TraceFile};
 use crate::next::{self, ScenarioSource};
 use crate::program::Program;
+pub use crate::run::replay::replay;
 use crate::terminal::Terminal;
-use crate::{Failure, debugging, export, files, interrupt, other_program, progress};
+use crate::{Failure, debugging, export, files, interrupt, progress};
 
 /// A scenario, and how to run it.
 struct Job<'a> {
@@ -70,64 +72,6 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
     }
     print_document(&reports, &arguments.output)?;
     Ok(exit)
-}
-
-/// Replays a recorded failure or a seed, and checks that it is the same run.
-pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    check_writable(&arguments.output, None)?;
-    let job = replay_job(arguments, program)?;
-    if let Some((node, time)) = &arguments.debug {
-        let run = (&job.scenario, job.system);
-        return debugging::stop_for_debugger(node, *time, run, &program.terminal);
-    }
-    interrupt::catch_interrupts();
-    let (explained, exit) =
-        run_and_report(&job, &arguments.output, LogArguments::default(), program)?;
-    print_document(std::slice::from_ref(&explained), &arguments.output)?;
-    let (mut report, _) = explained;
-    if report.is_partial() {
-        return Ok(exit.more_severe(Exit::Unknown));
-    }
-    if let Some(binary) = &arguments.on {
-        let (Repetition::Same(run) | Repetition::CutShort(run)) =
-            repeat_job(&job, &mut report, &traced_options(&job))?
-        else {
-            return Err(Failure::NotDeterministic(report.difference_notice().unwrap_or_default()));
-        };
-        let difference = other_program::describe_difference(binary, &job.scenario, &whole(run)?)
-            .map_err(Failure::Other)?;
-        program.terminal.notice(&difference);
-    }
-    Ok(exit)
-}
-
-fn replay_job<'a>(
-    arguments: &'a ReplayArguments,
-    program: &Program<'a>,
-) -> Result<Job<'a>, Failure> {
-    let ReplayArguments { file: name, without, set, output, .. } = arguments;
-    let (mut scenario, system) = program.load_scenario(name, set)?;
-    let seed = arguments.seed.unwrap_or(scenario.seed);
-    let off = scenario.without_also(without);
-    if seed != scenario.seed || off != scenario.without {
-        scenario = Scenario { seed, without: off, failure: None, ..scenario };
-    }
-    let command = program.command_for("replay", &quoted(name), without, set);
-    let (origin, command) = match (&scenario.failure, arguments.seed) {
-        (Some(_), _) => (ScenarioSource::Record(name), program.replay_command(name)),
-        (None, Some(_)) => {
-            (ScenarioSource::Scenario { name, without, set }, format!("{command} --seed {seed}"))
-        }
-        (None, None) => {
-            return Err(Failure::Other(format!(
-                "{name} is not a recorded failure; name the seed, as in `{command} --seed {seed}`"
-            )));
-        }
-    };
-    // A seed has no recorded digest, so only a second run shows that it repeats.
-    let check_determinism = output.check_determinism || scenario.failure.is_none();
-    let options = run_options(output);
-    Ok(Job { name: name.clone(), system, scenario, options, command, origin, check_determinism })
 }
 
 /// Checks the output files before the run, so that its result is not lost.

@@ -30,7 +30,9 @@ mod descriptors;
 mod epoll;
 mod errno;
 mod files;
+mod host_error;
 mod identity;
+pub mod inputs;
 mod kernel;
 mod memory;
 mod network;
@@ -45,6 +47,7 @@ mod transport;
 mod wait_queue;
 
 pub use crate::files::PageCache;
+pub use crate::host_error::{catch_host_error, has_host_error};
 pub use crate::kernel::{Kernel, Launch, LaunchKind, StartError, Step, WatchedCall};
 pub use crate::network::{Packet, address_of};
 pub use crate::table::system_calls_page;

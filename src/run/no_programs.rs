@@ -5,6 +5,7 @@ use std::sync::Arc;
 use elara_base::node::StackFrame;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::deployment::Deployment;
+use elara_base::system::inputs::RecordedInputs;
 use elara_base::trace::Event;
 use elara_simulation::world::disk::FirstDisk;
 
@@ -36,4 +37,45 @@ pub(crate) fn explain_divergence(_: [(&[Event], &Event); 2]) -> Option<String> {
 
 pub(crate) fn first_disks(_: &Deployment) -> Result<Arc<[FirstDisk]>, String> {
     Err("real servers need the feature `programs`, and Linux on x86-64 or arm64; see docs/docker.md".to_owned())
+}
+
+pub(crate) fn catch_host_error<T>(run: impl FnOnce() -> T) -> (T, Option<String>) {
+    (run(), None)
+}
+
+pub(crate) const fn has_host_error() -> bool {
+    false
+}
+
+/// All that programs have seen of the real machine: nothing on this platform.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NoInputs;
+
+pub use self::NoInputs as RunInputs;
+
+impl NoInputs {
+    /// There is nothing to record.
+    #[must_use]
+    pub const fn record(&self) -> Option<RecordedInputs> {
+        None
+    }
+
+    /// No file can have changed.
+    #[must_use]
+    pub const fn changes(&self) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+/// The working directory and the `PATH` of programs: none on this platform.
+#[must_use]
+pub fn own_inputs() -> RecordedInputs {
+    RecordedInputs::default()
+}
+
+pub(crate) fn with_inputs<T>(
+    _: Option<&RecordedInputs>,
+    run: impl FnOnce() -> T,
+) -> (T, RunInputs) {
+    (run(), RunInputs)
 }

@@ -126,13 +126,13 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         symptoms: symptoms(scenario, &outcome),
         coverage: coverage.collect(),
         never_reached: never_reached.map(str::to_owned).collect(),
-        replay: String::new(),
         overview,
         recording: RunRecording {
             trace: outcome.trace,
             texts: outcome.texts,
             history: outcome.history,
         },
+        ..RunReport::default()
     }
 }
 

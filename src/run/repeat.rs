@@ -11,6 +11,7 @@ use elara_base::trace::{Event, Fact};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::RecordedFailure;
 
+use crate::inputs::changed_inputs;
 use crate::options::RunOptions;
 use crate::programs::{explain_divergence, with_call_notes};
 use crate::report::{RunReport, RunVerdict, ViolationReport};
@@ -105,6 +106,9 @@ impl<'a> Repeater<'a> {
             if let Repetition::CutShort(_) = repetition {
                 return Ok(Some("the search for the reason was interrupted".to_owned()));
             }
+        }
+        if let Some(changes) = changed_inputs(replay) {
+            return Ok(Some(changes));
         }
         let (then, now) = (&recorded.elara, &replay.elara);
         let versions =

@@ -73,21 +73,6 @@ impl Interest {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn class_numbers_are_unique() {
-        let all: Vec<usize> = Interest::ALL.classes().collect();
-        assert_eq!(all, (0..Interest::CLASSES).collect::<Vec<_>>());
-        let claims = [Interest::ELECTIONS, Interest::APPLIED, Interest::PROTOCOL_CLAIMS];
-        for single in claims.into_iter().chain([Interest::HISTORY, Interest::OTHER]) {
-            assert_eq!(single.classes().collect::<Vec<_>>(), [single.number()]);
-        }
-    }
-}
-
 impl Fact {
     /// The class of this fact.
     #[must_use]
@@ -135,6 +120,21 @@ impl Fact {
             | Self::LinkDown { .. }
             | Self::Marked(_)
             | Self::Note(_) => Interest::OTHER,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn class_numbers_are_unique() {
+        let all: Vec<usize> = Interest::ALL.classes().collect();
+        assert_eq!(all, (0..Interest::CLASSES).collect::<Vec<_>>());
+        let claims = [Interest::ELECTIONS, Interest::APPLIED, Interest::PROTOCOL_CLAIMS];
+        for single in claims.into_iter().chain([Interest::HISTORY, Interest::OTHER]) {
+            assert_eq!(single.classes().collect::<Vec<_>>(), [single.number()]);
         }
     }
 }
