@@ -163,13 +163,17 @@ pub mod scenario {
 
 /// One run of a scenario, and its report.
 pub mod run {
-    pub use elara_base::primitives::sorted::{SortedMap, SortedSet};
     pub use elara_run::options::RunOptions;
     pub use elara_run::report::{
         Latency, MessageCounts, OperationCounts, RunRecording, RunReport, RunVerdict,
         ViolationReport,
     };
     pub use elara_run::{RunError, RunErrorKind, run_on};
+}
+
+/// The maps and sets in reports. They work as `BTreeMap` and `BTreeSet`, and compile faster.
+pub mod sorted {
+    pub use elara_base::primitives::sorted::{Iter, Keys, SortedMap, SortedSet};
 }
 
 /// Many runs: a sweep finds a failing seed, and shrinking reduces it to a counterexample.

@@ -272,6 +272,7 @@ impl<K: Ord, V> SortedMap<K, V> {
     }
 
     /// The entry of a key, to read or fill with one lookup.
+    #[doc(hidden)]
     pub fn entry(&mut self, key: K) -> Entry<'_, K, V> {
         let at = self.find(&key);
         Entry { map: self, key, at }
