@@ -31,7 +31,7 @@ fn a_sweep_injects_only_the_faults_that_the_protocol_survives() {
     let options = SweepOptions { seeds: Seeds { from: 1, to: 300 }, ..SweepOptions::default() };
     let report = sweep(&system, &load_for(&system, SCENARIO), &options).expect("it can be run");
     assert_eq!(report.ok, 300, "{:?} {:?}", report.causes, report.unknown_because);
-    assert_eq!(Vec::from_iter(report.faults.keys()), ["link", "partition", "pause"]);
+    assert_eq!(report.faults.keys().collect::<Vec<_>>(), ["link", "partition", "pause"]);
 }
 
 #[test]
