@@ -255,10 +255,19 @@ impl Node for Leaky {
 fn a_planted_nondeterminism_is_found_by_the_runs_that_are_made_twice() {
     let mut scenario = scenario();
     scenario.coverage.clear();
-    let report = sweep(&OwnSystem::described(&COUNTERS, |_, _| Leaky), &scenario, &over("200"))
-        .expect("it can be run");
+    let leaky = OwnSystem::described(&COUNTERS, |_, _| Leaky);
+    let mut different = SortedSet::new();
+    let mut watch = SweepObserver {
+        stop: &|| None,
+        ended: &mut |ended| different.extend(ended.run.difference.as_ref().map(|_| ended.run.seed)),
+    };
+    let report =
+        sweep_with_observer(&leaky, &scenario, &over("200"), &mut watch).expect("it can be run");
     assert!((4..20).contains(&report.run_twice), "about 1 in 20: {}", report.run_twice);
-    assert_eq!(report.not_deterministic.len() as u64, report.run_twice);
+    assert_eq!(different.len() as u64, report.run_twice);
+    // The example of each cause is repeated too, for its story.
+    different.extend(report.causes.iter().map(|cause| cause.example.seed));
+    assert_eq!(report.not_deterministic, Vec::from_iter(different));
     for seed in &report.not_deterministic {
         let difference = &report.differences[seed];
         assert!(difference.starts_with("the first event that differs is\n  #"), "{difference}");
