@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 /// All pages, with their texts.
 fn pages() -> Vec<(PathBuf, String)> {
-    let mut pages = vec![PathBuf::from("README.md"), PathBuf::from("docs/playground/README.md")];
+    let mut pages = vec![PathBuf::from("README.md")];
     let docs =
         fs::read_dir("docs").expect("there is a folder").map(|entry| entry.expect("a file").path());
     pages.extend(docs.filter(|path| path.extension().is_some_and(|ending| ending == "md")));

@@ -90,7 +90,8 @@ fn collect(folder: &Path, files: &mut Vec<(PathBuf, String)>) {
     let mut entries: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();
     entries.sort();
     for path in entries {
-        if path.is_dir() {
+        // A crate outside the workspace is built in its own folder.
+        if path.is_dir() && !path.ends_with("target") {
             collect(&path, files);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let text = fs::read_to_string(&path).expect("a source file in UTF-8");

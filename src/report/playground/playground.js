@@ -3,9 +3,9 @@
 // The address holds the scenario. So the browser's way back undoes a change, and a copied address shows the same run. If it names
 // a lesson, the same scenario runs with the pattern and without it, and the switch chooses between the two films.
 
-import { make, moment } from "../../src/report/page/dom.js";
-import { show } from "../../src/report/page/main.js";
-import { player } from "../../src/report/page/player.js";
+import { make, moment } from "../page/dom.js";
+import { show } from "../page/main.js";
+import { player } from "../page/player.js";
 import { addressOf, placeAt } from "./address.js";
 import { changesAt, mischiefAt, switched, troubles } from "./changes.js";
 import { Editor } from "./editor.js";
@@ -37,10 +37,10 @@ const editor = new Editor(byId("json"), byId("mistake"), (text) => go({ ...curre
 /** @typedef {import("./changes.js").Scenario} Scenario */
 /** @typedef {{ pattern: string, about: string }} Ablation */
 
-/** @typedef {import("../../src/report/page/data.js").RunPage} RunPage */
+/** @typedef {import("../page/data.js").RunPage} RunPage */
 /**
  * What the visitor sees: the run, which in a lesson is the one without the pattern, and all that is shown.
- * @type {Place & { data?: RunPage, runs?: RunPage[], shown?: import("../../src/report/page/data.js").Page, scenario?: Scenario }}
+ * @type {Place & { data?: RunPage, runs?: RunPage[], shown?: import("../page/data.js").Page, scenario?: Scenario }}
  */
 let current = { name: FIRST };
 /** What comes with elara. @type {{ kind: string, name: string, about: string, ablations?: Ablation[] }[]} */
@@ -111,7 +111,7 @@ const selected = () => current.runs?.[current.runs.length > 1 ? sideNow() : 0];
 /**
  * Plays films, unless they are playing already.
  *
- * @param {import("../../src/report/page/player.js").Film[]} films
+ * @param {import("../page/player.js").Film[]} films
  * @param {string[]} digests
  * @param {number} from
  */
@@ -130,7 +130,7 @@ function stage(films, digests, from) {
     redraw();
     history.replaceState(history.state, "", await addressOf(current));
   };
-  /** @type {import("../../src/report/page/player.js").PlayerOptions} */
+  /** @type {import("../page/player.js").PlayerOptions} */
   const options = { from, onMischief, onSwitch };
   if (films.length > 1) Object.assign(options, { labels: [`with ${subject}`, `without ${subject}`], side: sideNow() });
   // The keyboard stays on the button that has made the change.
@@ -140,7 +140,7 @@ function stage(films, digests, from) {
   mark();
 }
 
-/** @param {import("../../src/report/page/player.js").Mischief} mischief @param {number} ns */
+/** @param {import("../page/player.js").Mischief} mischief @param {number} ns */
 async function onMischief(mischief, ns) {
   // A second fault would replace the first one, whose run is not there yet.
   if (document.body.classList.contains("changing")) return;
@@ -249,7 +249,7 @@ function redraw() {
   const { data, shown, scenario } = current;
   if (!data || !shown || !scenario || !byId("details").open) return byId("page").replaceChildren();
   const nodes = data.scene.lanes.filter((lane) => !lane.group).map((lane) => lane.name);
-  /** @param {import("../../src/report/page/data.js").Event} event */
+  /** @param {import("../page/data.js").Event} event */
   const onEvent = (event) => changesAt(scenario, event, nodes).map(({ label, set }) => ({ label, act: () => change(set) }));
   show(byId("page"), shown, { onEvent, hasPlayer: true, side: sideNow() });
 }

@@ -1,7 +1,7 @@
 // What visitors change, as `--set` options. elara itself makes the change and writes the scenario back, so that a change is
 // checked as strictly as a file, and nothing here has to know the format but for the fields that it changes.
 
-/** @typedef {import("../../src/report/page/data.js").Event} Event */
+/** @typedef {import("../page/data.js").Event} Event */
 /**
  * @typedef {{ from: string, to: string, number: number, lost?: boolean, damaged?: boolean, delay?: string,
  *   duplicate?: string }} Message
@@ -58,7 +58,7 @@ export function changesAt(scenario, event, nodes) {
  * The fault that a click into the film stands for: its words, and the options that add it.
  *
  * @param {Scenario} scenario
- * @param {import("../../src/report/page/player.js").Mischief} mischief
+ * @param {import("../page/player.js").Mischief} mischief
  * @param {number} ns the time of the click
  */
 export function mischiefAt(scenario, mischief, ns) {

@@ -1,14 +1,14 @@
 // The book: its contents, and the text around the film of a lesson.
 
-import { make } from "../../src/report/page/dom.js";
-import { marked } from "../../src/report/page/head.js";
+import { make } from "../page/dom.js";
+import { marked } from "../page/head.js";
 
 /**
  * A pattern, with the films of a run with it and of one without it. `lessons.mjs` writes them.
  *
  * @typedef {{ name: string, title: string, subject: string, about: string, problem: string, effect: string, naive: string,
  *   rule: string, file: string | null, chapter?: number, publication?: string, scenario: string, digests: string[],
- *   films: import("../../src/report/page/player.js").Film[] }} Lesson
+ *   films: import("../page/player.js").Film[] }} Lesson
  */
 
 /** @param {string} id */
