@@ -112,13 +112,28 @@ pub mod system {
         SessionSupport, SystemConfig, TimeBounds,
     };
     pub use elara_checkers::invariant::{InvariantResult, NodeStates};
+    #[cfg(feature = "programs")]
+    pub use elara_run::programs::programs_with;
     pub use elara_run::systems::{OwnSystem, System};
 }
 
 /// The operations of clients, and their results.
 pub mod history {
-    pub use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions};
+    pub use elara_base::history::{FunctionName, HistoryEvent, Operation, Phase, Value, functions};
     pub use elara_base::primitives::ids::{ClientId, RequestId};
+}
+
+/// Your own workload: its functions, their generator, and the levels that judge their results.
+///
+/// List it in [`Description::workloads`](system::Description::workloads). `docs/workloads.md` has
+/// an example.
+pub mod workload {
+    pub use elara_base::history::{Fails, Function, Phrases, ValueShape};
+    pub use elara_base::system::OwnWorkload;
+    pub use elara_checkers::{ClientCall, ClientCalls, Patience};
+    pub use elara_workloads::Workload;
+    pub use elara_workloads::generator::{Choices, OperationGenerator, RunPlan};
+    pub use elara_workloads::level::{Conditions, Level};
 }
 
 /// The reports of a node about what it does, such as "I lead term 3". With them, elara's own

@@ -4,14 +4,17 @@
 //! take effect at any later time, or never). Operations are uniform data (a function name, a key and a value), so checkers and
 //! files need no knowledge of the system.
 
+mod function;
 pub mod logs;
+mod phrases;
 
-use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::history::function::{Fails, Function, FunctionName, ValueShape};
+pub use crate::history::phrases::Phrases;
 use crate::primitives::ids::{ClientId, RequestId};
 use crate::primitives::time::Instant;
 
@@ -111,16 +114,16 @@ impl fmt::Display for Value {
 /// One operation: a function of one object, with its argument or its result. Nodes can write it to their logs with `serde`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Operation {
-    /// The function: one of [`functions`], or one that the system defines.
-    pub function: Cow<'static, str>,
+    /// The function: one of [`functions`], or one that a workload or the system defines.
+    pub function: FunctionName,
     /// The object: operations on different keys are independent. `Nil` if there is only one object.
     pub key: Value,
-    /// The argument. In an `ok` event it is the result, except for `write`, `cas`, `delete` and `commit-offsets`, which keep
-    /// their argument.
+    /// The argument. In an `ok` event it is the result, unless the function has none and keeps its
+    /// argument, as `write` does.
     pub value: Value,
 }
 
-/// The functions that the key-value systems and their workloads share.
+/// The names of the functions that elara's own systems serve.
 pub mod functions {
     /// Returns the value of the key; a linearizable read.
     pub const READ: &str = "read";
@@ -145,10 +148,6 @@ pub mod functions {
     pub const POLL: &str = "poll";
     /// Reports the last offset that the client has polled, for several logs.
     pub const COMMIT_OFFSETS: &str = "commit-offsets";
-    /// Spreads a message to all nodes. A `read` returns the list of all messages.
-    pub const BROADCAST: &str = "broadcast";
-    /// Adds an element to a set. A `read` returns the list of all elements.
-    pub const ADD_ELEMENT: &str = "add-element";
     /// Returns the committed offsets of several logs. The client polls these logs from then on.
     pub const LIST_COMMITTED_OFFSETS: &str = "list-committed-offsets";
     /// Executes a transaction: a list of `[function, key, value]` with the functions `r`, `w` and `append`. The value of a read
@@ -191,13 +190,6 @@ pub mod functions {
         [READ, READ_BOUNDED, READ_SESSION].contains(&function)
     }
 
-    /// Whether the result of the function is a value of the object, even if it is nil. Recorded histories also have `get` and
-    /// `dequeue`.
-    #[must_use]
-    pub fn is_query(function: &str) -> bool {
-        is_read(function) || ["get", "dequeue"].contains(&function)
-    }
-
     /// Whether the function reads or changes the value of one key. False for functions that a system defines.
     #[must_use]
     pub fn is_about_a_key(function: &str) -> bool {
@@ -208,8 +200,33 @@ pub mod functions {
 impl Operation {
     /// An operation.
     #[must_use]
-    pub fn new(function: &'static str, key: impl Into<Value>, value: impl Into<Value>) -> Self {
-        Self { function: Cow::Borrowed(function), key: key.into(), value: value.into() }
+    pub fn new(
+        function: impl Into<FunctionName>,
+        key: impl Into<Value>,
+        value: impl Into<Value>,
+    ) -> Self {
+        Self { function: function.into(), key: key.into(), value: value.into() }
+    }
+
+    /// Whether it changes nothing, so that it can be retried and invoked again.
+    #[must_use]
+    pub fn is_read(&self) -> bool {
+        (self.function.definition().is_read)(self)
+    }
+
+    /// The reads of all keys that it uses; none for a function that a system defines.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn final_reads(&self) -> Vec<Self> {
+        (self.function.definition().final_reads)(self)
+    }
+
+    /// Whether the value of this completed operation says anything: nil does only as a state.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn shows_result(&self) -> bool {
+        self.value != Value::Nil
+            || matches!(self.function.definition().result, ValueShape::State | ValueShape::Text)
     }
 }
 

@@ -31,6 +31,7 @@ pub mod inputs;
 mod lower_bound;
 mod times;
 
+use std::any::Any;
 use std::fmt;
 use std::time::Duration;
 
@@ -46,6 +47,12 @@ pub const RECOVERY_INTERRUPTED: &str = "recovery.interrupted";
 
 /// The coverage mark with which a node reports that the cluster is set up: see [`Description::has_setup`].
 pub const SETUP_DONE: &str = "setup.done";
+
+/// The name of the system whose nodes are programs for Maelstrom.
+pub const PROGRAM_HOST: &str = "program";
+
+/// The name of the system of each scenario with `servers`.
+pub const SERVERS_HOST: &str = "servers";
 
 /// The description of a system.
 #[derive(Clone, Copy)]
@@ -70,16 +77,13 @@ pub struct Description {
     /// The functions that it serves of those that elara defines, such as `read`, `write` and `txn`; by default all. A scenario
     /// that calls another one is rejected.
     pub standard_functions: &'static [&'static str],
-    /// If it is a workload for programs and real servers: the operations that their clients draw by default.
-    #[doc(hidden)]
-    pub usual_operations: Option<UsualOperations>,
+    /// Your own workloads, which its scenarios can name besides those of elara: `&[&MY_WORKLOAD]`.
+    pub workloads: &'static [&'static dyn OwnWorkload],
     /// Whether clients and random faults wait until a node has reached the mark [`SETUP_DONE`].
     #[doc(hidden)]
     pub has_setup: bool,
     /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of each operation is nil.
     pub keys_max: u64,
-    /// Whether its nodes converge to one state, which `read` returns as a whole. Then a run ends with a read on every node.
-    pub converges: bool,
     /// For nodes that know their names and may compute with them: the number in the name of the first one, such as 0 for `n0`.
     /// Shrinking then leaves no gaps in the names. With `None`, the first node is `n1`, unless the scenario names it.
     #[doc(hidden)]
@@ -116,16 +120,8 @@ pub struct Description {
     pub ablations: &'static [Ablation],
 }
 
-/// The operations of a workload for programs, unless a scenario states others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UsualOperations {
-    /// The functions, with their weights.
-    pub weights: &'static [(&'static str, u32)],
-    /// The number of keys, if the workload has keys.
-    pub keys: Option<u64>,
-    /// The number of writes after which a new key replaces a key; `None`: keys never change.
-    pub writes_per_key: Option<u64>,
-}
+/// A `Workload` in a [`Description`]. No other type implements it.
+pub trait OwnWorkload: Any + Sync {}
 
 /// The default description, for a custom system that has none.
 pub static DEFAULT_DESCRIPTION: Description = Description::new("own");
@@ -145,11 +141,10 @@ impl Description {
             functions: &[],
             arguments: &[],
             standard_functions: &functions::STANDARD,
-            usual_operations: None,
+            workloads: &[],
             has_setup: false,
             file_system: FileSystem::Posix,
             keys_max: u64::MAX,
-            converges: false,
             first_node_number: None,
             nodes_min: None,
             sessions: SessionSupport::None,

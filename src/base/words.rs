@@ -14,7 +14,6 @@
 mod claims;
 mod debug;
 mod facts;
-mod logs;
 pub mod losses;
 pub mod operations;
 pub mod pictures;
@@ -295,7 +294,7 @@ pub fn format_duration(span: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{EndedBy, HistoryEvent, Operation, Phase};
+    use crate::history::{EndedBy, Function, HistoryEvent, Operation, Phase, Phrases};
     use crate::primitives::ids::{Generation, LogIndex};
     use crate::primitives::time::Instant;
 
@@ -316,7 +315,16 @@ mod tests {
             client: ClientId(0),
             request: WRITE,
             phase: Phase::Invoke,
-            operation: Operation::new("write", 0, 5),
+            operation: Operation::new(
+                &const {
+                    Function {
+                        words: |it| Phrases::new(it, "write of $value[ to key $key]", ""),
+                        ..Function::new("write", "")
+                    }
+                },
+                0,
+                5,
+            ),
             version: 0,
             reason: "",
             ended_by: EndedBy::Nothing,

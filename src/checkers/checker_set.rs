@@ -4,6 +4,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
 use crate::invariant::{Inspection, Invariant};
+use crate::recorded::HistoryChecker;
 use crate::registry::{self, Build, CheckerBuilder, CheckerEntry};
 use crate::run_state::RunState;
 use crate::{Checker, CheckerOptions, Figure, Verdict, Violation};
@@ -26,6 +27,11 @@ pub(super) trait BuiltInChecker {
 
     /// Returns the verdict on the run, which ended at `end`. Not called if `observe` has reported a violation.
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict;
+
+    /// See [`Checker::is_waiting`].
+    fn is_waiting(&self) -> bool {
+        false
+    }
 
     /// Returns its measurements of the run so far.
     fn figures(&self) -> Vec<Figure> {
@@ -55,6 +61,10 @@ impl BuiltInChecker for Box<dyn Checker> {
 
     fn finish(&mut self, end: Instant, _: &RunState) -> Verdict {
         (**self).finish(end)
+    }
+
+    fn is_waiting(&self) -> bool {
+        (**self).is_waiting()
     }
 
     fn figures(&self) -> Vec<Figure> {
@@ -155,6 +165,19 @@ impl Checkers {
     pub fn with_custom(mut self, checker: Box<dyn Checker>) -> Self {
         self.add(checker.name(), checker.interest(), Box::new(checker), None);
         self
+    }
+
+    /// Adds a checker of the whole history.
+    #[must_use]
+    pub fn with_history_checker(mut self, name: &'static str, checker: HistoryChecker) -> Self {
+        self.add(name, Interest::HISTORY, Box::new(checker), None);
+        self
+    }
+
+    /// Whether a checker [waits](Checker::is_waiting) for another round of final operations.
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
+        self.active.iter().any(|checker| !checker.is_violated && checker.instances[0].is_waiting())
     }
 
     /// Adds an invariant over the memory of the nodes.

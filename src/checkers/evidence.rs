@@ -20,6 +20,9 @@ pub struct Violation {
     pub evidence: Vec<Evidence>,
     /// The client requests involved, the most important one first.
     pub requests: Vec<RequestId>,
+    /// Whether they prove it only together, so that a story must show all, and not just the first.
+    #[doc(hidden)]
+    pub needs_all_requests: bool,
     /// The events of two facts that contradict each other, if that is the violation.
     #[doc(hidden)]
     pub contradiction: Option<(u64, u64)>,

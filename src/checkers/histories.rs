@@ -11,7 +11,6 @@ pub mod progress;
 pub mod sequential_consistency;
 pub mod service_level;
 pub mod session_guarantees;
-pub mod workloads;
 
 use elara_base::history::{Operation, functions};
 

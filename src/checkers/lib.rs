@@ -10,6 +10,7 @@
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 mod checker_set;
+mod client_calls;
 pub mod delivery;
 mod evidence;
 mod hash_index;
@@ -20,6 +21,7 @@ pub mod membership;
 pub mod models;
 pub mod options;
 pub mod ownership;
+mod patience;
 mod quiet_period;
 mod recent;
 pub mod recorded;
@@ -32,11 +34,13 @@ pub mod transactions;
 pub mod versions;
 
 pub use checker_set::Checkers;
+pub use client_calls::{ClientCall, ClientCalls};
 pub use elara_base::figure::{Figure, FigureValue};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
 pub use evidence::{Actor, Evidence, Observation, Violation};
 pub use options::{Bounds, CheckerOptions, PartitionedMinority, ScenarioKey, ServiceLevel};
+pub use patience::{CONVERGES_WITHIN, Patience};
 pub use quiet_period::QuietPeriod;
 pub use registry::{CheckerEntry, PANIC, PropertyKind, Severity, checkers};
 pub use rule::Rule;
@@ -68,6 +72,11 @@ pub trait Checker {
     /// The checker's name, in kebab-case.
     fn name(&self) -> &'static str;
 
+    /// The property, in a sentence, for `elara explain`.
+    fn about(&self) -> &'static str {
+        ""
+    }
+
     /// The classes of events that it observes.
     fn interest(&self) -> Interest;
 
@@ -79,6 +88,12 @@ pub trait Checker {
 
     /// Returns the verdict on the run, which ended at `end`. Not called if `observe` has reported a violation.
     fn finish(&mut self, end: Instant) -> Verdict;
+
+    /// Whether the final operations of the clients should be repeated, because they lack something
+    /// that still has time to come.
+    fn is_waiting(&self) -> bool {
+        false
+    }
 
     /// Whether a run is *unknown* if this checker had nothing to check.
     fn is_required(&self) -> bool {

@@ -75,22 +75,13 @@ pub enum Settling {
     },
     /// These reads must show everything that was known when they began; the others nothing.
     FinalReads(SortedSet<RequestId>),
-}
-
-impl Settling {
-    /// Whether a read that was invoked at `invoked` must show what has been known since `known`.
-    #[must_use]
-    pub fn must_show(&self, known: Instant, read: &HistoryEvent, invoked: Instant) -> bool {
-        match self {
-            Self::Quiet { since, within } => known.max(*since) + *within <= invoked,
-            Self::FinalReads(reads) => known < invoked && reads.contains(&read.request),
-        }
-    }
+    /// Every read must.
+    AtOnce,
 }
 
 /// Gives a recorded history to a checker of runs. Each operation needs a request id of its own.
 #[must_use]
-pub fn replay(mut checker: impl Checker, history: &[HistoryEvent]) -> HistoryVerdict {
+pub fn replay(checker: &mut dyn Checker, history: &[HistoryEvent]) -> HistoryVerdict {
     let counterexample = |violation: Violation, prefix: Option<usize>| {
         let lines = violation.evidence.iter().filter_map(|fact| fact.event);
         let witnesses = lines.map(|number| history[number as usize - 1].request);

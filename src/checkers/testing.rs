@@ -227,7 +227,8 @@ impl Script {
     }
 
     /// A process (and the client of the same number) invokes an operation. The n-th operation of a script has request n.
-    pub fn invoke(mut self, process: u64, operation: Operation) -> Self {
+    pub fn invoke(mut self, process: u64, mut operation: Operation) -> Self {
+        operation.function = elara_workloads::resolve(None, &operation.function).1;
         self.sequence += 1;
         self.pending.insert(process, (request(self.sequence), operation));
         self.history(process, Phase::Invoke, None, 0)

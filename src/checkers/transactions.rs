@@ -78,7 +78,7 @@ pub(crate) const CHECKERS: &[CheckerEntry] = &[
 
 /// The function of an operation in a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Function {
+pub enum MicroFunction {
     /// Reads the key: `r`.
     Read,
     /// Appends the value to the list at the key: `append`.
@@ -91,7 +91,7 @@ pub enum Function {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MicroOperation {
     /// The function.
-    pub function: Function,
+    pub function: MicroFunction,
     /// The key.
     pub key: Value,
     /// The value that was written or read. In a read, nil stands for a result that is not known yet, and for a key that was never
@@ -116,7 +116,7 @@ pub struct TransactionEvent {
 
 /// The data type and its update operation, as in Elle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Workload {
+pub enum DataType {
     /// Lists, to which unique elements are appended.
     ListAppend,
     /// Registers, to which unique values are written.
@@ -178,17 +178,17 @@ impl std::error::Error for Malformed {}
 /// that the workload does not know, or two writes of the same value to the same key.
 pub fn check(
     history: &[TransactionEvent],
-    workload: Workload,
+    workload: DataType,
     consistency: &Consistency,
 ) -> Result<TransactionsVerdict, Malformed> {
     let mut table = TransactionTable::new(history, workload)?;
     let mut findings = Findings::new(*consistency);
     let mut graph = ordered_graph(&table, consistency.order);
     let analysis = match workload {
-        Workload::ListAppend => {
+        DataType::ListAppend => {
             Analysis::Lists(ListAppend::analyse(&mut table, &mut findings, &mut graph))
         }
-        Workload::RwRegister => Analysis::Registers(RwRegister::analyse(
+        DataType::RwRegister => Analysis::Registers(RwRegister::analyse(
             &mut table,
             &mut findings,
             &mut graph,
@@ -213,7 +213,7 @@ pub fn check(
         let Findings { anomalies, counts, .. } = findings;
         return Ok(TransactionsVerdict::Violation(Anomalies { examples: anomalies, counts }));
     }
-    let is_read = |operation: &MicroOperation| operation.function == Function::Read;
+    let is_read = |operation: &MicroOperation| operation.function == MicroFunction::Read;
     let mut committed = table.transactions.iter().filter(|t| t.status == Status::Committed);
     Ok(if committed.any(|transaction| transaction.operations.iter().any(is_read)) {
         TransactionsVerdict::Ok

@@ -5,11 +5,12 @@
 use std::time::{Duration, Instant as WallClock};
 
 use elara_base::primitives::time::nanos;
+use elara_check::recorded::RecordedError;
+use elara_check::{Assumed, CheckReport, History, Recording, model_named};
 use elara_report::Exit;
 use elara_report::page::CheckPage;
 use elara_report::text::Detail;
-use elara_run::check::{self, Assumed, CheckReport, History, Level, Model, Recording};
-use elara_run::recorded::RecordedError;
+use elara_scenario::workload::level_named;
 
 use crate::arguments::TextOrJson;
 use crate::arguments::check::CheckArguments;
@@ -36,11 +37,12 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
     if let Some(path) = &arguments.report {
         files::check_writable(path)?;
     }
-    let model = arguments.model.as_deref().map(Model::named).transpose();
+    let known = program.workloads();
+    let model = arguments.model.as_deref().map(|name| model_named(name, &known)).transpose();
     let model = model.map_err(Failure::Other)?;
     // A wrong level is reported before a long history is read.
     if let (Some(model), Some(level)) = (&model, &arguments.consistency) {
-        Level::named(level, model).map_err(Failure::Other)?;
+        level_named(model, level).map_err(Failure::Other)?;
     }
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
@@ -48,7 +50,7 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
         let start = WallClock::now();
         let input = files::open_history(name)?;
         let (mut report, recording) =
-            match check::read(name, input, (model, arguments.objects.into()))? {
+            match elara_check::read(name, input, (model, arguments.objects.into()), &known)? {
                 History::Recording(recording) => {
                     (check_within_budget(&recording, arguments)?, Some(recording))
                 }
@@ -81,7 +83,7 @@ fn check_within_budget(
 ) -> Result<CheckReport, Failure> {
     let level = match &arguments.consistency {
         None => recording.default_level(),
-        Some(level) => Level::named(level, recording.model()).map_err(Failure::Other)?,
+        Some(level) => level_named(recording.model(), level).map_err(Failure::Other)?,
     };
     let assumed =
         Assumed { initial: arguments.initial.clone(), nil_is_unknown: arguments.ignore_nil_reads };

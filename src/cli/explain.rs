@@ -4,8 +4,6 @@ use elara_base::book::{Pattern, PatternOrigin};
 use elara_base::system::Ablation;
 use elara_report::Exit;
 use elara_report::text::{ColorMode, TextColor, wrapped};
-use elara_run::programs::programs;
-use elara_run::systems::System;
 use elara_scenario::book::PATTERNS;
 use elara_scenario::{Scenario, did_you_mean};
 use serde_json::{Value, json};
@@ -16,9 +14,6 @@ use crate::patterns;
 use crate::program::Program;
 use crate::registry::{EntryKind, ListEntry, entries};
 use crate::terminal::Terminal;
-
-const PROGRAM_WORKLOADS_HEADING: &str =
-    "workloads for a program of your own: `elara run --node COMMAND --workload NAME`";
 
 const BOOK_HEADING: &str = "by chapter of Joshi, Patterns of Distributed Systems (2023)";
 
@@ -85,7 +80,6 @@ fn table_of_one_kind(entries: &[ListEntry], colors: ColorMode) -> String {
         let title = match origin {
             Some(PatternOrigin::Chapter(_)) => BOOK_HEADING,
             Some(PatternOrigin::Publication(_)) => "from other publications",
-            None if is_workload(entry) => PROGRAM_WORKLOADS_HEADING,
             None => section,
         };
         if title != section {
@@ -107,15 +101,6 @@ fn table_of_one_kind(entries: &[ListEntry], colors: ColorMode) -> String {
         text.push('\n');
     }
     text
-}
-
-/// Whether an entry is a workload for programs, which counts as a system.
-fn is_workload(entry: &ListEntry) -> bool {
-    entry.kind == EntryKind::Systems
-        && programs()
-            .into_iter()
-            .map(System::description)
-            .any(|it| it.name == entry.name && it.usual_operations.is_some())
 }
 
 /// The pattern that an entry is about, if it is one that comes with elara.

@@ -41,6 +41,7 @@ mod sweep;
 mod terminal;
 mod trust;
 mod watch;
+mod workloads;
 
 use std::ffi::OsString;
 use std::fmt;

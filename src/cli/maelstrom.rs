@@ -4,11 +4,14 @@
 
 use std::time::Duration;
 
+use elara_base::system::PROGRAM_HOST;
 use elara_checkers::transactions::{CONSISTENCIES, Consistency};
 use elara_run::programs::programs;
-use elara_run::systems::System;
 use elara_scenario::{duration_text, name_hint};
 use elara_simulation::world::nemesis::swarm::USUAL_KINDS;
+use elara_workloads::Workload;
+use elara_workloads::key_value::has_registers;
+use elara_workloads::transactions::data_type;
 use serde_json::{Value, json};
 
 /// The shortest delay between nodes, a guess at that of Maelstrom's pipes. Without any delay no two requests would overlap, and
@@ -129,16 +132,20 @@ impl Test {
     ///
     /// # Errors
     /// There is no such workload, a model cannot be checked, the rate is not above 0, or programs cannot run on this machine.
-    pub fn scenario(&self) -> Result<Value, String> {
+    pub fn scenario(&self, known: &[Workload]) -> Result<Value, String> {
+        let (name, names) = (&self.workload, known.iter().map(|it| it.name));
+        let workload = known.iter().find(|it| it.name == name);
+        let workload = workload
+            .ok_or_else(|| format!("there is no workload `{name}`; {}", name_hint(name, names)))?;
         let (delay, service_delay) = self.delays();
         let mut scenario = json!({
             "elara": 1,
             "name": self.workload,
-            "system": { "kind": self.workload, "options": { "program": self.command, "service-delay": service_delay } },
+            "system": { "kind": PROGRAM_HOST, "options": { "program": self.command, "service-delay": service_delay } },
             "cluster": { "nodes": self.nodes },
             "network": { "delay": delay, "client-delay": "0s" },
             "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },
-            "workload": self.workload_section()?,
+            "workload": self.workload_section(workload)?,
             "nemesis": self.nemesis(),
             // As in Maelstrom, all nodes recover in the end. A swarm would leave some of them down.
             "tail": "all",
@@ -152,7 +159,7 @@ impl Test {
         if let Some(share) = self.availability {
             scenario["availability"] = json!(share);
         }
-        if self.has_transactions() && !self.consistency_models.is_empty() {
+        if data_type(workload).is_some() && !self.consistency_models.is_empty() {
             scenario["checks"] = json!(self.checks()?);
         }
         Ok(scenario)
@@ -171,10 +178,6 @@ impl Test {
         }
     }
 
-    fn has_transactions(&self) -> bool {
-        self.workload.starts_with("txn-")
-    }
-
     /// The checkers for the consistency models, and for availability. They replace those that the workload promises.
     fn checks(&self) -> Result<Vec<&'static str>, String> {
         let mut checks = Vec::from_iter(self.availability.map(|_| "availability"));
@@ -190,31 +193,12 @@ impl Test {
         Ok(checks)
     }
 
-    fn workload_section(&self) -> Result<Value, String> {
-        // The workload `commands` has no program.
-        let workloads = || {
-            programs()
-                .into_iter()
-                .map(System::description)
-                .filter(|it| it.usual_operations.is_some() && !it.options.is_empty())
-        };
-        let names: Vec<&str> = workloads().map(|workload| workload.name).collect();
-        if names.is_empty() {
+    fn workload_section(&self, workload: &Workload) -> Result<Value, String> {
+        if programs().is_empty() {
             return Err("programs can only run on Linux on x86-64 or arm64".into());
         }
-        let name = &self.workload;
-        let usual = workloads()
-            .find(|it| it.name == name)
-            .and_then(|it| it.usual_operations)
-            .ok_or_else(|| format!("there is no workload `{name}`; {}", name_hint(name, names)))?;
-        let weights = usual.weights.iter().map(|&(function, weight)| (function, weight));
-        let mut section = json!({ "operations": weights.collect::<Value>() });
-        for (key, value) in [("keys", usual.keys), ("writes-per-key", usual.writes_per_key)] {
-            if let Some(value) = value {
-                section[key] = json!(value);
-            }
-        }
-        let is_key_value = name == "lin-kv";
+        let mut section = json!({ "kind": workload.name });
+        let is_key_value = has_registers(workload);
         let clients =
             self.clients.unwrap_or(self.nodes.saturating_mul(1 + u32::from(is_key_value)));
         let longest_pause = Duration::try_from_secs_f64(2.0 * f64::from(clients) / self.rate);
@@ -232,11 +216,14 @@ impl Test {
         ] {
             section[key] = value;
         }
-        let has_retiring_keys = self.has_transactions() || name == "kafka";
+        let has_retiring_keys = workload.writes_per_key.is_some();
         for (key, value) in [
             ("keys", self.keys.filter(|_| has_retiring_keys)),
             ("writes-per-key", self.writes_per_key.filter(|_| has_retiring_keys)),
-            ("transaction-length", self.transaction_length.filter(|_| self.has_transactions())),
+            (
+                "transaction-length",
+                self.transaction_length.filter(|_| data_type(workload).is_some()),
+            ),
         ] {
             if let Some(value) = value {
                 section[key] = json!(value);

@@ -18,6 +18,7 @@ use elara_run::warnings::{Warning, warnings};
 use elara_scenario::book::PATTERNS;
 use elara_scenario::schema::schema;
 use elara_scenario::{KnownName, Scenario};
+use elara_workloads::Workload;
 
 use crate::arguments::Arguments;
 use crate::shipped::Shipped;
@@ -46,6 +47,10 @@ pub struct Program<'a> {
 impl<'a> Program<'a> {
     pub fn descriptions(&self) -> Vec<&'static Description> {
         descriptions(self.systems)
+    }
+
+    pub fn workloads(&self) -> Vec<Workload> {
+        elara_workloads::known(&self.descriptions())
     }
 
     /// The JSON Schema of scenario files.

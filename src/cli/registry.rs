@@ -5,18 +5,19 @@ use std::{iter, slice};
 use clap::ValueEnum;
 use elara_base::book::Pattern;
 use elara_base::primitives::sorted::SortedMap;
-use elara_base::system::Description;
+use elara_base::system::{Description, SystemConfig};
 use elara_checkers::registry::{self as checkers, CheckerEntry};
 use elara_report::text::wrapped;
-use elara_run::check::{Level, Model, models};
 use elara_scenario::book::PATTERNS;
 use elara_scenario::fault::{FAULTS, FaultSpec};
 use elara_scenario::systems::default_value;
-use elara_scenario::workload::FUNCTIONS;
 use elara_scenario::{KnownName, Scenario};
+use elara_workloads::key_value::KEY_VALUE;
+use elara_workloads::{WORKLOADS, Workload};
 use serde_json::Value;
 
 use crate::program::Program;
+use crate::workloads;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum EntryKind {
@@ -29,15 +30,15 @@ pub enum EntryKind {
     /// Checkers of runs.
     #[value(aliases = ["checker", "invariants", "properties", "checks"])]
     Checkers,
-    /// Models for checking recorded histories.
-    #[value(alias = "model")]
-    Models,
     /// Faults.
     #[value(aliases = ["fault", "nemesis", "nemeses"])]
     Faults,
-    /// Operations of clients.
-    #[value(aliases = ["workload", "functions", "operations"])]
+    /// Workloads, which are also the models of recorded histories.
+    #[value(aliases = ["workload", "models", "model"])]
     Workloads,
+    /// Functions of systems, for scenarios that name no workload.
+    #[value(aliases = ["function", "operations"])]
+    Functions,
     /// Scenarios that come with elara.
     #[value(aliases = ["scenario", "examples"])]
     Scenarios,
@@ -90,7 +91,7 @@ impl EntryKind {
             Self::Systems => "systems",
             Self::Patterns => "patterns",
             Self::Checkers => "checkers",
-            Self::Models => "models",
+            Self::Functions => "functions",
             Self::Faults => "faults",
             Self::Workloads => "workloads",
             Self::Scenarios => "scenarios",
@@ -103,9 +104,9 @@ impl EntryKind {
             Self::Systems => "system",
             Self::Patterns => "pattern",
             Self::Checkers => "checker",
-            Self::Models => "model",
+            Self::Functions => "function",
             Self::Faults => "fault",
-            Self::Workloads => "workload function",
+            Self::Workloads => "workload",
             Self::Scenarios => "scenario",
             Self::Words => "word in reports",
         }
@@ -152,25 +153,18 @@ pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
     let mut entries: Vec<ListEntry> = systems.iter().copied().map(system_entry).collect();
     entries.extend(pattern_entries(&systems));
     entries.extend(checkers::checkers().map(checker_entry));
-    let mut custom: SortedMap<&str, Vec<&str>> = SortedMap::new();
-    for system in program.systems {
-        for checker in system.checker_names() {
-            custom.entry(checker).or_default().push(system.description().name);
-        }
-    }
-    entries.extend(custom.iter().map(|(name, systems)| {
-        let about = format!("Checks each run of {}.", systems.join(", "));
-        ListEntry::new(EntryKind::Checkers, name, &about)
-    }));
-    entries.extend(models().iter().map(|model| model_entry(model, program)));
+    entries.extend(own_checker_entries(program));
     entries.extend(FAULTS.iter().map(|spec| fault_entry(spec, program.terminal.width)));
-    entries.extend(FUNCTIONS.iter().map(|(name, about, synonyms)| {
-        ListEntry::new(EntryKind::Workloads, name, about).synonyms(synonyms)
-    }));
+    entries.extend(program.workloads().iter().map(|workload| workload_entry(workload, program)));
+    entries.extend(
+        KEY_VALUE.drawn_functions().map(|it| {
+            ListEntry::new(EntryKind::Functions, it.name, it.about).synonyms(it.synonyms)
+        }),
+    );
     for system in &systems {
         let about = format!("A function of {}.", system.name);
         let functions = system.functions.iter();
-        entries.extend(functions.map(|name| ListEntry::new(EntryKind::Workloads, name, &about)));
+        entries.extend(functions.map(|name| ListEntry::new(EntryKind::Functions, name, &about)));
     }
     entries.extend(
         program
@@ -241,21 +235,38 @@ fn checker_entry(entry: &CheckerEntry) -> ListEntry {
     ListEntry::new(EntryKind::Checkers, entry.name, entry.about).with_text(text)
 }
 
-fn model_entry(model: &Model, program: &Program<'_>) -> ListEntry {
-    let mut text = "Functions, with the value of the invocation:\n".to_owned();
-    for (name, values) in model.functions {
-        text += &format!("  {name:<12} {values}\n");
+fn workload_entry(workload: &Workload, program: &Program<'_>) -> ListEntry {
+    let original = WORKLOADS.iter().find(|it| it.alias == Some(workload.name));
+    let about = original
+        .map_or(workload.about.to_owned(), |it| format!("Maelstrom's name for {}.", it.name));
+    let text = workloads::describe(workload, program.name, program.terminal.width);
+    ListEntry::new(EntryKind::Workloads, workload.name, &about).with_text(text)
+}
+
+/// The checkers that only some systems or workloads have.
+fn own_checker_entries(program: &Program<'_>) -> Vec<ListEntry> {
+    let mut own: SortedMap<&str, (&str, Vec<String>)> = SortedMap::new();
+    for system in program.systems {
+        let checkers = system.checkers(&SystemConfig::default_of(system.description()));
+        for name in system.checker_names() {
+            let about = checkers.iter().find(|it| it.name() == name).map_or("", |it| it.about());
+            own.entry(name).or_insert((about, Vec::new())).1.push(system.description().name.into());
+        }
     }
-    text += "\nConsistency levels, the default first:\n";
-    let default = Level::default_for(model).name();
-    let mut levels = Level::names(model);
-    levels.sort_by_key(|(name, _)| *name != default);
-    for (name, about) in levels {
-        text += &format!("  {name:<34} {about}\n");
+    for workload in program.workloads() {
+        for level in (workload.levels)().iter().filter(|it| checkers::entry(it.checker).is_none()) {
+            let user = format!("{} at the level {}", workload.name, level.name);
+            own.entry(level.checker).or_insert((level.about, Vec::new())).1.push(user);
+        }
     }
-    let (binary, name) = (program.name, model.name);
-    text += &format!("\nCheck a history with\n\n  {binary} check HISTORY --model {name}");
-    ListEntry::new(EntryKind::Models, model.name, model.about).with_text(text)
+    let entries = own.into_iter().map(|(name, (about, users))| {
+        let users = format!("Checks each run of {}.", users.join(", "));
+        match about {
+            "" => ListEntry::new(EntryKind::Checkers, name, &users),
+            _ => ListEntry::new(EntryKind::Checkers, name, about).with_text(users),
+        }
+    });
+    entries.collect()
 }
 
 fn fault_entry(spec: &FaultSpec, width: usize) -> ListEntry {

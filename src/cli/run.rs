@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::time::Instant as WallClock;
 
 use elara_base::primitives::time::nanos;
+use elara_check::remarks_of;
 use elara_explore::diagnosis::{DiagnosisEffort, add_diagnosis};
 use elara_report::page::RunPage;
 use elara_report::scene::Scene;
 use elara_report::{Exit, history, page};
-use elara_run::check::remarks_of;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, RunVerdict, StopCause};
@@ -124,7 +124,7 @@ fn program_jobs<'a>(
 ) -> Result<Vec<Job<'a>>, Failure> {
     let RunArguments { program: options, scenarios: rest, without, set, .. } = arguments;
     let test = options.test(rest).map_err(Failure::Other)?;
-    let text = test.scenario().map_err(Failure::Other)?.to_string();
+    let text = test.scenario(&program.workloads()).map_err(Failure::Other)?.to_string();
     let (scenario, system) = program.parse_own_scenario(&test.workload, text.as_bytes(), set)?;
     let command = program.run_command_for(&options.command_line(&test), without, set);
     let first_seed = arguments.seed.unwrap_or(scenario.seed);

@@ -167,7 +167,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
         elara: env!("CARGO_PKG_VERSION").to_owned(),
         scenario: scenario.name.clone(),
         scenario_digest: format!("{:016x}", Digest::of(&scenario.to_json())),
-        system: scenario.system.name().to_owned(),
+        system: scenario.subject().to_owned(),
         without: scenario.without_also(&options.without),
         seeds: options.seeds,
         shard: options.shard,

@@ -135,10 +135,10 @@ mod tests {
     #[test]
     fn frames_are_taken_once_and_in_order_however_they_arrive() {
         let mut receiver = ChannelReceiver::after(0);
-        assert_eq!(taken(&mut receiver, 1, 2), []);
-        assert_eq!(taken(&mut receiver, 1, 3), []);
+        assert!(taken(&mut receiver, 1, 2).is_empty());
+        assert!(taken(&mut receiver, 1, 3).is_empty());
         assert_eq!(taken(&mut receiver, 1, 1), [10, 20, 30]);
-        assert_eq!(taken(&mut receiver, 1, 2), []);
+        assert!(taken(&mut receiver, 1, 2).is_empty());
         assert_eq!(taken(&mut receiver, 1, 4), [40]);
     }
 
@@ -146,15 +146,15 @@ mod tests {
     fn a_new_connection_ends_the_old_one() {
         let mut receiver = ChannelReceiver::after(0);
         assert_eq!(taken(&mut receiver, 1, 1), [10]);
-        assert_eq!(taken(&mut receiver, 2, 2), []);
-        assert_eq!(taken(&mut receiver, 1, 2), []);
+        assert!(taken(&mut receiver, 2, 2).is_empty());
+        assert!(taken(&mut receiver, 1, 2).is_empty());
         assert_eq!(taken(&mut receiver, 2, 1), [10, 20]);
     }
 
     #[test]
     fn a_restarted_receiver_ignores_old_frames() {
         let mut restarted = ChannelReceiver::after(7);
-        assert_eq!(taken(&mut restarted, 7, 1), []);
+        assert!(taken(&mut restarted, 7, 1).is_empty());
         assert_eq!(taken(&mut restarted, 8, 1), [10]);
     }
 

@@ -120,6 +120,10 @@ impl Checker for AssertionsHold {
         "assertions"
     }
 
+    fn about(&self) -> &'static str {
+        "No assertion of the Antithesis SDK fails in a program."
+    }
+
     fn interest(&self) -> Interest {
         Interest::FAULTS.and(Interest::OTHER)
     }

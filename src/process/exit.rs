@@ -90,6 +90,10 @@ impl Checker for Exit {
         "exit"
     }
 
+    fn about(&self) -> &'static str {
+        "No program crashes. A node never ends; a server may, but not again and again after the faults."
+    }
+
     fn interest(&self) -> Interest {
         Interest::FAULTS
     }

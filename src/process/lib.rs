@@ -4,7 +4,7 @@
 //! one thread at a time, and its files are on elara's disk. So runs are deterministic, power can fail, and failures can be
 //! shrunk.
 //!
-//! - [`workloads`]: the requests that a program gets. Each workload is a system with its own checkers.
+//! - [`hosts`]: the ways in which programs are nodes, with their checkers.
 //! - [`protocol`]: the messages. [`operations`]: those of services on tokio. [`names`] and [`topology`]: the cluster, as
 //!   programs see it.
 //! - [`program`]: the node. It runs the program on the kernel of `elara-linux`. [`command`]: how it is started.
@@ -26,6 +26,7 @@ mod claims;
 pub mod command;
 pub mod exit;
 mod guest;
+pub mod hosts;
 mod incidents;
 pub mod last_words;
 mod lines;
@@ -37,7 +38,6 @@ pub mod servers;
 pub mod services;
 pub mod source;
 pub mod topology;
-pub mod workloads;
 
 pub use elara_linux::{
     Kernel, Launch, StartError, Step, address_of, catch_host_error, check_machine, has_host_error,

@@ -29,7 +29,6 @@ use crate::program::setup::{FirstStages, Stage};
 use crate::protocol::checker::REJECTED;
 use crate::protocol::{Message, Protocol, excerpt};
 use crate::services::Services;
-use crate::topology::TOPOLOGIES;
 
 /// The program of a run, and its surroundings.
 pub struct ProgramSettings {
@@ -39,8 +38,8 @@ pub struct ProgramSettings {
     pub protocol: Protocol,
     /// The names of the nodes.
     pub names: NodeNames,
-    /// One of [`TOPOLOGIES`].
-    pub topology: &'static str,
+    /// One of [`TOPOLOGIES`](crate::topology::TOPOLOGIES), if the message `topology` follows `init`.
+    pub topology: Option<&'static str>,
     /// The minimum and maximum delay of a message to or from a service such as `lin-kv`.
     pub service_delay: (Duration, Duration),
 }
@@ -50,13 +49,7 @@ impl ProgramSettings {
     #[must_use]
     pub fn of_service(command: String) -> Self {
         let (protocol, names) = (Protocol::Service, NodeNames::Numbered);
-        Self {
-            command,
-            protocol,
-            names,
-            topology: TOPOLOGIES[0],
-            service_delay: Default::default(),
-        }
+        Self { command, protocol, names, topology: None, service_delay: Default::default() }
     }
 
     /// The nodes of a run, each of which runs the program.

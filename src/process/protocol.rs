@@ -4,16 +4,14 @@
 //! <https://github.com/jepsen-io/maelstrom/blob/main/doc/protocol.md>.
 
 pub mod checker;
-mod kafka;
 pub mod replies;
-pub mod requests;
-mod transactions;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use elara_base::node;
 use elara_base::primitives::names::interned;
+pub(crate) use elara_base::primitives::printable::excerpt;
 use elara_base::primitives::printable::printable_line;
 use serde_json::value::RawValue;
 use serde_json::{Value as Json, json};
@@ -24,24 +22,11 @@ pub const ELARA: &str = "elara";
 /// The length of a line on standard output, in bytes. Without a limit, a program that never ends its line would fill the memory.
 pub(crate) const LINE_BYTES_MAX: usize = 16 << 20;
 
-/// The number of characters of an [`excerpt`].
-const EXCERPT_MAX: usize = 160;
-
-/// The differences between the messages of workloads.
+/// The way in which a program gets its requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// There is no `read`.
-    Plain,
-    /// A `read` returns `messages`, and `topology` follows `init`.
-    Broadcast,
-    /// A `read` returns a list.
-    Set,
-    /// A `read` returns an integer.
-    Counter,
-    /// A `read` has a key.
-    KeyValue,
-    /// A read in a transaction returns a list.
-    ListAppend,
+    /// As Maelstrom's messages.
+    Maelstrom,
     /// For services on tokio: requests and replies are [`operations`](crate::operations), and the output may have other lines.
     Service,
 }
@@ -144,14 +129,10 @@ impl node::Message for Message {
     }
 }
 
-/// The start of a text from a program, short enough for a report, and without characters that would control a terminal.
-pub(crate) fn excerpt(text: &str) -> String {
-    let start: String = text.trim_end().chars().take(EXCERPT_MAX + 1).collect();
-    printable_line(&start.replace(['\n', '\t'], " "), EXCERPT_MAX)
-}
-
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::printable::EXCERPT_MAX;
+
     use super::*;
 
     #[test]

@@ -34,14 +34,13 @@ use elara_linux::{Launch, PageCache, address_of};
 use crate::command;
 use crate::guest::{Guest, GuestContext};
 use crate::program::{ProgramMessage, Timer};
-use crate::protocol::Protocol;
 use crate::servers::client::ClientProgram;
 use crate::servers::server::Server;
 use crate::servers::setup::Setup;
 
 /// The machines of a run with real servers and this many clients.
-pub(crate) fn host(deployment: &Deployment, protocol: Protocol, clients: usize) -> Box<dyn Host> {
-    let site = Rc::new(Site::new(deployment, protocol, clients));
+pub(crate) fn host(deployment: &Deployment, clients: usize) -> Box<dyn Host> {
+    let site = Rc::new(Site::new(deployment, clients));
     Box::new(Nodes::new(move |id| {
         let site = Rc::clone(&site);
         if id.index() < site.deployment.size() {
@@ -111,7 +110,6 @@ fn tells_of_missing_program(line: &str) -> bool {
 /// All that the machines of a run share.
 struct Site {
     deployment: Deployment,
-    protocol: Protocol,
     /// The machine of the first administrator. Those of the others follow.
     administrator: NodeId,
     state: RefCell<SiteState>,
@@ -133,9 +131,9 @@ struct SiteState {
 }
 
 impl Site {
-    fn new(deployment: &Deployment, protocol: Protocol, clients: usize) -> Self {
+    fn new(deployment: &Deployment, clients: usize) -> Self {
         let administrator = NodeId((deployment.size() + clients) as u32);
-        Self { deployment: deployment.clone(), protocol, administrator, state: RefCell::default() }
+        Self { deployment: deployment.clone(), administrator, state: RefCell::default() }
     }
 
     /// The text with the placeholders of `machine`, whose server is `server`.

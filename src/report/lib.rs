@@ -33,9 +33,9 @@ mod timeline;
 pub mod trace;
 mod xml;
 
+use elara_check::CheckReport;
 use elara_explore::ablate::{AblationReport, AblationRow};
 use elara_explore::summary::SweepReport;
-use elara_run::check::CheckReport;
 use elara_run::report::{RunReport, RunVerdict};
 
 /// The exit codes of the command line.

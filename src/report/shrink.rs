@@ -65,7 +65,7 @@ pub fn story_text(story: &[String], width: usize) -> String {
 
 fn header(shrunk: &Shrunk, colors: ColorMode) -> String {
     let scenario = &shrunk.scenario;
-    let mut parts = vec![scenario.system.name().to_owned(), format!("seed {}", shrunk.seed)];
+    let mut parts = vec![scenario.subject().to_owned(), format!("seed {}", shrunk.seed)];
     if !scenario.without.is_empty() {
         parts.push(format!("without {}", scenario.without.join(", ")));
     }
@@ -107,7 +107,7 @@ pub fn json(shrunk: &Shrunk, saved: &SavedRecord) -> String {
     let document = json!({
         "elara": shrunk.report.elara,
         "scenario": scenario.name,
-        "system": scenario.system.name(),
+        "system": scenario.subject(),
         "seed": scenario.seed,
         "without": scenario.without,
         "checker": shrunk.checker,

@@ -9,15 +9,19 @@ use elara_base::system::{Description, LatencyBounds, SessionSupport, SystemConfi
 use elara_checkers::histories::progress;
 use elara_checkers::invariant::{Invariant, InvariantKind};
 use elara_checkers::registry::{self, AppliesTo, CheckerEntry, PropertyKind};
-use elara_checkers::{Bounds, CheckerOptions, Checkers, PartitionedMinority, ScenarioKey};
+use elara_checkers::{
+    Bounds, CONVERGES_WITHIN, CheckerOptions, Checkers, PartitionedMinority, Patience, ScenarioKey,
+};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
+use elara_scenario::workload::assumes_a_model;
 use elara_simulation::PANIC;
 use elara_simulation::client::workload::WorkloadEnd;
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, MachineFault, Target};
 use elara_simulation::world::nemesis::HealScope;
+use elara_workloads::commands::COMMANDS;
 
 use crate::RunError;
 use crate::systems::System;
@@ -50,6 +54,9 @@ impl RunCheckers {
             _ => &[],
         };
         let mut custom_names: Vec<&str> = custom.iter().map(|checker| checker.name()).collect();
+        custom_names.extend(
+            scenario.workload.kind.iter().flat_map(|it| (it.levels)()).map(|it| it.checker),
+        );
         for &Invariant { name, .. } in &invariants {
             // Reports and the shrinker know a checker only by its name.
             if custom_names.contains(name) || registry::entry(name).is_some() {
@@ -85,15 +92,10 @@ impl RunCheckers {
                 (names.clone(), names)
             }
         };
+        let levels = scenario.levels();
         names.retain(|name| can_be_checked(scenario, name) && is_included(name));
         required.retain(|name| can_be_checked(scenario, name) && is_included(name));
-        if scenario.workload.until == WorkloadEnd::Quiet
-            && !matches!(scenario.checks, Checks::Only(_))
-        {
-            // It needs operations in the quiet phase.
-            names.retain(|name| *name != progress::NAME);
-            required.retain(|name| *name != progress::NAME);
-        }
+        required.extend(levels.iter().map(|level| level.checker));
         required.extend(custom.iter().filter(|it| it.is_required()).map(|checker| checker.name()));
         let of_each_run = invariants.iter().filter(|it| it.kind != InvariantKind::Sometimes);
         required.extend(of_each_run.map(|invariant| invariant.name));
@@ -110,6 +112,9 @@ impl RunCheckers {
         }
         let (staleness, settle) = (options.staleness_bound, options.bounds.settle);
         let checkers = custom.into_iter().fold(Checkers::new(options), Checkers::with_custom);
+        let patience = Patience::of_run(patience(scenario));
+        let checkers =
+            levels.iter().fold(checkers, |all, level| level.add_to(all, patience.clone()));
         let checkers = names.into_iter().fold(checkers, Checkers::with);
         let checkers = invariants.into_iter().fold(checkers, Checkers::with_invariant);
         let required = required.into_iter().map(str::to_owned).collect();
@@ -133,7 +138,21 @@ fn checks_liveness(scenario: &Scenario) -> bool {
 
 fn can_be_checked(scenario: &Scenario, name: &str) -> bool {
     let is_liveness = registry::entry(name).is_some_and(|it| it.kind == PropertyKind::Liveness);
-    checks_liveness(scenario) || !is_liveness
+    let (kind, until) = (scenario.workload.kind, scenario.workload.until);
+    // It needs operations in the quiet phase.
+    if name == progress::NAME
+        && (until == WorkloadEnd::Quiet || kind == Some(COMMANDS))
+        && !matches!(scenario.checks, Checks::Only(_))
+    {
+        return false;
+    }
+    // The levels of a named workload bring their checkers, with the right model.
+    (checks_liveness(scenario) || !is_liveness) && !(kind.is_some() && assumes_a_model(name))
+}
+
+/// The time after the faults in which an eventual promise must come true.
+pub(super) fn patience(scenario: &Scenario) -> Duration {
+    scenario.system.deployment.as_ref().map_or(CONVERGES_WITHIN, |it| it.recovery)
 }
 
 /// The checkers enabled by a scenario key, for keys that pass `wanted`.

@@ -4,7 +4,6 @@
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 mod assumptions;
-pub mod check;
 mod display;
 mod checker_selection;
 pub mod inputs;
@@ -19,7 +18,6 @@ pub mod options;
     path = "no_programs.rs"
 )]
 pub mod programs;
-pub mod recorded;
 pub mod repeat;
 pub mod report;
 mod overview;
@@ -143,7 +141,9 @@ pub fn run_until(
 
 /// Rejects an expected violation of an unknown checker: it could never occur.
 fn validate_expected_checkers(system: &dyn System, scenario: &Scenario) -> Result<(), RunError> {
-    let known: Vec<&str> = [registry::names(), system.checker_names()].concat();
+    let levels = scenario.workload.kind.iter().flat_map(|kind| (kind.levels)());
+    let mut known: Vec<&str> = [registry::names(), system.checker_names()].concat();
+    known.extend(levels.map(|level| level.checker));
     let expected = match &scenario.expect {
         Expectation::Violation(name) => Some(name),
         Expectation::Ok => None,
@@ -252,6 +252,7 @@ fn simulate<T>(
     let scenario = &expand(&resolved, seed)?;
     let without = scenario.without_also(&options.without);
     let mut config = scenario.system.config(&without).map_err(RunError::new)?;
+    config = config.with_workload(scenario.workload.kind.map_or("", |kind| kind.name));
     if let Some(deployment) = &scenario.system.deployment {
         config = config.with_deployment(deployment.clone(), scenario.workload.groups().count());
     }
@@ -282,6 +283,9 @@ fn simulate<T>(
     // Real servers get only the two that `progress` needs, because their time is expensive.
     simulation.audit_max =
         if scenario.system.deployment.is_some() { 2 } else { 3 } * assumptions.repair;
+    if scenario.levels().iter().any(|level| level.is_eventual) {
+        simulation.audit_max = simulation.audit_max.max(2 * checker_selection::patience(scenario));
+    }
     if scenario.budget == Budget::Assumptions {
         simulation.budget = Some(assumptions.clone());
     }
@@ -335,7 +339,6 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
         quiet: scenario.quiet,
         sessions: scenario.system.description.sessions,
         has_setup: scenario.system.description.has_setup,
-        reads_every_node: scenario.system.description.converges,
         tail: scenario.tail.unwrap_or_default(),
         recording,
         limits: scenario.limits,

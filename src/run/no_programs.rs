@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use elara_base::node::StackFrame;
 use elara_base::primitives::ids::NodeId;
+use elara_base::system::OwnWorkload;
 use elara_base::system::deployment::Deployment;
 use elara_base::system::inputs::RecordedInputs;
 use elara_base::trace::Event;
@@ -11,9 +12,15 @@ use elara_simulation::world::disk::FirstDisk;
 
 use crate::systems::System;
 
-/// One system per Maelstrom workload: none on this platform.
+/// The systems that run programs: none on this platform.
 #[must_use]
 pub fn programs() -> Vec<&'static dyn System> {
+    Vec::new()
+}
+
+/// The same, with workloads of your own.
+#[must_use]
+pub fn programs_with(_: &'static [&'static dyn OwnWorkload]) -> Vec<&'static dyn System> {
     Vec::new()
 }
 

@@ -21,6 +21,7 @@ use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption};
 use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
 
 use crate::assumptions::{broken_by, excuses};
+use crate::checker_selection::patience;
 use crate::overview::partitions::sides;
 use crate::report::{
     EarlyStop, Latency, MessageCounts, NodeSymptoms, Overview, RunRecording, RunReport, RunVerdict,
@@ -91,7 +92,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
     RunReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),
         scenario: scenario.name.clone(),
-        system: scenario.system.name().to_owned(),
+        system: scenario.subject().to_owned(),
         seed: context.seed,
         without: context.without,
         verdict,
@@ -287,8 +288,10 @@ fn unknown_reasons(
     let missed = outcome.missed.iter();
     unknown_reasons.extend(missed.map(|it| why_missed(it, context.scenario, overview)));
     let checkers = outcome.ok.iter().copied().chain(context.required.iter().map(String::as_str));
-    let needs_reads =
-        |name: &str| registry::entry(name).is_some_and(|entry| entry.needs_final_reads);
+    let needs_reads = |name: &str| match registry::entry(name) {
+        Some(entry) => entry.needs_final_reads,
+        None => overview.levels.iter().any(|level| level.checker == name && !level.is_eventual),
+    };
     let unread: u64 = outcome.failed_final_reads.values().sum();
     if unread > 0 && checkers.into_iter().any(needs_reads) {
         let reasons =
@@ -372,6 +375,9 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         groups: group_names(scenario),
         clients: scenario.workload.groups().collect(),
         step: outcome.step,
+        workload: scenario.workload.kind,
+        levels: scenario.levels(),
+        patience: patience(scenario),
         staleness: context.staleness,
         settle: context.settle,
         undecided: outcome.unknown.iter().map(|(checker, _)| *checker).collect(),

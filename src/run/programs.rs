@@ -3,40 +3,31 @@
 mod first_disks;
 
 use elara_base::node::host::Host;
-use elara_base::system::{Description, SystemConfig};
+use elara_base::system::{Description, OwnWorkload, SystemConfig};
 use elara_base::trace::{Event, Fact};
 use elara_checkers::Checker;
-use elara_process::assertions::AssertionsHold;
 pub use elara_process::call_notes::with_call_notes;
-use elara_process::exit::Exit;
+use elara_process::hosts::{self, MAELSTROM, ProgramHost, SERVERS, SERVICE};
 pub(crate) use elara_process::inputs::with_inputs;
 pub use elara_process::inputs::{RunInputs, own_inputs};
-use elara_process::program::ProgramSettings;
-use elara_process::servers::checkers::CleanLogs;
 pub use elara_process::source::name_frames;
 pub use elara_process::source::place_of_disk_call;
-use elara_process::workloads::{PROGRAM, SERVICE, WORKLOADS, Workload};
 pub(crate) use elara_process::{catch_host_error, has_host_error};
 
 pub(crate) use crate::programs::first_disks::first_disks;
 use crate::systems::System;
 
-impl System for Workload {
+impl System for ProgramHost {
     fn description(&self) -> &'static Description {
-        self.description
+        self.0
     }
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {
-        Self::host(self, &config)
+        self.nodes(&config)
     }
 
     fn checkers(&self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
-        Self::checkers(self, config)
-    }
-
-    fn checker_names(&self) -> Vec<&'static str> {
-        let checkers = Self::checkers(self, &SystemConfig::default_of(self.description));
-        checkers.iter().map(|checker| checker.name()).chain([CleanLogs::NAME]).collect()
+        self.own_checkers(config)
     }
 
     fn runs_programs(&self) -> bool {
@@ -44,11 +35,11 @@ impl System for Workload {
     }
 
     fn check_options(&self, config: &SystemConfig) -> Result<(), String> {
-        self.check(config)
+        hosts::check(config)
     }
 
     fn check_command(&self, config: &SystemConfig, command: &str) -> Result<(), String> {
-        Self::check_command(config, command)
+        hosts::check_command(config, command)
     }
 
     fn check_machine(&self) -> Result<(), String> {
@@ -60,48 +51,20 @@ impl System for Workload {
     }
 }
 
-/// The system of all services on tokio. Its option `program` is the test that defines the service and its clients.
-#[derive(Clone, Copy, Debug)]
-pub struct TokioService;
-
-impl System for TokioService {
-    fn description(&self) -> &'static Description {
-        &SERVICE
-    }
-
-    fn host(&self, config: SystemConfig) -> Box<dyn Host> {
-        ProgramSettings::of_service(config.text(PROGRAM)).host()
-    }
-
-    fn checkers(&self, _: &SystemConfig) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(Exit::default()), Box::new(AssertionsHold::default())]
-    }
-
-    fn runs_programs(&self) -> bool {
-        true
-    }
-
-    fn check_options(&self, config: &SystemConfig) -> Result<(), String> {
-        elara_process::command::check(&config.text(PROGRAM))
-    }
-
-    fn check_machine(&self) -> Result<(), String> {
-        elara_process::check_machine().map(drop)
-    }
-
-    fn machine_notice(&self) -> Option<&'static str> {
-        elara_process::check_machine().ok()?
-    }
-}
-
-/// One system per workload, and that of services on tokio. The command of the program is an option of each.
+/// Programs for Maelstrom, real servers, and services on tokio.
 #[must_use]
 pub fn programs() -> Vec<&'static dyn System> {
-    WORKLOADS
-        .iter()
-        .map(|workload| workload as &dyn System)
-        .chain([&TokioService as &dyn System])
-        .collect()
+    static HOSTS: [ProgramHost; 3] =
+        [ProgramHost(&MAELSTROM), ProgramHost(&SERVERS), ProgramHost(&SERVICE)];
+    HOSTS.iter().map(|host| host as &dyn System).collect()
+}
+
+/// The systems `program` and `servers`, whose scenarios can also name these workloads of your own.
+/// There are none on a platform that cannot run programs. They are never freed, so call it once.
+#[must_use]
+pub fn programs_with(workloads: &'static [&'static dyn OwnWorkload]) -> Vec<&'static dyn System> {
+    let host = |host| ProgramHost(Box::leak(Box::new(Description { workloads, ..host })));
+    [MAELSTROM, SERVERS].map(|it| Box::leak(Box::new(host(it))) as &dyn System).into()
 }
 
 /// Explains why two runs of a program differ. `runs` has the trace of each run, and the first event that differs. The

@@ -30,6 +30,7 @@ pub use elara_base::trace::{
     CommandEnd, Endpoint, Event, Fact, Interest, LossReason, Stop, first_difference,
 };
 pub use elara_base::words::Words;
+pub use elara_checkers::models::Bank;
 pub use elara_checkers::{Actor, Evidence, FigureValue, Observation, Severity, Violation};
 pub use elara_scenario::expectations::Expectation;
 pub use elara_simulation::outcome::{
@@ -38,6 +39,8 @@ pub use elara_simulation::outcome::{
 };
 use elara_simulation::world::cluster::Cluster;
 pub use elara_simulation::world::disk::DiskStatistics;
+use elara_workloads::Workload;
+use elara_workloads::level::Level;
 use serde::Serialize;
 
 use crate::programs::RunInputs;
@@ -51,7 +54,7 @@ pub struct RunReport {
     pub elara: String,
     /// The scenario's name.
     pub scenario: String,
-    /// The system's name.
+    /// The system's name; for programs and real servers, that of their workload.
     pub system: String,
     /// The seed.
     pub seed: u64,
@@ -256,6 +259,12 @@ pub struct Overview {
     pub timeline: Vec<Vec<TimelineStep>>,
     /// The length of a step.
     pub step: Duration,
+    /// The workload that the scenario names.
+    pub workload: Option<Workload>,
+    /// Its levels that were checked.
+    pub levels: Vec<Level>,
+    /// The time after the faults in which an eventual one must come true.
+    pub patience: Duration,
     /// The maximal staleness of a bounded read.
     pub staleness: Duration,
     /// The time in which the system must settle after the faults.

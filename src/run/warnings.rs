@@ -10,11 +10,15 @@ use elara_base::system::{LatencyBounds, LowerBound, SystemConfig, TooLow};
 use elara_scenario::{Scenario, duration_text};
 use elara_simulation::world::fault::Fault;
 use elara_simulation::world::nemesis::Nemesis;
+use elara_workloads::commands::COMMANDS;
 
 use crate::checker_selection::progress_within;
 
 /// A recovery usually takes a tenth of its time limit, which allows for several failed elections.
 const RECOVERY_LIMIT_FACTOR: u32 = 10;
+
+/// A longer `recovery` of real servers is for their leases and retries, not for their answers.
+const SERVERS_RECOVERY: Duration = Duration::from_secs(3);
 
 /// A setting that defeats the purpose of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -166,17 +170,22 @@ impl Warnings {
     }
 
     /// After the quiet phase clients only read, so writes are tested only if the system recovers within it. Clients that are
-    /// commands have no such phases, and their system promises nothing.
+    /// commands have no such phases.
     fn check_quiet_phase(&mut self, scenario: &Scenario, config: &SystemConfig) {
         let has_faults = !scenario.faults.is_empty() || !scenario.nemesis.is_none();
-        let answers_clients = scenario.system.description.promises.is_none_or(|it| !it.is_empty());
-        if has_faults
-            && answers_clients
-            && scenario.quiet < progress_within(scenario, config) / RECOVERY_LIMIT_FACTOR
-        {
+        let answers_clients = scenario.system.description.promises.is_none_or(|it| !it.is_empty())
+            && scenario.workload.kind != Some(COMMANDS);
+        let usual = progress_within(scenario, config) / RECOVERY_LIMIT_FACTOR;
+        let usual =
+            if scenario.system.deployment.is_some() { usual.min(SERVERS_RECOVERY) } else { usual };
+        if has_faults && answers_clients && scenario.quiet < usual {
             let message = format!(
                 "{} usually takes longer than {} to recover from faults: if it never accepts writes again, nobody notices",
-                scenario.system.name(),
+                if scenario.system.description.has_setup {
+                    "a cluster"
+                } else {
+                    scenario.system.name()
+                },
                 duration_text(scenario.quiet)
             );
             self.add(&["quiet", "duration"], message);

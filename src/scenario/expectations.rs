@@ -27,7 +27,7 @@ pub enum Checks {
     Default,
     /// The default checkers without those of liveness.
     Safety,
-    /// Only the listed checkers, and the system's own.
+    /// Only the listed checkers, and the system's and the workload's own.
     Only(Vec<String>),
     /// The default checkers and the system's own, except the listed ones.
     AllBut(Vec<String>),
@@ -161,7 +161,7 @@ const VIOLATION: Variant = Variant::new(
 
 /// Accepts any name if the system is not built in, because it may have its own checkers.
 fn read_checker(context: &Context<'_>) -> impl Fn(&Json) -> Decoded<String> {
-    let is_built_in = is_built_in(context.system.get());
+    let is_built_in = is_built_in(context.system.get()) && context.workload.is_none();
     move |json| {
         if is_built_in { one_of("checker", registry::names())(json) } else { text(json) }
             .map(str::to_owned)

@@ -16,6 +16,8 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description};
 use elara_simulation::world::cluster::Cluster;
+use elara_workloads::Workload;
+use elara_workloads::level::Level;
 use serde_json::{Map, Value};
 
 use crate::codec::Codec;
@@ -31,6 +33,8 @@ use crate::workload::Functions;
 pub struct Context<'a> {
     pub systems: &'a [&'static Description],
     pub system: Cell<&'static Description>,
+    pub workload: Option<Workload>,
+    pub consistency: Option<Level>,
     pub functions: Cell<Functions>,
     /// The number in the name of the first node, if the cluster is given by its size.
     pub first_node_number: usize,
@@ -54,6 +58,8 @@ impl<'a> Context<'a> {
         Self {
             systems,
             system: Cell::new(&DEFAULT_DESCRIPTION),
+            workload: None,
+            consistency: None,
             functions: Cell::new(Functions::Any),
             first_node_number: 1,
             folder: String::new(),
@@ -68,7 +74,7 @@ impl<'a> Context<'a> {
 
     pub fn use_system(&self, system: &'static Description) {
         self.system.set(system);
-        self.functions.set(Functions::of(system));
+        self.functions.set(self.workload.map_or_else(|| Functions::of(system), Functions::Of));
     }
 
     /// The nodes, and the regions if they were read already.

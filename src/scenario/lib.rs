@@ -34,6 +34,7 @@ pub mod nemesis;
 mod network;
 mod overrides;
 mod partition;
+mod reading;
 pub mod schema;
 mod script;
 pub mod seed;
@@ -59,7 +60,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::Description;
 use elara_base::system::inputs::RecordedInputs;
 use elara_checkers::ServiceLevel;
-use elara_simulation::client::workload::Workload;
+use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::ScheduledFault;
@@ -77,10 +78,11 @@ use crate::expectations::{
     CHECKS, Checks, EXPECTATION, Expectation, PairedRun, RecordedFailure, WatchedMinority,
 };
 use crate::fault::TIMELINE;
-use crate::json::{IdAllocator, Json};
+use crate::json::Json;
 pub use crate::keys::KeySchema;
-use crate::keys::{Context, Keys, Object};
+use crate::keys::{Keys, Object};
 use crate::nemesis::NEMESIS;
+use crate::reading::{parse_tree, read};
 use crate::seed::SEED;
 pub use crate::suggest::{KnownName, did_you_mean, name_hint, one_of};
 use crate::systems::{MARKS, PATTERNS, SystemChoice};
@@ -130,7 +132,7 @@ pub struct Scenario {
     pub cpu: CpuOptions,
     /// The operations of the clients.
     #[doc(hidden)]
-    pub workload: Workload,
+    pub workload: WorkloadOptions,
     /// The faults at stated times, in the file's order.
     #[doc(hidden)]
     pub faults: Vec<ScheduledFault>,
@@ -199,7 +201,7 @@ impl Scenario {
             network: NetworkOptions::default(),
             clock: ClockOptions::default(),
             cpu: CpuOptions::default(),
-            workload: Workload::default(),
+            workload: WorkloadOptions::default(),
             faults: Vec::new(),
             nemesis: Nemesis::default(),
             budget: Budget::default(),
@@ -241,7 +243,7 @@ impl Scenario {
     ) -> Result<Self, ScenarioError> {
         let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };
-        let mut tree = parse_tree(&document)?;
+        let mut tree = parse_tree(&document, systems)?;
         let mut scenario = comment::remove(&mut tree)
             .and_then(|()| read(&tree, systems, Path::new(file)))
             .map_err(|problem| document.error(&tree, problem))?;
@@ -274,7 +276,7 @@ impl Scenario {
     ) -> Result<ScenarioError, ScenarioError> {
         let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };
-        let tree = parse_tree(&document)?;
+        let tree = parse_tree(&document, &[])?;
         let value = paths.iter().find_map(|path| overrides::value_at(&tree, path));
         Ok(document.error(&tree, Problem::at(value.unwrap_or(&tree), problem)))
     }
@@ -311,35 +313,6 @@ impl Scenario {
 /// The default time without random faults at the beginning: long enough to elect a leader.
 fn calm_default(duration: Duration) -> Duration {
     (duration / 10).min(Duration::from_secs(1))
-}
-
-/// Parses the file and applies the overrides.
-fn parse_tree(document: &Document<'_>) -> Result<Json, ScenarioError> {
-    let mut ids = IdAllocator::default();
-    let mut tree =
-        Json::parse(document.text, &mut ids).map_err(|error| document.syntax_error(&error))?;
-    for (index, option) in document.overrides.iter().enumerate() {
-        overrides::apply(&mut tree, index, option, &mut ids)?;
-    }
-    Ok(tree)
-}
-
-fn read(json: &Json, systems: &[&'static Description], file: &Path) -> Decoded<Scenario> {
-    // A file of another version may be invalid in this one, so the version is checked first.
-    if let Some(version) = json.get("elara") {
-        read_version(version)?;
-    }
-    let mut scenario = blank();
-    // The system is read after the cluster, because its options may name nodes.
-    let kind = json.get("system").and_then(|system| system.get("kind").unwrap_or(system).as_str());
-    let system = systems.iter().find(|system| Some(system.name) == kind);
-    let first_node_number = system.and_then(|system| system.first_node_number).unwrap_or(1);
-    let folder = file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let folder = folder.to_string_lossy().into_owned();
-    Keys::read(json, &Context { first_node_number, folder, ..Context::new(systems) }, |keys| {
-        scenario.keys(keys);
-    })?;
-    Ok(scenario)
 }
 
 fn to_value(scenario: &Scenario) -> Value {
@@ -401,6 +374,7 @@ impl Scenario {
         keys.key("without", "the patterns that are off").defaulted(&mut self.without, PATTERNS);
         keys.key("checks", "the checkers; default: those that fit the system")
             .defaulted(&mut self.checks, CHECKS);
+        keys.check(|json, _| self.check_levels(json));
         keys.key(
             "watch",
             "the partitioned nodes and the period for `quiet-minority` and `stability`",

@@ -1,7 +1,7 @@
 //! The JSON Schema (draft 2020-12) of scenario files, made from the same keys as the parser.
 
 use elara_base::primitives::sorted::SortedSet;
-use elara_base::system::{Description, OptionKind};
+use elara_base::system::{Description, OptionKind, SERVERS_HOST};
 use elara_checkers::registry;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -32,11 +32,17 @@ pub fn schema(systems: &[&'static Description], checkers: &[&'static str]) -> Va
     };
     root.extend(object);
     root.insert("required".into(), json!(["elara", "name"]));
-    let forms = [json!(["system", "cluster", "duration"]), json!(["servers", "clients"])];
+    let forms =
+        [json!(["system", "cluster", "duration"]), json!(["servers", "clients", "workload"])];
     root.insert("anyOf".into(), forms.map(|keys| json!({ "required": keys })).into());
     // The servers are the nodes.
     root["properties"]["cluster"].as_object_mut().and_then(|cluster| cluster.remove("required"));
     root["anyOf"][0]["properties"] = json!({ "cluster": { "required": ["nodes"] } });
+    let workload = root["properties"]["workload"].take();
+    root["properties"]["workload"] = with_description(
+        any_of([workload, reference("workload")]),
+        "what the clients do, or only its `kind`",
+    );
     let Value::Object(mut definitions) = definitions() else {
         unreachable!("the definitions are an object")
     };
@@ -79,7 +85,17 @@ fn definitions() -> Value {
 fn system_definitions(
     systems: &[&'static Description],
     checkers: &[&'static str],
-) -> [(String, Value); 5] {
+) -> [(String, Value); 7] {
+    let workloads = elara_workloads::known(systems);
+    let levels: Vec<_> = workloads.iter().flat_map(|workload| (workload.levels)()).collect();
+    let of_levels = levels.iter().map(|level| level.checker);
+    let checkers: SortedSet<_> =
+        registry::names().into_iter().chain(checkers.iter().copied()).chain(of_levels).collect();
+    let levels: SortedSet<_> = levels
+        .iter()
+        .map(|it| it.bound.map_or(it.name.into(), |_| format!("{}=1s", it.name)))
+        .collect();
+    let named = systems.iter().filter(|system| system.name != SERVERS_HOST);
     let ablations = systems.iter().flat_map(|system| system.ablations);
     let patterns = ablations.map(|ablation| ablation.name).collect::<SortedSet<_>>();
     let weight = number("integer", 0, WEIGHT_MAX);
@@ -92,9 +108,11 @@ fn system_definitions(
         operations["additionalProperties"] = weight;
     }
     let definitions = [
-        ("system", any_of(systems.iter().map(|system| system_schema(system)))),
+        ("system", any_of(named.map(|system| system_schema(system)))),
         ("pattern", json!({ "enum": patterns })),
-        ("checker", one_of(&[&registry::names()[..], checkers].concat())),
+        ("checker", json!({ "enum": checkers })),
+        ("workload", one_of(&workloads.iter().map(|it| it.name).collect::<Vec<_>>())),
+        ("consistency", json!({ "type": "string", "examples": levels })),
         ("function", function),
         ("operations", operations),
     ];

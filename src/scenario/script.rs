@@ -1,12 +1,11 @@
 //! Scripts, which list every operation of a workload, and the values of operations.
 
-use std::borrow::Cow;
-
-use elara_base::history::{Operation, Value, functions};
+use elara_base::history::{FunctionName, Operation, Value, functions};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_simulation::client::script::ScriptedOperation;
+use elara_workloads::resolve;
 use serde_json::json;
 
 use crate::codec::{Codec, TIME, number32, objects, read_object};
@@ -51,7 +50,8 @@ impl Object for ScriptedOperation {
         keys.key("value", "the argument, if the function takes one")
             .optional(&mut given_value, VALUE);
         keys.check(|json, context| {
-            let has_keys = context.system.get().keys_max > 0;
+            let has_keys =
+                context.system.get().keys_max > 0 && context.workload.is_none_or(|it| it.keys > 0);
             if has_keys && given_key.is_none() && function_names().contains(&&**function) {
                 let problem = format!("`{function}` needs a `key`");
                 return Err(Problem::at(json, problem).hint("add a whole number or a text"));
@@ -59,6 +59,13 @@ impl Object for ScriptedOperation {
             *key = given_key.unwrap_or_default();
             check_consumer(function, key, given_value.as_ref(), json)?;
             *value = check_argument(function, given_value, json)?;
+            let shape = resolve(context.workload.as_ref(), function).1.definition().argument;
+            if context.workload.is_some() && !shape.fits(value) {
+                return Err(Problem::at(
+                    json,
+                    format!("`{function}` needs {} as its `value`", shape.expected()),
+                ));
+            }
             Ok(())
         });
     }
@@ -71,12 +78,12 @@ const TO: Codec<NodeId> = Codec::new(
     |json, context| target::read_node(context.cluster())(json),
     |node, cluster| target::node_value(*node, cluster),
 );
-const FUNCTION: Codec<Cow<'static, str>> = Codec::new(
+const FUNCTION: Codec<FunctionName> = Codec::new(
     || reference("function"),
     |json, context| {
         let function = context.functions.get().read(json.id, text(json)?)?;
-        check_served(json.id, &function, context.system.get())?;
-        Ok(function)
+        check_served(json.id, function, context)?;
+        Ok(function.into())
     },
     |function, _| json!(function),
 );

@@ -8,30 +8,26 @@ use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
-use elara_base::system::Description;
 use elara_base::system::deployment::{CommandLine, Deployment, PLACEHOLDERS, Placeholders};
-use elara_checkers::histories::eventual::CONVERGES_WITHIN;
-use elara_simulation::client::workload::{ClientGroup, Routing, Workload};
+use elara_base::system::{Description, SERVERS_HOST};
+use elara_checkers::CONVERGES_WITHIN;
+use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::nemesis::{HealScope, Nemesis};
 use elara_simulation::world::options::DiskOptions;
-use serde_json::json;
+use elara_workloads::commands::COMMANDS;
 
 use crate::Scenario;
 use crate::cluster::REGIONS;
-use crate::codec::{Codec, POSITIVE_DURATION, TEXT, number32};
+use crate::codec::{POSITIVE_DURATION, TEXT, number32};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent};
 use crate::keys::{Context, Keys};
-use crate::schema::reference;
 pub use crate::servers::kind::COMMAND;
 use crate::servers::kind::{ENVIRONMENT, KINDS};
 pub use crate::servers::logs::read_regex;
-use crate::suggest::{KnownName, did_you_mean};
-use crate::values::one_of;
-
-/// The workload whose clients are any commands.
-const COMMANDS: &str = "commands";
+use crate::suggest::did_you_mean;
+use crate::workload::defaults_of_kind;
 
 const RECOVERY_DEFAULT: Duration = Duration::from_secs(20);
 
@@ -61,8 +57,8 @@ impl Scenario {
         keys.key("setup", "a command that runs when the servers are ready, until it succeeds")
             .optional(&mut deployment.setup, COMMAND);
         let mut count = None;
-        keys.key("clients", "the program of the clients, and their workload").nested(|keys| {
-            client_keys(&mut deployment.client, &mut count, &mut self.system.description, keys);
+        keys.key("clients", "the program of the clients").nested(|keys| {
+            client_keys(&mut deployment.client, &mut count, keys);
         });
         keys.key(
             "recovery",
@@ -77,6 +73,9 @@ impl Scenario {
                 let problem = Problem::at(groups, "the number of clients is stated twice");
                 return Err(problem.hint("remove `clients.count`, or change the number here"));
             }
+            self.system.description = host(json, context)?;
+            self.workload = defaults_of_kind(json, context)?;
+            self.workload.consistency = context.consistency;
             self.set_server_defaults(&deployment, count, json.get("faults").is_none());
             context.nodes.set(self.cluster.clone()).expect("a scenario has one cluster");
             context.deployment.set(deployment.clone()).expect("a scenario has one deployment");
@@ -100,9 +99,11 @@ impl Scenario {
         };
         let description = self.system.description;
         self.cluster = Cluster::of_servers(deployment);
-        self.workload =
-            workload(description, clients.unwrap_or(deployment.servers[0].count.max(3)));
-        if description.name == COMMANDS {
+        self.workload = with_programs(
+            self.workload.clone(),
+            clients.unwrap_or(deployment.servers[0].count.max(3)),
+        );
+        if self.workload.kind == Some(COMMANDS) {
             self.workload.clients = vec![ClientGroup::of(clients.unwrap_or(1))];
             (self.workload.limit, self.workload.once) = (Some(1), true);
             self.workload.timeout = Duration::from_secs(3_600);
@@ -110,7 +111,10 @@ impl Scenario {
         self.network.link.delay = micros(200, 2_000);
         self.disk =
             DiskOptions { sync: micros(500, 3_000), ..DiskOptions::of(description.file_system) };
-        self.quiet = if description.converges {
+        // After that, final reads that lack an update are repeated until `recovery` is over.
+        let converges = self.workload.kind.is_some_and(|kind| kind.reads_every_node)
+            && self.levels().iter().any(|level| level.is_eventual);
+        self.quiet = if converges {
             deployment.recovery.min(CONVERGES_WITHIN) + Duration::from_secs(1)
         } else {
             QUIET_DEFAULT
@@ -123,29 +127,20 @@ impl Scenario {
     }
 }
 
-fn workload(description: &Description, clients: u32) -> Workload {
-    let usual =
-        description.usual_operations.expect("only systems with usual operations are workloads");
-    Workload {
-        keys: usual.keys.unwrap_or(Workload::default().keys),
-        writes_per_key: usual.writes_per_key,
-        // The checkers of transactions and logs need each value to have one writer.
-        once: usual.writes_per_key.is_some(),
+/// The defaults for clients that are programs.
+fn with_programs(workload: WorkloadOptions, clients: u32) -> WorkloadOptions {
+    WorkloadOptions {
+        clients: vec![ClientGroup::of(clients)],
         think: Distribution::Exponential(Duration::from_millis(100)),
         timeout: TIMEOUT_DEFAULT,
         retry: TIMEOUT_DEFAULT,
         backoff: Duration::from_millis(200),
         routing: Routing::Fixed,
-        ..Workload::of(clients, usual.weights)
+        ..workload
     }
 }
 
-fn client_keys(
-    client: &mut CommandLine,
-    count: &mut Option<u32>,
-    description: &mut &'static Description,
-    keys: &mut Keys<'_>,
-) {
+fn client_keys(client: &mut CommandLine, count: &mut Option<u32>, keys: &mut Keys<'_>) {
     keys.object(
         "the clients",
         "A program that executes the operations of a workload, or any command.",
@@ -153,8 +148,6 @@ fn client_keys(
     keys.key("run", "the command of a client; `{server}` is the name of its server")
         .synonyms(&["command", "program"])
         .required(&mut client.run, COMMAND);
-    keys.key("workload", "the operations and their checkers, such as `lin-kv`; with `commands`, the exit code is the verdict")
-        .required(description, WORKLOAD);
     keys.key("count", "how many; default: one for each server, and at least 3; for `commands` 1")
         .optional(count, number32::<1, 100>());
     keys.key("environment", "the variables of the command")
@@ -162,18 +155,12 @@ fn client_keys(
         .omit_default(&mut client.environment, ENVIRONMENT);
 }
 
-const WORKLOAD: Codec<&'static Description> =
-    Codec::new(|| reference("name"), read_workload, |system, _| json!(system.name));
-
-fn read_workload(json: &Json, context: &Context<'_>) -> Decoded<&'static Description> {
-    let workloads = || context.systems.iter().filter(|system| system.usual_operations.is_some());
-    if workloads().next().is_none() {
-        let problem = Problem::at(json, "this program cannot run servers");
-        return Err(problem.hint("use elara's command line on Linux, on x86-64 or arm64"));
-    }
-    let known = workloads().map(|it| KnownName { name: it.name, synonyms: it.synonyms }).collect();
-    let name = one_of("workload", known)(json)?;
-    Ok(workloads().find(|system| system.name == name).expect("the name was found among these"))
+fn host(json: &Json, context: &Context<'_>) -> Decoded<&'static Description> {
+    context.systems.iter().find(|system| system.name == SERVERS_HOST).copied().ok_or_else(|| {
+        let problem =
+            Problem::at(json.get("servers").unwrap_or(json), "this program cannot run servers");
+        problem.hint("use elara's command line on Linux, on x86-64 or arm64")
+    })
 }
 
 /// Checks the placeholders in all texts that may have some.

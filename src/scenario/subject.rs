@@ -2,8 +2,10 @@
 
 use elara_base::primitives::time::Instant;
 use elara_simulation::world::options::DiskOptions;
+use elara_workloads::commands::COMMANDS;
 
 use crate::codec::{DURATION, POSITIVE_DURATION, object};
+use crate::error::Problem;
 use crate::keys::Keys;
 use crate::systems::SYSTEM;
 use crate::{Scenario, calm_default, workload};
@@ -40,12 +42,21 @@ impl Scenario {
         });
         if !has_servers {
             keys.key("system", "the system under test").required(&mut self.system, SYSTEM);
-            keys.check(|json, _| {
+            keys.check(|json, context| {
                 let description = self.system.description;
                 self.quiet =
                     if json.get("quiet").is_some() { self.quiet } else { description.quiet };
                 self.disk = DiskOptions::of(description.file_system);
-                if json.get("workload").is_some() {
+                if context.workload == Some(COMMANDS) {
+                    let problem = Problem::at(
+                        json.get("workload").unwrap_or(json),
+                        "the workload `commands` needs a scenario with `servers` and `clients`",
+                    );
+                    return Err(problem.hint("name another one; `elara list workloads` shows all"));
+                }
+                if context.workload.is_some() || description.has_setup {
+                    self.workload = workload::defaults_of_kind(json, context)?;
+                } else if json.get("workload").is_some() {
                     self.workload.operations = workload::default_operations(description);
                 }
                 Ok(())

@@ -6,7 +6,8 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::system::deployment::Deployment;
 use elara_base::system::{
-    DEFAULT_DESCRIPTION, Description, OptionKind, OptionSchema, OptionValue, SystemConfig,
+    DEFAULT_DESCRIPTION, Description, OptionKind, OptionSchema, OptionValue, SERVERS_HOST,
+    SystemConfig,
 };
 use elara_simulation::world::cluster::Cluster;
 use serde_json::{Value, json};
@@ -33,7 +34,7 @@ pub struct SystemChoice {
     pub description: &'static Description,
     /// The options that the scenario sets. The others keep their defaults.
     pub options: Vec<(String, OptionValue)>,
-    /// The real servers and their clients, if the scenario has `servers`. The description is then that of their workload.
+    /// The real servers and their clients, if the scenario has `servers`.
     pub deployment: Option<Deployment>,
 }
 
@@ -147,7 +148,7 @@ impl Object for SystemChoice {
 const KIND: Codec<&'static Description> = Codec::new(
     || reference("name"),
     |json, context| {
-        let known = context.systems.iter();
+        let known = context.systems.iter().filter(|system| system.name != SERVERS_HOST);
         let known = known
             .map(|system| KnownName { name: system.name, synonyms: system.synonyms })
             .collect();

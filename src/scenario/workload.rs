@@ -1,10 +1,13 @@
 //! The clients of a scenario and their operations.
 
-use std::borrow::Cow;
+pub(crate) mod forms;
+mod kind;
 
 use elara_base::history::functions;
+use elara_base::primitives::names::interned;
 use elara_base::system::Description;
-use elara_simulation::client::workload::{ClientGroup, Routing, Workload, WorkloadEnd};
+use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadEnd, WorkloadOptions};
+use elara_workloads::{Workload, resolve};
 use serde_json::{Value, json};
 
 use crate::codec::{Codec, FLAG, NUMBER, POSITIVE_DURATION, number, number32, objects, word};
@@ -12,7 +15,7 @@ use crate::distribution::DISTRIBUTION;
 use crate::entries::{entries, reject_duplicate};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
-use crate::keys::{Keys, Object};
+use crate::keys::{Context, Keys, Object};
 use crate::named::Named;
 use crate::schema::{self, reference};
 use crate::script::SCRIPT;
@@ -20,30 +23,9 @@ use crate::suggest::{self, KnownName};
 use crate::systems::is_built_in;
 use crate::target::REGION;
 use crate::values::{count32, integer, range};
-
-/// The functions that clients can call, each with its description and its synonyms.
-pub const FUNCTIONS: [(&str, &str, &[&str]); 8] = [
-    (functions::READ, "Returns the value of a key, linearizable.", &["get"]),
-    (
-        functions::READ_BOUNDED,
-        "Returns a value of a key that is at most a stated time old, or refuses.",
-        &["read-stale"],
-    ),
-    (
-        functions::READ_SESSION,
-        "Returns a value at least as new as what the session saw before, or refuses.",
-        &["read-your-writes"],
-    ),
-    (functions::WRITE, "Sets a key to a value.", &["put", "set", "update"]),
-    (
-        functions::CAS,
-        "Sets a key to a new value if it has the expected one; fails otherwise.",
-        &["compare-and-swap", "compare-and-set"],
-    ),
-    (functions::DELETE, "Removes a key.", &["remove", "del"]),
-    (functions::INCREMENT, "Adds to the number at a key and returns the sum.", &["incr", "inc"]),
-    (functions::APPEND, "Appends to the list at a key.", &["push"]),
-];
+pub(crate) use crate::workload::kind::read_kind;
+use crate::workload::kind::{CONSISTENCY, KIND};
+pub use crate::workload::kind::{assumes_a_model, level_name, level_named, misfit};
 
 impl Named for Routing {
     const TYPE_NAME: &'static str = "routing";
@@ -63,18 +45,27 @@ impl Named for WorkloadEnd {
 
 pub(super) const WEIGHT_MAX: u32 = 1_000_000;
 
-impl Object for Workload {
+impl Object for WorkloadOptions {
     fn blank() -> Self {
         Self::default()
     }
 
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the workload", "What the clients do. Default: no clients.");
+        keys.key(
+            "kind",
+            "its functions and checkers, such as `queue`; default: those of the system",
+        )
+        .synonyms(&["name", "type", "model"])
+        .optional(&mut self.kind, KIND);
+        keys.key("consistency", "the level of this kind that is checked, such as `at-least-once`")
+            .synonyms(&["level", "isolation", "guarantee"])
+            .optional(&mut self.consistency, CONSISTENCY);
         keys.key("clients", "the clients, in groups").defaulted(&mut self.clients, GROUPS);
         keys.publish(|context| context.client_count.set(count_clients(&self.clients)));
         keys.key(
             "operations",
-            "the functions they call, with weights; default: write 1, read 1, or the system's own",
+            "the functions they call, with weights; default: those of the kind or the system",
         )
         .synonyms(&["ops", "functions", "mix"])
         .defaulted(&mut self.operations, OPERATIONS);
@@ -114,8 +105,14 @@ impl Object for Workload {
         .defaulted(&mut self.retry, POSITIVE_DURATION);
         keys.key("backoff", "the wait after a refusal; default 25ms")
             .defaulted(&mut self.backoff, POSITIVE_DURATION);
-        keys.key("once", "whether clients never repeat an update whose outcome is unknown")
-            .omit_default(&mut self.once, FLAG);
+        let once =
+            keys.key("once", "whether clients never repeat an update whose outcome is unknown");
+        // A kind may have another default.
+        if self.kind.is_some() {
+            once.defaulted(&mut self.once, FLAG);
+        } else {
+            once.omit_default(&mut self.once, FLAG);
+        }
         keys.key("limit", "how many operations each client invokes at most; no limit if left out")
             .omit_none(&mut self.limit, NUMBER);
         keys.key(
@@ -133,7 +130,13 @@ impl Object for Workload {
         keys.check(|json, context| {
             let is_used =
                 self.script.is_none() && self.clients.iter().any(|it| it.operations.is_empty());
-            if is_used { check_operations(json, context.system.get()) } else { Ok(()) }
+            if is_used {
+                check_operations(json, context)?;
+            }
+            let Some(kind) = json.get("kind") else { return Ok(()) };
+            self.called_functions()
+                .into_iter()
+                .try_for_each(|it| check_served(kind.id, it, context))
         });
     }
 }
@@ -154,7 +157,7 @@ impl Object for ClientGroup {
             .omit_default(&mut self.operations, OPERATIONS);
         keys.key("routing", "their own routing instead of the workload's")
             .optional(&mut self.routing, word());
-        keys.check(|json, context| check_operations(json, context.system.get()));
+        keys.check(check_operations);
     }
 }
 
@@ -184,12 +187,12 @@ const ARGUMENTS: Codec<Vec<(String, (i64, i64))>> = Codec::new(
         let read = |(index, entry): (usize, &JsonEntry)| {
             let function = context.functions.get().read(entry.id, &entry.key)?;
             reject_duplicate(&entries[..index], entry)?;
-            if functions::is_about_a_key(&function) {
+            if functions::is_about_a_key(function) {
                 let problem = format!("the arguments of `{function}` cannot be set");
                 let hint = "name a function of your system";
                 return Err(Problem::at_id(entry.id, problem).hint(hint));
             }
-            Ok((function.into_owned(), range(integer(i64::MIN..=i64::MAX))(&entry.value)?))
+            Ok((function.to_owned(), range(integer(i64::MIN..=i64::MAX))(&entry.value)?))
         };
         entries.iter().enumerate().map(read).collect()
     },
@@ -201,10 +204,10 @@ const ARGUMENTS: Codec<Vec<(String, (i64, i64))>> = Codec::new(
 );
 
 pub(super) fn function_names() -> Vec<&'static str> {
-    FUNCTIONS.iter().map(|(name, ..)| *name).collect()
+    functions::OF_KEYS.into()
 }
 
-/// The names in [`FUNCTIONS`], plus the transactions and `custom` if the system has functions of its own.
+/// The functions of keys, plus the transactions and `custom` if the system has functions of its own.
 pub(super) fn functions_with(custom: &[&'static str]) -> Vec<&'static str> {
     let transactions: &[_] = match custom {
         [] => &[],
@@ -216,6 +219,8 @@ pub(super) fn functions_with(custom: &[&'static str]) -> Vec<&'static str> {
 /// The functions that a system accepts.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Functions {
+    /// Those of the workload that the scenario names.
+    Of(Workload),
     /// The standard functions, and these custom ones.
     Listed(&'static [&'static str]),
     /// Any function, because the system is not built in and lists none.
@@ -229,16 +234,25 @@ impl Functions {
     }
 
     /// Reads the name of a function. Errors refer to the value or key with this id.
-    pub fn read(self, id: u32, name: &str) -> Decoded<Cow<'static, str>> {
-        let known = functions_with(if let Self::Listed(custom) = self { custom } else { &[] });
+    pub fn read(self, id: u32, name: &str) -> Decoded<&'static str> {
+        let (kind, known) = match &self {
+            Self::Of(kind) if kind.drawn_functions().any(|it| it.is_called(name)) => {
+                return Ok(resolve(Some(kind), name).1.definition().name);
+            }
+            Self::Of(kind) => (Some(kind), kind.drawn_functions().map(|it| it.name).collect()),
+            Self::Listed(custom) => (None, functions_with(custom)),
+            Self::Any => (None, function_names()),
+        };
         match known.iter().find(|known| **known == name) {
-            Some(&known) => Ok(known.into()),
-            None if matches!(self, Self::Any) && !name.is_empty() => Ok(name.to_owned().into()),
+            Some(&known) => Ok(known),
+            None if matches!(self, Self::Any) && !name.is_empty() => Ok(interned(name)),
             None => {
-                let problem = format!("unknown function `{}`", shorten(name));
-                let known = known.into_iter().map(|name| {
-                    let row = FUNCTIONS.iter().find(|(known, ..)| *known == name);
-                    KnownName { name, synonyms: row.map_or(&[], |(_, _, synonyms)| synonyms) }
+                let lacks =
+                    kind.map_or("unknown".to_owned(), |kind| format!("{} has no", kind.name));
+                let problem = format!("{lacks} function `{}`", shorten(name));
+                let known = known.into_iter().map(|name| KnownName {
+                    name,
+                    synonyms: resolve(kind, name).1.definition().synonyms,
                 });
                 Err(Problem::at_id(id, problem).hint(suggest::name_hint(name, known)))
             }
@@ -249,6 +263,23 @@ impl Functions {
 /// The functions that a system serves: its own, then the standard ones.
 fn served_by(system: &Description) -> impl Iterator<Item = &'static str> {
     system.functions.iter().chain(system.standard_functions).copied()
+}
+
+/// The defaults of the workload that a scenario names. Programs and servers need one.
+pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<WorkloadOptions> {
+    let kind = context.workload.ok_or_else(|| {
+        let problem =
+            Problem::at(json.get("workload").unwrap_or(json), "the workload is not named");
+        problem.hint(r#"write "workload": { "kind": "lin-kv" }; `elara list workloads` shows all"#)
+    })?;
+    let mut workload = WorkloadOptions::of_kind(kind);
+    // The checkers of transactions, logs and sessions need each value to have one writer.
+    workload.once = kind.writes_per_key.is_some();
+    if let Some(level) = context.consistency {
+        workload.operations.retain(|(function, _)| level.judges(function));
+        workload.once |= level.looks_up_writers();
+    }
+    Ok(workload)
 }
 
 /// Writes and reads. A system without writes gets its own functions instead.
@@ -262,18 +293,28 @@ pub(super) fn default_operations(system: &Description) -> Vec<(String, u32)> {
 }
 
 /// Rejects the `operations` of this object if the system lacks one of them.
-fn check_operations(object: &Json, system: &Description) -> Decoded<()> {
+fn check_operations(object: &Json, context: &Context<'_>) -> Decoded<()> {
     let Some(operations) = object.get("operations") else { return Ok(()) };
     let entries = entries(operations, "functions with their weights")?;
-    entries.iter().try_for_each(|entry| check_served(entry.id, &entry.key, system))
+    entries.iter().try_for_each(|entry| check_served(entry.id, &entry.key, context))
 }
 
 /// Rejects a standard function that the system lacks: no call of it could succeed. Errors refer to the value or key with this id.
-pub(super) fn check_served(id: u32, name: &str, system: &Description) -> Decoded<()> {
-    if !functions::STANDARD.contains(&name) || served_by(system).any(|served| served == name) {
+pub(super) fn check_served(id: u32, name: &str, context: &Context<'_>) -> Decoded<()> {
+    let system = context.system.get();
+    let is_served = match &context.workload {
+        None => !functions::STANDARD.contains(&name) || served_by(system).any(|it| it == name),
+        // The `read` of a set is not that of a key-value store.
+        Some(kind) => {
+            let function = resolve(Some(kind), name).1.definition();
+            !is_built_in(system) || served_by(system).any(|it| resolve(None, it).1.is(function))
+        }
+    };
+    if is_served {
         return Ok(());
     }
-    let problem = format!("{} has no function `{name}`", system.name);
+    let of = context.workload.map(|it| format!(" of the workload {}", it.name)).unwrap_or_default();
+    let problem = format!("{} has no function `{name}`{of}", system.name);
     let served: Vec<&str> = served_by(system).collect();
     Err(Problem::at_id(id, problem).hint(format!("use {}", suggest::one_of(&served))))
 }
@@ -292,7 +333,7 @@ fn read_operations(json: &Json, functions: Functions) -> Decoded<Vec<(String, u3
     for (index, entry) in entries.iter().enumerate() {
         let function = functions.read(entry.id, &entry.key)?;
         reject_duplicate(&entries[..index], entry)?;
-        weights.push((function.into_owned(), count32(0..=WEIGHT_MAX)(&entry.value)?));
+        weights.push((function.to_owned(), count32(0..=WEIGHT_MAX)(&entry.value)?));
     }
     if weights.iter().all(|(_, weight)| *weight == 0) {
         return Err(

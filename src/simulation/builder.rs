@@ -17,7 +17,7 @@ use elara_base::trace::{Event, first_difference};
 use elara_checkers::{Checker, CheckerOptions, Checkers};
 
 use crate::Simulation;
-use crate::client::workload::Workload;
+use crate::client::workload::WorkloadOptions;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::Outcome;
 use crate::world::cluster::Cluster;
@@ -141,13 +141,13 @@ impl SimulationBuilder {
     /// Sets the workload: `count` clients that choose among these weighted operations.
     #[must_use]
     pub fn clients(mut self, count: u32, operations: &[(&str, u32)]) -> Self {
-        self.options.workload = Workload::of(count, operations);
+        self.options.workload = WorkloadOptions::of(count, operations);
         self
     }
 
     /// Sets the workload.
     #[must_use]
-    pub fn workload(mut self, workload: Workload) -> Self {
+    pub fn workload(mut self, workload: WorkloadOptions) -> Self {
         self.options.workload = workload;
         self
     }

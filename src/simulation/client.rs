@@ -11,8 +11,6 @@
 //! `progress` can demand that every operation is answered, and the final reads can wait for their answers. If the workload ends
 //! [with the faults](WorkloadEnd::Quiet), only the final reads are retried in this way.
 
-pub mod final_reads;
-pub(crate) mod generator;
 mod operation;
 pub mod script;
 pub mod workload;
@@ -20,17 +18,17 @@ pub mod workload;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use elara_base::history::{HistoryEvent, Operation, Value, functions};
+use elara_base::history::{HistoryEvent, Operation};
 use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
 use elara_base::system::SessionSupport;
+use elara_workloads::generator::Mix;
 
-use crate::client::generator::OperationGenerator;
-use crate::client::generator::keys::KeyChooser;
 use crate::client::script::ScriptedOperation;
-use crate::client::workload::{Routing, Workload, WorkloadEnd};
+use crate::client::workload::{Routing, WorkloadEnd, WorkloadOptions};
 use crate::world::cluster::Cluster;
 
 /// An action that the simulation carries out for a client.
@@ -86,7 +84,6 @@ enum OperationSource {
 pub(crate) type ListedOperation = (Operation, Option<NodeId>);
 
 /// One client: a sequential thread of operations.
-#[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Client {
     id: ClientId,
@@ -96,7 +93,9 @@ pub(crate) struct Client {
     /// Draws everything else: the nodes for requests, and the pauses between listed operations. It is separate, so that a client
     /// that follows a script sends to the same nodes as the client that drew the script.
     stream: Stream,
-    pub generator: OperationGenerator,
+    pub generator: Mix,
+    /// The operation that its generator wants next, after this pause.
+    follow_up: Option<(Duration, Operation)>,
     source: OperationSource,
     routing: Routing,
     sessions: SessionSupport,
@@ -123,8 +122,6 @@ pub(crate) struct Client {
     session: u64,
     session_open: bool,
     sequence: u64,
-    /// The newest version of the state that the client has seen, for `read-session`.
-    version: u64,
     state: State,
     /// The number of the current attempt, counted over all operations.
     attempt: u64,
@@ -142,9 +139,10 @@ pub(crate) struct Client {
     options: ClientOptions,
 }
 
-/// Copies of the [`Workload`] fields of the same names.
+/// Copies of the [`WorkloadOptions`] fields of the same names.
 #[derive(Clone, Copy, Debug)]
 struct ClientOptions {
+    think: Distribution,
     timeout: Duration,
     retry: Duration,
     backoff: Duration,
@@ -157,33 +155,33 @@ struct ClientOptions {
 pub(crate) fn create_clients(
     seed: u64,
     cluster: &Cluster,
-    workload: &Workload,
+    workload: &WorkloadOptions,
     sessions: SessionSupport,
     administrators: usize,
 ) -> Vec<Client> {
     let total: u64 = workload.clients.iter().map(|group| u64::from(group.count)).sum();
-    let chooser = KeyChooser::new(workload);
+    let mut generators = workload.generators().into_iter();
     let mut clients = Vec::new();
     for group in &workload.clients {
-        let operations = workload.operations_of(group);
-        for _ in 0..group.count {
+        for generator in generators.by_ref().take(group.count as usize) {
             let id = ClientId(clients.len() as u32);
-            let mut client = Client::new(seed, id, cluster, workload);
-            client.generator = OperationGenerator::new(id, operations, workload, chooser.clone());
+            let mut client = Client::new(seed, id, cluster, workload, generator);
             client.routing = group.routing.unwrap_or(workload.routing);
             client.sessions = sessions;
             client.process_stride = total + administrators as u64;
             client.order_nodes(cluster, group.near);
             if let Some(script) = &workload.script {
                 let entries = script.iter().filter(|entry| entry.client == id.0);
-                client.source = OperationSource::Script(entries.cloned().collect());
+                client.source = OperationSource::Script(
+                    entries.map(|entry| workload.resolved(entry)).collect(),
+                );
             }
             clients.push(client);
         }
     }
     for _ in 0..administrators {
         let id = ClientId(clients.len() as u32);
-        let mut administrator = Client::new(seed, id, cluster, workload);
+        let mut administrator = Client::new(seed, id, cluster, workload, Mix::empty());
         administrator.source = OperationSource::List(Vec::new());
         administrator.state = State::Done;
         administrator.retries_forever = true;
@@ -199,13 +197,20 @@ pub(crate) fn create_clients(
 }
 
 impl Client {
-    fn new(seed: u64, id: ClientId, cluster: &Cluster, workload: &Workload) -> Self {
+    fn new(
+        seed: u64,
+        id: ClientId,
+        cluster: &Cluster,
+        workload: &WorkloadOptions,
+        generator: Mix,
+    ) -> Self {
         Self {
             id,
             endpoint: cluster.size() as u32 + id.0,
             workload_stream: Stream::new(seed, Purpose::Client, u64::from(id.0), 0),
             stream: Stream::new(seed, Purpose::Client, u64::from(id.0), 1),
-            generator: OperationGenerator::new(id, &[], workload, KeyChooser::new(workload)),
+            generator,
+            follow_up: None,
             source: OperationSource::Random,
             routing: workload.routing,
             sessions: SessionSupport::None,
@@ -223,7 +228,6 @@ impl Client {
             session: u64::from(id.0) << 32,
             session_open: false,
             sequence: 0,
-            version: 0,
             state: State::Thinking,
             attempt: 0,
             first_attempt: 0,
@@ -233,6 +237,7 @@ impl Client {
             invocations: 0,
             has_begun_list: false,
             options: ClientOptions {
+                think: workload.think,
                 timeout: workload.timeout,
                 retry: workload.retry,
                 backoff: workload.backoff,
@@ -269,11 +274,12 @@ impl Client {
     fn think(&mut self, now: Instant, actions: &mut Vec<Action>) {
         let due = match &self.source {
             _ if self.to_reinvoke.is_some() => now + self.options.backoff,
-            _ if self.generator.logs.must_commit() => now,
-            OperationSource::Random => now + self.generator.think_time(&mut self.workload_stream),
+            _ if self.follow_up.is_some() => {
+                now + self.follow_up.as_ref().map_or(Duration::ZERO, |it| it.0)
+            }
+            OperationSource::Random => now + self.options.think.draw(&mut self.workload_stream),
             OperationSource::List(_) => {
-                now + self.generator.think_time(&mut self.stream)
-                    + self.generator.logs.final_pause()
+                now + self.options.think.draw(&mut self.stream) + self.generator.final_left().1
             }
             OperationSource::Script(script) => {
                 let Some(&ScriptedOperation { at, .. }) = script.front() else {
@@ -329,19 +335,19 @@ impl Client {
     pub fn remaining_operations(&self) -> usize {
         match &self.source {
             OperationSource::List(operations) => (operations.len() + usize::from(self.is_busy()))
-                .saturating_add(self.generator.logs.final_polls_left()),
+                .saturating_add(self.generator.final_left().0),
             OperationSource::Random | OperationSource::Script(_) => 0,
         }
     }
 
-    /// Why it has not finished its final reads, and how many are left. The polls that remain of a
-    /// log count as one.
+    /// Why it has not finished its final reads, and how many are left. Those that depend on
+    /// answers count as one.
     pub fn unfinished_final_reads(&self) -> Option<(&'static str, usize)> {
         if self.is_done() {
             return None;
         }
         let OperationSource::List(reads) = &self.source else { return None };
-        let polls = self.generator.logs.final_polls_left().min(1);
+        let polls = self.generator.final_left().0.min(1);
         let (reason, count) = if self.has_begun_list {
             ("not answered", reads.len() + polls.max(self.is_busy().into()))
         } else {
@@ -385,22 +391,6 @@ impl Client {
             }
             State::Waiting { .. } => self.on_operation_reply(reply, token, now, actions),
             State::Thinking | State::Done => {}
-        }
-    }
-}
-
-/// Whether an operation changes nothing, so that it can be retried and invoked again.
-#[must_use]
-pub fn is_read(operation: &Operation) -> bool {
-    let is_micro_read =
-        |part: &Value| matches!(part, Value::List(part) if part.first() == Some(&"r".into()));
-    match &operation.value {
-        Value::List(parts) if operation.function == functions::TRANSACTION => {
-            parts.iter().all(is_micro_read)
-        }
-        _ => {
-            let reads = [functions::POLL, functions::LIST_COMMITTED_OFFSETS, functions::BALANCES];
-            functions::is_read(&operation.function) || reads.contains(&&*operation.function)
         }
     }
 }

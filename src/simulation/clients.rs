@@ -1,17 +1,20 @@
 //! Connects the clients to the simulation: wakes them, carries out their actions, and passes replies to them.
 
-use elara_base::history::{Operation, Value, functions};
+use std::time::Duration;
+
+use elara_base::history::Operation;
 use elara_base::node::host::Input;
 use elara_base::node::{Reply, ReplyToken};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Fact};
 
-use crate::client::final_reads::final_reads;
-use crate::client::generator::{OperationGenerator, logs};
 use crate::client::workload::WorkloadEnd;
 use crate::client::{Action, Client, ListedOperation};
 use crate::{QueuedEvent, Simulation, SimulationPhase};
+
+/// The least pause between two rounds of final operations.
+const ROUND_PAUSE_MIN: Duration = Duration::from_millis(500);
 
 pub(super) struct ClientSlot {
     pub client: Client,
@@ -46,8 +49,20 @@ impl Simulation {
         if self.phase == SimulationPhase::Audit
             && self.clients.iter().all(|slot| slot.client.is_done())
         {
-            self.ended = true;
+            self.ended = self.ended || !self.repeat_audit();
         }
+    }
+
+    /// Begins another round of final operations, if a checker waits for one. The pauses grow, so that
+    /// a long recovery costs few rounds.
+    fn repeat_audit(&mut self) -> bool {
+        let audit = self.observer.outcome.phases.last().expect("the audit has begun");
+        let elapsed = self.now.since(audit.from);
+        let repeats = elapsed < self.options.audit_max && self.observer.checkers.is_waiting();
+        if repeats {
+            self.begin_audit((elapsed / 8).max(ROUND_PAUSE_MIN));
+        }
+        repeats
     }
 
     pub(super) fn on_client_reply(
@@ -109,43 +124,41 @@ impl Simulation {
         (workload.until == WorkloadEnd::Quiet && due > self.now).then_some(due)
     }
 
-    /// Distributes the final reads among the clients.
-    pub(super) fn begin_audit(&mut self) {
+    /// Distributes the final reads among the clients, which begin after a pause.
+    pub(super) fn begin_audit(&mut self, pause: Duration) {
         let count = self.options.workload.groups().count();
         if count == 0 {
             self.ended = true;
             return;
         }
         let reads = self.all_final_reads(count);
-        let ends = logs::ends(self.clients.iter().map(|slot| &slot.client.generator.logs));
         for index in 0..count {
             let share = reads.iter().skip(index).step_by(count).cloned().collect();
             self.with_client(index, 0, |client, now, actions| {
-                client.generator.logs.catch_up(&ends);
-                client.start_final_reads(share, now, actions);
+                client.start_final_reads(share, now + pause, actions);
             });
             self.clients[index].reads_left = self.clients[index].client.remaining_operations();
         }
     }
 
-    /// A read on every node that is up, or else a read of each key that the first `count` clients may have used.
-    fn all_final_reads(&self, count: usize) -> Vec<ListedOperation> {
-        if self.options.reads_every_node {
-            let key = if self.options.workload.keys == 0 { Value::Nil } else { Value::Int(0) };
-            let read = Operation::new(functions::READ, key, Value::Nil);
-            let running =
-                self.options.cluster.served().filter(|it| self.machines[it.index()].is_up);
-            return running.map(|node| (read.clone(), Some(node))).collect();
-        }
-        let generators = self.clients[..count].iter().map(|slot| &slot.client.generator);
-        let mut reads: Vec<Operation> = match &self.options.workload.script {
-            Some(script) => script.iter().flat_map(|entry| final_reads(&entry.operation)).collect(),
-            None => generators.clone().flat_map(OperationGenerator::final_reads).collect(),
+    /// A read of each key that the first `count` clients may have used, on any node or on every one
+    /// that is up.
+    fn all_final_reads(&mut self, count: usize) -> Vec<ListedOperation> {
+        let (workload, clients) = (&self.options.workload, &mut self.clients[..count]);
+        let reads_every_node = workload.kind.is_some_and(|kind| kind.reads_every_node);
+        let mut reads: Vec<Operation> = match workload.script.as_ref().filter(|_| !reads_every_node)
+        {
+            Some(script) => {
+                script.iter().flat_map(|it| workload.resolved(it).operation.final_reads()).collect()
+            }
+            None => clients.iter().flat_map(|slot| slot.client.generator.final_reads()).collect(),
         };
-        reads.extend(generators.flat_map(|generator| generator.logs.shared_final_polls()));
+        reads.extend(clients.iter_mut().flat_map(|slot| slot.client.generator.begin_final()));
         reads.sort_unstable();
         reads.dedup();
-        reads.into_iter().map(|read| (read, None)).collect()
+        let running = self.options.cluster.served().filter(|it| self.machines[it.index()].is_up);
+        let nodes = if reads_every_node { running.map(Some).collect() } else { vec![None] };
+        reads.iter().flat_map(|read| nodes.iter().map(|node| (read.clone(), *node))).collect()
     }
 
     /// Whether some clients have not finished their final reads, and each of them has completed

@@ -31,6 +31,7 @@
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 use std::ops::ControlFlow;
+use std::time::Duration;
 
 pub mod builder;
 pub mod client;
@@ -373,7 +374,7 @@ impl Simulation {
                 self.record(0, None, Fact::PhaseBegan("audit"));
                 let end = self.now + self.options.audit_max;
                 self.queue.push(end, QueuedEvent::Phase(SimulationPhase::End));
-                self.begin_audit();
+                self.begin_audit(Duration::ZERO);
             }
             SimulationPhase::End => self.ended = true,
         }

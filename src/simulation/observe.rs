@@ -220,14 +220,11 @@ impl Observer {
             steps.resize(last + 1, TimelineStep::default());
         }
         steps[last].ended.add(event.phase);
-        let function = &*event.operation.function;
-        if functions::is_read(function)
-            || [functions::POLL, functions::BALANCES].contains(&function)
-        {
+        if event.operation.is_read() {
             steps[last].reads.add(event.phase);
         }
         // A command works while it runs.
-        if function != functions::RUN {
+        if event.operation.function != functions::RUN {
             steps[last.min(first + 1)..last].iter_mut().for_each(|step| step.has_waited = true);
         }
         self.outcome.operations.add(event.phase);
@@ -247,11 +244,10 @@ impl Observer {
 
     /// Whether this client's current operation is a final read. An unanswered update may still be retried during the audit.
     fn is_final_read(&self, client: usize, operation: &Operation) -> bool {
-        let reads = [functions::READ, functions::TRANSACTION, functions::BALANCES];
         let invoked_in_audit =
             |phase: &RunPhase| phase.name == "audit" && self.invoked_at[client] >= phase.from;
-        reads.contains(&&*operation.function)
-            && self.outcome.phases.last().is_some_and(invoked_in_audit)
+        self.outcome.phases.last().is_some_and(invoked_in_audit)
+            && operation.final_reads().contains(operation)
     }
 
     pub fn count_mark(&mut self, mark: &'static str) {

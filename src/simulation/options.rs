@@ -7,7 +7,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::system::SessionSupport;
 use elara_base::system::deployment::Deployment;
 
-use crate::client::workload::Workload;
+use crate::client::workload::WorkloadOptions;
 use crate::world::assumptions::Assumptions;
 use crate::world::cluster::Cluster;
 use crate::world::fault::{ScheduledFault, Trigger, TriggerSign};
@@ -38,15 +38,13 @@ pub struct SimulationOptions {
     /// The processors.
     pub cpu: CpuOptions,
     /// The clients' operations.
-    pub workload: Workload,
+    pub workload: WorkloadOptions,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
     /// Whether clients and random faults wait for the mark [`SETUP_DONE`](elara_base::system::SETUP_DONE).
     pub has_setup: bool,
     /// Whether the nodes are real programs, whose events take far longer than others.
     pub runs_programs: bool,
-    /// Whether the audit reads the whole state of every node, instead of each key once.
-    pub reads_every_node: bool,
     /// The fault schedule.
     pub faults: Vec<ScheduledFault>,
     /// The assumptions that random faults must not break; `None`: they may break anything.
@@ -80,11 +78,10 @@ impl Default for SimulationOptions {
             added_sync: None,
             clock: ClockOptions::default(),
             cpu: CpuOptions::default(),
-            workload: Workload::default(),
+            workload: WorkloadOptions::default(),
             sessions: SessionSupport::None,
             has_setup: false,
             runs_programs: false,
-            reads_every_node: false,
             faults: Vec::new(),
             budget: None,
             tail: HealScope::All,

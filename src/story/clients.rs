@@ -25,14 +25,6 @@ pub(super) fn keys(operation: &Operation) -> Vec<Value> {
     }
 }
 
-/// Whether an operation is a read, or a transaction of reads.
-pub(super) fn only_reads(operation: &Operation) -> bool {
-    let is_read = |step: &Value| step.elements().first() == Some(&"r".into());
-    functions::is_read(&operation.function)
-        || operation.function == functions::TRANSACTION
-            && operation.value.elements().iter().all(is_read)
-}
-
 /// The operations that the story is about, and those that show why their answers are wrong.
 pub(super) fn operations<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     let mut steps: Vec<StoryStep> = Vec::new();
@@ -58,8 +50,7 @@ pub(super) fn operations<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     if all.iter().filter(is_client).nth(ALL_SHOWN_MAX).is_none() {
         for other in all.iter().filter(is_client) {
             let operation = &other.invoked.operation;
-            let reads = functions::is_read(&operation.function)
-                || operation.function == functions::BALANCES;
+            let reads = operation.is_read() && operation.function != functions::TRANSACTION;
             let has_key = inquiry.named.iter().any(|it| it.invoked.operation.key == operation.key);
             if (!reads || needs_reads && other.end.is_some())
                 && (has_key || inquiry.named.is_empty())
@@ -152,7 +143,7 @@ pub(super) fn step(inquiry: &Inquiry<'_>, operation: &TracedOperation<'_>) -> St
         Phase::Ok => match operations::answer(&invoked.operation, &ended.operation) {
             Some(answer) => format!("; {responder} answers {answer} after {after}"),
             // A transaction that finds nothing is answered with its own text.
-            None if only_reads(&invoked.operation) => {
+            None if invoked.operation.is_read() => {
                 format!("; {responder} answers {} after {after}", ended.operation.value)
             }
             None => format!("; {responder} acknowledges it after {after}"),

@@ -6,9 +6,9 @@ use elara_base::history::{Phase, Value, functions};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::trace::index::TracedOperation;
-use elara_base::words::operations::{answer, balance_sum, noun};
+use elara_base::words::operations::{answer, noun};
 use elara_base::words::{format_duration, with_thousands_separators};
-use elara_run::report::{LeaderSpan, RunReport, Severity, ViolationReport};
+use elara_run::report::{Bank, LeaderSpan, RunReport, Severity, ViolationReport};
 
 use crate::answers::ServedAnswer;
 use crate::inquiry::{Draft, Inquiry, elapsed, loses_synced, loses_unsynced};
@@ -123,7 +123,7 @@ fn problem(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> Option<String>
             }
         }
         "snapshot-read" if operation.function == functions::BALANCES => {
-            let sum = balance_sum(&first.succeeded()?.operation.value).filter(|sum| *sum != 0)?;
+            let sum = Bank::total(&first.succeeded()?.operation.value).filter(|sum| *sum != 0)?;
             format!("{client} reads accounts that add up to {sum}, not to 0")
         }
         "no-lost-update" if violation.found.requests.len() > 1 => {

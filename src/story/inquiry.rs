@@ -113,6 +113,11 @@ impl<'a> Inquiry<'a> {
                 inquiry.keys.extend(clients::keys(&operation.invoked.operation));
             }
         }
+        if violation.found.needs_all_requests {
+            let requests = violation.found.requests.iter();
+            inquiry.named =
+                requests.filter_map(|request| inquiry.index.operation(*request)).collect();
+        }
         // A cycle of transactions does not show which write a server has lost.
         if run.overview.has_servers && violation.checker == "strict-serializable" {
             inquiry.missed_append = MissedAppend::find(inquiry.index, inquiry.last);

@@ -13,7 +13,6 @@ use elara_base::words::Words;
 use elara_run::report::{Endpoint, Event, Fact, LeaderSpan, NoteKind};
 
 use crate::StoryStep;
-use crate::clients::only_reads;
 use crate::inquiry::{Draft, Inquiry, elapsed};
 use crate::lost_writes::explain_volatile;
 use crate::staleness::{MissedAppend, StaleRead};
@@ -110,7 +109,7 @@ pub(super) fn missed_update<'a>(
     let witness = inquiry.named.get(1).copied().filter(|it| {
         let is_named =
             it.end.zip(contradiction).is_some_and(|((end, _), (one, _))| end.number == one);
-        is_named && it.succeeded().is_some() && !only_reads(&it.invoked.operation)
+        is_named && it.succeeded().is_some() && !it.invoked.operation.is_read()
     });
     Some((first, witness.or_else(|| Some(StaleRead::of(inquiry, first)?.missed))?))
 }
@@ -121,7 +120,7 @@ pub(super) fn last_update<'a>(inquiry: &Inquiry<'a>) -> Option<&'a TracedOperati
     let earlier = inquiry.index.operations_on(&first.invoked.operation.key, first.begin.number);
     earlier.into_iter().rfind(|it| {
         let is_before = it.end.is_some_and(|(end, _)| end.number < first.begin.number);
-        is_before && it.succeeded().is_some() && !only_reads(&it.invoked.operation)
+        is_before && it.succeeded().is_some() && !it.invoked.operation.is_read()
     })
 }
 

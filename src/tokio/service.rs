@@ -11,9 +11,8 @@ use elara_base::node::host::Host;
 use elara_base::system::{Description, SystemConfig};
 use elara_checkers::Checker;
 use elara_explore::testing::{command_of_this_test, expect_ok_on};
+use elara_process::hosts::{PROGRAM, ProgramHost, SERVICE};
 use elara_process::program::ProgramSettings;
-use elara_process::workloads::{PROGRAM, SERVICE};
-use elara_run::programs::TokioService;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 use serde_json::{Value as Json, json};
@@ -134,7 +133,7 @@ impl Cluster {
     /// If a run is not ok: with the explanation of the first one, and the command that repeats it.
     #[track_caller]
     pub fn expect_ok(&self, seeds: RangeInclusive<u64>) {
-        expect_ok_on(&TokioService, &self.scenario(), seeds);
+        expect_ok_on(&ProgramHost(&SERVICE), &self.scenario(), seeds);
     }
 
     /// Writes the scenario to a file, for `elara run`, `elara sweep` and `elara shrink`.
@@ -155,7 +154,7 @@ impl Cluster {
 /// So that a test can pass its cluster to `run_on`, and a program to `elara::cli::main`.
 impl System for Cluster {
     fn description(&self) -> &'static Description {
-        TokioService.description()
+        ProgramHost(&SERVICE).description()
     }
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {
@@ -164,7 +163,7 @@ impl System for Cluster {
     }
 
     fn checkers(&self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
-        TokioService.checkers(config)
+        ProgramHost(&SERVICE).checkers(config)
     }
 
     fn runs_programs(&self) -> bool {
@@ -172,10 +171,10 @@ impl System for Cluster {
     }
 
     fn check_machine(&self) -> Result<(), String> {
-        TokioService.check_machine()
+        ProgramHost(&SERVICE).check_machine()
     }
 
     fn machine_notice(&self) -> Option<&'static str> {
-        TokioService.machine_notice()
+        ProgramHost(&SERVICE).machine_notice()
     }
 }

@@ -19,10 +19,10 @@ mod stories;
 #[path = "recorded_transactions.rs"]
 mod recorded;
 
-use elara_checkers::transactions::Workload::{self, ListAppend, RwRegister};
+use elara_checkers::transactions::DataType::{self, ListAppend, RwRegister};
 
 /// Judges a recorded history of transactions.
-fn c2(workload: Workload, size: u64) -> u64 {
+fn c2(workload: DataType, size: u64) -> u64 {
     recorded::judge(&recorded::history(workload, size), workload)
 }
 

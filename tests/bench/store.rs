@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use elara_base::history::{Phase, Value};
 use elara_base::primitives::random::{Purpose, Stream};
-use elara_checkers::transactions::{Function, MicroOperation, TransactionEvent, Workload};
+use elara_checkers::transactions::{DataType, MicroFunction, MicroOperation, TransactionEvent};
 
 /// The bug of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub enum Bug {
 /// How much of it.
 #[derive(Clone, Copy, Debug)]
 pub struct Load {
-    pub workload: Workload,
+    pub workload: DataType,
     pub transactions: u64,
     pub processes: u64,
     /// Keys in use at a time.
@@ -56,7 +56,7 @@ pub struct Load {
 }
 
 impl Load {
-    pub const fn new(workload: Workload, transactions: u64) -> Self {
+    pub const fn new(workload: DataType, transactions: u64) -> Self {
         Self {
             workload,
             transactions,
@@ -160,8 +160,8 @@ pub fn run(bug: Bug, load: Load, seed: u64) -> Vec<TransactionEvent> {
 impl Store {
     fn write_all_keys(&mut self) {
         let function = match self.load.workload {
-            Workload::ListAppend => Function::Append,
-            Workload::RwRegister => Function::Write,
+            DataType::ListAppend => MicroFunction::Append,
+            DataType::RwRegister => MicroFunction::Write,
         };
         let mut operations = Vec::new();
         for &key in &self.active {
@@ -186,7 +186,7 @@ impl Store {
 
     fn begin(&mut self, client: usize, number: u64) {
         let operations = self.draw();
-        let only_reads = operations.iter().all(|o| o.function == Function::Read);
+        let only_reads = operations.iter().all(|o| o.function == MicroFunction::Read);
         let lag = self.stream.below(12);
         let mut snapshot = self.commits;
         if only_reads && matches!(self.bug, Bug::StaleRead | Bug::StaleButMonotonic) {
@@ -229,18 +229,18 @@ impl Store {
             let slot = self.stream.below(self.load.keys) as usize;
             let key = self.active[slot];
             let again =
-                |o: &MicroOperation| o.function != Function::Read && o.key == Value::Int(key);
+                |o: &MicroOperation| o.function != MicroFunction::Read && o.key == Value::Int(key);
             let twice = self.bug == Bug::CircularFlow && operations.iter().any(again);
             // Reads would wait for the writes that are in place.
             let only_writes = self.bug == Bug::DirtyWrite && !reads_only;
             let touched = operations.iter().any(|o| o.key == Value::Int(key));
             if self.load.updates_only && !touched && !only_writes {
-                let (function, key) = (Function::Read, Value::Int(key));
+                let (function, key) = (MicroFunction::Read, Value::Int(key));
                 operations.push(MicroOperation { function, key, value: Value::Nil });
             }
             let draws_read = !only_writes && self.stream.below(2) == 0;
             let (function, value) = if reads_only || twice || draws_read {
-                (Function::Read, Value::Nil)
+                (MicroFunction::Read, Value::Nil)
             } else {
                 self.next_value += 1;
                 let written = self.written.entry(key).or_default();
@@ -250,13 +250,13 @@ impl Store {
                     self.next_key += 1;
                 }
                 let write = match self.load.workload {
-                    Workload::ListAppend => Function::Append,
-                    Workload::RwRegister => Function::Write,
+                    DataType::ListAppend => MicroFunction::Append,
+                    DataType::RwRegister => MicroFunction::Write,
                 };
                 (write, Value::Int(self.next_value))
             };
             // A transaction reads its own write where it would stand if no other came between.
-            let own = function == Function::Read && operations.iter().any(again);
+            let own = function == MicroFunction::Read && operations.iter().any(again);
             if self.bug != Bug::LostUpdate || !own {
                 operations.push(MicroOperation { function, key: Value::Int(key), value });
             }
@@ -278,7 +278,7 @@ impl Store {
         }
         let MicroOperation { function, key, value } = running.operations[running.next].clone();
         let key = key.as_int().expect("keys are numbers");
-        if function == Function::Read {
+        if function == MicroFunction::Read {
             match self.read(&mut running, key) {
                 Some(value) => running.operations[running.next].value = value,
                 None => return self.complete(client, running, Phase::Fail),
@@ -336,9 +336,9 @@ impl Store {
         let mut values: Vec<Value> = seen.iter().map(|e| Value::Int(e.value)).collect();
         values.extend(buffered.map(Value::Int));
         Some(match self.load.workload {
-            Workload::ListAppend if values.is_empty() => Value::Nil,
-            Workload::ListAppend => Value::list(values),
-            Workload::RwRegister => values.pop().unwrap_or_default(),
+            DataType::ListAppend if values.is_empty() => Value::Nil,
+            DataType::ListAppend => Value::list(values),
+            DataType::RwRegister => values.pop().unwrap_or_default(),
         })
     }
 
@@ -350,7 +350,7 @@ impl Store {
 
     fn validates(&self, running: &Running) -> bool {
         let site = running.process % 2;
-        let only_reads = running.operations.iter().all(|o| o.function == Function::Read);
+        let only_reads = running.operations.iter().all(|o| o.function == MicroFunction::Read);
         let fresh = running.read.iter().all(|(key, seen)| self.newest(*key) == *seen);
         let unchanged = running.buffer.iter().all(|(key, _)| {
             let read = running.read.get(key).is_none_or(|seen| self.newest(*key) == *seen);
@@ -376,14 +376,14 @@ impl Store {
         self.show(&mut running);
         self.commits += 1;
         let (commit, site) = (self.commits, running.process % 2);
-        for operation in running.operations.iter().filter(|o| o.function != Function::Read) {
+        for operation in running.operations.iter().filter(|o| o.function != MicroFunction::Read) {
             let key = operation.key.as_int().expect("keys are numbers");
             let elements = self.keys.get_mut(&key).expect("it was written");
             for element in elements.iter_mut().filter(|e| e.pending == Some(running.number)) {
                 *element = Element { pending: None, commit, site, ..*element };
             }
         }
-        let only_reads = running.operations.iter().all(|o| o.function == Function::Read);
+        let only_reads = running.operations.iter().all(|o| o.function == MicroFunction::Read);
         let seen = if only_reads { running.snapshot } else { commit };
         self.seen[client] = self.seen[client].max(seen);
         let lost = self.stream.below(self.load.info_one_in) == 0;
@@ -393,7 +393,7 @@ impl Store {
     fn complete(&mut self, client: usize, running: Running, phase: Phase) {
         let Running { process, number, mut operations, .. } = running;
         if phase == Phase::Fail {
-            for operation in operations.iter().filter(|o| o.function != Function::Read) {
+            for operation in operations.iter().filter(|o| o.function != MicroFunction::Read) {
                 let key = operation.key.as_int().expect("keys are numbers");
                 if let Some(elements) = self.keys.get_mut(&key) {
                     elements.retain(|element| element.pending != Some(number));
@@ -401,7 +401,7 @@ impl Store {
             }
         }
         if phase != Phase::Ok {
-            for operation in operations.iter_mut().filter(|o| o.function == Function::Read) {
+            for operation in operations.iter_mut().filter(|o| o.function == MicroFunction::Read) {
                 operation.value = Value::Nil;
             }
         }

@@ -11,7 +11,7 @@ use elara_base::primitives::ids::{LogIndex, NodeId};
 use elara_base::primitives::random::Probability;
 use elara_checkers::Checkers;
 use elara_simulation::Simulation;
-use elara_simulation::client::workload::Workload;
+use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::options::SimulationOptions;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::cluster::Cluster;
@@ -33,7 +33,7 @@ fn options(nodes: usize, delay: (u64, u64)) -> SimulationOptions {
             },
             ..NetworkOptions::default()
         },
-        workload: Workload { clients: Vec::new(), ..Workload::default() },
+        workload: WorkloadOptions { clients: Vec::new(), ..WorkloadOptions::default() },
         quiet: Duration::ZERO,
         ..SimulationOptions::default()
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::check_cli::{judged, sequential};
 use crate::common::program::{elara_reading, out};
 
-fn verdict(arguments: &str, history: &str) -> Value {
+pub fn verdict(arguments: &str, history: &str) -> Value {
     judged(&arguments.split_whitespace().collect::<Vec<_>>(), history)["verdict"].clone()
 }
 
@@ -17,7 +17,7 @@ fn text(arguments: &str, history: &str) -> String {
 }
 
 #[track_caller]
-fn assert_says(arguments: &str, history: &str, expected: &str) {
+pub fn assert_says(arguments: &str, history: &str, expected: &str) {
     let text = text(arguments, history);
     let words: Vec<&str> = text.split_whitespace().collect();
     assert!(words.join(" ").contains(expected), "{text}");

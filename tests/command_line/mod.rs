@@ -2,6 +2,7 @@
 
 mod check_claims;
 mod check_cli;
+mod check_workloads;
 mod cli;
 mod compare;
 #[cfg(target_os = "linux")]

@@ -128,7 +128,7 @@ fn only_lists_and_shipped_scenarios_get_a_system_without_the_question() {
     found.sort();
     assert_eq!(
         found,
-        ["explain.rs", "maelstrom.rs", "patterns.rs", "registry.rs"],
+        ["maelstrom.rs", "patterns.rs", "registry.rs"],
         "use `Program::load_scenario`"
     );
 }

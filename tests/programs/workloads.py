@@ -1,48 +1,143 @@
-"""One node that serves the workload in its first argument. With `wrong`, it forgets or repeats something after 20 requests.
+"""A store for every workload, on one thread: workloads.py WORKLOAD [BUG [HOST LEVEL]].
 
-With `creates`, a compare-and-set succeeds on a missing key.
+HOST is `server`, which takes one request per connection on port 7000, or by default `program`, a node for
+Maelstrom. With the bug `none` it is linearizable, and a server replays its log after a crash.
 """
-import json, sys
+import json, sys, time
 
-workload, is_wrong = sys.argv[1], "wrong" in sys.argv
-state, elements, total = {}, [], 0
+workload, bug, host, level = sys.argv[1:] + ["none", "program", ""][len(sys.argv) - 2:]
+LEASE = 0.5
+FAIL = {"fail": "conflict"}
+state, requests = {}, 0
 
-for count, line in enumerate(sys.stdin):
-    question = json.loads(line)
-    body = question["body"]
-    kind, key = body["type"], body.get("key")
-    answer = {"type": kind + "_ok", "in_reply_to": body["msg_id"]}
-    fails = is_wrong and count == 20
-    if fails:
-        state, elements, total = {}, [], total + 1000
-    if kind == "echo":
-        answer["echo"] = "?" if is_wrong and count >= 20 else body["echo"]
-    elif kind == "generate":
-        answer["id"] = min(count, 20) if is_wrong else count
-    elif kind == "broadcast" or "element" in body:
-        elements.append(body.get("message", body.get("element")))
-    elif kind == "add":
-        total += body["delta"]
-    elif kind == "read":
-        value = state.get(key) if workload == "lin-kv" else total if "counter" in workload else elements
-        answer["messages" if workload == "broadcast" else "value"] = value
-    elif kind == "write":
-        state[key] = body["value"]
-    elif kind == "cas" and state.get(key, body["from"] if "creates" in sys.argv else None) == body["from"]:
-        state[key] = body["to"]
-    elif kind == "cas":
-        answer.update(type="error", code=22)
-    elif kind == "txn":
-        answer["txn"] = []
-        for function, key, value in body["txn"]:
-            if function != "r":
-                state[key] = value if function == "w" else state.get(key, []) + [value]
-            answer["txn"].append([function, key, state.get(key) if function == "r" else value])
-    elif kind == "send":
-        state.setdefault(key, []).append(body["msg"])
-        answer["offset"] = len(state[key]) - 1
-    elif kind == "list_committed_offsets":
-        answer["offsets"] = {}
-    elif kind == "poll":
-        answer["msgs"] = {log: list(enumerate(state.get(log, [])))[start:] for log, start in body["offsets"].items()}
-    print(json.dumps({"src": question["dest"], "dest": question["src"], "body": answer}), flush=True)
+def seen(value):
+    """The result of a read."""
+    if bug == "garbage" and requests > 10:
+        return value + [-7] if isinstance(value, list) else -7
+    return value
+
+def key_value(op, kind, now):
+    key, old = op["key"], state.get(op["key"])
+    if kind.startswith(("read", "get")):
+        return {"value": seen(old)}
+    if kind == "cas" and old != op["from"] and not (bug == "creates" and old is None):
+        return FAIL
+    if "delta" in op or "element" in op:
+        state[key] = (old or 0) + op["delta"] if "delta" in op else (old or []) + [op["element"]]
+        return {"value": state[key]}
+    state[key] = (old or "") + op["value"] if kind == "append" else op.get("to", op.get("value"))
+
+def sets(op, kind, now):
+    if kind == "read":
+        is_stale = bug == "stale" and requests < 20
+        return {"messages" if workload == "broadcast" else "value": list(state)[is_stale:]}
+    state[op.get("element", op.get("message"))] = True
+    if kind == "remove":
+        del state[op["element"]]
+
+def counter(op, kind, now):
+    state[0] = state.get(0, 0) + op.get("delta", 0) * (9 if bug == "repeats" else 1)
+    return kind != "add" and {"value": state[0]}
+
+def transactions(op, kind, now):
+    for step in op["txn"]:
+        function, key, value = step
+        if function == "r":
+            step[2] = state.get(key) and seen(state[key])
+        else:
+            state[key] = value if function == "w" else state.get(key, []) + [value]
+    return {"txn": op["txn"]}
+
+def bank(op, kind, now):
+    if kind == "balances":
+        return {"balances": [state.get(account, 6) for account in op["accounts"]]}
+    if state.get(op["from"], 6) < op["amount"] and bug != "overdraws":
+        return FAIL
+    state[op["from"]] = state.get(op["from"], 6) - op["amount"]
+    state[op["to"]] = state.get(op["to"], 6) + op["amount"] * (bug != "leaks")
+
+def queue(op, kind, now):
+    """Each message has the time from which it can be taken."""
+    waiting = state.setdefault("messages", [])
+    if kind == "enqueue":
+        waiting += [[op["message"], 0] for _ in range(2 if bug == "repeats" else 1)]
+    elif kind == "done":
+        return {"messages": [message for message, _ in waiting]}
+    elif kind == "ack":
+        held = [entry for entry in waiting if entry[0] == op["message"] and entry[1] > now]
+        return waiting.remove(held[0]) if held else FAIL
+    else:
+        entry = ([it for it in waiting if it[1] <= now] or [[None, 0]])[-(bug == "stack")]
+        entry[1] = now + (LEASE if level in ("at-least-once", "exactly-once", "fifo") else 1e9)
+        return {"message": entry[0]}
+
+def logs(op, kind, now):
+    if kind == "send":
+        state.setdefault(op["key"], []).append(op["msg"])
+        return {"offset": len(state[op["key"]]) - 1}
+    if kind == "poll":
+        return {"msgs": {key: list(enumerate(state.get(key, [])))[first:] for key, first in op["offsets"].items()}}
+    return kind == "list_committed_offsets" and {"offsets": {}}
+
+def lock(op, kind, now):
+    owner, token, end = state.get("holder", (None, None, 0))
+    if kind == "acquire":
+        if now < end and bug != "shares":
+            return FAIL
+        token = -requests if bug == "counts-down" else requests
+        state["holder"] = op["owner"], token, now + (LEASE if workload == "lock" else 1e9)
+        return workload != "mutex" and {"token": token}
+    if not (now < end and op.get("owner", owner) == owner and op.get("token") in (None, token) or bug == "shares"):
+        return FAIL
+    if kind == "read":
+        return {"value": state.get("resource")}
+    state.update({"resource": op["owner"]} if kind == "write" else {"holder": (None, None, 0)})
+
+def ids(op, kind, now):
+    state[len(state)] = True
+    return {"id": len(state)}
+
+STORES = {
+    "register cas-register lin-kv key-value kv": key_value,
+    "set g-set broadcast": sets,
+    "counter pn-counter g-counter": counter,
+    "list-append rw-register txn-list-append txn-rw-register multi-register": transactions,
+    "bank": bank,
+    "queue job-queue": queue,
+    "kafka": logs,
+    "lock mutex fenced-lock": lock,
+    "unique-ids": ids,
+    "echo": lambda op, kind, now: {"echo": seen(op["echo"])},
+}
+[store] = [store for names, store in STORES.items() if workload in names.split()]
+
+def execute(op, now):
+    global requests
+    requests += 1
+    if bug == "forgets" and requests % 13 == 0:
+        state.clear()
+    return store(op, op["type"], now) or {}
+
+if host == "program":
+    for line in sys.stdin:
+        message = json.loads(line)
+        op = message["body"]
+        result = {} if op["type"] in ("init", "topology") else execute(op, time.time())
+        body = {"type": "error", "code": 22} if result is FAIL else {"type": op["type"] + "_ok", **result}
+        body["in_reply_to"] = op["msg_id"]
+        print(json.dumps({"src": message["dest"], "dest": message["src"], "body": body}), flush=True)
+else:
+    import socket
+    log = open("log", "a+")
+    log.seek(0)
+    for line in log:
+        execute(*json.loads(line))
+    listener = socket.create_server(("", 7000))
+    while True:
+        with listener.accept()[0] as connection:
+            try:
+                entry = json.loads(connection.makefile().readline()), time.time()
+                print(json.dumps(entry), file=log, flush=True)
+                connection.sendall(json.dumps(execute(*entry)).encode() + b"\n")
+            except (OSError, ValueError):
+                pass

@@ -9,6 +9,7 @@ use std::process::Command;
 
 use elara::prelude::*;
 use elara_checkers::registry::{AppliesTo, CheckerEntry, checkers};
+use elara_workloads::{WORKLOADS, Workload};
 use serde_json::{Value, json};
 
 /// All pages, with their texts.
@@ -203,6 +204,55 @@ fn assert_fresh(path: &str, page: &str) {
     }
     let written = fs::read_to_string(path).unwrap_or_default();
     assert!(written == page, "run `ELARA_WRITE_DOCS=1 cargo test --test elara docs::`");
+}
+
+/// The reference in `docs/workloads.md`. Each level is described once.
+fn workloads() -> Result<String, std::fmt::Error> {
+    let mut page = String::new();
+    let levels =
+        |workload: &Workload| (workload.levels)().iter().map(|it| it.name).collect::<Vec<_>>();
+    let mut described = Vec::new();
+    for workload in WORKLOADS.iter().filter(|it| it.default_level().is_some()) {
+        let alias =
+            workload.alias.map(|it| format!(" Maelstrom calls it `{it}`.")).unwrap_or_default();
+        writeln!(page, "\n### {}\n\n{}{alias}\n", workload.name, workload.about)?;
+        writeln!(page, "| request | result | weight | meaning |\n|---|---|---|---|")?;
+        for function in workload.all_functions().filter(|it| !it.example[0].is_empty()) {
+            let weight = workload.functions.iter().find(|(it, _)| it.name == function.name);
+            let ([request, result], weight) = (function.example, weight.map(|it| it.1.to_string()));
+            writeln!(
+                page,
+                "| `{request}` | `{result}` | {} | {} |",
+                weight.unwrap_or_default(),
+                function.about
+            )?;
+        }
+        let default = workload.default_level().expect("it has levels").name;
+        let names = levels(workload).join("`, `");
+        writeln!(page, "\nLevels: `{names}`. A run checks `{default}` by default.")?;
+        let new: Vec<_> =
+            (workload.levels)().into_iter().filter(|it| !described.contains(&it.about)).collect();
+        page += if new.is_empty() { "" } else { "\n" };
+        for level in new {
+            writeln!(
+                page,
+                "- `{}{}`: {}",
+                level.name,
+                level.bound.map_or("", |_| "=DURATION"),
+                level.about
+            )?;
+            described.push(level.about);
+        }
+    }
+    Ok(page)
+}
+
+#[test]
+fn the_reference_of_workloads_is_fresh() {
+    let (path, heading) = ("docs/workloads.md", "\n## All workloads\n");
+    let page = fs::read_to_string(path).expect("the page exists");
+    let (guide, _) = page.split_once(heading).expect("it has the heading");
+    assert_fresh(path, &[guide, heading, &workloads().expect("a text takes it")].concat());
 }
 
 #[test]

@@ -35,7 +35,8 @@ const IMPORTS: &[(&str, &str)] = &[
 ];
 
 /// Where a run must be the same for ever: no order by address, no wall clock, no thread, no environment.
-const DETERMINISTIC: &[&str] = &["base", "patterns", "checkers", "simulation", "systems"];
+const DETERMINISTIC: &[&str] =
+    &["base", "patterns", "checkers", "workloads", "simulation", "systems"];
 
 const BANNED: &[(&str, &str)] = &[
     ("HashMap", "its order differs from run to run; use SortedMap or Vec"),
@@ -359,7 +360,7 @@ fn comments_use_the_words_of_the_field() {
 
 /// Public types that may share a name: each system has its own, or the module says which one is meant.
 const SHARED_NAMES: &str = "Cluster Command Context Effect Engine Key KeyValue Keys Leadership Membership Message Node \
-    Object Objects Parts Phase Rules Settings SnapshotRequest Timer Workload";
+    Object Objects Parts Phase Rules Settings SnapshotRequest Timer";
 
 /// A name in an error or a search should say which type it is.
 #[test]

@@ -17,7 +17,7 @@ use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::script::ScriptedOperation;
-use elara_simulation::client::workload::Workload;
+use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::{Cluster, Region};
 use elara_simulation::world::fault::{
     Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
@@ -29,7 +29,7 @@ use proptest::sample::select;
 
 fn asking(system: SystemChoice, function: &str) -> Scenario {
     Scenario {
-        workload: Workload::of(2, &[(function, 1)]),
+        workload: WorkloadOptions::of(2, &[(function, 1)]),
         duration: Duration::from_secs(1),
         quiet: Duration::from_secs(1),
         ..Scenario::new("asking", system, Cluster::of_size(3))
@@ -67,7 +67,7 @@ fn base() -> Scenario {
     };
     let regions = vec![region("east", [0, 1]), region("west", [2, 3])];
     Scenario {
-        workload: Workload::of(1, &[("write", 1), ("read", 1), ("cas", 1)]),
+        workload: WorkloadOptions::of(1, &[("write", 1), ("read", 1), ("cas", 1)]),
         ..Scenario::new(
             "drawn",
             SystemChoice::named("raft-kv"),

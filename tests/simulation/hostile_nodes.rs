@@ -26,7 +26,7 @@ use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::Simulation;
-use elara_simulation::client::workload::Workload;
+use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::cluster::Cluster;
@@ -274,7 +274,7 @@ fn believers(nodes: usize) -> Scenario {
     let judges = checkers().filter(|entry| entry.key().is_none());
     let judges = judges.map(|entry| entry.name.to_owned());
     Scenario {
-        workload: Workload::of(3, &[("write", 1)]),
+        workload: WorkloadOptions::of(3, &[("write", 1)]),
         checks: Checks::Only(judges.collect()),
         duration: Duration::from_secs(2),
         quiet: Duration::from_secs(1),

@@ -21,14 +21,18 @@ use elara_run::run_on;
 use elara_run::systems::{OwnSystem, System};
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::client::workload::{Routing, Workload};
+use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
 
 fn scenario(system: &'static Description) -> Scenario {
     let operations = [(functions::WRITE, 1), (functions::READ, 1)];
     Scenario {
-        workload: Workload { keys: 1, routing: Routing::Roaming, ..Workload::of(3, &operations) },
+        workload: WorkloadOptions {
+            keys: 1,
+            routing: Routing::Roaming,
+            ..WorkloadOptions::of(3, &operations)
+        },
         duration: Duration::from_secs(2),
         ..Scenario::new("described", SystemChoice::of(system), Cluster::of_size(3))
     }
@@ -180,7 +184,7 @@ impl Node for Decree {
 #[test]
 fn a_system_that_says_nothing_is_judged_by_what_it_claims() {
     let calm = Scenario {
-        workload: Workload::default(),
+        workload: WorkloadOptions::default(),
         ..scenario(&elara_base::system::DEFAULT_DESCRIPTION)
     };
     let decree = |chooses| OwnSystem::new(move |_| Decree { chooses, chosen: None });
@@ -224,7 +228,7 @@ fn only_who_promises_the_invariants_of_one_design_is_held_to_them() {
 }
 
 fn scenario_without_clients(system: &'static Description) -> Scenario {
-    Scenario { workload: Workload::default(), ..scenario(system) }
+    Scenario { workload: WorkloadOptions::default(), ..scenario(system) }
 }
 
 #[test]

@@ -4,5 +4,6 @@ mod descriptions;
 mod false_accusations;
 mod first_runs;
 mod paxos_kv;
+mod named_workloads;
 mod progress;
 mod workloads;

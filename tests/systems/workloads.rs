@@ -12,7 +12,7 @@ use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::client::workload::{Routing, Workload};
+use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
 
 static LISTS: Description =
@@ -55,16 +55,20 @@ impl Node for Database {
     }
 }
 
-fn scenario(description: &'static Description, workload: Workload) -> Scenario {
+fn scenario(description: &'static Description, workload: WorkloadOptions) -> Scenario {
     Scenario {
-        workload: Workload { routing: Routing::Roaming, ..workload },
+        workload: WorkloadOptions { routing: Routing::Roaming, ..workload },
         duration: Duration::from_secs(3),
         quiet: Duration::from_secs(3),
         ..Scenario::new("workloads", SystemChoice::of(description), Cluster::of_size(1))
     }
 }
 
-fn run(system: &dyn System, description: &'static Description, workload: Workload) -> RunReport {
+fn run(
+    system: &dyn System,
+    description: &'static Description,
+    workload: WorkloadOptions,
+) -> RunReport {
     let scenario = scenario(description, workload);
     let options = RunOptions { keep_history: true, ..RunOptions::default() };
     run_on(system, &scenario, &options).expect("the scenario can be run")
@@ -75,7 +79,7 @@ fn transactions_are_judged_at_the_level_that_the_system_promises() {
     for is_careless in [false, true] {
         let node = move |_| Database { is_careless, ..Database::default() };
         let system = OwnSystem::described(&LISTS, move |id, _| node(id));
-        let report = run(&system, &LISTS, Workload::of(3, &[("txn", 1)]));
+        let report = run(&system, &LISTS, WorkloadOptions::of(3, &[("txn", 1)]));
         let expected = if is_careless { RunVerdict::Violation } else { RunVerdict::Ok };
         assert_eq!(report.verdict, expected, "{report}");
         let found = report.violations.iter().all(|found| found.checker == "strict-serializable");
@@ -87,7 +91,7 @@ fn transactions_are_judged_at_the_level_that_the_system_promises() {
 fn a_run_with_transactions_shrinks_to_those_that_it_needs() {
     let node = |_| Database { is_careless: true, ..Database::default() };
     let system = OwnSystem::described(&LISTS, move |id, _| node(id));
-    let scenario = scenario(&LISTS, Workload::of(3, &[("txn", 1)]));
+    let scenario = scenario(&LISTS, WorkloadOptions::of(3, &[("txn", 1)]));
     let options = ShrinkOptions {
         checker: None,
         runs_max: 20_000,
@@ -122,7 +126,7 @@ impl Node for Silent {
 fn asked(function: &str, once: bool) -> Vec<i64> {
     let system = OwnSystem::new(|_| Silent);
     let arguments = vec![("withdraw".to_owned(), (-5, 5))];
-    let workload = Workload { arguments, once, ..Workload::of(2, &[(function, 1)]) };
+    let workload = WorkloadOptions { arguments, once, ..WorkloadOptions::of(2, &[(function, 1)]) };
     let report = run(&system, system.description(), workload);
     let calls = |event: &&HistoryEvent| {
         event.phase == Phase::Invoke && event.operation.function == function

@@ -32,3 +32,13 @@ pub fn printable_line(text: &str, characters_max: usize) -> String {
     }
     line
 }
+
+/// The number of characters of an [`excerpt`].
+pub const EXCERPT_MAX: usize = 160;
+
+/// The start of a text from a program, short enough for a report, and without characters that would control a terminal.
+#[must_use]
+pub fn excerpt(text: &str) -> String {
+    let start: String = text.trim_end().chars().take(EXCERPT_MAX + 1).collect();
+    printable_line(&start.replace(['\n', '\t'], " "), EXCERPT_MAX)
+}

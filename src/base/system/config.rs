@@ -15,6 +15,7 @@ pub struct SystemConfig {
     options: Vec<(String, OptionValue)>,
     off: Vec<String>,
     node_names: Vec<String>,
+    workload: &'static str,
     /// The real servers, and the number of their clients.
     deployment: Option<(Deployment, usize)>,
 }
@@ -42,7 +43,7 @@ impl SystemConfig {
             let exists = system.ablations.iter().any(|ablation| ablation.name == name);
             assert!(exists, "{system:?} has no pattern {name} to switch off");
         }
-        Self { system, options, off, node_names: Vec::new(), deployment: None }
+        Self { system, options, off, node_names: Vec::new(), workload: "", deployment: None }
     }
 
     /// The default options, with all patterns on.
@@ -53,6 +54,7 @@ impl SystemConfig {
             options: Vec::new(),
             off: Vec::new(),
             node_names: Vec::new(),
+            workload: "",
             deployment: None,
         }
     }
@@ -62,6 +64,19 @@ impl SystemConfig {
     #[doc(hidden)]
     pub fn with_node_names(self, node_names: Vec<String>) -> Self {
         Self { node_names, ..self }
+    }
+
+    /// The same, for the workload of this name.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_workload(self, workload: &'static str) -> Self {
+        Self { workload, ..self }
+    }
+
+    /// The `kind` of the scenario's workload; empty if it names none.
+    #[must_use]
+    pub const fn workload(&self) -> &'static str {
+        self.workload
     }
 
     /// The same, for real servers with this many clients.

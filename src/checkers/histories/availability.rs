@@ -3,10 +3,9 @@
 //!
 //! Source: Maelstrom's checker `availability`, and Jepsen's checker `stats`.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
-use elara_base::history::{EndedBy, HistoryEvent, Phase, functions};
+use elara_base::history::{EndedBy, Fails, FunctionName, HistoryEvent, Phase};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
@@ -113,7 +112,7 @@ impl Calls {
 #[derive(Debug, Default)]
 pub struct EachFunctionSucceeds {
     quiet: QuietPeriod,
-    functions: SortedMap<Cow<'static, str>, Calls>,
+    functions: SortedMap<FunctionName, Calls>,
 }
 
 impl EachFunctionSucceeds {
@@ -121,17 +120,17 @@ impl EachFunctionSucceeds {
         let ready_at = |since: Instant| since.max(self.quiet.last_node_back()) + READY_WITHIN;
         let is_excused = self.quiet.is_any_node_away()
             || self.quiet.fault_free_since().is_none_or(|since| event.at < ready_at(since));
-        let function = &history.operation.function;
-        // It may fail for a log without a commit. Then its client polls nothing, and so never commits.
+        let (function, fails) =
+            (history.operation.function, history.operation.function.definition().fails);
         let is_error = history.phase != Phase::Ok && history.ended_by != EndedBy::Timeout;
-        if function == functions::LIST_COMMITTED_OFFSETS && is_error {
+        if fails == Fails::Freely && is_error {
             return;
         }
-        let calls = self.functions.entry(function.clone()).or_default();
+        let calls = self.functions.entry(function).or_default();
         calls.ended += 1;
         calls.has_succeeded |= history.phase == Phase::Ok;
         let is_conflict = (history.phase, history.ended_by) == (Phase::Fail, EndedBy::Answer)
-            && [functions::CAS, functions::TRANSACTION].contains(&&**function);
+            && fails == Fails::OnConflict;
         calls.has_met_conflict |= is_conflict;
         if !calls.has_succeeded && !is_excused {
             calls.unexcused += 1;
@@ -143,6 +142,10 @@ impl EachFunctionSucceeds {
 impl Checker for EachFunctionSucceeds {
     fn name(&self) -> &'static str {
         "each-function-succeeds"
+    }
+
+    fn about(&self) -> &'static str {
+        "Each function that clients call succeeds at least once."
     }
 
     fn interest(&self) -> Interest {
@@ -178,6 +181,7 @@ impl Checker for EachFunctionSucceeds {
 #[cfg(test)]
 mod tests {
     use elara_base::history::Operation;
+    use elara_base::history::functions;
     use elara_base::primitives::random::Probability;
 
     use super::*;

@@ -29,10 +29,10 @@ use elara_base::words::count_of;
 
 use crate::checker_set::BuiltInChecker;
 use crate::histories::consistent_offsets::event_log::{EventLog, contradiction, history_of};
-use crate::recorded::{HistoryVerdict, Settling, replay};
+use crate::recorded::{HistoryVerdict, replay};
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
-use crate::{Verdict, Violation};
+use crate::{Patience, Verdict, Violation};
 
 pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
     name: NAME,
@@ -53,12 +53,12 @@ pub const NAME: &str = "consistent-offsets";
 
 /// Checks a recorded history of operations on logs.
 #[must_use]
-pub fn check(history: &[HistoryEvent], settling: Settling) -> HistoryVerdict {
-    replay(Recorded(ConsistentOffsets::default(), settling), history)
+pub fn check(history: &[HistoryEvent], patience: Patience) -> HistoryVerdict {
+    replay(&mut Recorded(ConsistentOffsets::default(), patience), history)
 }
 
 /// The checker for a recorded history.
-struct Recorded(ConsistentOffsets, Settling);
+struct Recorded(ConsistentOffsets, Patience);
 
 impl crate::Checker for Recorded {
     fn name(&self) -> &'static str {

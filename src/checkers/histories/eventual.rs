@@ -1,9 +1,10 @@
 //! **Eventual consistency** of a set and of a counter: once the faults are over and the updates had time to spread, every node
 //! returns all of them.
 //!
-//! An update is *known* from its acknowledgement on, or from the first read that returns it. A read must show it if the read
-//! begins [`CONVERGES_WITHIN`] after that, after the beginning of the quiet phase, and after the last node came back. A run is
-//! *ok* only if every node has answered such a read.
+//! An update is *known* from its acknowledgement on, or from the first read that returns it. [`Patience`] decides when a read
+//! must show it. A run is *ok* only if every node has answered a late read that shows all. That need
+//! not take all of a long patience: [`CONVERGES_WITHIN`] is late enough, and while such a read
+//! lacks something, the final reads are repeated.
 //!
 //! Source: Jepsen's checker `set-full`, and Maelstrom's workload `pn-counter`.
 
@@ -17,10 +18,7 @@ use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::{count_of, format_duration, join_list};
 
 use crate::recorded::Settling;
-use crate::{Checker, Figure, FigureValue, QuietPeriod, Verdict, Violation};
-
-/// The time that Maelstrom gives a system to converge.
-pub const CONVERGES_WITHIN: Duration = Duration::from_secs(10);
+use crate::{CONVERGES_WITHIN, Checker, Figure, FigureValue, Patience, Verdict, Violation};
 
 /// The classes with the history, with the phases and the nodes' starts, and with the arrival of requests.
 const INTEREST: Interest = Interest::HISTORY.and(Interest::FAULTS).and(Interest::OTHER);
@@ -58,21 +56,19 @@ enum Step<'a> {
 /// Pairs the events of operations, and decides which updates a read must show.
 #[derive(Debug, Default)]
 struct Reads {
-    quiet: QuietPeriod,
-    /// The time to converge, unless it is [`CONVERGES_WITHIN`].
-    within: Option<Duration>,
-    /// For a recorded history, which has no events for `quiet`.
-    recorded: Option<Settling>,
+    patience: Patience,
     pending: SortedMap<RequestId, Pending>,
-    /// The nodes that have answered a read that had to show an update; `None` for a read whose node is not known.
-    checked: SortedSet<Option<NodeId>>,
+    /// The nodes that have answered a late read, and whether their last one was complete. `None` is a
+    /// node that is not known.
+    checked: SortedMap<Option<NodeId>, bool>,
     /// The real servers that have clients. Those of other kinds answer no reads.
     addressed: SortedSet<NodeId>,
 }
 
 impl Reads {
+    /// The time after which a read that shows all updates is late enough.
     fn within(&self) -> Duration {
-        self.within.unwrap_or(CONVERGES_WITHIN)
+        self.patience.within.min(CONVERGES_WITHIN)
     }
 
     fn observe<'a>(&mut self, update: &str, event: &'a Event) -> Option<Step<'a>> {
@@ -88,7 +84,7 @@ impl Reads {
                 return None;
             }
             _ => {
-                self.quiet.observe(event);
+                self.patience.observe(event);
                 return None;
             }
         };
@@ -109,14 +105,18 @@ impl Reads {
         is_read.then_some(Step::Read(Read { answer: history, invoked, node }))
     }
 
-    /// Whether a read must show what has been known since this time. While a node is down, no read has to: that node may be the
-    /// only one with the update.
+    /// Whether a read must show what has been known since this time.
     fn must_show(&self, known: Instant, read: &Read<'_>) -> bool {
-        if let Some(settling) = &self.recorded {
-            return settling.must_show(known, read.answer, read.invoked);
-        }
-        let deadline = self.quiet.deadline(known.max(self.quiet.last_node_back()), self.within());
-        !self.quiet.is_any_node_away() && deadline.is_some_and(|deadline| deadline <= read.invoked)
+        self.patience.must_show(known, read.answer, read.invoked)
+    }
+
+    /// Whether it must show that in order to count as complete.
+    fn should_show(&self, known: Instant, read: &Read<'_>) -> bool {
+        self.patience.should_show(known, read.answer, read.invoked)
+    }
+
+    fn is_behind(&self) -> bool {
+        self.checked.values().any(|is_complete| !is_complete)
     }
 
     fn verdict(&self, has_known_update: bool) -> Verdict {
@@ -124,18 +124,30 @@ impl Reads {
             return Verdict::Vacuous("no update was acknowledged".into());
         }
         let within = format_duration(self.within());
-        let late_enough = format!("after {within} of the quiet phase and {within} after an update");
+        let late_enough = match self.patience.stated {
+            Some(Settling::AtOnce) => "after an update".to_owned(),
+            _ => format!("after {within} of the quiet phase and {within} after an update"),
+        };
         let serves = |node: &NodeId| self.addressed.is_empty() || self.addressed.contains(node);
-        let unchecked =
-            self.quiet.nodes().filter(serves).filter(|node| !self.checked.contains(&Some(*node)));
+        let unchecked = self
+            .patience
+            .quiet
+            .nodes()
+            .filter(serves)
+            .filter(|node| !self.checked.contains_key(&Some(*node)));
         let unchecked: Vec<String> = unchecked.map(|node| node.to_string()).collect();
         if self.checked.is_empty() {
-            Verdict::Vacuous(match self.recorded {
+            Verdict::Vacuous(match self.patience.stated {
                 Some(Settling::FinalReads(_)) => {
                     "no update was acknowledged in time for a final read that was answered".into()
                 }
                 _ => format!("no read was answered {late_enough}"),
             })
+        } else if self.is_behind() {
+            let when = self.patience.limit_in_words();
+            Verdict::Unknown(format!(
+                "a final read lacks updates, and no read shows that it still does {when}"
+            ))
         } else if unchecked.is_empty() {
             Verdict::Ok
         } else {
@@ -172,27 +184,16 @@ pub struct Union {
     function: &'static str,
     reads: Reads,
     elements: SortedMap<Value, Element>,
+    /// The greatest number of repeated elements in one read.
+    duplicates: usize,
 }
 
 impl Union {
-    /// Gives the system this time to converge, instead of [`CONVERGES_WITHIN`].
-    #[must_use]
-    pub const fn within(mut self, time: Duration) -> Self {
-        self.reads.within = Some(time);
-        self
-    }
-
     /// A checker named `name`, for elements that `function` adds.
     #[must_use]
-    pub fn of(name: &'static str, function: &'static str) -> Self {
-        Self { name, function, reads: Reads::default(), elements: SortedMap::new() }
-    }
-
-    /// The same checker, for a recorded history.
-    #[must_use]
-    pub fn recorded(mut self, settling: Settling) -> Self {
-        self.reads.recorded = Some(settling);
-        self
+    pub fn new(name: &'static str, function: &'static str, patience: Patience) -> Self {
+        let reads = Reads { patience, ..Reads::default() };
+        Self { name, function, reads, elements: SortedMap::new(), duplicates: 0 }
     }
 
     fn check_read(&mut self, read: &Read<'_>, event: &Event) -> Result<(), Violation> {
@@ -200,6 +201,8 @@ impl Union {
             Value::List(values) => values.iter().collect(),
             _ => SortedSet::new(),
         };
+        self.duplicates =
+            self.duplicates.max(read.answer.operation.value.elements().len() - returned.len());
         let request = read.answer.request;
         let violation = |problem: String| {
             Violation::new(event.at, format!("{} {problem}", read.subject())).about(request)
@@ -213,20 +216,23 @@ impl Union {
             return Err(violation(format!("returns {value}, {why}")).because(event));
         }
         let mut missing = Vec::new();
-        let mut is_checked = false;
+        let (mut is_checked, mut is_complete) = (false, true);
         for (value, element) in &mut self.elements {
             let is_due =
                 element.known.as_ref().is_some_and(|it| self.reads.must_show(it.0.at, read));
-            is_checked |= is_due;
+            let is_expected =
+                element.known.as_ref().is_some_and(|it| self.reads.should_show(it.0.at, read));
+            is_checked |= is_expected;
             if returned.contains(&value) {
                 element.known.get_or_insert_with(|| (event.clone(), request));
                 element.last_present = element.last_present.max(Some(read.invoked));
             } else {
+                is_complete &= !is_expected;
                 element.last_absent = element.last_absent.max(Some(read.invoked));
                 missing.extend(element.known.as_ref().filter(|_| is_due).map(|it| (value, it)));
             }
         }
-        self.reads.checked.extend(is_checked.then_some(read.node));
+        self.reads.checked.extend(is_checked.then_some((read.node, is_complete)));
         let Some((value, (known, witness))) = missing.iter().min_by_key(|it| it.1.0.number) else {
             return Ok(());
         };
@@ -270,6 +276,10 @@ impl Checker for Union {
         }
     }
 
+    fn is_waiting(&self) -> bool {
+        self.reads.is_behind()
+    }
+
     fn finish(&mut self, _: Instant) -> Verdict {
         self.reads.verdict(self.elements.values().any(|element| element.known.is_some()))
     }
@@ -280,10 +290,15 @@ impl Checker for Union {
         latencies.sort_unstable();
         let Some(&max) = latencies.last() else { return Vec::new() };
         let median = latencies[latencies.len() / 2];
-        vec![
+        let mut figures = vec![
             Figure { name: "median-stable-latency-ns", value: FigureValue::Time(median) },
             Figure { name: "maximum-stable-latency-ns", value: FigureValue::Time(max) },
-        ]
+        ];
+        let value = FigureValue::Count(self.duplicates as u64);
+        figures.extend(
+            (self.duplicates > 0).then_some(Figure { name: "duplicates-in-a-read", value }),
+        );
+        figures
     }
 }
 
@@ -313,32 +328,42 @@ fn is_subset_sum(numbers: &[i128], sum: i128) -> bool {
 }
 
 impl Sum {
-    /// Gives the system this time to converge, instead of [`CONVERGES_WITHIN`].
+    /// A checker that waits this long.
     #[must_use]
-    pub const fn within(mut self, time: Duration) -> Self {
-        self.reads.within = Some(time);
-        self
-    }
-
-    /// The checker for a recorded history.
-    #[must_use]
-    pub fn recorded(settling: Settling) -> Self {
-        Self { reads: Reads { recorded: Some(settling), ..Reads::default() }, ..Self::default() }
+    pub fn new(patience: Patience) -> Self {
+        Self { reads: Reads { patience, ..Reads::default() }, ..Self::default() }
     }
 
     fn check_read(&mut self, read: &Read<'_>, event: &Event) -> Result<(), Violation> {
-        if !self.reads.must_show(Instant::ZERO, read) {
+        let is_expected = |at| self.reads.should_show(at, read);
+        if !is_expected(Instant::ZERO) {
             return Ok(());
         }
+        let is_complete = self.compare(read, event, &is_expected).is_ok();
+        if self.additions.values().any(|(_, at)| at.is_some_and(is_expected)) {
+            self.reads.checked.insert(read.node, is_complete);
+        }
+        if is_complete || !self.reads.must_show(Instant::ZERO, read) {
+            return Ok(());
+        }
+        self.compare(read, event, &|at| self.reads.must_show(at, read))
+    }
+
+    /// Checks a read that must show the additions whose acknowledgements are due.
+    fn compare(
+        &self,
+        read: &Read<'_>,
+        event: &Event,
+        is_due: &dyn Fn(Instant) -> bool,
+    ) -> Result<(), Violation> {
         let (mut certain, mut optional) = (0, Vec::new());
         for &(delta, acknowledged) in self.additions.values() {
-            if acknowledged.is_some_and(|at| self.reads.must_show(at, read)) {
+            if acknowledged.is_some_and(is_due) {
                 certain += i128::from(delta);
             } else {
                 optional.push(i128::from(delta));
             }
         }
-        self.reads.checked.extend((optional.len() < self.additions.len()).then_some(read.node));
         let lowest = certain + optional.iter().map(|delta| delta.min(&0)).sum::<i128>();
         let highest = certain + optional.iter().map(|delta| delta.max(&0)).sum::<i128>();
         let returned = &read.answer.operation.value;
@@ -380,6 +405,10 @@ impl Checker for Sum {
             None => {}
         }
         Ok(())
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.reads.is_behind()
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {

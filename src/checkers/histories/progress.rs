@@ -14,14 +14,13 @@
 //! A `fail` is an answer only if the state can cause it, as for a compare-and-set that does not match. A system that fails every
 //! write makes no progress.
 
-use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
+use elara_base::history::{EndedBy, Fails, HistoryEvent, Operation, Phase};
 use elara_base::primitives::ids::{ClientId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
 use crate::checker_set::BuiltInChecker;
-use crate::histories::is_read;
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
 use crate::run_state::RunState;
 use crate::{Evidence, Verdict, Violation};
@@ -86,7 +85,7 @@ impl Progress {
             || (run.options.once && must_have_arrived(&pending, run));
         let is_missed = event.ended_by == EndedBy::Timeout && has_arrived;
         if !is_answer && !is_missed {
-            if !run.options.once || is_read(&pending.operation) {
+            if !run.options.once || pending.operation.is_read() {
                 self.pending.insert(event.client, Some(pending)); // the client retries it
             }
             return;
@@ -133,7 +132,7 @@ fn must_have_arrived(pending: &PendingOperation, run: &RunState) -> bool {
 
 /// Whether an operation can fail because of the state, as a compare-and-set can. Unknown functions count as such.
 fn may_fail(operation: &Operation) -> bool {
-    !is_read(operation) && !matches!(&*operation.function, functions::WRITE | functions::DELETE)
+    operation.function.definition().fails != Fails::Never
 }
 
 impl BuiltInChecker for Progress {
@@ -182,6 +181,7 @@ mod tests {
     use crate::testing::{
         Script, TEN_MILLIS, assert_ok, assert_unknown, assert_violation, read, write,
     };
+    use elara_base::history::functions;
 
     fn options() -> CheckerOptions {
         CheckerOptions { progress_within: TEN_MILLIS, ..CheckerOptions::new(3) }

@@ -4,7 +4,7 @@ use elara_base::history::Value;
 use elara_base::primitives::sorted::SortedMap;
 
 use crate::transactions::table::{Status, TransactionTable};
-use crate::transactions::{Anomaly, Consistency, Function};
+use crate::transactions::{Anomaly, Consistency, MicroFunction};
 
 /// The maximum number of anomalies that are described per kind; a broken store has thousands.
 const DESCRIBED_MAX: u64 = 8;
@@ -70,10 +70,10 @@ fn describe(table: &TransactionTable<'_>, id: u32) -> String {
     let operations = transaction.operations.iter().take(SHOWN_MAX).map(|operation| {
         let value = format_value(&operation.value);
         match operation.function {
-            Function::Read if is_committed => format!("r {} {value}", operation.key),
-            Function::Read => format!("r {} ?", operation.key),
-            Function::Append => format!("append {} {value}", operation.key),
-            Function::Write => format!("w {} {value}", operation.key),
+            MicroFunction::Read if is_committed => format!("r {} {value}", operation.key),
+            MicroFunction::Read => format!("r {} ?", operation.key),
+            MicroFunction::Append => format!("append {} {value}", operation.key),
+            MicroFunction::Write => format!("w {} {value}", operation.key),
         }
     });
     let mut text = operations.collect::<Vec<_>>().join(", ");

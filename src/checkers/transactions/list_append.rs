@@ -16,7 +16,7 @@ use elara_base::primitives::sorted::SortedSet;
 use crate::transactions::findings::{Findings, format_list};
 use crate::transactions::graph::{DependencyKind, GraphBuilder};
 use crate::transactions::table::{Access, NONE, Status, TransactionTable};
-use crate::transactions::{Function, MicroOperation};
+use crate::transactions::{MicroFunction, MicroOperation};
 
 /// The known versions of one key.
 #[derive(Clone, Debug, Default)]
@@ -68,7 +68,7 @@ fn reads<'t, 'a>(table: &'t TransactionTable<'a>) -> impl Iterator<Item = Read<'
         operations
             .iter()
             .zip(keys)
-            .filter(|(operation, _)| operation.function == Function::Read)
+            .filter(|(operation, _)| operation.function == MicroFunction::Read)
             .map(move |(operation, &key)| Read { transaction: id, key, list: list(operation) })
     })
 }
@@ -282,8 +282,11 @@ impl<'a> ListAppend<'a> {
             check_access(access, table, findings);
             let function = |position: u32| table.operation(access.transaction, position).function;
             let first = access.positions[0];
-            if function(first) == Function::Read
-                && access.positions.iter().any(|&position| function(position) == Function::Append)
+            if function(first) == MicroFunction::Read
+                && access
+                    .positions
+                    .iter()
+                    .any(|&position| function(position) == MicroFunction::Append)
             {
                 let read = list(table.operation(access.transaction, first));
                 let versions = &self.keys[access.key as usize];
@@ -339,7 +342,7 @@ fn check_access(access: Access<'_>, table: &TransactionTable<'_>, findings: &mut
     let mut appended: Vec<&Value> = Vec::new();
     for &position in access.positions {
         let operation = table.operation(access.transaction, position);
-        if operation.function == Function::Append {
+        if operation.function == MicroFunction::Append {
             let read = last_read.unwrap_or_default();
             if read.contains(&operation.value) {
                 messages::future_read(access, read, &operation.value, table, findings);

@@ -15,7 +15,7 @@ use elara_base::primitives::time::Instant;
 
 use crate::recent::CAPACITY;
 use crate::transactions::txn::parse_operations;
-use crate::transactions::{Function, MicroOperation};
+use crate::transactions::{MicroFunction, MicroOperation};
 use crate::{Evidence, Violation};
 
 /// A key, and the value read from it or written to it.
@@ -38,11 +38,11 @@ impl Accesses {
         for MicroOperation { function, key, value } in parse_operations(&operation.value)? {
             let written_index = accesses.writes.iter().position(|(written, _)| *written == key);
             match (function, written_index) {
-                (Function::Read, None) => accesses.reads.push((key, value)),
-                (Function::Read, Some(_)) => {}
-                (Function::Write, None) => accesses.writes.push((key, value)),
-                (Function::Write, Some(index)) => accesses.writes[index].1 = value,
-                (Function::Append, _) => return None,
+                (MicroFunction::Read, None) => accesses.reads.push((key, value)),
+                (MicroFunction::Read, Some(_)) => {}
+                (MicroFunction::Write, None) => accesses.writes.push((key, value)),
+                (MicroFunction::Write, Some(index)) => accesses.writes[index].1 = value,
+                (MicroFunction::Append, _) => return None,
             }
         }
         Some(accesses)

@@ -21,7 +21,7 @@ mod version_order;
 
 use elara_base::history::Value;
 
-use crate::transactions::Function;
+use crate::transactions::MicroFunction;
 use crate::transactions::consistency::{Isolation, Order};
 use crate::transactions::findings::Findings;
 use crate::transactions::graph::{DependencyKind, GraphBuilder};
@@ -168,7 +168,7 @@ fn intern_reads(table: &mut TransactionTable<'_>) {
         }
         let (first, operations) = (transaction.first_operation, transaction.operations);
         for (index, operation) in operations.iter().enumerate() {
-            if operation.function == Function::Read {
+            if operation.function == MicroFunction::Read {
                 table.intern_version(table.key_ids[first + index], &operation.value);
             }
         }
@@ -176,8 +176,9 @@ fn intern_reads(table: &mut TransactionTable<'_>) {
 }
 
 fn key_access(access: Access<'_>, table: &TransactionTable<'_>) -> KeyAccess {
-    let is_read =
-        |position: u32| table.operation(access.transaction, position).function == Function::Read;
+    let is_read = |position: u32| {
+        table.operation(access.transaction, position).function == MicroFunction::Read
+    };
     // Only the reads of a committed transaction are known.
     let is_committed = table.status(access.transaction) == Status::Committed;
     let first = access.positions[0];
@@ -204,7 +205,7 @@ fn check_access(
         let operation = table.operation(transaction, position);
         let version = table.version(access, position);
         let value = &operation.value;
-        if operation.function == Function::Read {
+        if operation.function == MicroFunction::Read {
             if let Some(last) = last.filter(|last| *last != version) {
                 findings.add("internal", table, &[transaction], || {
                     let expected = table.versions.value(last);

@@ -8,7 +8,7 @@ use elara_base::primitives::ids::ClientId;
 use elara_base::primitives::sorted::SortedMap;
 
 use crate::transactions::intern::Interner;
-use crate::transactions::{Function, Malformed, MicroOperation, TransactionEvent, Workload};
+use crate::transactions::{DataType, Malformed, MicroFunction, MicroOperation, TransactionEvent};
 
 /// The known effect of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +77,7 @@ pub(super) struct Access<'t> {
 
 impl<'a> TransactionTable<'a> {
     /// Pairs invocations with completions, and interns the keys and versions.
-    pub fn new(history: &'a [TransactionEvent], workload: Workload) -> Result<Self, Malformed> {
+    pub fn new(history: &'a [TransactionEvent], workload: DataType) -> Result<Self, Malformed> {
         let mut table = Self { events: history.len(), ..Self::default() };
         table.pair_events(history)?;
         table.key_ids = vec![0; table.operation_count()];
@@ -161,29 +161,29 @@ impl<'a> TransactionTable<'a> {
     }
 
     /// Checks that the writes, and the values that were read, fit the workload.
-    fn check_workload(&self, id: usize, workload: Workload) -> Result<(), Malformed> {
+    fn check_workload(&self, id: usize, workload: DataType) -> Result<(), Malformed> {
         let transaction = &self.transactions[id];
         let malformed = |message: String| Err(Malformed { index: transaction.index, message });
         for operation in transaction.operations {
             match (workload, operation.function, &operation.value) {
-                (Workload::ListAppend, Function::Write, _) => {
+                (DataType::ListAppend, MicroFunction::Write, _) => {
                     return malformed(
                         "list-append has no `w`; for a history with `w`, use rw-register".into(),
                     );
                 }
-                (Workload::RwRegister, Function::Append, _) => {
+                (DataType::RwRegister, MicroFunction::Append, _) => {
                     return malformed(
                         "rw-register has no `append`; for a history with `append`, use list-append"
                             .into(),
                     );
                 }
-                (Workload::RwRegister, Function::Write, Value::Nil) => {
+                (DataType::RwRegister, MicroFunction::Write, Value::Nil) => {
                     return malformed(format!(
                         "nil is written to {}, but nil means that a key was never written; write another value",
                         operation.key
                     ));
                 }
-                (Workload::ListAppend, Function::Read, Value::Int(_) | Value::Text(_))
+                (DataType::ListAppend, MicroFunction::Read, Value::Int(_) | Value::Text(_))
                     if transaction.status == Status::Committed =>
                 {
                     return malformed(format!(
@@ -200,7 +200,7 @@ impl<'a> TransactionTable<'a> {
     fn intern_writes(&mut self, id: usize) -> Result<(), Malformed> {
         let Transaction { first_operation: first, operations, .. } = self.transactions[id];
         for (position, operation) in operations.iter().enumerate() {
-            if operation.function == Function::Read {
+            if operation.function == MicroFunction::Read {
                 continue;
             }
             let key = self.key_ids[first + position];
@@ -228,7 +228,7 @@ impl<'a> TransactionTable<'a> {
         for status in [Status::Committed, Status::Unknown, Status::Aborted] {
             self.for_each_access(status, |access| {
                 let is_write = |position: &&u32| {
-                    self.operation(access.transaction, **position).function != Function::Read
+                    self.operation(access.transaction, **position).function != MicroFunction::Read
                 };
                 for &position in access.positions.iter().filter(is_write).rev().skip(1) {
                     is_final[self.version(access, position) as usize] = false;

@@ -21,9 +21,9 @@ pub(super) fn operations(text: &str) -> Vec<MicroOperation> {
     let operation = |text: &str| {
         let parts: Vec<&str> = text.split_whitespace().collect();
         let function = match parts[0] {
-            "r" => Function::Read,
-            "a" => Function::Append,
-            "w" => Function::Write,
+            "r" => MicroFunction::Read,
+            "a" => MicroFunction::Append,
+            "w" => MicroFunction::Write,
             other => panic!("{other}"),
         };
         MicroOperation { function, key: value(parts[1]), value: value(parts[2]) }
@@ -70,14 +70,14 @@ pub(super) fn concurrent(lines: &str) -> Vec<TransactionEvent> {
     invoked.chain(lines.iter().enumerate().map(|(n, line)| event(None, n, line))).collect()
 }
 
-fn verdict(history: &[TransactionEvent], workload: Workload, level: &str) -> TransactionsVerdict {
+fn verdict(history: &[TransactionEvent], workload: DataType, level: &str) -> TransactionsVerdict {
     let level = Consistency::named(level).expect("the level is known");
     check(history, workload, level).expect("the history is well formed")
 }
 
 pub(super) fn anomalies(
     history: &[TransactionEvent],
-    workload: Workload,
+    workload: DataType,
     level: &str,
 ) -> Vec<Anomaly> {
     match verdict(history, workload, level) {
@@ -88,7 +88,7 @@ pub(super) fn anomalies(
 }
 
 /// The names of the anomalies that a level forbids, sorted and without duplicates.
-fn names(history: &[TransactionEvent], workload: Workload, level: &str) -> Vec<&'static str> {
+fn names(history: &[TransactionEvent], workload: DataType, level: &str) -> Vec<&'static str> {
     let found = anomalies(history, workload, level);
     let mut names: Vec<&'static str> = found.iter().map(|anomaly| anomaly.name).collect();
     names.sort_unstable();
@@ -100,18 +100,18 @@ fn names(history: &[TransactionEvent], workload: Workload, level: &str) -> Vec<&
 #[track_caller]
 fn lists(lines: &str, level: &str, expected: &[&str], weaker: &str) {
     let history = concurrent(lines);
-    assert_eq!(names(&history, Workload::ListAppend, level), expected);
+    assert_eq!(names(&history, DataType::ListAppend, level), expected);
     if !weaker.is_empty() {
-        assert_eq!(verdict(&history, Workload::ListAppend, weaker), TransactionsVerdict::Ok);
+        assert_eq!(verdict(&history, DataType::ListAppend, weaker), TransactionsVerdict::Ok);
     }
 }
 
 #[track_caller]
 fn registers(lines: &str, level: &str, expected: &[&str], weaker: &str) {
     let history = concurrent(lines);
-    assert_eq!(names(&history, Workload::RwRegister, level), expected);
+    assert_eq!(names(&history, DataType::RwRegister, level), expected);
     if !weaker.is_empty() {
-        assert_eq!(verdict(&history, Workload::RwRegister, weaker), TransactionsVerdict::Ok);
+        assert_eq!(verdict(&history, DataType::RwRegister, weaker), TransactionsVerdict::Ok);
     }
 }
 
@@ -147,7 +147,7 @@ fn aborted_reads_are_g1a() {
 #[test]
 fn each_aborted_element_is_reported_once() {
     let history = concurrent("fail: a x 1; a x 2\n r x [1,2]\n r x [1]");
-    let found = anomalies(&history, Workload::ListAppend, "read-committed");
+    let found = anomalies(&history, DataType::ListAppend, "read-committed");
     let messages: Vec<&str> = found.iter().map(|anomaly| anomaly.message.as_str()).collect();
     assert_eq!(
         messages,
@@ -196,7 +196,7 @@ fn read_skew_is_g_single() {
 #[test]
 fn a_cycle_is_reported_with_the_reason_for_each_dependency() {
     let history = concurrent("r x [5]; r y [1]\n a x 1; a y 1\n a x 5\n r x [5,1]");
-    let found = anomalies(&history, Workload::ListAppend, "serializable");
+    let found = anomalies(&history, DataType::ListAppend, "serializable");
     let expected = Anomaly {
         name: "G-single",
         message: "T4 -> T5 -> T4: each must come before the next, so none can be first".into(),
@@ -216,7 +216,7 @@ fn a_cycle_is_reported_with_the_reason_for_each_dependency() {
 fn reasons_mention_appends_that_were_never_read() {
     let history =
         concurrent("a x 1; a y 1\n a x 2; a y 2\n r x [2]\n r y [1,2]\n info: r x [2]; r z nil");
-    let found = anomalies(&history, Workload::ListAppend, "read-uncommitted");
+    let found = anomalies(&history, DataType::ListAppend, "read-uncommitted");
     assert_eq!(
         found[0].evidence[2..],
         [
@@ -225,7 +225,7 @@ fn reasons_mention_appends_that_were_never_read() {
         ]
     );
     let history = concurrent("r x nil; a y 1\n r y nil; a x 1");
-    let found = anomalies(&history, Workload::ListAppend, "serializable");
+    let found = anomalies(&history, DataType::ListAppend, "serializable");
     assert_eq!(
         found[0].evidence[2..],
         [
@@ -238,7 +238,7 @@ fn reasons_mention_appends_that_were_never_read() {
 #[test]
 fn reasons_of_registers_name_both_versions() {
     let history = concurrent("r x nil; r y 1\n w x 1; w y 1");
-    let found = anomalies(&history, Workload::RwRegister, "serializable");
+    let found = anomalies(&history, DataType::RwRegister, "serializable");
     assert_eq!(
         found[0].evidence,
         [
@@ -287,7 +287,7 @@ fn two_updates_of_one_version_are_a_lost_update() {
 fn lost_updates_are_found_for_each_key() {
     let appends = "r x nil; a x 1; r y nil; a y 1\n r x nil; a x 2; r y nil; a y 2";
     let writes = "r x nil; w x 1; r y nil; w y 1\n r x nil; w x 2; r y nil; w y 2";
-    for (lines, workload) in [(appends, Workload::ListAppend), (writes, Workload::RwRegister)] {
+    for (lines, workload) in [(appends, DataType::ListAppend), (writes, DataType::RwRegister)] {
         let found = anomalies(&concurrent(lines), workload, "snapshot-isolation");
         let found: Vec<(&str, &[u64])> =
             found.iter().map(|anomaly| (anomaly.name, &anomaly.operations[..])).collect();
@@ -308,7 +308,7 @@ fn a_transaction_that_writes_a_register_twice_does_not_precede_itself() {
     let completed: Vec<String> = lines.iter().map(|line| line.replace("invoke", "ok")).collect();
     lines.push("9 invoke r x nil\n 9 ok r x nil\n 9 invoke r x 6\n 9 ok r x 6".into());
     let history = history(&[lines, completed].concat().join("\n"));
-    let found = |level| names(&history, Workload::RwRegister, level);
+    let found = |level| names(&history, DataType::RwRegister, level);
     assert_eq!(found("strong-session-snapshot-isolation"), ["G1b", "lost-update"]);
     assert_eq!(found("strong-session-serializable"), ["G1b", "G2-item", "lost-update"]);
 }
@@ -323,9 +323,9 @@ fn a_transaction_that_contradicts_itself_is_internal() {
         "r x [1]; a x 2; r x [3,2]\n a x 1\n a x 3",
     ] {
         let history = concurrent(lines);
-        let found = names(&history, Workload::ListAppend, "snapshot-isolation");
+        let found = names(&history, DataType::ListAppend, "snapshot-isolation");
         assert!(found.contains(&"internal"), "{lines}: {found:?}");
-        let found = names(&history, Workload::ListAppend, "repeatable-read");
+        let found = names(&history, DataType::ListAppend, "repeatable-read");
         assert!(!found.contains(&"internal"), "{lines}: {found:?}");
     }
     let lines = "r x [1]; a x 2; a x 3; r x [1,2,3]; a x 4; r x [1,2,3,4]\n a x 1";
@@ -373,13 +373,13 @@ fn process_order_counts_from_the_strong_session_levels_on() {
          0 invoke r x nil
          0 ok r x nil",
     );
-    let found = |level| names(&history, Workload::ListAppend, level);
+    let found = |level| names(&history, DataType::ListAppend, level);
     assert_eq!(found("serializable"), [""; 0]);
     assert_eq!(found("strong-session-serializable"), ["G-single-process"]);
     assert_eq!(found("strong-session-snapshot-isolation"), ["G-single-process"]);
     assert_eq!(found("strong-session-read-committed"), [""; 0]);
     assert_eq!(found("strict-serializable"), ["G-single-process"]);
-    let found = anomalies(&history, Workload::ListAppend, "strong-session-serializable");
+    let found = anomalies(&history, DataType::ListAppend, "strong-session-serializable");
     let reason = "T1 -> T3: process 0 executed T1 first";
     assert!(found[0].evidence.contains(&reason.into()), "{:?}", found[0].evidence);
 }
@@ -390,12 +390,12 @@ fn real_time_counts_from_the_strong_levels_on() {
                  0 ok a x 1
                  1 invoke r x nil
                  1 ok r x nil";
-    let found = |level| names(&history(stale), Workload::ListAppend, level);
+    let found = |level| names(&history(stale), DataType::ListAppend, level);
     assert_eq!(found("strong-session-serializable"), [""; 0]);
     assert_eq!(found("strict-serializable"), ["G-single-realtime"]);
     assert_eq!(found("strong-snapshot-isolation"), ["G-single-realtime"]);
     assert_eq!(found("strong-read-committed"), [""; 0]);
-    let found = anomalies(&history(stale), Workload::ListAppend, "strict-serializable");
+    let found = anomalies(&history(stale), DataType::ListAppend, "strict-serializable");
     let reason = "T1 -> T3: T1 completed before T3 was invoked";
     assert!(found[0].evidence.contains(&reason.into()), "{:?}", found[0].evidence);
     // Without a violation while the write is pending.
@@ -403,7 +403,7 @@ fn real_time_counts_from_the_strong_levels_on() {
                       1 invoke r x nil
                       0 ok a x 1
                       1 ok r x nil";
-    assert_eq!(names(&history(concurrent), Workload::ListAppend, "strict-serializable"), [""; 0]);
+    assert_eq!(names(&history(concurrent), DataType::ListAppend, "strict-serializable"), [""; 0]);
 }
 
 #[test]
@@ -414,7 +414,7 @@ fn real_time_order_reaches_over_other_transactions() {
         .collect();
     let others = others.concat();
     let lines = format!("0 invoke a x 1\n 0 ok a x 1\n {others} 20 invoke r x nil\n 20 ok r x nil");
-    let found = anomalies(&history(&lines), Workload::ListAppend, "strict-serializable");
+    let found = anomalies(&history(&lines), DataType::ListAppend, "strict-serializable");
     assert_eq!(found.len(), 1);
     assert_eq!((found[0].name, &found[0].operations[..]), ("G-single-realtime", &[41, 1][..]));
 }
@@ -427,28 +427,28 @@ fn writes_against_an_order_are_g0_with_the_name_of_that_order() {
                  1 ok a x 2
                  2 invoke r x [2,1]
                  2 ok r x [2,1]";
-    let found = |level| names(&history(lines), Workload::ListAppend, level);
+    let found = |level| names(&history(lines), DataType::ListAppend, level);
     assert_eq!(found("strong-read-uncommitted"), ["G0-realtime"]);
     assert_eq!(found("serializable"), [""; 0]);
     let one_process = lines.replace("1 invoke a", "0 invoke a").replace("1 ok a", "0 ok a");
-    let found = |level| names(&history(&one_process), Workload::ListAppend, level);
+    let found = |level| names(&history(&one_process), DataType::ListAppend, level);
     assert_eq!(found("strong-session-read-uncommitted"), ["G0-process"]);
     // Reads against the order of a process matter from read committed on.
     let lines = "0 invoke r x [1]
                  0 ok r x [1]
                  0 invoke a x 1
                  0 ok a x 1";
-    let found = |level| names(&history(lines), Workload::ListAppend, level);
+    let found = |level| names(&history(lines), DataType::ListAppend, level);
     assert_eq!(found("strong-session-read-committed"), ["G1c-process"]);
     assert_eq!(found("strong-session-read-uncommitted"), [""; 0]);
 }
 
 #[test]
 fn unknown_transactions_may_take_effect_later_or_never() {
-    for workload in [Workload::ListAppend, Workload::RwRegister] {
+    for workload in [DataType::ListAppend, DataType::RwRegister] {
         let (write, nothing, written) = match workload {
-            Workload::ListAppend => ("a x 1", "r x nil", "r x [1]"),
-            Workload::RwRegister => ("w x 1", "r x nil", "r x 1"),
+            DataType::ListAppend => ("a x 1", "r x nil", "r x [1]"),
+            DataType::RwRegister => ("w x 1", "r x nil", "r x 1"),
         };
         for (first, second) in [(nothing, written), (nothing, nothing), (written, written)] {
             let lines = format!(
@@ -477,13 +477,13 @@ fn unknown_transactions_may_take_effect_later_or_never() {
 fn a_history_may_end_while_transactions_are_open() {
     let lines = "0 invoke a x 1\n 1 invoke r x nil\n 1 ok r x [1]\n 2 invoke r x nil";
     assert_eq!(
-        verdict(&history(lines), Workload::ListAppend, "strict-serializable"),
+        verdict(&history(lines), DataType::ListAppend, "strict-serializable"),
         TransactionsVerdict::Ok
     );
     // Results in invocations mean nothing.
     let lines = "0 invoke r x 7\n 1 invoke r x nil\n 1 ok r x nil";
     assert_eq!(
-        verdict(&history(lines), Workload::ListAppend, "strict-serializable"),
+        verdict(&history(lines), DataType::ListAppend, "strict-serializable"),
         TransactionsVerdict::Ok
     );
 }
@@ -499,7 +499,7 @@ fn appends_of_a_transaction_keep_their_order() {
         let lines = format!(
             "0 invoke a x 1\n0 ok a x 1\n1 invoke a x 2; a x 3\n2 invoke r x nil\n2 ok r x {list}"
         );
-        assert_eq!(names(&history(&lines), Workload::ListAppend, "serializable"), found, "{list}");
+        assert_eq!(names(&history(&lines), DataType::ListAppend, "serializable"), found, "{list}");
     }
 }
 
@@ -511,7 +511,7 @@ fn the_level_determines_the_order_of_register_versions() {
                  1 ok w x 2
                  2 invoke r x 1
                  2 ok r x 1";
-    let found = |level| names(&history(stale), Workload::RwRegister, level);
+    let found = |level| names(&history(stale), DataType::RwRegister, level);
     assert_eq!(found("strict-serializable"), ["G-single-realtime", "cyclic-versions"]);
     assert_eq!(found("strong-snapshot-isolation"), ["G-single-realtime", "cyclic-versions"]);
     assert_eq!(found("strong-session-serializable"), [""; 0]);
@@ -519,7 +519,7 @@ fn the_level_determines_the_order_of_register_versions() {
     assert_eq!(found("strong-read-committed"), [""; 0]);
     let one_process = stale.replace("1 invoke", "0 invoke").replace("1 ok", "0 ok");
     let one_process = one_process.replace("2 invoke", "0 invoke").replace("2 ok", "0 ok");
-    let found = |level| names(&history(&one_process), Workload::RwRegister, level);
+    let found = |level| names(&history(&one_process), DataType::RwRegister, level);
     assert_eq!(found("strong-session-serializable"), ["G-single-process", "cyclic-versions"]);
     assert_eq!(found("serializable"), [""; 0]);
 }
@@ -537,12 +537,12 @@ fn reads_reveal_the_order_of_register_versions() {
                  2 ok r x 1
                  0 ok w x 1
                  1 ok w x 2";
-    let found = |level| names(&history(lines), Workload::RwRegister, level);
+    let found = |level| names(&history(lines), DataType::RwRegister, level);
     assert_eq!(found("strict-serializable"), ["cyclic-versions"]);
     assert_eq!(found("strong-session-snapshot-isolation"), ["cyclic-versions"]);
     assert_eq!(found("strong-read-committed"), [""; 0]);
     assert_eq!(found("serializable"), [""; 0]);
-    let found = anomalies(&history(lines), Workload::RwRegister, "strict-serializable");
+    let found = anomalies(&history(lines), DataType::RwRegister, "strict-serializable");
     assert_eq!(found[0].message, "the versions 1, 2 of \"x\" come before each other");
 }
 
@@ -555,7 +555,7 @@ fn register_updates_that_replace_each_other_are_cyclic() {
 #[test]
 fn a_history_without_committed_reads_is_vacuous() {
     for lines in ["", "a x 1\n a x 2", "info: r x nil\n fail: r x nil"] {
-        let verdict = verdict(&concurrent(lines), Workload::ListAppend, "strict-serializable");
+        let verdict = verdict(&concurrent(lines), DataType::ListAppend, "strict-serializable");
         assert!(
             matches!(&verdict, TransactionsVerdict::Vacuous(why) if why.contains("no read")),
             "{verdict:?}"
@@ -565,7 +565,7 @@ fn a_history_without_committed_reads_is_vacuous() {
 
 #[test]
 fn malformed_histories_are_rejected_with_an_explanation() {
-    let lists = Workload::ListAppend;
+    let lists = DataType::ListAppend;
     let cases = [
         ("0 ok r x nil", lists, "index 0: process 0 has `ok` without an `invoke` before it"),
         (
@@ -574,8 +574,8 @@ fn malformed_histories_are_rejected_with_an_explanation() {
             "index 1: process 0 invokes while its transaction of index 0",
         ),
         ("0 invoke w x 1", lists, "index 0: list-append has no `w`"),
-        ("0 invoke a x 1", Workload::RwRegister, "index 0: rw-register has no `append`"),
-        ("0 invoke w x nil", Workload::RwRegister, "index 0: nil is written to \"x\""),
+        ("0 invoke a x 1", DataType::RwRegister, "index 0: rw-register has no `append`"),
+        ("0 invoke w x nil", DataType::RwRegister, "index 0: nil is written to \"x\""),
         (
             "0 invoke r x nil\n 0 ok r x 7",
             lists,
@@ -604,7 +604,7 @@ fn long_lists_and_transactions_are_shortened() {
     let writes: Vec<String> = (0..20).map(|element| format!("a x {element}")).collect();
     let elements: Vec<String> = (0..20).map(|element| element.to_string()).collect();
     let lines = format!("fail: {}\n r x [{}]", writes.join("; "), elements.join(","));
-    let verdict = verdict(&concurrent(&lines), Workload::ListAppend, "read-committed");
+    let verdict = verdict(&concurrent(&lines), DataType::ListAppend, "read-committed");
     let TransactionsVerdict::Violation(Anomalies { examples: anomalies, counts }) = verdict else {
         panic!("{verdict:?}")
     };
@@ -619,7 +619,7 @@ fn long_lists_and_transactions_are_shortened() {
 
 /// The report of the only anomaly in concurrent transactions on registers.
 fn report(lines: &str, level: &str) -> String {
-    let found = anomalies(&concurrent(lines), Workload::RwRegister, level);
+    let found = anomalies(&concurrent(lines), DataType::RwRegister, level);
     let [anomaly] = &found[..] else { panic!("{found:?}") };
     format!("{}: {}\n{}", anomaly.name, anomaly.message, anomaly.evidence.join("\n"))
 }

@@ -1,6 +1,6 @@
 //! The descriptions of anomalies: their transactions, their messages, and how often each is reported.
 
-use super::Workload::{ListAppend, RwRegister};
+use super::DataType::{ListAppend, RwRegister};
 use super::tests::{anomalies, concurrent, history};
 use super::*;
 

@@ -8,8 +8,8 @@ use elara_base::trace::{Event, Fact, Interest};
 
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
 use crate::transactions::{
-    Anomalies, Anomaly, CONSISTENCIES, Consistency, Function, MicroOperation, TransactionEvent,
-    TransactionsVerdict, Workload, check,
+    Anomalies, Anomaly, CONSISTENCIES, Consistency, DataType, MicroFunction, MicroOperation,
+    TransactionEvent, TransactionsVerdict, check,
 };
 use crate::{Checker, Verdict, Violation};
 
@@ -45,10 +45,10 @@ impl TransactionChecker {
     }
 
     /// If any transaction of the run has a `w`, the values are registers, otherwise lists.
-    fn workload(&self) -> Workload {
+    fn workload(&self) -> DataType {
         let mut operations = self.history.iter().flat_map(|event| &event.operations);
-        let has_writes = operations.any(|operation| operation.function == Function::Write);
-        if has_writes { Workload::RwRegister } else { Workload::ListAppend }
+        let has_writes = operations.any(|operation| operation.function == MicroFunction::Write);
+        if has_writes { DataType::RwRegister } else { DataType::ListAppend }
     }
 
     /// The time at which the history proves this anomaly. The proof may need more than the anomaly's own transactions: a later
@@ -98,9 +98,9 @@ pub fn registers_begin_with_zero<'a>(operations: impl Iterator<Item = &'a MicroO
     let (mut is_read, mut has_registers) = (false, false);
     for MicroOperation { function, value, .. } in operations {
         match (function, value) {
-            (Function::Write, Value::Int(0)) => return false,
-            (Function::Write, _) => has_registers = true,
-            (Function::Read, Value::Int(0)) => is_read = true,
+            (MicroFunction::Write, Value::Int(0)) => return false,
+            (MicroFunction::Write, _) => has_registers = true,
+            (MicroFunction::Read, Value::Int(0)) => is_read = true,
             _ => {}
         }
     }
@@ -117,9 +117,9 @@ pub fn parse_operations(value: &Value) -> Option<Vec<MicroOperation>> {
             let Value::List(parts) = operation else { return None };
             let [Value::Text(function), key, value] = &**parts else { return None };
             let function = match &**function {
-                "r" => Function::Read,
-                "append" => Function::Append,
-                "w" => Function::Write,
+                "r" => MicroFunction::Read,
+                "append" => MicroFunction::Append,
+                "w" => MicroFunction::Write,
                 _ => return None,
             };
             Some(MicroOperation { function, key: key.clone(), value: value.clone() })
@@ -185,9 +185,9 @@ mod tests {
         let form = |text: &str| {
             Value::list(parsed(text).into_iter().map(|operation| {
                 let function = match operation.function {
-                    Function::Read => "r",
-                    Function::Append => "append",
-                    Function::Write => "w",
+                    MicroFunction::Read => "r",
+                    MicroFunction::Append => "append",
+                    MicroFunction::Write => "w",
                 };
                 Value::list([Value::from(function), operation.key, operation.value])
             }))

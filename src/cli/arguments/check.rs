@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use elara_base::history::Value;
-use elara_run::check::Objects;
-use elara_run::recorded::Reader;
+use elara_check::Objects;
+use elara_check::recorded::Reader;
 use elara_scenario::parse_duration;
 
 use crate::arguments::TextOrJson;
@@ -19,7 +19,7 @@ Examples:
   elara check store/latest/history.edn --model list-append --consistency serializable
   elara check history.edn --model cas-register --for 1m --report history.html
   zcat history.jsonl.gz | elara check - --model kv --format json
-  elara list models
+  elara list workloads
 ";
 
 #[derive(Args, Debug)]
@@ -28,7 +28,7 @@ pub struct CheckArguments {
     /// Histories in JSON or EDN, or - for standard input
     #[arg(required = true, value_name = "HISTORY")]
     pub histories: Vec<String>,
-    /// The object or workload that the history is about, if the history does not show it; `elara list models` shows them
+    /// The object or workload that the history is about, if the history does not show it; `elara list workloads` shows them
     #[arg(long, value_name = "MODEL")]
     pub model: Option<String>,
     /// The consistency level that is claimed; `elara explain MODEL` shows them

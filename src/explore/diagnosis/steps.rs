@@ -11,7 +11,6 @@ use elara_base::trace::{Endpoint, Event, Fact};
 use elara_base::words::{Words, operations};
 use elara_crash::step::DiskStep;
 use elara_run::report::{Claim, Reply, RunReport};
-use elara_simulation::client::is_read;
 use elara_simulation::world::fault::Trigger;
 use elara_story::servers::sent_answer;
 
@@ -102,7 +101,7 @@ fn answers(words: &Words<'_>, has_servers: bool) -> SortedMap<u64, String> {
         let (result, (end, _)) = (operation.succeeded()?, operation.end?);
         let sent = if has_servers {
             // A read of a server is no step: each step costs the diagnosis further runs.
-            let is_update = !is_read(&operation.invoked.operation);
+            let is_update = !operation.invoked.operation.is_read();
             sent_answer(words, operation).filter(|_| is_update)?.number
         } else {
             index.event(end.cause).filter(|it| matches!(it.fact, Fact::Delivered { .. }))?.cause

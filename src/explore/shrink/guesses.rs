@@ -10,8 +10,6 @@ use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_checkers::Violation;
-use elara_simulation::client::final_reads::final_reads;
-use elara_simulation::client::is_read;
 use elara_simulation::client::script::ScriptedOperation;
 
 use crate::shrink::Shrinker;
@@ -71,12 +69,12 @@ impl<'a> Call<'a> {
     }
 
     fn may_update(&self) -> bool {
-        self.outcome != Phase::Fail && !is_read(&self.invocation.operation)
+        self.outcome != Phase::Fail && !self.invocation.operation.is_read()
     }
 
     /// Its keys, each as the operation that reads it.
     fn keys(&self) -> Vec<Operation> {
-        final_reads(&self.invocation.operation)
+        self.invocation.operation.final_reads()
     }
 
     /// Its entry, at the time of its invocation: the operations that have delayed it may be gone.
@@ -193,7 +191,8 @@ mod tests {
     /// The guesses for operations that follow each other every two seconds, of which the last has a wrong answer.
     fn guessed(operations: &[(u32, Operation, Phase)]) -> Vec<Vec<String>> {
         let (mut history, mut script) = (Vec::new(), Vec::new());
-        for (sequence, (client, operation, outcome)) in (1..).zip(operations.iter().cloned()) {
+        for (sequence, (client, mut operation, outcome)) in (1..).zip(operations.iter().cloned()) {
+            operation.function = elara_workloads::resolve(None, &operation.function).1;
             let at = Instant::ZERO + Duration::from_secs(2 * sequence);
             script.push(ScriptedOperation { client, at, to: None, operation: operation.clone() });
             history.extend([Phase::Invoke, outcome].map(|phase| HistoryEvent {

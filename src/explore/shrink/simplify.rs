@@ -9,7 +9,7 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::nanos;
 use elara_base::system::{OptionKind, OptionValue};
 use elara_scenario::Scenario;
-use elara_simulation::client::workload::{Routing, Workload};
+use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::fault::{
     ClockFault, DiskFault, Fault, FileDamage, LinkChange, MachineFault, PartitionMode,
     PartitionShape, PowerFailure, ScheduledFault, Target,
@@ -150,10 +150,10 @@ fn workload_edits() -> Vec<ScenarioEdit> {
         if it.workload.script.is_none() {
             return;
         }
-        let defaults = Workload::default();
+        let defaults = it.workload.kind.map(WorkloadOptions::of_kind).unwrap_or_default();
         // The file must not name functions that the system does not have.
         let is_about_a_key = |(function, _): &(String, u32)| functions::is_about_a_key(function);
-        if it.workload.operations.iter().all(is_about_a_key) {
+        if it.workload.kind.is_none() && it.workload.operations.iter().all(is_about_a_key) {
             it.workload.operations = defaults.operations;
         }
         it.workload.keys = defaults.keys;
@@ -174,12 +174,12 @@ fn has_fixed_clients(scenario: &Scenario) -> bool {
 /// Removes the regions, the targets and the time limits of clients.
 fn client_edits() -> Vec<ScenarioEdit> {
     vec![
-        edit(|it| it.workload.routing = Workload::default().routing),
+        edit(|it| it.workload.routing = WorkloadOptions::default().routing),
         edit(|it| it.workload.clients.iter_mut().for_each(|group| group.routing = None)),
         edit(|it| it.workload.clients.iter_mut().for_each(|group| group.near = None)),
-        edit(|it| it.workload.timeout = Workload::default().timeout),
-        edit(|it| it.workload.retry = Workload::default().retry),
-        edit(|it| it.workload.backoff = Workload::default().backoff),
+        edit(|it| it.workload.timeout = WorkloadOptions::default().timeout),
+        edit(|it| it.workload.retry = WorkloadOptions::default().retry),
+        edit(|it| it.workload.backoff = WorkloadOptions::default().backoff),
     ]
 }
 

@@ -2,6 +2,7 @@
 
 use elara_base::node::context::Context;
 use elara_base::node::{Reply, ReplyToken, Request};
+use elara_workloads::messages;
 
 use crate::assertions::GREETING;
 use crate::claims::{self, Report};
@@ -9,7 +10,7 @@ use crate::operations;
 use crate::program::setup::{Stage, is_setup_client};
 use crate::program::{Program, ProgramMessage, Timer};
 use crate::protocol::checker::SERVICE_CALLED;
-use crate::protocol::{ELARA, LINE_BYTES_MAX, Message, Protocol, excerpt, replies, requests};
+use crate::protocol::{ELARA, LINE_BYTES_MAX, Message, Protocol, excerpt, replies};
 use crate::services::SERVICES;
 
 /// The number of a client with this name.
@@ -31,7 +32,7 @@ impl Program {
             return self.step(Some(&operations::encode_request(&request)), ctx);
         }
         let Request { token, operation, .. } = request;
-        let mut body = requests::body(&operation, self.settings.protocol);
+        let mut body = messages::request(&operation);
         body["msg_id"] = token.attempt.into();
         // In a token, the clients are numbered after the nodes.
         let client = format!("c{}", token.client - ctx.cluster_size() as u32);
@@ -136,7 +137,7 @@ impl Program {
         let operation = self.shared.borrow_mut().take_request(token);
         match operation {
             Some(operation) => {
-                let reply = replies::decode(&operation, self.settings.protocol, message, &body);
+                let reply = replies::decode(&operation, message, &body);
                 self.answer(token, reply, ctx);
             }
             None => self.note_stray_reply(message),

@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use crate::program::{Program, Timer};
 use crate::protocol::checker::{INIT_SENT, SETUP_ANSWERED, TOPOLOGY_SENT};
 use crate::protocol::replies::result_field;
-use crate::protocol::{Message, Protocol, excerpt};
+use crate::protocol::{Message, excerpt};
 use crate::topology::neighbours;
 
 /// The senders of `init` and `topology`. In Maelstrom they are two clients, and some programs rely on the form of their names.
@@ -77,13 +77,12 @@ impl Program {
     }
 
     fn send_topology(&mut self, ctx: &mut Context<'_, Self>) {
+        let topology =
+            self.settings.topology.expect("only a workload with a topology has this stage");
         let (settings, size) = (&self.settings, ctx.cluster_size());
         let name = |index: usize| settings.names.name(NodeId(index as u32));
         let entry = |node| {
-            (
-                name(node),
-                neighbours(settings.topology, node, size).into_iter().map(name).collect::<Json>(),
-            )
+            (name(node), neighbours(topology, node, size).into_iter().map(name).collect::<Json>())
         };
         let body = json!({ "type": "topology", "topology": (0..size).map(entry).collect::<Json>(), "msg_id": 1 });
         let message = Message::new(TOPOLOGY_CLIENT.to_owned(), name(ctx.id().index()), &body);
@@ -110,7 +109,7 @@ impl Program {
                     excerpt(&body.to_string())
                 ));
             }
-            (Stage::InitSent, INIT_CLIENT) if self.settings.protocol == Protocol::Broadcast => {
+            (Stage::InitSent, INIT_CLIENT) if self.settings.topology.is_some() => {
                 Stage::InitAnswered
             }
             (Stage::InitSent, INIT_CLIENT) => Stage::AllAnswered,

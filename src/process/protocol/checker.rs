@@ -53,6 +53,10 @@ impl Checker for WellFormed {
         "protocol"
     }
 
+    fn about(&self) -> &'static str {
+        "Programs answer the requests of the set-up, and each reply has the fields of its function."
+    }
+
     fn interest(&self) -> Interest {
         Interest::HISTORY.and(Interest::FAULTS).and(Interest::SENT).and(Interest::OTHER)
     }

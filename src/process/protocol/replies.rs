@@ -3,14 +3,13 @@
 //! As in Maelstrom, a reply has the type of its request with `_ok`, `in_reply_to`, its results and perhaps a `msg_id`, and no
 //! other field. An error may have any fields.
 
-use elara_base::history::{Operation, Value, functions};
+use elara_base::history::{Operation, Value, ValueShape};
 use elara_base::node::Reply;
 use elara_base::primitives::names::interned;
+use elara_workloads::messages::{self, integer};
 use serde_json::Value as Json;
 
-use crate::protocol::requests::{self, ECHO_PREFIX};
-use crate::protocol::transactions::completed_transaction;
-use crate::protocol::{Message, Protocol, excerpt, kafka};
+use crate::protocol::{Message, excerpt};
 
 /// The start of the reason why the outcome is unknown after a reply that does not fit its schema.
 pub(crate) const MALFORMED: &str = "malformed reply: ";
@@ -24,28 +23,30 @@ const DEFINITE_ERRORS: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
 /// The meaning of a program's reply to an operation. `body` is that of the message.
 #[must_use]
-pub fn decode(operation: &Operation, protocol: Protocol, message: &Message, body: &Json) -> Reply {
+pub fn decode(operation: &Operation, message: &Message, body: &Json) -> Reply {
     if body["type"] == "error" {
-        return decode_error(operation, protocol, body);
+        return decode_error(operation, body);
     }
-    match result(operation, protocol, message, body) {
+    match result(operation, message, body) {
         Ok(value) => Reply::ok(value),
         Err(why) => Reply::Unknown(interned(&format!("{MALFORMED}{why}"))),
     }
 }
 
-fn decode_error(operation: &Operation, protocol: Protocol, body: &Json) -> Reply {
+fn decode_error(operation: &Operation, body: &Json) -> Reply {
     // A program's own words must not pass for elara's finding.
     let is_usable = |text: &&str| !text.is_empty() && !excerpt(text).starts_with(MALFORMED);
     let text = match body["text"].as_str().filter(is_usable) {
         Some(text) => interned(&excerpt(text)),
         None => interned(&format!("error {}", excerpt(&body["code"].to_string()))),
     };
+    let function = operation.function.definition();
     match body["code"].as_u64() {
-        // Maelstrom's clients of sets and counters do not look at the code.
-        _ if matches!(protocol, Protocol::Set | Protocol::Counter) => Reply::Unknown(text),
+        _ if function.ignores_error_codes => Reply::Unknown(text),
         Some(KEY_DOES_NOT_EXIST)
-            if protocol == Protocol::KeyValue && operation.function == functions::READ =>
+            if function.argument == ValueShape::Nil
+                && operation.key != Value::Nil
+                && operation.is_read() =>
         {
             Reply::ok(Value::Nil)
         }
@@ -56,30 +57,19 @@ fn decode_error(operation: &Operation, protocol: Protocol, body: &Json) -> Reply
 }
 
 /// The result in a reply that is not an error, or the reason why it is malformed.
-fn result(
-    operation: &Operation,
-    protocol: Protocol,
-    message: &Message,
-    body: &Json,
-) -> Result<Value, String> {
-    let request = requests::body(operation, protocol);
-    let kind = request["type"].as_str().expect("each request has a type");
-    let field = |name| result_field(kind, body, Some(name));
-    match (kind, protocol) {
-        ("read", Protocol::Broadcast) => list(field("messages")?, "messages"),
-        ("read", Protocol::Set) => list(field("value")?, "value"),
-        ("read", Protocol::Counter) => integer(field("value")?, "value").map(Value::Int),
-        ("read", _) => Ok(value_of(field("value")?)),
-        ("echo", _) => Ok(decode_echo(field("echo")?)),
-        ("generate", _) if has_float(field("id")?) => {
-            Ok(message.raw_field("id").map_or(Value::Nil, Value::from))
+fn result(operation: &Operation, message: &Message, body: &Json) -> Result<Value, String> {
+    let function = operation.function.definition();
+    let field = result_field(&messages::request_type(operation), body, function.reply)?;
+    match function.reply {
+        None => Ok(Value::Nil),
+        Some(name)
+            if function.result == ValueShape::Any
+                && function.decode.is_none()
+                && has_float(field) =>
+        {
+            Ok(message.raw_field(name).map_or(Value::Nil, Value::from))
         }
-        ("generate", _) => Ok(value_of(field("id")?)),
-        ("txn", _) => completed_transaction(operation, protocol, field("txn")?),
-        ("send", _) => integer(field("offset")?, "offset").map(Value::Int),
-        ("poll", _) => kafka::polled(operation, field("msgs")?),
-        ("list_committed_offsets", _) => kafka::committed(operation, field("offsets")?),
-        _ => result_field(kind, body, None).map(|_| Value::Nil),
+        Some(_) => messages::result(operation, field),
     }
 }
 
@@ -116,26 +106,6 @@ pub(crate) fn result_field<'a>(
     }
 }
 
-pub(super) fn integer(json: &Json, name: &str) -> Result<i64, String> {
-    json.as_i64()
-        .ok_or_else(|| format!("`{name}` is {}, not an integer", excerpt(&json.to_string())))
-}
-
-/// A list may be `null`, as Go writes an empty one.
-fn list(json: &Json, name: &str) -> Result<Value, String> {
-    match json {
-        Json::Null => Ok(Value::list([])),
-        Json::Array(_) => Ok(value_of(json)),
-        _ => Err(format!("`{name}` is {}, not a list", excerpt(&json.to_string()))),
-    }
-}
-
-/// The number of the request that has this text. Anything else becomes text, so that it equals no request's number.
-fn decode_echo(echo: &Json) -> Value {
-    let number = echo.as_str().and_then(|text| text.strip_prefix(ECHO_PREFIX)?.parse().ok());
-    number.map_or_else(|| echo.to_string().as_str().into(), Value::Int)
-}
-
 /// Whether a value contains a floating-point number, which may be a rounded integer.
 fn has_float(json: &Json) -> bool {
     match json {
@@ -145,24 +115,16 @@ fn has_float(json: &Json) -> bool {
     }
 }
 
-/// Converts JSON to a history value. Other types, such as objects, become text.
-pub(super) fn value_of(json: &Json) -> Value {
-    match json {
-        Json::Null => Value::Nil,
-        Json::String(text) => text.as_str().into(),
-        Json::Array(items) => Value::list(items.iter().map(value_of)),
-        other => other.as_i64().map_or_else(|| other.to_string().as_str().into(), Value::Int),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn reply(function: &'static str, protocol: Protocol, body: &str) -> Reply {
+    fn reply(function: &str, workload: &str, body: &str) -> Reply {
         let message = Message::parse(&format!(r#"{{"src":"n0","dest":"c0","body":{body}}}"#));
         let message = message.expect("it is a message");
-        decode(&Operation::new(function, 0, 35), protocol, &message, &message.body())
+        let workload = elara_workloads::known(&[]).into_iter().find(|it| it.name == workload);
+        let (_, function) = elara_workloads::resolve(workload.as_ref(), function);
+        decode(&Operation::new(function, 0, 35), &message, &message.body())
     }
 
     #[test]
@@ -175,24 +137,22 @@ mod tests {
             (r#"{"type":"read_ok","value":1,"msg_id":null}"#, "`msg_id` is null, not an integer"),
         ] {
             let expected = interned(&format!("{MALFORMED}{problem}"));
-            assert_eq!(reply("read", Protocol::Counter, body), Reply::Unknown(expected));
+            assert_eq!(reply("read", "pn-counter", body), Reply::Unknown(expected));
         }
-        let empty =
-            reply("read", Protocol::Broadcast, r#"{"type":"read_ok","messages":null,"msg_id":3}"#);
+        let empty = reply("read", "broadcast", r#"{"type":"read_ok","messages":null,"msg_id":3}"#);
         assert_eq!(empty, Reply::ok(Value::list([])));
     }
 
     #[test]
     fn the_text_of_an_error_is_not_taken_for_a_malformed_reply() {
         let body = format!(r#"{{"type":"error","code":13,"text":"{MALFORMED}from a peer"}}"#);
-        assert_eq!(reply("write", Protocol::KeyValue, &body), Reply::Unknown("error 13"));
+        assert_eq!(reply("write", "lin-kv", &body), Reply::Unknown("error 13"));
     }
 
     #[test]
     fn only_the_whole_text_is_an_echo() {
-        let echo = |text: &str| {
-            reply("echo", Protocol::Plain, &format!(r#"{{"type":"echo_ok","echo":{text}}}"#))
-        };
+        let echo =
+            |text: &str| reply("echo", "echo", &format!(r#"{{"type":"echo_ok","echo":{text}}}"#));
         assert_eq!(echo(r#""Please echo 35""#), Reply::ok(35));
         assert_ne!(echo("35"), Reply::ok(35));
     }
@@ -200,23 +160,23 @@ mod tests {
     #[test]
     fn integers_above_64_bits_are_not_rounded() {
         let [first, second] = [1_u128 << 90, (1 << 90) + 1].map(|id| {
-            reply("generate", Protocol::Plain, &format!(r#"{{"type":"generate_ok","id":[{id}]}}"#))
+            reply("generate", "unique-ids", &format!(r#"{{"type":"generate_ok","id":[{id}]}}"#))
         });
         assert_ne!(first, second);
     }
 
     #[test]
     fn error_codes_determine_the_outcome() {
-        let error = |function, protocol, code: u64| {
-            reply(function, protocol, &format!(r#"{{"type":"error","code":{code},"text":"why"}}"#))
+        let error = |function, workload, code: u64| {
+            reply(function, workload, &format!(r#"{{"type":"error","code":{code},"text":"why"}}"#))
         };
-        let write = |code| error("write", Protocol::KeyValue, code);
+        let write = |code| error("write", "lin-kv", code);
         assert_eq!([0, 13, 1_000].map(write), [const { Reply::Unknown("why") }; 3]);
         assert_eq!(
             [11, 20, 22].map(write),
             [Reply::Refused("why"), Reply::Fail("why"), Reply::Fail("why")]
         );
-        assert_eq!(error("read", Protocol::KeyValue, 20), Reply::ok(Value::Nil));
-        assert_eq!(error("add", Protocol::Counter, 22), Reply::Unknown("why"));
+        assert_eq!(error("read", "lin-kv", 20), Reply::ok(Value::Nil));
+        assert_eq!(error("add", "pn-counter", 22), Reply::Unknown("why"));
     }
 }

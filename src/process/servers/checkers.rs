@@ -34,6 +34,10 @@ impl Checker for CommandsSucceed {
         "commands"
     }
 
+    fn about(&self) -> &'static str {
+        "Each client that is a plain command ends with the exit code 0."
+    }
+
     fn interest(&self) -> Interest {
         Interest::HISTORY.and(Interest::FAULTS)
     }
@@ -88,6 +92,10 @@ impl CleanLogs {
 impl Checker for CleanLogs {
     fn name(&self) -> &'static str {
         Self::NAME
+    }
+
+    fn about(&self) -> &'static str {
+        "No line in the log of a server shows a bug, such as a panic or a failed assertion."
     }
 
     fn interest(&self) -> Interest {

@@ -15,10 +15,11 @@ use elara_base::system::SETUP_DONE;
 use elara_base::system::deployment::CommandLine;
 use elara_base::words::count_of;
 use elara_linux::StartError;
+use elara_workloads::messages;
 
 use crate::guest::{Activity, Ending, Guest, GuestContext};
 use crate::program::Timer;
-use crate::protocol::{excerpt, requests};
+use crate::protocol::excerpt;
 use crate::servers::setup::{LOOK_INTERVAL, RETRY_INTERVAL, Setup};
 use crate::servers::{Site, results};
 
@@ -84,7 +85,7 @@ impl ClientProgram {
             return self.run_to_end(&line, server, ctx);
         }
         let (is_command, body) =
-            (request.operation.function == RUN, requests::body(&request.operation, site.protocol));
+            (request.operation.function == RUN, messages::request(&request.operation));
         let is_stuck = self.pending.replace(request).is_some();
         self.unanswered =
             (self.unanswered.0 + 1, if is_stuck { "timeout" } else { self.unanswered.1 });
@@ -138,7 +139,7 @@ impl ClientProgram {
         for line in &lines {
             let operation =
                 self.pending.as_ref().map(|it| &it.operation).filter(|it| it.function != RUN);
-            match operation.and_then(|it| results::decode(it, self.site.protocol, line)) {
+            match operation.and_then(|it| results::decode(it, line)) {
                 Some(reply) => {
                     self.site.state.borrow_mut().has_result = true;
                     self.answer(reply, ctx);

@@ -15,7 +15,6 @@ use elara_linux::{Launch, StartError};
 
 use crate::guest::{Activity, Guest, GuestContext};
 use crate::program::{ProgramMessage, Timer};
-use crate::protocol::Protocol;
 use crate::servers::Site;
 
 /// For each server whose disk is not ready: its last output, and a clause about the reason, unless it is still at work.
@@ -24,7 +23,7 @@ pub type UnreadyDisks = Rc<RefCell<SortedMap<NodeId, (Vec<String>, Option<String
 /// The machines that prepare the disks, and the place where they say how far they are.
 #[must_use]
 pub fn host(deployment: &Deployment) -> (Box<dyn Host>, UnreadyDisks) {
-    let site = Rc::new(Site::new(deployment, Protocol::Plain, 0));
+    let site = Rc::new(Site::new(deployment, 0));
     let unready = UnreadyDisks::default();
     let shared = Rc::clone(&unready);
     let installer = move |id| {

@@ -6,9 +6,10 @@
 use elara_base::history::Operation;
 use elara_base::node::Reply;
 use elara_base::primitives::names::interned;
+use elara_workloads::messages;
 use serde_json::{Map, Value as Json};
 
-use crate::protocol::{Message, Protocol, excerpt, replies, requests};
+use crate::protocol::{Message, excerpt, replies};
 
 type ErrorReply = fn(&'static str) -> Reply;
 
@@ -17,7 +18,7 @@ const ERRORS: [(&str, ErrorReply); 3] =
     [("fail", Reply::Fail), ("refused", Reply::Refused), ("unknown", Reply::Unknown)];
 
 /// The meaning of a line; `None` if it is no JSON object, and so a line of the log.
-pub(super) fn decode(operation: &Operation, protocol: Protocol, line: &str) -> Option<Reply> {
+pub(super) fn decode(operation: &Operation, line: &str) -> Option<Reply> {
     let mut fields: Map<String, Json> = serde_json::from_str(line).ok()?;
     // If a result has several, the one that says least is safe.
     for (key, reply) in ERRORS.into_iter().rev() {
@@ -33,10 +34,9 @@ pub(super) fn decode(operation: &Operation, protocol: Protocol, line: &str) -> O
             return Some(reply(interned(&reason)));
         }
     }
-    let request = requests::body(operation, protocol);
-    let kind = request["type"].as_str().expect("each request has a type");
+    let kind = messages::request_type(operation);
     fields.insert("type".into(), format!("{kind}_ok").into());
     let body = Json::Object(fields);
     let message = Message::new(String::new(), String::new(), &body);
-    Some(replies::decode(operation, protocol, &message, &body))
+    Some(replies::decode(operation, &message, &body))
 }

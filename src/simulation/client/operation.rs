@@ -2,16 +2,14 @@
 
 use std::time::Duration;
 
-use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value, ValueShape, functions};
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::time::Instant;
 
 use crate::client::script::{ScriptedOperation, as_scripted};
 use crate::client::workload::Routing;
-use crate::client::{
-    Action, Client, OperationSource, RequestState, SessionSupport, State, generator, is_read,
-};
+use crate::client::{Action, Client, OperationSource, RequestState, SessionSupport, State};
 
 enum Completion {
     Ok {
@@ -47,7 +45,6 @@ impl Client {
     ) {
         match reply {
             Reply::Ok { value, version } => {
-                self.version = self.version.max(version);
                 self.complete(Completion::Ok { value, version }, now, actions);
             }
             Reply::Fail(reason) => self.complete(Completion::Fail(reason), now, actions),
@@ -172,7 +169,7 @@ impl Client {
             unreachable!("only an operation that was invoked is retried");
         };
         let is_harmless = self.sessions == SessionSupport::Opened
-            || is_read(operation)
+            || operation.is_read()
             || operation.function == functions::RECONFIGURE;
         is_harmless && (self.routing != Routing::Fixed || self.retries_forever)
     }
@@ -181,12 +178,11 @@ impl Client {
         if self.to_reinvoke.is_some() {
             self.reinvoked_attempt = self.attempt + 1;
         }
-        let Some(operation) = self.take_operation(now) else {
+        let Some(mut operation) = self.take_operation(now) else {
             self.state = State::Done;
             return;
         };
-        let operation =
-            self.generator.logs.with_offsets(set_session_version(operation, self.version));
+        self.generator.complete(&mut operation);
         self.invocations += 1;
         let request_state = self.begin_request(&operation);
         self.refusals = 0;
@@ -211,9 +207,9 @@ impl Client {
             }
             return Some(operation);
         }
-        // It goes to the node of the poll.
-        if let Some(commit) = self.generator.logs.take_commit() {
-            return Some(commit);
+        // It goes to the same node.
+        if let Some((_, operation)) = self.follow_up.take() {
+            return Some(operation);
         }
         let own_node = NodeId(self.id.0 % self.nodes.len() as u32);
         self.pinned_node = (self.routing == Routing::Fixed).then_some(own_node);
@@ -223,9 +219,7 @@ impl Client {
             {
                 None
             }
-            OperationSource::Random => {
-                Some(self.generator.next_operation(&mut self.workload_stream))
-            }
+            OperationSource::Random => self.generator.draw(&mut self.workload_stream),
             OperationSource::Script(script) => {
                 let ScriptedOperation { to, operation, .. } = script.pop_front()?;
                 self.scripted_node = to;
@@ -235,7 +229,7 @@ impl Client {
             OperationSource::List(operations) => {
                 self.has_begun_list = true;
                 let Some((operation, to)) = operations.pop() else {
-                    return self.generator.logs.next_final_poll();
+                    return self.generator.next_final();
                 };
                 self.pinned_node = to.or(self.pinned_node);
                 Some(operation)
@@ -246,7 +240,7 @@ impl Client {
     /// Assigns the next sequence number, or starts a new session. Reads need no session, because they are idempotent.
     fn begin_request(&mut self, operation: &Operation) -> RequestState {
         if self.sessions == SessionSupport::Opened {
-            if is_read(operation) {
+            if operation.is_read() {
                 return RequestState::Sent;
             }
             if !self.session_open {
@@ -293,7 +287,7 @@ impl Client {
         }
         let is_roaming = match self.routing {
             Routing::Leader | Routing::Fixed => false,
-            Routing::ReadsNear => is_read(operation),
+            Routing::ReadsNear => operation.is_read(),
             Routing::Roaming => true,
         };
         // Drawn even if the script names the node, so that later draws are the same.
@@ -330,7 +324,7 @@ impl Client {
         if operation.function == functions::OPEN_SESSION {
             return RequestId { session: self.session, sequence: 0 };
         }
-        if self.sessions == SessionSupport::Opened && is_read(operation) {
+        if self.sessions == SessionSupport::Opened && operation.is_read() {
             return RequestId {
                 session: self.session | RequestId::READ,
                 sequence: self.invocations,
@@ -359,7 +353,7 @@ impl Client {
             unreachable!("only an operation that was invoked can end");
         };
         let is_final = matches!(completion, Completion::Ok { .. } | Completion::Fail(_))
-            || (self.options.once && !is_read(&operation));
+            || (self.options.once && !operation.is_read());
         if self.retries_forever && !is_final {
             self.to_reinvoke = Some(operation.clone());
         }
@@ -377,26 +371,22 @@ impl Client {
             HistoryEvent { reason, ended_by, ..self.history_event(phase, operation, now) };
         if let Completion::Ok { value, version } = completion {
             event.version = version;
-            self.generator.learn(&event.operation, &value);
-            event.operation.value = generator::history_value(&event.operation, value);
+            if event.operation.function.definition().result != ValueShape::Argument {
+                event.operation.value = value;
+            }
         } else if phase == Phase::Info {
             // The operation may still be pending, so the client continues as a new process; after an update, also in a new
             // session.
             self.process += self.process_stride;
-            self.session_open &= is_read(&event.operation);
+            self.session_open &= event.operation.is_read();
         }
-        self.generator.logs.learn(&argument, &event);
+        // A reinvocation comes between an operation and its follow-up.
+        if let Some(next) = self.generator.learn(&argument, &event) {
+            self.follow_up = Some(next);
+        }
         actions.push(Action::Record(event));
         self.last_completion = now;
         self.first_attempt = self.attempt + 1;
         self.think(now, actions);
     }
-}
-
-/// A session read asks for a state at least as new as the last one that the session saw.
-fn set_session_version(mut operation: Operation, version: u64) -> Operation {
-    if operation.function == functions::READ_SESSION {
-        operation.value = Value::Int(version as i64);
-    }
-    operation
 }

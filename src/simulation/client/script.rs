@@ -3,7 +3,7 @@
 //! It has absolute times instead of think times, and names the nodes that get the requests. So an operation can be removed, and
 //! all others keep their times and nodes, as far as the system allows it.
 
-use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
+use elara_base::history::{HistoryEvent, Operation, Phase};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -57,13 +57,6 @@ pub fn script_from_trace(trace: &[Event], clients: u32, until: Instant) -> Vec<S
 
 /// An invocation without the arguments that its client derives from earlier answers; `None` if the client derives all of it.
 pub(super) fn as_scripted(operation: &Operation) -> Option<Operation> {
-    let Operation { function, key, value } = operation;
-    let value = match &**function {
-        functions::COMMIT_OFFSETS if *key == Value::Nil => return None,
-        functions::READ_SESSION => Value::Nil,
-        // A poll of no logs stays, because it stands for a crash of the consumer.
-        _ if logs::is_consumer_poll(operation) && !value.elements().is_empty() => Value::Nil,
-        _ => value.clone(),
-    };
+    let value = (operation.function.definition().scripted)(operation)?;
     Some(Operation { value, ..operation.clone() })
 }

@@ -1,16 +1,16 @@
 //! The client as a state machine: its requests, its retries, and its records.
 
-use elara_base::history::{EndedBy, Phase};
+use elara_base::history::{EndedBy, Phase, Value, functions};
 
 use super::*;
 use crate::client::workload::ClientGroup;
 
 fn client() -> Client {
     let group = ClientGroup::of(1);
-    let workload = Workload {
+    let workload = WorkloadOptions {
         clients: vec![group],
         operations: vec![("write".into(), 1)],
-        ..Workload::default()
+        ..WorkloadOptions::default()
     };
     create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Opened, 1).swap_remove(0)
 }
@@ -75,7 +75,6 @@ fn the_history_has_the_request_id() {
 /// Otherwise, removing an operation from a script would invalidate the later ones.
 #[test]
 fn a_scripted_session_read_uses_the_version_of_this_run() {
-    let mut client = client();
     let scripted = |at_millis, function| ScriptedOperation {
         client: 0,
         at: at(at_millis),
@@ -83,7 +82,9 @@ fn a_scripted_session_read_uses_the_version_of_this_run() {
         operation: Operation::new(function, Value::Int(0), Value::Nil),
     };
     let script = [scripted(0, functions::READ), scripted(5, functions::READ_SESSION)];
-    client.source = OperationSource::Script(script.into());
+    let workload = WorkloadOptions { script: Some(script.into()), ..WorkloadOptions::of(1, &[]) };
+    let mut client = create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::Opened, 0)
+        .swap_remove(0);
     let mut actions = Vec::new();
     client.wake(at(0), &mut actions);
     let saw = Reply::Ok { value: Value::Nil, version: 17 };
@@ -203,7 +204,8 @@ fn a_repetition_in_the_script_is_invoked_once() {
 
 /// A client of one node without sessions, which has sent its first operation with this token.
 fn waiting() -> (Client, ReplyToken) {
-    let workload = Workload { clients: vec![ClientGroup::of(1)], ..Workload::default() };
+    let workload =
+        WorkloadOptions { clients: vec![ClientGroup::of(1)], ..WorkloadOptions::default() };
     let mut clients = create_clients(1, &Cluster::of_size(1), &workload, SessionSupport::None, 1);
     let (mut client, mut actions) = (clients.swap_remove(0), Vec::new());
     client.wake(at(0), &mut actions);
@@ -273,9 +275,9 @@ fn consume(
 
 fn consumer(script: impl IntoIterator<Item = Operation>) -> Client {
     let entry = |operation| ScriptedOperation { client: 0, at: at(0), to: None, operation };
-    let workload = Workload {
+    let workload = WorkloadOptions {
         script: Some(script.into_iter().map(entry).collect()),
-        ..Workload::of(1, &[(functions::LIST_COMMITTED_OFFSETS, 1)])
+        ..WorkloadOptions::of(1, &[(functions::LIST_COMMITTED_OFFSETS, 1)])
     };
     create_clients(1, &Cluster::of_size(1), &workload, SessionSupport::None, 0).swap_remove(0)
 }
@@ -323,9 +325,10 @@ fn a_consumer_commits_what_it_polled_and_keeps_its_offsets_until_it_crashes() {
 #[test]
 fn final_polls_go_on_until_they_have_caught_up_or_stall() {
     let final_polls = |end: i64| {
-        let mut client = consumer([]);
+        let mut client = consumer([Operation::new(functions::SEND, 7, 1)]);
+        consume(&mut client, 1, |_| Reply::ok(end));
         client.begin_quiet_phase();
-        client.generator.logs.catch_up(&[(Value::Int(7), end)].into_iter().collect());
+        client.generator.begin_final();
         client.start_final_reads(Vec::new(), at(0), &mut Vec::new());
         let invoked = consume(&mut client, 100, one_event);
         assert_eq!(client.remaining_operations(), 0);

@@ -3,15 +3,23 @@
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
+use elara_workloads::generator::{Mix, MixOptions};
+use elara_workloads::level::Level;
+use elara_workloads::{Workload, resolve};
 
 use crate::client::script::ScriptedOperation;
 
-/// The default of [`Workload::transaction_length`].
-pub(crate) const TRANSACTION_LENGTH: u64 = 4;
+/// The default of [`WorkloadOptions::transaction_length`].
+const TRANSACTION_LENGTH: u64 = 4;
 
 /// The workload of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Workload {
+pub struct WorkloadOptions {
+    /// The workload. Without one, clients call standard functions and those of the system, and the
+    /// system's promises are checked.
+    pub kind: Option<Workload>,
+    /// The level of `kind` that the scenario names.
+    pub consistency: Option<Level>,
     /// The clients, in groups.
     pub clients: Vec<ClientGroup>,
     /// The function names from which operations are drawn, with their weights.
@@ -50,7 +58,7 @@ pub struct Workload {
     pub script: Option<Vec<ScriptedOperation>>,
 }
 
-impl Workload {
+impl WorkloadOptions {
     /// The index of each client's group, in the order of the clients.
     pub fn groups(&self) -> impl Iterator<Item = usize> + '_ {
         let groups = self.clients.iter().enumerate();
@@ -60,6 +68,45 @@ impl Workload {
     /// The operations of one group of clients, with weights.
     pub(crate) fn operations_of<'a>(&'a self, group: &'a ClientGroup) -> &'a [(String, u32)] {
         if group.operations.is_empty() { &self.operations } else { &group.operations }
+    }
+
+    /// The names of the functions that clients may draw, or that their script calls.
+    #[must_use]
+    pub fn called_functions(&self) -> Vec<&str> {
+        if let Some(script) = &self.script {
+            return script.iter().map(|entry| &*entry.operation.function).collect();
+        }
+        let weights = self.clients.iter().flat_map(|group| self.operations_of(group));
+        weights.filter(|(_, weight)| *weight > 0).map(|(name, _)| name.as_str()).collect()
+    }
+
+    /// The generator of each client.
+    pub(crate) fn generators(&self) -> Vec<Mix> {
+        Mix::of_clients(MixOptions {
+            kind: self.kind.as_ref(),
+            weights: self.groups().map(|group| self.operations_of(&self.clients[group])).collect(),
+            scripted: self.script.iter().flatten().map(|entry| entry.operation.function).collect(),
+            arguments: self.arguments.clone(),
+            keys: self.keys,
+            writes_per_key: self.writes_per_key,
+            transaction_length: self.transaction_length.unwrap_or(TRANSACTION_LENGTH),
+        })
+    }
+
+    /// An entry of the script, with the definition of its function.
+    pub(crate) fn resolved(&self, entry: &ScriptedOperation) -> ScriptedOperation {
+        let mut entry = entry.clone();
+        entry.operation.function = resolve(self.kind.as_ref(), &entry.operation.function).1;
+        entry
+    }
+
+    /// The defaults for a workload, with three clients.
+    #[must_use]
+    pub fn of_kind(kind: Workload) -> Self {
+        let drawn = kind.functions.iter().filter(|(_, weight)| *weight > 0);
+        let weights: Vec<_> = drawn.map(|(function, weight)| (function.name, *weight)).collect();
+        let (keys, writes_per_key) = (kind.keys.max(1), kind.writes_per_key);
+        Self { kind: Some(kind), keys, writes_per_key, ..Self::of(3, &weights) }
     }
 
     /// The default workload, with this many clients that choose among these weighted operations.
@@ -74,9 +121,11 @@ impl Workload {
     }
 }
 
-impl Default for Workload {
+impl Default for WorkloadOptions {
     fn default() -> Self {
         Self {
+            kind: None,
+            consistency: None,
             clients: Vec::new(),
             operations: vec![("write".into(), 1), ("read".into(), 1)],
             arguments: Vec::new(),

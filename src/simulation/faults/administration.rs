@@ -3,7 +3,7 @@
 //! Each takes an idle administrator, so several may overlap. One with a duration is given up when it ends: the request stays in
 //! doubt and is not repeated, and a command is killed. A command is no operation of the history, so no checker judges it.
 
-use elara_base::history::{Operation, Value, functions};
+use elara_base::history::{Function, Operation, Phrases, Value, functions};
 use elara_base::node::host::Input;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{NodeId, RequestId};
@@ -16,6 +16,11 @@ use crate::{Simulation, SimulationPhase};
 
 /// The flag in the token of a command, whose other bits are its fault. The attempts of operations never reach it.
 const COMMAND: u64 = 1 << 63;
+
+static RECONFIGURE: Function = Function {
+    words: |it| Phrases::new(it, "change of the members", "asks for a change of the members"),
+    ..Function::new(functions::RECONFIGURE, "Changes the members to these nodes.")
+};
 
 impl Simulation {
     /// The first administrator that waits neither for an answer nor for a command. The set-up of servers occupies them all.
@@ -44,7 +49,7 @@ impl Simulation {
     /// Makes an administrator request these members now, and repeat that until it succeeds or is given up.
     pub(super) fn reconfigure(&mut self, fault_id: FaultId, members: &[NodeId]) {
         let members = members.iter().map(|node| Value::Int(i64::from(node.0)));
-        let operation = Operation::new(functions::RECONFIGURE, Value::Nil, Value::list(members));
+        let operation = Operation::new(&RECONFIGURE, Value::Nil, Value::list(members));
         let administrator = self.assign_administrator(fault_id);
         self.with_client(administrator, self.cause, |client, now, actions| {
             client.request(operation, now, actions);

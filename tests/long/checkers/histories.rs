@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use elara_base::history::Phase;
+use elara_check::{Assumed, CheckReport, History, Objects, read, remarks_of};
 use elara_report::history::{edn, json_lines};
-use elara_run::check::{Assumed, CheckReport, History, Objects, read, remarks_of};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
@@ -12,11 +12,11 @@ use elara_scenario::Scenario;
 use crate::common;
 
 /// The result for the history of a run, which is the same for both forms of the file.
-fn checked(run: &RunReport) -> CheckReport {
+pub fn checked(run: &RunReport) -> CheckReport {
     let history = &run.recording.history;
     let [first, second] = [json_lines, edn].map(|render| {
         let text = render(history, &remarks_of(run));
-        match read("-", text.as_bytes(), (None, Objects::Guess)) {
+        match read("-", text.as_bytes(), (None, Objects::Guess), &elara_workloads::known(&[])) {
             Ok(History::Recording(recording)) => {
                 let report =
                     recording.check(&recording.default_level(), &Assumed::default(), 4_000_000);
@@ -96,30 +96,5 @@ fn the_history_of_each_ablation_has_the_verdict_of_its_run() {
     }
     for model in ["key-value", "bank"] {
         assert!(accused.iter().any(|it| it == model), "{model} is not among {accused:?}");
-    }
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-fn the_history_of_each_workload_has_the_verdict_of_its_run() {
-    for system in elara_run::programs::programs() {
-        let workload = system.description().name;
-        if ["commands", "service"].contains(&workload) {
-            continue;
-        }
-        for (flag, verdict) in [("", RunVerdict::Ok), ("wrong", RunVerdict::Violation)] {
-            let command = format!("python3 tests/programs/workloads.py {workload} {flag}");
-            let set = [
-                "cluster.nodes=1",
-                "nemesis=[]",
-                "duration=7s",
-                "workload.limit=25",
-                "workload.think=300ms",
-            ];
-            let run = crate::programs::run(command.trim_end(), workload, &set);
-            assert_eq!(run.verdict, verdict, "{command}: {run}");
-            let report = checked(&run);
-            assert_eq!(report.verdict, verdict, "{command}: {report:?}");
-        }
     }
 }

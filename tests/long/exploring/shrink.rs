@@ -25,7 +25,7 @@ use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::script::ScriptedOperation;
-use elara_simulation::client::workload::Workload;
+use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, ScheduledFault, Target};
 
@@ -113,7 +113,7 @@ fn busy() -> Scenario {
         faults.push(ScheduledFault::new(at(1 + number as u64), fault).lasting(lasts));
     }
     let mut scenario = Scenario {
-        workload: Workload::of(4, &[("write", 3), ("read", 3), ("increment", 1)]),
+        workload: WorkloadOptions::of(4, &[("write", 3), ("read", 3), ("increment", 1)]),
         faults,
         duration: Duration::from_secs(15),
         checks: Checks::Only(vec!["panic".into()]), // besides the recipe's
@@ -236,7 +236,10 @@ fn operations_that_only_pass_the_time_are_left_out() {
     let script =
         std::iter::repeat_n(asked("write", Value::Int(1)), 60).chain([asked("delete", Value::Nil)]);
     let mut scenario = Scenario {
-        workload: Workload { script: Some(script.collect()), ..Workload::of(1, &[("write", 1)]) },
+        workload: WorkloadOptions {
+            script: Some(script.collect()),
+            ..WorkloadOptions::of(1, &[("write", 1)])
+        },
         duration: Duration::from_secs(5),
         ..Scenario::new("patient", SystemChoice::own(), Cluster::of_size(1))
     };
@@ -281,7 +284,7 @@ fn a_limit_that_has_to_be_reached_is_lowered() {
     };
     let shop = OwnSystem::described(&SHOP, |_, config| Shop(config.number("stock"), 0));
     let scenario = Scenario {
-        workload: Workload::of(4, &[("buy", 1)]),
+        workload: WorkloadOptions::of(4, &[("buy", 1)]),
         ..Scenario::new("sale", SystemChoice::of(&SHOP), Cluster::of_size(1))
     };
     let shrunk = shrunk(&shop.checker(never_more), &scenario);

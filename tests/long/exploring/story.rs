@@ -15,7 +15,7 @@ use elara_run::run_on;
 use elara_run::systems::{OwnSystem, shipped};
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::client::workload::Workload;
+use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
 use elara_story::{StepSeverity, Story};
 
@@ -360,7 +360,7 @@ impl Node for Full {
 #[test]
 fn a_write_that_fails_was_answered() {
     let scenario = Scenario {
-        workload: Workload::of(1, &[("write", 1)]),
+        workload: WorkloadOptions::of(1, &[("write", 1)]),
         ..Scenario::new("full", SystemChoice::own(), Cluster::of_size(1))
     };
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };

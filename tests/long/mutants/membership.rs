@@ -25,7 +25,7 @@ use elara_run::run_on;
 use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::client::workload::Workload;
+use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{
     Fault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
@@ -333,7 +333,8 @@ fn at(millis: u64, fault: Fault) -> ScheduledFault {
 }
 
 fn scenario(system: &'static Description, nodes: usize, faults: Vec<ScheduledFault>) -> Scenario {
-    let workload = Workload { timeout: Duration::from_millis(1), ..Workload::default() };
+    let workload =
+        WorkloadOptions { timeout: Duration::from_millis(1), ..WorkloadOptions::default() };
     let mut scenario = Scenario {
         workload,
         faults,

@@ -21,7 +21,7 @@ use elara_run::run_on;
 use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::client::workload::Workload;
+use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
 
@@ -244,7 +244,7 @@ fn wipes() -> Vec<ScheduledFault> {
 
 fn run(mistake: Mistake, faults: Vec<ScheduledFault>, seed: u64) -> RunReport {
     let mut scenario = Scenario {
-        workload: Workload::default(),
+        workload: WorkloadOptions::default(),
         faults,
         duration: Duration::from_secs(4),
         ..Scenario::new("race", SystemChoice::own(), Cluster::of_size(NODES))

@@ -22,7 +22,7 @@ use elara_run::run_on;
 use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::client::workload::Workload;
+use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
 
 use crate::common::Mutants;
@@ -193,7 +193,7 @@ impl Node for Voter {
 
 fn run<N: Node>(node: impl Fn() -> N + Send + Sync + 'static, loss: u64, seed: u64) -> RunReport {
     let mut scenario = Scenario {
-        workload: Workload::default(),
+        workload: WorkloadOptions::default(),
         duration: Duration::from_secs(2),
         ..Scenario::new("plain", SystemChoice::own(), Cluster::of_size(NODES as usize))
     };

@@ -17,6 +17,7 @@ mod server_stories;
 mod servers;
 mod shrinking;
 mod threads;
+mod workloads;
 
 use std::process::Command;
 use std::sync::LazyLock;
@@ -61,7 +62,8 @@ pub fn run(command: &str, workload: &str, set: &[&str]) -> RunReport {
         latency: Duration::from_millis(5),
         ..Test::new(&runnable(command), workload)
     };
-    let text = test.scenario().expect("the workload exists").to_string();
+    let text =
+        test.scenario(&elara_workloads::known(&[])).expect("the workload exists").to_string();
     let known: Vec<_> = programs().into_iter().map(System::description).collect();
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
     let scenario = Scenario::parse_with(&known, workload, text.as_bytes(), &set);

@@ -21,7 +21,7 @@ use elara_scenario::expectations::{
 };
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::script::ScriptedOperation;
-use elara_simulation::client::workload::{ClientGroup, Routing, Workload, WorkloadEnd};
+use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadEnd, WorkloadOptions};
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::{Cluster, Region};
 use elara_simulation::world::fault::{
@@ -432,7 +432,7 @@ fn script() -> impl Strategy<Value = Vec<ScriptedOperation>> {
     })
 }
 
-fn workload() -> BoxedStrategy<Workload> {
+fn workload() -> BoxedStrategy<WorkloadOptions> {
     let routing = || select(vec![Routing::Leader, Routing::ReadsNear, Routing::Roaming]);
     let own = prop_oneof![Just(Vec::new()), operations()];
     let group = (1_u32..99, of(0_usize..2), own, of(routing())).prop_map(
@@ -449,7 +449,7 @@ fn workload() -> BoxedStrategy<Workload> {
                 (think, timeout, retry, backoff),
                 limit,
                 routing,
-            )| Workload {
+            )| WorkloadOptions {
                 script: script.filter(|_| !clients.is_empty()),
                 clients,
                 arguments: Vec::new(),
@@ -533,7 +533,7 @@ fn judged() -> BoxedStrategy<Scenario> {
                 disk: DiskOptions::default(),
                 clock: ClockOptions::default(),
                 cpu: CpuOptions::default(),
-                workload: Workload::default(),
+                workload: WorkloadOptions::default(),
                 faults: Vec::new(),
                 nemesis: Nemesis::default(),
                 calm: quiet,

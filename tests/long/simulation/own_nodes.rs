@@ -23,7 +23,7 @@ use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::client::workload::{Routing, Workload};
+use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::nemesis::Nemesis;
 
@@ -56,7 +56,7 @@ fn a_failing_file_is_reported_with_the_command_that_runs_it_again() {
 #[test]
 fn an_unknown_run_is_not_ok() {
     let message = failure_of(|| {
-        let quiet = Scenario { workload: Workload::default(), ..calm() };
+        let quiet = Scenario { workload: WorkloadOptions::default(), ..calm() };
         expect_ok_on(&counters::counters(), &quiet, 1..=2);
     });
     assert!(
@@ -140,7 +140,11 @@ impl Node for Register {
 fn our_checkers_judge_ones_own_nodes_too() {
     let system = OwnSystem::new(|_| Register::default()).checker(counters::never_twice);
     let operations = [(functions::WRITE, 1), (functions::READ, 1)];
-    let workload = Workload { keys: 1, routing: Routing::Roaming, ..Workload::of(3, &operations) };
+    let workload = WorkloadOptions {
+        keys: 1,
+        routing: Routing::Roaming,
+        ..WorkloadOptions::of(3, &operations)
+    };
     let named = |names: &[&str]| Scenario {
         workload: workload.clone(),
         checks: Checks::Only(names.iter().map(ToString::to_string).collect()),
@@ -168,7 +172,7 @@ fn our_checkers_judge_ones_own_nodes_too() {
 #[test]
 fn ones_own_nodes_may_have_functions_of_their_own() {
     let system = OwnSystem::new(|_| Register::default()).checker(counters::never_twice);
-    let workload = Workload::of(2, &[("increment-twice", 1)]);
+    let workload = WorkloadOptions::of(2, &[("increment-twice", 1)]);
     let scenario = Scenario { workload, system: SystemChoice::own(), ..calm() };
     let systems = [scenario.system.description];
     let text = scenario.to_json();

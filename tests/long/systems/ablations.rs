@@ -13,7 +13,7 @@ use elara_run::systems::{OwnSystem, System};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::PairedRun;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::client::workload::{Routing, Workload};
+use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
 
 use crate::common;
@@ -40,7 +40,7 @@ fn a_pattern_that_is_not_needed_or_does_not_help_is_reported() {
         ablations: vec![pair],
         duration: Duration::from_secs(1),
         quiet: Duration::from_secs(8),
-        workload: Workload::of(1, &[("read", 1)]),
+        workload: WorkloadOptions::of(1, &[("read", 1)]),
         ..Scenario::new("calm", SystemChoice::of(&PLACEBO), Cluster::of_size(1))
     };
     let options = AblateOptions { seeds: 3, ..AblateOptions::default() };

@@ -12,7 +12,7 @@ use elara_base::system::{SessionSupport, SystemConfig};
 use elara_base::trace::Fact;
 use elara_checkers::{CheckerOptions, Checkers, checkers};
 use elara_simulation::Simulation;
-use elara_simulation::client::workload::{ClientGroup, Routing, Workload};
+use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
 use elara_simulation::options::{RecordingLevel, SimulationOptions};
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::cluster::Cluster;
@@ -92,7 +92,11 @@ impl Situation {
         let mut options = SimulationOptions {
             seed: self.seed,
             cluster: Cluster::of_size(self.nodes),
-            workload: Workload { clients: vec![group], operations, ..Workload::default() },
+            workload: WorkloadOptions {
+                clients: vec![group],
+                operations,
+                ..WorkloadOptions::default()
+            },
             sessions: SessionSupport::Opened,
             faults: self.faults,
             duration: Duration::from_secs(self.seconds),

@@ -15,7 +15,7 @@ fn check(mut checker: impl Checker, script: &Script) -> (Verdict, Vec<Figure>) {
 }
 
 fn union(script: &Script) -> Verdict {
-    check(Union::of("union", "add"), script).0
+    check(Union::new("union", "add", Patience::default()), script).0
 }
 
 fn sum(script: &Script) -> Verdict {
@@ -84,7 +84,10 @@ fn a_read_returns_only_elements_that_may_have_been_added() {
 fn the_stable_latency_ends_with_the_last_read_that_lacks_the_element() {
     let script = Script::new().begins_to_add(1, 1).at(100).ok(1, Value::Nil);
     let script = script.at(200).reads_at(0, list(&[1])).at(350).reads_at(1, list(&[]));
-    let (_, figures) = check(Union::of("union", "add"), &script.at(900).reads_at(1, list(&[1])));
+    let (_, figures) = check(
+        Union::new("union", "add", Patience::default()),
+        &script.at(900).reads_at(1, list(&[1])),
+    );
     assert_eq!(figures[1].value, FigureValue::Time(Duration::from_millis(250)));
 }
 

@@ -5,6 +5,7 @@ use elara_base::history::{Operation, Value};
 
 use super::*;
 use crate::models::KeyValue;
+use crate::models::{Queue, SequentialSpecification, Set};
 use crate::recorded::{HistoryVerdict, SearchOptions};
 use crate::testing::{Script, assert_ok, assert_unknown, assert_violation};
 use crate::{Verdict, Violation};
@@ -351,19 +352,18 @@ fn a_burst_of_changes_is_decided_in_few_steps() {
     let mut twice = order.clone();
     twice[39] = twice[38].clone();
     let (whole, short) = (Value::list(order.clone()), Value::list(order[..39].iter().cloned()));
-    let queue = ("queue", "enqueue", "dequeue");
+    let queue: (&dyn SequentialSpecification<State = Value>, _, _) = (&Queue, "enqueue", "dequeue");
     let cases = [
         (queue, order, twice),
-        (("set", "add", "read"), vec![whole.clone()], vec![short.clone()]),
-        (("key-value", "append", "read"), vec![whole], vec![short]),
+        ((&Set, "add", "read"), vec![whole.clone()], vec![short.clone()]),
+        ((&KeyValue::ALL, "append", "read"), vec![whole], vec![short]),
     ];
-    for ((name, function, asks), right, wrong) in cases {
-        let model = crate::models::model(name).expect("the model is in the list").specification;
+    for ((model, function, asks), right, wrong) in cases {
         let verdict = |answers| {
             check(&burst(function, asks, answers).recorded(), model, SearchOptions { steps: 2_000 })
         };
-        assert!(matches!(verdict(right), HistoryVerdict::Ok), "{name}");
-        assert!(matches!(verdict(wrong), HistoryVerdict::Violation(_)), "{name}");
+        assert!(matches!(verdict(right), HistoryVerdict::Ok), "{model:?}");
+        assert!(matches!(verdict(wrong), HistoryVerdict::Violation(_)), "{model:?}");
     }
 }
 

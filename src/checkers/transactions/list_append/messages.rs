@@ -4,7 +4,7 @@ use elara_base::history::Value;
 use elara_base::primitives::sorted::SortedSet;
 
 use super::{ListAppend, Read, list};
-use crate::transactions::Function;
+use crate::transactions::MicroFunction;
 use crate::transactions::findings::{Findings, format_list};
 use crate::transactions::graph::DependencyKind;
 use crate::transactions::table::{Access, NONE, Status, TransactionTable};
@@ -128,10 +128,10 @@ impl ListAppend<'_> {
         let keys = &table.key_ids[transaction.first_operation..];
         transaction.operations.iter().zip(keys).find_map(|(operation, &key)| {
             match (kind, operation.function) {
-                (DependencyKind::WriteWrite, Function::Append) => {
+                (DependencyKind::WriteWrite, MicroFunction::Append) => {
                     self.explain_write_write(table, (from, to), key, &operation.value)
                 }
-                (DependencyKind::WriteRead, Function::Read) => {
+                (DependencyKind::WriteRead, MicroFunction::Read) => {
                     let last = list(operation).last()?;
                     let version = table.versions.find(key, last)?;
                     (table.writer(version) == Some(from)).then(|| {
@@ -140,7 +140,7 @@ impl ListAppend<'_> {
                         format!("{reader} read {key} = {list_text}, whose last element, {last}, was appended by {writer}")
                     })
                 }
-                (DependencyKind::ReadWrite, Function::Read) => {
+                (DependencyKind::ReadWrite, MicroFunction::Read) => {
                     self.explain_read_write(table, (from, to), key, list(operation))
                 }
                 _ => None,

@@ -197,7 +197,7 @@ mod tests {
     use crate::transactions::graph::GraphBuilder;
     use crate::transactions::rw_register::RwRegister;
     use crate::transactions::tests::history;
-    use crate::transactions::{Consistency, Workload};
+    use crate::transactions::{Consistency, DataType};
 
     /// Checks the order that a level infers. Versions are sorted as they were written; nil is the last.
     #[track_caller]
@@ -205,7 +205,7 @@ mod tests {
         let level = Consistency::named(level).expect("the level is known");
         let history = history(lines);
         let mut table =
-            TransactionTable::new(&history, Workload::RwRegister).expect("it is well formed");
+            TransactionTable::new(&history, DataType::RwRegister).expect("it is well formed");
         let mut graph = GraphBuilder::new(table.transactions.len());
         let mut findings = Findings::new(*level);
         let registers = RwRegister::analyse(&mut table, &mut findings, &mut graph, level.order);

@@ -71,7 +71,7 @@ impl<'a> SwarmScope<'a> {
     fn has_leader(&self) -> bool {
         let shows_leader = match self.servers {
             Some(servers) => servers.servers.iter().any(|kind| kind.logs_role(Role::Leader)),
-            None => self.system.usual_operations.is_none(),
+            None => !self.system.has_setup,
         };
         shows_leader && self.cluster.size() > 1
     }

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use elara_base::history::{Phase, Value};
 use elara_checkers::transactions::{
-    Consistency, Function, MicroOperation, TransactionEvent, TransactionsVerdict, Workload, check,
+    Consistency, DataType, MicroFunction, MicroOperation, TransactionEvent, TransactionsVerdict,
+    check,
 };
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
@@ -51,18 +52,18 @@ pub(super) fn placed(history: &[TransactionEvent]) -> Vec<Placed> {
 }
 
 /// The state after a transaction, if it can have read what it read.
-fn execute(placed: &Placed, snapshot: &State, workload: Workload) -> Option<State> {
+fn execute(placed: &Placed, snapshot: &State, workload: DataType) -> Option<State> {
     let mut state = snapshot.clone();
     for operation in &placed.operations {
         let held = state.entry(operation.key.clone()).or_default();
-        if operation.function != Function::Read {
+        if operation.function != MicroFunction::Read {
             held.push(operation.value.clone());
             continue;
         }
         let returned = match workload {
-            Workload::ListAppend if held.is_empty() => Value::Nil,
-            Workload::ListAppend => Value::list(held.iter().cloned()),
-            Workload::RwRegister => held.last().cloned().unwrap_or_default(),
+            DataType::ListAppend if held.is_empty() => Value::Nil,
+            DataType::ListAppend => Value::list(held.iter().cloned()),
+            DataType::RwRegister => held.last().cloned().unwrap_or_default(),
         };
         if placed.committed && operation.value != returned {
             return None;
@@ -92,7 +93,7 @@ impl Keeps {
 }
 
 /// Whether the rest can be executed one after the other from this state.
-fn serializable(rest: &[Placed], state: &State, workload: Workload, keeps: Keeps) -> bool {
+fn serializable(rest: &[Placed], state: &State, workload: DataType, keeps: Keeps) -> bool {
     if rest.iter().all(|placed| !placed.committed) {
         return true;
     }
@@ -109,7 +110,7 @@ fn serializable(rest: &[Placed], state: &State, workload: Workload, keeps: Keeps
 
 /// The keys that a transaction writes.
 fn writes(placed: &Placed) -> impl Iterator<Item = &Value> {
-    placed.operations.iter().filter(|o| o.function != Function::Read).map(|o| &o.key)
+    placed.operations.iter().filter(|o| o.function != MicroFunction::Read).map(|o| &o.key)
 }
 
 /// Whether there is an execution under snapshot isolation: each transaction begins, with the state of that moment, and
@@ -118,7 +119,7 @@ fn snapshot_isolated(
     waiting: &[Placed],
     begun: &[(Placed, Vec<Value>)],
     state: &State,
-    workload: Workload,
+    workload: DataType,
 ) -> bool {
     if waiting.iter().all(|p| !p.committed) && begun.iter().all(|(p, _)| !p.committed) {
         return true;
@@ -140,7 +141,8 @@ fn snapshot_isolated(
                 return false;
             }
             let mut state = state.clone();
-            for operation in placed.operations.iter().filter(|o| o.function != Function::Read) {
+            for operation in placed.operations.iter().filter(|o| o.function != MicroFunction::Read)
+            {
                 state.entry(operation.key.clone()).or_default().push(operation.value.clone());
             }
             for (_, overwritten) in &mut begun {
@@ -166,7 +168,7 @@ const BUGS: [Bug; 11] = [
 
 /// Small histories: of stores with and without bugs, sometimes with one result replaced by another one.
 pub(super) fn histories(
-    workload: Workload,
+    workload: DataType,
     transactions: u64,
 ) -> impl Strategy<Value = Vec<TransactionEvent>> {
     let index = any::<prop::sample::Index>;
@@ -199,19 +201,19 @@ fn replace(
     history: &mut [TransactionEvent],
     which: prop::sample::Index,
     by: prop::sample::Index,
-    workload: Workload,
+    workload: DataType,
 ) {
     let committed = history.iter_mut().filter(|event| event.phase == Phase::Ok);
     let mut reads: Vec<&mut MicroOperation> = committed
         .flat_map(|event| &mut event.operations)
-        .filter(|operation| operation.function == Function::Read)
+        .filter(|operation| operation.function == MicroFunction::Read)
         .collect();
     if reads.is_empty() {
         return;
     }
     let value = match workload {
         // Any of the other results, or one that stands in another order.
-        Workload::ListAppend => {
+        DataType::ListAppend => {
             let mut list = match &reads[by.index(reads.len())].value {
                 Value::List(list) => list.to_vec(),
                 _ => Vec::new(),
@@ -221,7 +223,7 @@ fn replace(
             }
             if list.is_empty() { Value::Nil } else { Value::list(list) }
         }
-        Workload::RwRegister => reads[by.index(reads.len())].value.clone(),
+        DataType::RwRegister => reads[by.index(reads.len())].value.clone(),
     };
     let count = reads.len();
     reads[which.index(count)].value = value;
@@ -235,7 +237,7 @@ pub(super) fn runner(cases: u32) -> TestRunner {
 }
 
 /// Whether the checker finds nothing wrong.
-fn accepted(history: &[TransactionEvent], workload: Workload, level: &str) -> bool {
+fn accepted(history: &[TransactionEvent], workload: DataType, level: &str) -> bool {
     let level = Consistency::named(level).expect("the level is known");
     let verdict = check(history, workload, level).expect("the history is well formed");
     !matches!(verdict, TransactionsVerdict::Violation(_))
@@ -250,7 +252,7 @@ const SERIALIZABLE: [(&str, Keeps); 3] = [
 /// Runs the checker on many small histories. How often it accepted and refused what is right, and accepted and refused
 /// what is wrong.
 fn compare(
-    workload: Workload,
+    workload: DataType,
     (cases, transactions): (u32, u64),
     level: &str,
     truth: impl Fn(&[TransactionEvent]) -> bool,
@@ -274,11 +276,11 @@ fn compare(
 fn list_append_agrees_with_brute_force_on_serializability() {
     for (level, keeps) in SERIALIZABLE {
         let truth = |history: &[TransactionEvent]| {
-            serializable(&placed(history), &State::new(), Workload::ListAppend, keeps)
+            serializable(&placed(history), &State::new(), DataType::ListAppend, keeps)
         };
         let size = (5_000, 5);
         let [[right, _], [_, wrong]] =
-            compare(Workload::ListAppend, size, level, truth, |_, expected, found| {
+            compare(DataType::ListAppend, size, level, truth, |_, expected, found| {
                 expected == found
             });
         assert!(right > 500 && wrong > 500, "{level}: {right} and {wrong}");
@@ -297,7 +299,7 @@ fn has_unread_writes(history: &[TransactionEvent]) -> bool {
     };
     let mut unread: BTreeMap<Value, usize> = BTreeMap::new();
     for placed in placed(history) {
-        let appends = placed.operations.iter().filter(|o| o.function != Function::Read);
+        let appends = placed.operations.iter().filter(|o| o.function != MicroFunction::Read);
         let keys: BTreeSet<&Value> =
             appends.filter(|o| !read(&o.key, &o.value)).map(|o| &o.key).collect();
         for key in keys {
@@ -310,14 +312,14 @@ fn has_unread_writes(history: &[TransactionEvent]) -> bool {
 #[test]
 fn list_append_agrees_with_brute_force_on_snapshot_isolation() {
     let truth = |history: &[TransactionEvent]| {
-        snapshot_isolated(&placed(history), &[], &State::new(), Workload::ListAppend)
+        snapshot_isolated(&placed(history), &[], &State::new(), DataType::ListAppend)
     };
     let judge = |history: &[TransactionEvent], expected, found| {
         expected == found || (found && has_unread_writes(history))
     };
     let size = (4_000, 4);
     let [[right, refused], [missed, wrong]] =
-        compare(Workload::ListAppend, size, "snapshot-isolation", truth, judge);
+        compare(DataType::ListAppend, size, "snapshot-isolation", truth, judge);
     assert_eq!(refused, 0);
     assert!(right > 500 && wrong > 500 && missed < wrong / 20, "{right}, {missed} and {wrong}");
 }
@@ -326,10 +328,10 @@ fn list_append_agrees_with_brute_force_on_snapshot_isolation() {
 fn rw_register_agrees_with_brute_force_on_serializability() {
     for (level, keeps) in SERIALIZABLE {
         let truth = |history: &[TransactionEvent]| {
-            serializable(&placed(history), &State::new(), Workload::RwRegister, keeps)
+            serializable(&placed(history), &State::new(), DataType::RwRegister, keeps)
         };
         let [[right, _], [_, wrong]] =
-            compare(Workload::RwRegister, (5_000, 5), level, truth, |_, expected, found| {
+            compare(DataType::RwRegister, (5_000, 5), level, truth, |_, expected, found| {
                 expected == found
             });
         assert!(right > 500 && wrong > 500, "{level}: {right} and {wrong}");
@@ -339,10 +341,10 @@ fn rw_register_agrees_with_brute_force_on_serializability() {
 #[test]
 fn rw_register_agrees_with_brute_force_on_snapshot_isolation() {
     let truth = |history: &[TransactionEvent]| {
-        snapshot_isolated(&placed(history), &[], &State::new(), Workload::RwRegister)
+        snapshot_isolated(&placed(history), &[], &State::new(), DataType::RwRegister)
     };
     let [[right, _], [_, wrong]] = compare(
-        Workload::RwRegister,
+        DataType::RwRegister,
         (4_000, 4),
         "snapshot-isolation",
         truth,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use elara_base::history::{Phase, Value};
 use elara_checkers::transactions::{
-    CONSISTENCIES, Function, TransactionEvent, TransactionsVerdict, Workload, check,
+    CONSISTENCIES, DataType, MicroFunction, TransactionEvent, TransactionsVerdict, check,
 };
 use proptest::prelude::*;
 
@@ -30,7 +30,7 @@ struct Seen {
 fn seen(transaction: &Placed) -> Option<Seen> {
     let mut seen = Seen { writes: BTreeMap::new(), reads: Vec::new() };
     for it in &transaction.operations {
-        if it.function != Function::Read {
+        if it.function != MicroFunction::Read {
             seen.writes.insert(it.key.clone(), it.value.clone());
         } else if let Some(own) = seen.writes.get(&it.key) {
             if transaction.committed && *own != it.value {
@@ -48,7 +48,7 @@ fn seen(transaction: &Placed) -> Option<Seen> {
         transaction
             .operations
             .iter()
-            .any(|it| it.function != Function::Read && (&it.key, &it.value) == (key, value))
+            .any(|it| it.function != MicroFunction::Read && (&it.key, &it.value) == (key, value))
     };
     (!seen.reads.iter().any(is_own)).then_some(seen)
 }
@@ -81,10 +81,10 @@ fn counted(history: &[TransactionEvent]) -> Option<Vec<(Placed, Seen)>> {
     let all = placed(history);
     let reads = |value: &Value| {
         let committed = all.iter().filter(|it| it.committed).flat_map(|it| &it.operations);
-        committed.into_iter().any(|it| it.function == Function::Read && it.value == *value)
+        committed.into_iter().any(|it| it.function == MicroFunction::Read && it.value == *value)
     };
     let is_seen = |it: &Placed| {
-        let mut writes = it.operations.iter().filter(|it| it.function != Function::Read);
+        let mut writes = it.operations.iter().filter(|it| it.function != MicroFunction::Read);
         it.committed || writes.any(|it| reads(&it.value))
     };
     all.iter().filter(|it| is_seen(it)).map(|it| Some((it.clone(), seen(it)?))).collect()
@@ -112,9 +112,9 @@ fn satisfies(history: &[TransactionEvent], level: &str) -> Option<bool> {
             continue;
         }
         let wrote = |it: &TransactionEvent| {
-            it.operations
-                .iter()
-                .any(|it| it.function != Function::Read && (&it.key, &it.value) == (key, value))
+            it.operations.iter().any(|it| {
+                it.function != MicroFunction::Read && (&it.key, &it.value) == (key, value)
+            })
         };
         // Of a transaction that failed, or that wrote the key once more; or of nobody.
         if reads_matter || !history.iter().any(wrote) {
@@ -193,13 +193,13 @@ fn rw_register_agrees_with_the_definition_of_every_level() {
     let (known, unknown) = (Cell::new(0), Cell::new(0));
     for level in CONSISTENCIES {
         let verdicts = [Cell::new(0), Cell::new(0)];
-        let run = runner(CASES).run(&histories(Workload::RwRegister, 4), |history| {
+        let run = runner(CASES).run(&histories(DataType::RwRegister, 4), |history| {
             let Some(expected) = satisfies(&history, level.name) else { return Ok(()) };
-            let verdict = check(&history, Workload::RwRegister, level).expect("it is well formed");
+            let verdict = check(&history, DataType::RwRegister, level).expect("it is well formed");
             // Without a committed read there is nothing to check, which is *unknown* as well.
             let is_read = |event: &TransactionEvent| {
                 let mut functions = event.operations.iter().map(|it| it.function);
-                event.phase == Phase::Ok && functions.any(|it| it == Function::Read)
+                event.phase == Phase::Ok && functions.any(|it| it == MicroFunction::Read)
             };
             let is_known = history.iter().all(|event| event.phase != Phase::Info)
                 && history.iter().any(is_read);

@@ -8,13 +8,13 @@ mod store;
 use std::collections::BTreeSet;
 
 use elara_checkers::transactions::{
-    Anomalies, Consistency, TransactionEvent, TransactionsVerdict, Workload, check,
+    Anomalies, Consistency, DataType, TransactionEvent, TransactionsVerdict, check,
 };
 use store::{Bug, Load, run};
 
 const SEEDS: u64 = 20;
 
-fn judged(history: &[TransactionEvent], workload: Workload, level: &str) -> TransactionsVerdict {
+fn judged(history: &[TransactionEvent], workload: DataType, level: &str) -> TransactionsVerdict {
     let level = Consistency::named(level).expect("the level is known");
     check(history, workload, level).expect("the history is well formed")
 }
@@ -28,8 +28,8 @@ fn names(verdict: &TransactionsVerdict) -> BTreeSet<&'static str> {
 }
 
 /// A bug, the name by which it is known, a level that forbids it, one that allows it, and where it can be seen.
-const PLANTED: [(Bug, &str, &str, &str, &[Workload]); 14] = {
-    use Workload::{ListAppend, RwRegister};
+const PLANTED: [(Bug, &str, &str, &str, &[DataType]); 14] = {
+    use DataType::{ListAppend, RwRegister};
     [
         (Bug::DirtyWrite, "G0", "read-uncommitted", "", &[ListAppend]),
         (Bug::AbortedRead, "G1a", "read-committed", "read-uncommitted", &[ListAppend, RwRegister]),
@@ -152,7 +152,7 @@ fn only_what_is_there_is_reported() {
         (Bug::LongFork, &["G0", "G1a", "G1b", "G1c", "G-single", "lost-update", "internal"]),
     ];
     for (bug, absent) in absent {
-        for workload in [Workload::ListAppend, Workload::RwRegister] {
+        for workload in [DataType::ListAppend, DataType::RwRegister] {
             for seed in 0..SEEDS {
                 let load =
                     Load { updates_only: bug != Bug::DirtyWrite, ..Load::new(workload, 600) };
@@ -167,7 +167,7 @@ fn only_what_is_there_is_reported() {
 
 #[test]
 fn correct_histories_of_all_sizes_are_clean() {
-    for workload in [Workload::ListAppend, Workload::RwRegister] {
+    for workload in [DataType::ListAppend, DataType::RwRegister] {
         for transactions in [1, 2, 3, 5, 10, 100, 1_000, 10_000, 100_000] {
             let seeds = if transactions <= 1_000 { SEEDS } else { 1 };
             for seed in 0..seeds {
@@ -199,8 +199,8 @@ fn twenty_thousand_transactions_on_registers_are_decided_at_each_level() {
         (Bug::StaleButMonotonic, "strong-session-serializable"),
         (Bug::None, "strict-serializable"),
     ] {
-        let load = Load { keys: 10, writes_per_key: 16, ..Load::new(Workload::RwRegister, 20_000) };
-        let verdict = judged(&run(bug, load, 1), Workload::RwRegister, level);
+        let load = Load { keys: 10, writes_per_key: 16, ..Load::new(DataType::RwRegister, 20_000) };
+        let verdict = judged(&run(bug, load, 1), DataType::RwRegister, level);
         assert_eq!(verdict, TransactionsVerdict::Ok, "{level}");
     }
 }
@@ -208,7 +208,7 @@ fn twenty_thousand_transactions_on_registers_are_decided_at_each_level() {
 /// A store that is broken throughout makes one great component; the search stays within its budget.
 #[test]
 fn a_broken_store_is_judged_in_bounded_time() {
-    for workload in [Workload::ListAppend, Workload::RwRegister] {
+    for workload in [DataType::ListAppend, DataType::RwRegister] {
         let load = Load { processes: 40, info_one_in: 10, ..Load::new(workload, 20_000) };
         let verdict = judged(&run(Bug::StaleRead, load, 1), workload, "strict-serializable");
         assert!(names(&verdict).contains("G-single-realtime"), "{:?}", names(&verdict));

@@ -1,0 +1,62 @@
+//! A workload of your own: a rate limiter must grant at most ten requests in a second.
+//!
+//! `cargo run --example own_workload -- explain rate-limit`; `run` and `check` know it too.
+
+use elara::history::Phase;
+use elara::prelude::*;
+use elara::workload::{ClientCall, ClientCalls, Fails, Function, Level, Phrases, Workload};
+
+/// The workload.
+pub static RATE_LIMIT: Workload = Workload {
+    functions: &[(&ADMIT, 1)],
+    levels: || {
+        let about = "No second has more than ten admissions.";
+        vec![Level::new("ten-per-second", about, |_| Box::<Admissions>::default())]
+    },
+    ..Workload::new("rate-limit", "A rate limiter.")
+};
+
+static ADMIT: Function = Function {
+    example: [r#"{"type": "admit"}"#, "{}"],
+    fails: Fails::OnConflict,
+    words: |it| Phrases::new(it, "request for admission", "asks for admission"),
+    ..Function::new("admit", "Fails if the limit is reached.")
+};
+
+#[derive(Default)]
+struct Admissions {
+    calls: ClientCalls,
+    granted: Vec<ClientCall>,
+}
+
+impl Checker for Admissions {
+    fn name(&self) -> &'static str {
+        "admissions"
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::HISTORY
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        let granted = self.calls.observe(event).filter(|call| call.ended.phase == Phase::Ok);
+        self.granted.extend(granted);
+        let is_recent = |call: &&ClientCall| event.at < call.invoked.at + Duration::from_secs(1);
+        match self.granted.iter().filter(is_recent).nth(10) {
+            Some(call) => {
+                Err(call.violation("an eleventh request is admitted in one second".into()))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn finish(&mut self, _: VirtualInstant) -> Verdict {
+        Verdict::ok_if(self.granted.len() > 10, "too few requests were admitted")
+    }
+}
+
+/// For real servers and Maelstrom's programs. Nodes in Rust list it in their `Description`.
+fn main() -> ExitCode {
+    static OWN: [&dyn elara::workload::OwnWorkload; 1] = [&RATE_LIMIT];
+    elara::cli::main(&elara::system::programs_with(&OWN))
+}

@@ -1,0 +1,54 @@
+//! The words that a function gives to its invocations.
+
+use crate::history::{Operation, Value};
+
+/// The words for an invocation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Phrases {
+    /// `write of 5 to key 0`
+    pub noun: String,
+    /// About its client: `writes 5 to key 0`.
+    pub clause: String,
+    /// For pictures: `write k0 5`.
+    pub short: String,
+}
+
+impl Phrases {
+    /// Fills two templates. `$key` is the key, `$value` the argument, and `$0` to `$2` are its
+    /// elements. A part in brackets is left out if there is no key: `write of $value[ to key $key]`.
+    #[must_use]
+    pub fn new(operation: &Operation, noun: &str, clause: &str) -> Self {
+        match (fill(noun, operation), fill(clause, operation)) {
+            (Some(noun), Some(clause)) => Self { noun, clause, short: operation.to_string() },
+            _ => Self::of_call(operation),
+        }
+    }
+
+    /// For an operation that has no words of its own: `add(5) on key 0`.
+    #[must_use]
+    pub fn of_call(operation: &Operation) -> Self {
+        let Operation { function, key, value } = operation;
+        let argument = if *value == Value::Nil { String::new() } else { format!("({value})") };
+        let on = if *key == Value::Nil { String::new() } else { format!(" on key {key}") };
+        let noun = format!("{function}{argument}{on}");
+        Self { clause: format!("calls {noun}"), noun, short: operation.to_string() }
+    }
+}
+
+/// `None` if the argument lacks an element that the template names.
+fn fill(template: &str, Operation { key, value, .. }: &Operation) -> Option<String> {
+    let step = if *key == Value::Nil { 2 } else { 1 };
+    let template: String = template.split(['[', ']']).step_by(step).collect();
+    let mut parts = template.split('$');
+    let mut text = parts.next()?.to_owned();
+    for part in parts {
+        let end = part.find(|it: char| !it.is_ascii_alphanumeric()).unwrap_or(part.len());
+        let filling = match &part[..end] {
+            "key" => key,
+            "value" => value,
+            index => value.elements().get(index.parse::<usize>().ok()?)?,
+        };
+        text.extend([&filling.to_string(), &part[end..]]);
+    }
+    Some(text)
+}

@@ -1,0 +1,328 @@
+//! Checks a recorded history: the library behind `elara check`.
+//!
+//! ```text
+//! file -> recorded -> objects | transactions -> checkers -> CheckReport
+//!         entries              events for the model      verdict      plain data
+//! ```
+//!
+//! Reading is separate from checking, so a check that runs out of budget can be repeated without reading the file again.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
+
+mod bank;
+mod drawing;
+mod final_reads;
+mod initial_value;
+mod logs;
+mod models;
+mod objects;
+mod operations;
+mod reading;
+pub mod recorded;
+mod remarks;
+mod transactions;
+
+use std::fmt;
+use std::sync::Arc;
+
+pub use elara_base::history::Phase;
+use elara_base::history::{HistoryEvent, Value};
+use elara_base::words::{count_of, with_thousands_separators};
+use elara_checkers::transactions::{DataType, Malformed, TransactionEvent};
+use elara_run::report::RunVerdict;
+use elara_scenario::workload::level_name;
+use elara_workloads::Workload;
+use elara_workloads::bank::{BANK, TOTAL, constant_total};
+use elara_workloads::level::Level;
+use serde::Serialize;
+
+pub use crate::drawing::OperationReport;
+pub use crate::models::model_named;
+pub use crate::reading::{History, read};
+pub use crate::recorded::Remark;
+use crate::recorded::{Marks, RecordedError};
+use crate::remarks::Remarks;
+pub use crate::remarks::remarks_of;
+
+/// The result of a check, and the JSON document of `elara check --format json`: same fields, names and order.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct CheckReport {
+    /// The name of the file.
+    pub history: String,
+    /// The name of the model.
+    pub model: String,
+    /// The name of the level.
+    pub consistency: String,
+    /// The verdict.
+    pub verdict: RunVerdict,
+    /// The answer in a sentence: what holds, the first anomaly, or why the verdict is unknown.
+    pub summary: String,
+    /// How many operations were invoked.
+    pub operations: u64,
+    /// How many keys fail, if there is a violation and each of several keys can be checked alone.
+    pub keys: Option<KeyCounts>,
+    /// The anomalies in the history that the level forbids.
+    pub anomalies: Vec<AnomalyReport>,
+    /// Reasons why the verdict is unknown.
+    pub unknown_because: Vec<String>,
+    /// The operations that the verdict says nothing about, and the properties that one might expect it to cover.
+    pub not_checked: Vec<String>,
+    /// Whether the search ran out of its budget, so a larger one may decide.
+    #[serde(skip)]
+    pub spent: bool,
+    /// How long the check took, in nanoseconds. Filled in by the command line; the only field that differs between equal checks.
+    pub wall_ns: u64,
+}
+
+/// The keys of a history with a violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct KeyCounts {
+    /// The number of all keys.
+    pub all: u64,
+    /// The keys with a violation.
+    pub failing: u64,
+    /// The keys without a verdict.
+    pub undecided: u64,
+}
+
+impl fmt::Display for KeyCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [all, failing, undecided] =
+            [self.all, self.failing, self.undecided].map(with_thousands_separators);
+        write!(f, "{failing} of {all} keys {}", if self.failing == 1 { "fails" } else { "fail" })?;
+        if self.undecided > 0 { write!(f, " ({undecided} not decided)") } else { Ok(()) }
+    }
+}
+
+/// A violation of the consistency level.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct AnomalyReport {
+    /// The violated property, or the anomaly's usual name, such as `G1c`.
+    #[serde(rename = "type")]
+    pub name: String,
+    /// The problem, in a sentence.
+    pub message: String,
+    /// The indices of the entries that show it: invocations of operations, completions of transactions.
+    pub operations: Vec<u64>,
+    /// The evidence, in order.
+    pub evidence: Vec<String>,
+}
+
+/// Whether the history is of one object or of many.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Objects {
+    /// Decided by the first invocation.
+    #[default]
+    Guess,
+    /// One: a list of two elements is a plain value.
+    One,
+    /// Many: each value is `[key, value]`.
+    Many,
+}
+
+/// The assumptions about a history, beyond its model.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Assumed {
+    /// The initial value of all objects; `None` for the model's default.
+    pub initial: Option<Value>,
+    /// Whether a read of nil means that its result is not known, as in Knossos.
+    pub nil_is_unknown: bool,
+}
+
+/// Where an entry is in the file.
+#[derive(Clone, Copy, Debug)]
+struct Origin {
+    index: u64,
+    line: u64,
+    marks: Marks,
+}
+
+impl Origin {
+    /// The position of the invocation of an event's operation: the reader made it the number of the request.
+    const fn invocation(event: &HistoryEvent) -> usize {
+        event.request.sequence as usize
+    }
+}
+
+/// A history, converted for its model.
+#[derive(Debug)]
+pub struct Recording {
+    file: String,
+    model: Workload,
+    events: Events,
+    origins: Vec<Origin>,
+    /// The remarks of the history. Its level and its initial value are kept only if it names this model.
+    remarks: Remarks,
+    /// The function of each operation that is not in `events`.
+    left_out: Vec<Arc<str>>,
+    /// The entries, and the invocations among them, whose process is not a number.
+    ignored: (u64, u64),
+    line_without_time: Option<u64>,
+}
+
+#[derive(Debug)]
+enum Events {
+    Operations(Vec<HistoryEvent>),
+    Transactions(DataType, Vec<TransactionEvent>),
+}
+
+impl Recording {
+    /// The model.
+    #[must_use]
+    pub const fn model(&self) -> &Workload {
+        &self.model
+    }
+
+    /// The level that the history names, or else the first of its model. If that cannot judge the
+    /// history, or not in time, it is the level of runs.
+    #[must_use]
+    pub fn default_level(&self) -> Level {
+        let first = (self.model.levels)()[0];
+        let fits = match &self.events {
+            Events::Operations(history) => {
+                bank::is_searchable(history)
+                    && history.iter().all(|it| first.judges(&it.operation.function))
+            }
+            Events::Transactions(..) => true,
+        };
+        self.remarks.level.or(self.model.default_level().filter(|_| !fits)).unwrap_or(first)
+    }
+
+    /// Checks the history at a level of its model, with at most `steps` search steps.
+    ///
+    /// # Errors
+    /// The history lacks something that the level needs, or the assumptions do not fit the model.
+    pub fn check(
+        &self,
+        level: &Level,
+        assumed: &Assumed,
+        steps: u64,
+    ) -> Result<CheckReport, RecordedError> {
+        let initial = assumed.initial.clone().or_else(|| self.remarks.initial.clone());
+        let assumed = Assumed { initial, ..*assumed };
+        let mut report = self.check_once(level, &assumed, steps)?;
+        if report.verdict == RunVerdict::Violation && !self.remarks.is_from_a_run {
+            report.anomalies[0].evidence.extend(self.hints(level, &assumed, steps));
+        }
+        if report.spent && self.model.name == BANK.name {
+            report
+                .unknown_because
+                .push(format!("the total alone is fast to check: say `--consistency {TOTAL}`"));
+        }
+        Ok(report)
+    }
+
+    /// The other readings of a history under which its violation disappears.
+    fn hints(&self, level: &Level, assumed: &Assumed, steps: u64) -> Vec<String> {
+        let retry = |level: &Level, assumed: &Assumed| self.check_once(level, assumed, steps).ok();
+        let is_ok = |report: CheckReport| report.verdict == RunVerdict::Ok;
+        let mut hints = Vec::new();
+        if let Some(initial) = self.apparent_initial(level).filter(|_| assumed.initial.is_none())
+            && retry(level, &Assumed { initial: Some(initial.clone()), ..*assumed })
+                .is_some_and(is_ok)
+        {
+            hints.push(format!(
+                "if each object has the initial value {initial}, the history is correct: say `--initial {initial}`"
+            ));
+        }
+        if matches!(&self.events, Events::Operations(history) if history.iter().any(operations::is_nil_read))
+            && !assumed.nil_is_unknown
+            && retry(level, &Assumed { nil_is_unknown: true, ..assumed.clone() })
+                .is_some_and(|report| report.anomalies.is_empty() && !report.spent)
+        {
+            hints.push(
+                "Knossos takes a read of nil as \"not known\", and then there is no violation: say `--ignore-nil-reads` if your \
+                 client records such reads"
+                    .to_owned(),
+            );
+        }
+        if self.model.name == BANK.name
+            && level.name != TOTAL
+            && retry(&constant_total(), assumed).is_some_and(is_ok)
+        {
+            hints.push(format!(
+                "all reads have the same total, which is what Jepsen's bank checks: for that say `--consistency {TOTAL}`",
+            ));
+        }
+        hints
+    }
+
+    fn check_once(
+        &self,
+        level: &Level,
+        assumed: &Assumed,
+        steps: u64,
+    ) -> Result<CheckReport, RecordedError> {
+        let mut report = CheckReport {
+            history: self.file.clone(),
+            model: self.model.name.to_owned(),
+            consistency: level_name(level),
+            operations: self.count(Phase::Invoke) + self.left_out.len() as u64,
+            ..CheckReport::default()
+        };
+        match &self.events {
+            Events::Operations(history) => {
+                self.check_operations(&mut report, history, (level, steps), assumed)?;
+            }
+            Events::Transactions(..) if assumed.nil_is_unknown => return Err(self.no_register()),
+            Events::Transactions(workload, history) => {
+                let initial = assumed.initial.as_ref();
+                let history = self.transactions_with_initial_as_nil(*workload, history, initial)?;
+                transactions::check_history(&mut report, *workload, &history, level)
+                    .map_err(|error| self.malformed_error(&error))?;
+            }
+        }
+        report.not_checked.extend(operations::by_function(self.left_out.iter().map(|it| &**it)));
+        let (ignored, invocations) = self.ignored;
+        if invocations > 0 {
+            let invocations = count_of(invocations, "operation");
+            report.not_checked.push(format!("{invocations} whose process is not a number"));
+        }
+        (report.verdict, report.summary) =
+            match (&report.anomalies[..], &report.unknown_because[..]) {
+                ([first, ..], _) => {
+                    let keys =
+                        report.keys.map_or(String::new(), |keys| format!("{keys}; the first: "));
+                    (RunVerdict::Violation, keys + &first.message)
+                }
+                ([], [reason, ..]) => (RunVerdict::Unknown, reason.clone()),
+                ([], []) => (
+                    RunVerdict::Ok,
+                    level
+                        .about
+                        .replace("DURATION", &format!("{:?}", level.bound.unwrap_or_default())),
+                ),
+            };
+        if report.verdict == RunVerdict::Unknown && ignored > 0 {
+            let note =
+                format!("{ignored} entries were ignored because their process is not a number");
+            report.unknown_because.push(note);
+        }
+        Ok(report)
+    }
+
+    fn no_register(&self) -> RecordedError {
+        let model = self.model.name;
+        self.error_at(
+            0,
+            format!("`--ignore-nil-reads` is for single registers, not for {model}; leave it out"),
+        )
+    }
+
+    fn malformed_error(&self, error: &Malformed) -> RecordedError {
+        let position = self.origins.partition_point(|origin| origin.index < error.index);
+        let line = self.origins.get(position).map_or(0, |origin| origin.line);
+        self.error_at(line, error.message.clone())
+    }
+
+    fn count(&self, phase: Phase) -> u64 {
+        let count = match &self.events {
+            Events::Operations(history) => history.iter().filter(|it| it.phase == phase).count(),
+            Events::Transactions(_, history) => {
+                history.iter().filter(|it| it.phase == phase).count()
+            }
+        };
+        count as u64
+    }
+}

@@ -1,0 +1,85 @@
+//! Finds the workload of a history, which `elara check` calls its model.
+
+use elara_base::history::{Function, functions};
+use elara_base::primitives::sorted::SortedSet;
+use elara_scenario::{name_hint, one_of};
+use elara_workloads::Workload;
+use elara_workloads::key_value::has_registers;
+use elara_workloads::transactions::data_type;
+
+use crate::recorded::HistoryEntry;
+use crate::transactions;
+
+/// Finds a model among these workloads by its name.
+///
+/// # Errors
+/// There is no such model; the message suggests one.
+pub fn model_named(name: &str, known: &[Workload]) -> Result<Workload, String> {
+    let models = || known.iter().filter(|workload| workload.default_level().is_some());
+    models().find(|model| model.name == name).copied().ok_or_else(|| {
+        format!("there is no model `{name}`; {}", name_hint(name, models().map(|model| model.name)))
+    })
+}
+
+/// Finds a function by name. The name may be empty if the model has only one function.
+pub(crate) fn function(model: &Workload, name: &str) -> Option<&'static Function> {
+    match (name, model.functions, model.further_functions) {
+        ("", [(only, _)], []) => Some(only),
+        _ => model.function(name),
+    }
+}
+
+/// The models that have all these functions, without their aliases.
+pub(crate) fn with_functions(names: &[&str], known: &[Workload]) -> Vec<Workload> {
+    let models =
+        known.iter().filter(|it| it.alias != Some(it.name) && it.default_level().is_some());
+    models
+        .filter(|model| names.iter().all(|name| function(model, name).is_some()))
+        .copied()
+        .collect()
+}
+
+/// The model that the functions of these entries leave no doubt about.
+///
+/// # Errors
+/// Several models fit, or none. The message suggests those that do.
+pub(crate) fn guess(entries: &[HistoryEntry], known: &[Workload]) -> Result<Workload, String> {
+    let names = entries.iter().map(transactions::function_of);
+    let functions: SortedSet<&str> = names.filter(|name| *name != functions::RECONFIGURE).collect();
+    let functions: Vec<&str> = functions.into_iter().collect();
+    let mut fitting = with_functions(&functions, known);
+    let is_drawn = |model: &Workload| {
+        model.drawn_functions().any(|it| functions.iter().any(|name| it.is_called(name)))
+    };
+    // Reads and writes without an `acquire` are not those of a lock.
+    if fitting.iter().any(is_drawn) {
+        fitting.retain(is_drawn);
+    }
+    // Registers agree on the functions that they share, and the smallest comes first.
+    if fitting.iter().all(has_registers) {
+        fitting.truncate(1);
+    } else if functions == [functions::TRANSACTION] {
+        let found = transactions::workload(entries.iter().map(|entry| &entry.value));
+        fitting.retain(|model| data_type(model) == Some(found));
+    }
+    let names: Vec<&str> = functions.iter().copied().filter(|name| !name.is_empty()).collect();
+    let names = match names.as_slice() {
+        [] => "one function, which need not be named".to_owned(),
+        names => one_of(names).replace(" or ", " and "),
+    };
+    Err(match (functions.is_empty(), fitting.as_slice()) {
+        (true, _) => {
+            "no model is named, and the history is empty; `elara list workloads` shows them".into()
+        }
+        (_, []) => format!(
+            "no model is named, and none has all of {names}; `elara list workloads` shows them"
+        ),
+        (_, [one]) => return Ok(*one),
+        (_, several) => {
+            let several: Vec<String> =
+                several.iter().map(|model| format!("--model {}", model.name)).collect();
+            let several: Vec<&str> = several.iter().map(String::as_str).collect();
+            format!("no model is named; say {}, which have {names}", one_of(&several))
+        }
+    })
+}

@@ -1,0 +1,206 @@
+//! Converts recorded entries to operations of sequential objects: checks the function, the key and the types of the values.
+
+use elara_base::history::{
+    EndedBy, Function, FunctionName, HistoryEvent, Operation, Phase, Value, ValueShape,
+};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_scenario::{name_hint, one_of};
+use elara_workloads::Workload;
+use elara_workloads::log::KAFKA;
+
+use crate::recorded::HistoryEntry;
+use crate::{Objects, logs, models, transactions};
+
+/// Collects the operations of a history.
+pub(super) struct Operations<'a> {
+    model: &'a Workload,
+    objects: Objects,
+    /// The line that decided whether there are many objects; 0 if an option did.
+    decided_on_line: u64,
+    /// Operations in flight, each with its position and its prefilled result: see [`Self::parse_invocation`].
+    in_flight: SortedMap<u64, (usize, Operation, Value)>,
+    at: Instant,
+    pub history: Vec<HistoryEvent>,
+}
+
+impl<'a> Operations<'a> {
+    pub fn new(model: &'a Workload, objects: Objects) -> Self {
+        let objects = if model.has_many_objects { objects } else { Objects::One };
+        let (in_flight, history) = (SortedMap::new(), Vec::new());
+        Self { model, objects, decided_on_line: 0, in_flight, at: Instant::ZERO, history }
+    }
+
+    pub fn add(&mut self, entry: &HistoryEntry) -> Result<(), String> {
+        let (position, operation) = if entry.phase == Phase::Invoke {
+            let (operation, prefilled) = self.parse_invocation(entry)?;
+            self.in_flight
+                .insert(entry.process, (self.history.len(), operation.clone(), prefilled));
+            (self.history.len(), operation)
+        } else {
+            let (position, invoked, prefilled) =
+                self.in_flight.remove(&entry.process).expect("each completion has an invocation");
+            match entry.phase {
+                Phase::Ok => (position, self.parse_completion(invoked, &prefilled, entry)?),
+                _ => (position, invoked),
+            }
+        };
+        // Without times, only the order counts.
+        let time = entry.time.unwrap_or_else(|| self.at.as_nanos().saturating_add(1));
+        self.at = self.at.max(Instant::from_nanos(time));
+        let ended_by =
+            if entry.phase == Phase::Invoke { EndedBy::Nothing } else { EndedBy::Answer };
+        self.history.push(HistoryEvent {
+            at: self.at,
+            process: entry.process,
+            client: ClientId::UNKNOWN,
+            request: RequestId { session: 0, sequence: position as u64 },
+            phase: entry.phase,
+            operation,
+            version: 0,
+            reason: "",
+            ended_by,
+        });
+        Ok(())
+    }
+
+    /// Returns the operation, and its result or nil: some tools write a read's result into its invocation afterwards.
+    fn parse_invocation(&mut self, entry: &HistoryEntry) -> Result<(Operation, Value), String> {
+        let function = FunctionName::from(self.function(entry)?);
+        if self.is_about_logs() {
+            let (key, value) = logs::key_and_value(&function, entry)?;
+            return Ok((Operation { function, key, value }, Value::Nil));
+        }
+        let &Function { argument: shape, result: result_shape, import, .. } = function.definition();
+        if self.objects == Objects::Guess {
+            // `[key, [from, to]]` could also be a compare-and-swap from `key` to a list, but that is rare.
+            let has_key = matches!(&entry.value, Value::List(pair) if pair.len() == 2
+                && shape.fits(&pair[1]));
+            self.objects = if has_key { Objects::Many } else { Objects::One };
+            self.decided_on_line = entry.line;
+        }
+        let (key, value) = self.split_key(entry)?;
+        let value = import(&value, false);
+        if shape.fits(&value) {
+            return Ok((Operation { function, key, value }, Value::Nil));
+        }
+        if shape != ValueShape::Nil || !result_shape.fits(&value) {
+            return Err(self.shape_error(entry, "invoked", shape));
+        }
+        let is_pair = matches!(&value, Value::List(pair) if pair.len() == 2);
+        if is_pair && self.decided_on_line > 0 {
+            return Err(format!(
+                "`{function}` is invoked with {value}; if that is a key, say `--objects many`, and if it is the answer, say \
+                 `--objects one`"
+            ));
+        }
+        let operation = Operation { function, key, value: Value::Nil };
+        Ok((operation, value))
+    }
+
+    fn parse_completion(
+        &self,
+        invoked: Operation,
+        prefilled: &Value,
+        entry: &HistoryEntry,
+    ) -> Result<Operation, String> {
+        let &Function { result: shape, import, .. } = invoked.function.definition();
+        let (key, value) = match (&entry.value, self.objects) {
+            _ if self.is_about_logs() => logs::key_and_value(&invoked.function, entry)?,
+            // An empty result still belongs to the key of the invocation.
+            (Value::Nil, Objects::Many) => (invoked.key.clone(), Value::Nil),
+            _ => self.split_key(entry)?,
+        };
+        if key != invoked.key {
+            return Err(format!(
+                "`{}` was invoked on key {} and is answered on key {key}; an answer names the same key",
+                invoked.function, invoked.key
+            ));
+        }
+        let value = import(&value, true);
+        if !shape.fits(&value) {
+            return Err(self.shape_error(entry, "answered", shape));
+        }
+        if *prefilled != Value::Nil && *prefilled != value {
+            return Err(format!(
+                "`{}` was invoked with {prefilled} and is answered with {value}; expected nil in the invocation, or the answer",
+                invoked.function
+            ));
+        }
+        Ok(Operation { value, ..invoked })
+    }
+
+    fn is_about_logs(&self) -> bool {
+        *self.model == KAFKA
+    }
+
+    fn function(&self, entry: &HistoryEntry) -> Result<&'static Function, String> {
+        let (name, known) = (&*entry.function, self.model.all_functions().map(|it| it.name));
+        let found = models::function(self.model, name);
+        if let Some(found) = found.or_else(|| self.model.function(transactions::function_of(entry)))
+        {
+            return Ok(found);
+        }
+        if name.is_empty() {
+            let known: Vec<&str> = known.collect();
+            return Err(format!("the entry has no `f`; expected {}", one_of(&known)));
+        }
+        let others = models::with_functions(&[name], &elara_workloads::known(&[]));
+        let others: Vec<&str> = others.iter().map(|model| model.name).collect();
+        let model = self.model.name;
+        Err(if others.is_empty() {
+            format!("{model} has no function `{name}`; {}", name_hint(name, known))
+        } else {
+            format!(
+                "{model} has no function `{name}`, but {} has; choose it with `--model`",
+                one_of(&others)
+            )
+        })
+    }
+
+    fn split_key(&self, entry: &HistoryEntry) -> Result<(Value, Value), String> {
+        if self.objects != Objects::Many {
+            return Ok((Value::Nil, entry.value.clone()));
+        }
+        match &entry.value {
+            Value::List(pair) if pair.len() == 2 => Ok((pair[0].clone(), pair[1].clone())),
+            other => Err(format!(
+                "the value is {other}; expected [key, value]{}",
+                self.objects_hint(entry)
+            )),
+        }
+    }
+
+    fn shape_error(&self, entry: &HistoryEntry, verb: &str, shape: ValueShape) -> String {
+        let HistoryEntry { function, value, .. } = entry;
+        let expected = match self.model.function(function) {
+            Some(known) if shape == ValueShape::Pair => format!("[{}]", known.request.join(", ")),
+            _ => shape.expected().to_owned(),
+        };
+        let expected = match self.objects {
+            Objects::Many => format!("[key, {expected}]"),
+            _ => expected,
+        };
+        format!(
+            "`{function}` is {verb} with {value}; expected {expected}{}",
+            self.objects_hint(entry)
+        )
+    }
+
+    /// Explains why a key is expected or not, with the fix.
+    fn objects_hint(&self, entry: &HistoryEntry) -> String {
+        match (self.objects, self.decided_on_line) {
+            _ if !self.model.has_many_objects => String::new(),
+            (Objects::Many, 0) => ", as `--objects many` says".into(),
+            (_, 0) => ", as `--objects one` says".into(),
+            (Objects::Many, line) => {
+                format!(" as on line {line}; if there is only one object, say `--objects one`")
+            }
+            (_, line) if line == entry.line => ", or [key, value] with several objects".into(),
+            (_, line) => format!(
+                " without a key as on line {line}; if there are several objects, say `--objects many`"
+            ),
+        }
+    }
+}

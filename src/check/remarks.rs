@@ -1,0 +1,161 @@
+//! The remarks in the history of a run, so that `elara check` asks of it what the run asked.
+//!
+//! ```text
+//! {:process :elara, :type :info, :f :model, :value "key-value"}           nil if no checker of the run reads only the history
+//! {:process :elara, :type :info, :f :consistency, :value "linearizable"}
+//! {:process :elara, :type :info, :f :initial, :value 0}
+//! {:process :elara, :type :info, :f :quiet, :value 5000000000, :time ...}  from this time on, updates must spread within 5 s
+//! ```
+
+use std::time::Duration;
+
+use elara_base::history::{HistoryEvent, Value};
+use elara_base::primitives::time::{Instant, nanos};
+use elara_checkers::histories::bounded_staleness::is_bounded_answer;
+use elara_checkers::recorded::Settling;
+use elara_checkers::transactions::txn;
+use elara_run::report::RunReport;
+use elara_scenario::workload::{level_name, level_named};
+use elara_workloads::bank::{BANK, ZERO_TOTAL, constant_total};
+use elara_workloads::key_value::REGISTER;
+use elara_workloads::level::{Level, Method};
+use elara_workloads::{STANDARD, Workload};
+
+use crate::recorded::Remark;
+use crate::{model_named, transactions};
+
+const MODEL: &str = "model";
+const CONSISTENCY: &str = "consistency";
+const INITIAL: &str = "initial";
+const QUIET: &str = "quiet";
+
+/// The remarks for the history of a run, in the order of their times.
+#[must_use]
+pub fn remarks_of(run: &RunReport) -> Vec<Remark> {
+    let remark =
+        |subject: &str, value, time| Remark { line: 0, subject: subject.into(), value, time };
+    let is_violated = |level: &Level| run.violations.iter().any(|it| it.checker == level.checker);
+    let checked = match run.overview.workload {
+        Some(workload) => run.overview.levels.iter().map(|level| (workload, *level)).collect(),
+        None => promised_levels(run),
+    };
+    let Some((model, level)) = checked.into_iter().min_by_key(|(_, level)| !is_violated(level))
+    else {
+        return vec![remark(MODEL, Value::Nil, 0)];
+    };
+    let mut remarks = vec![
+        remark(MODEL, model.name.into(), 0),
+        remark(CONSISTENCY, level_name(&level).as_str().into(), 0),
+    ];
+    let within = match level.method {
+        Method::Offsets => Some(run.overview.settle),
+        _ => (model.levels)().iter().any(|it| it.is_eventual).then_some(run.overview.patience),
+    };
+    let values = run.recording.history.iter().map(|event| &event.operation.value);
+    let operations: Vec<_> = values.filter_map(txn::parse_operations).flatten().collect();
+    if level.checker == ZERO_TOTAL || txn::registers_begin_with_zero(operations.iter()) {
+        remarks.push(remark(INITIAL, 0.into(), 0));
+    }
+    // A run without a time limit has one beyond the range of values.
+    if let Some(within) = within.and_then(|within| i64::try_from(nanos(within)).ok())
+        && let Some(since) = quiet_since(run)
+    {
+        remarks.push(remark(QUIET, within.into(), since.as_nanos()));
+    }
+    remarks
+}
+
+/// For a run that names no workload: the levels that ask what the checkers of its system have asked.
+fn promised_levels(run: &RunReport) -> Vec<(Workload, Level)> {
+    let history = &run.recording.history;
+    let has_run = |checker: &str| {
+        let violated = run.violations.iter().map(|found| &found.checker);
+        violated.chain(&run.held).chain(run.nothing_to_check.keys()).any(|name| name == checker)
+            || run.overview.undecided.contains(&checker)
+    };
+    let data_type = transactions::workload(history.iter().map(|it| &it.operation.value));
+    let mut promised = Vec::new();
+    // Keys come last: a system that also has transactions is about those.
+    for &workload in STANDARD.into_iter().cycle().skip(1).take(STANDARD.len()).chain([&REGISTER]) {
+        let is_called = |it: &HistoryEvent| {
+            workload.all_functions().any(|own| it.operation.function == own.name)
+        };
+        let total = Level { checker: ZERO_TOTAL, ..constant_total() };
+        let mut levels = if workload == BANK { vec![total] } else { (workload.levels)() };
+        levels.retain(|level| {
+            let fits = match level.method {
+                Method::Bounded => history.iter().any(is_bounded_answer),
+                Method::Isolation(own, _) => own == data_type,
+                // The checker of that name compares versions, which a history lacks.
+                Method::Session(_) => false,
+                _ => workload.all_functions().all(|function| level.judges(function.name)),
+            };
+            fits && has_run(level.checker) && history.iter().any(is_called)
+        });
+        // Bounded staleness also judges the reads that linearizability leaves out.
+        levels.sort_by_key(|level| level.bound.is_none());
+        let bounded =
+            |level: Level| Level { bound: level.bound.and(Some(run.overview.staleness)), ..level };
+        promised.extend(levels.into_iter().map(|level| (workload, bounded(level))));
+    }
+    promised
+}
+
+/// The moment of the quiet phase from which all nodes run and are connected; the end of the run if some never are.
+fn quiet_since(run: &RunReport) -> Option<Instant> {
+    let overview = &run.overview;
+    let began = overview.phases.iter().find(|phase| phase.name == QUIET)?.from;
+    // Only a quiet phase that heals a part of the nodes leaves partitions in place.
+    let faults = overview.faults.iter().filter(|_| overview.core.is_some()).map(|fault| fault.to);
+    Some(overview.downtimes.iter().map(|downtime| downtime.to).chain(faults).fold(began, Ord::max))
+}
+
+/// The content of the remarks of a history.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Remarks {
+    /// Whether they say which model fits, or that none does.
+    pub is_from_a_run: bool,
+    pub model: Option<Workload>,
+    pub level: Option<Level>,
+    pub initial: Option<Value>,
+    pub settling: Option<Settling>,
+}
+
+impl Remarks {
+    /// Fails with the line and the problem.
+    pub fn parse(remarks: &[Remark], known: &[Workload]) -> Result<Self, (u64, String)> {
+        let mut parsed = Self::default();
+        for remark in remarks {
+            parsed.add(remark, known).map_err(|message| (remark.line, message))?;
+        }
+        Ok(parsed)
+    }
+
+    fn add(
+        &mut self,
+        Remark { subject, value, time, .. }: &Remark,
+        known: &[Workload],
+    ) -> Result<(), String> {
+        self.is_from_a_run |= **subject == *MODEL;
+        match (&**subject, value, &self.model) {
+            (MODEL, Value::Nil, _) => self.model = None,
+            (MODEL, Value::Text(name), _) => self.model = Some(model_named(name, known)?),
+            (CONSISTENCY, Value::Text(name), Some(model)) => {
+                self.level = Some(level_named(model, name)?);
+            }
+            (INITIAL, value, _) => self.initial = Some(value.clone()),
+            (QUIET, Value::Int(within @ 0..), _) => {
+                let (since, within) = (Instant::from_nanos(*time), within.unsigned_abs());
+                self.settling =
+                    Some(Settling::Quiet { since, within: Duration::from_nanos(within) });
+            }
+            _ => {
+                return Err(format!(
+                    "the process `elara` says `{subject}` with {value}; expected `{MODEL}` and then `{CONSISTENCY}` with a \
+                     name, `{INITIAL}` with a value, or `{QUIET}` with nanoseconds"
+                ));
+            }
+        }
+        Ok(())
+    }
+}

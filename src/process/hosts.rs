@@ -1,0 +1,148 @@
+//! The three ways in which programs are the nodes of a run. Each goes with any workload.
+
+use std::time::Duration;
+
+use elara_base::node::host::Host;
+use elara_base::node::unsynced::FileSystem;
+use elara_base::system::{
+    Assumption, Description, OptionKind, OptionSchema, PROGRAM_HOST, SERVERS_HOST, SystemConfig,
+};
+use elara_checkers::Checker;
+use elara_checkers::histories::availability::EachFunctionSucceeds;
+use elara_workloads::commands::COMMANDS;
+use elara_workloads::set::BROADCAST;
+
+use crate::assertions::AssertionsHold;
+use crate::exit::Exit;
+use crate::names::NodeNames;
+use crate::program::ProgramSettings;
+use crate::protocol::Protocol;
+use crate::protocol::checker::WellFormed;
+use crate::servers;
+use crate::servers::checkers::{CleanLogs, CommandsSucceed};
+use crate::topology::TOPOLOGIES;
+
+/// One of [`MAELSTROM`], [`SERVERS`] and [`SERVICE`], perhaps with further workloads.
+#[derive(Clone, Copy, Debug)]
+pub struct ProgramHost(pub &'static Description);
+
+impl ProgramHost {
+    /// Creates the nodes of a run. The configuration must have their names.
+    #[must_use]
+    pub fn nodes(self, config: &SystemConfig) -> Box<dyn Host> {
+        if let Some((deployment, clients)) = config.deployment() {
+            return servers::host(deployment, clients);
+        }
+        if *self.0 == SERVICE {
+            return ProgramSettings::of_service(config.text(PROGRAM)).host();
+        }
+        let settings = ProgramSettings {
+            command: config.text(PROGRAM),
+            protocol: Protocol::Maelstrom,
+            names: NodeNames::Listed(config.node_names().into()),
+            topology: (config.workload() == BROADCAST.name).then(|| config.word("topology")),
+            service_delay: config.duration_range("service-delay"),
+        };
+        settings.host()
+    }
+
+    /// Creates the checkers of the programs of a run; without a workload, all that a run can have.
+    #[must_use]
+    pub fn own_checkers(self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
+        let has_servers = *self.0 == SERVERS;
+        let deployment = config.deployment().map(|(deployment, _)| deployment);
+        let mut checkers: Vec<Box<dyn Checker>> = Vec::new();
+        if has_servers && ["", COMMANDS.name].contains(&config.workload()) {
+            checkers
+                .push(Box::new(CommandsSucceed::of(deployment.map_or("", |it| &it.client.run))));
+        }
+        checkers.push(Box::new(AssertionsHold::default()));
+        checkers.push(Box::new(
+            deployment.map_or_else(Exit::default, |it| Exit::of_servers(it.recovery)),
+        ));
+        if has_servers {
+            checkers.push(Box::new(CleanLogs::default()));
+        }
+        if *self.0 != SERVICE && config.workload() != COMMANDS.name {
+            checkers.push(Box::new(WellFormed::new(has_servers)));
+            checkers.push(Box::new(EachFunctionSucceeds::default()));
+        }
+        checkers
+    }
+}
+
+/// Checks before a run that its programs exist.
+///
+/// # Errors
+/// The command that cannot be started, and the remedy.
+pub fn check(config: &SystemConfig) -> Result<(), String> {
+    match config.deployment() {
+        Some((deployment, _)) => servers::check(deployment),
+        None => crate::command::check(&config.text(PROGRAM)),
+    }
+}
+
+/// Checks before a run that the command of an administrator can be started.
+///
+/// # Errors
+/// The reason why it cannot, and the remedy.
+pub fn check_command(config: &SystemConfig, command: &str) -> Result<(), String> {
+    let folder = config.deployment().map_or("", |(deployment, _)| &deployment.folder);
+    crate::command::check_in(folder.as_ref(), command)
+}
+
+/// The option that names the program.
+pub const PROGRAM: &str = "program";
+
+const PROGRAM_OPTION: OptionSchema = OptionSchema {
+    name: PROGRAM,
+    kind: OptionKind::Command,
+    about: "the command line of the program, such as `python3 node.py`",
+    exceeds: &[],
+};
+
+const SERVICE_DELAY: OptionSchema = OptionSchema {
+    name: "service-delay",
+    kind: OptionKind::DurationRange(Duration::from_millis(1), Duration::from_millis(5)),
+    about: "how long a message to or from a service such as `lin-kv` takes",
+    exceeds: &[],
+};
+
+const TOPOLOGY: OptionSchema = OptionSchema {
+    name: "topology",
+    kind: OptionKind::OneOf(&TOPOLOGIES),
+    about: "the neighbours that the message `topology` suggests",
+    exceeds: &[],
+};
+
+/// A program for Maelstrom.
+pub static MAELSTROM: Description = Description {
+    about: "A program in any language, as in Maelstrom: `elara run --node COMMAND --workload NAME`.",
+    text: "It reads messages on standard input and writes messages to standard output. Its folder is elara's disk.",
+    options: &[PROGRAM_OPTION, SERVICE_DELAY, TOPOLOGY],
+    has_setup: true,
+    first_node_number: Some(0),
+    promises: Some(&["progress"]),
+    relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
+    file_system: FileSystem::Ext4,
+    ..Description::new(PROGRAM_HOST)
+};
+
+/// Real servers.
+pub static SERVERS: Description = Description {
+    name: SERVERS_HOST,
+    about: "Real servers and their clients: `elara new --server NAME`.",
+    text: "Their scenario has the keys `servers` and `clients` instead of `system`.",
+    options: &[],
+    ..MAELSTROM
+};
+
+/// A service on tokio. Its program is a test that uses the crate `elara-tokio`, which also writes its scenario.
+pub static SERVICE: Description = Description {
+    about: "A service on tokio, with the clients of its test.",
+    text: "The test of a service writes its scenario: when it fails, or with `write_scenario`. The program is the test itself.",
+    options: &[PROGRAM_OPTION],
+    relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
+    file_system: FileSystem::Ext4,
+    ..Description::new("service")
+};

@@ -1,0 +1,51 @@
+//! The way from the text of a file to its scenario.
+
+use std::path::Path;
+
+use elara_base::system::Description;
+
+use crate::error::{Decoded, Document};
+use crate::json::{IdAllocator, Json};
+use crate::keys::{Context, Keys};
+use crate::workload::{forms, read_kind};
+use crate::{Scenario, ScenarioError, blank, overrides, read_version};
+
+/// Parses the file and applies the overrides.
+pub fn parse_tree(
+    document: &Document<'_>,
+    systems: &[&'static Description],
+) -> Result<Json, ScenarioError> {
+    let mut ids = IdAllocator::default();
+    let mut tree =
+        Json::parse(document.text, &mut ids).map_err(|error| document.syntax_error(&error))?;
+    forms::expand(&mut tree, &mut ids);
+    for (index, option) in document.overrides.iter().enumerate() {
+        overrides::apply(&mut tree, index, option, &mut ids)?;
+        forms::expand(&mut tree, &mut ids);
+    }
+    forms::upgrade(&mut tree, systems, &mut ids)
+        .map_err(|problem| document.error(&tree, problem))?;
+    Ok(tree)
+}
+
+pub fn read(json: &Json, systems: &[&'static Description], file: &Path) -> Decoded<Scenario> {
+    // A file of another version may be invalid in this one, so the version is checked first.
+    if let Some(version) = json.get("elara") {
+        read_version(version)?;
+    }
+    let mut scenario = blank();
+    // The system is read after the cluster, because its options may name nodes.
+    let kind = json.get("system").and_then(|system| system.get("kind").unwrap_or(system).as_str());
+    let system = systems.iter().find(|system| Some(system.name) == kind);
+    let first_node_number = system.and_then(|system| system.first_node_number).unwrap_or(1);
+    let folder = file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let folder = folder.to_string_lossy().into_owned();
+    let (workload, consistency) =
+        read_kind(json, &elara_workloads::known(system.map_or(systems, std::slice::from_ref)))?;
+    let context =
+        Context { workload, consistency, first_node_number, folder, ..Context::new(systems) };
+    Keys::read(json, &context, |keys| {
+        scenario.keys(keys);
+    })?;
+    Ok(scenario)
+}

@@ -1,0 +1,241 @@
+//! A bank: transfers between accounts, and reads of all balances. A lost update changes the total for
+//! good, and a read skew for one read.
+//!
+//! Source: `jepsen.tests.bank`.
+
+use elara_base::history::{
+    Fails, Function, FunctionName, Operation, Phase, Phrases, Value, ValueShape, functions,
+};
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::join_list;
+use elara_checkers::models::Bank;
+use elara_checkers::{Checker, Verdict, Violation};
+use serde_json::Value as Json;
+
+use crate::Workload;
+use crate::generator::{Choices, OperationGenerator, RunPlan};
+use crate::level::{Conditions, Level};
+use crate::messages::{field, map_key, mismatch, value_of};
+
+/// The workload `bank`.
+pub static BANK: Workload = Workload {
+    functions: &[(&TRANSFER, 1), (&BALANCES, 1)],
+    keys: 8,
+    generators: |plan| plan.each(&Teller),
+    levels: || [&Level::searches(&Bank)[..], &[constant_total(), no_overdraft()]].concat(),
+    level_of_runs: Some(TOTAL),
+    has_many_objects: false,
+    compares_answers: true,
+    ..Workload::new(
+        "bank",
+        "Accounts between which money is moved; the first read shows their balances.",
+    )
+};
+
+/// The name of the level that checks only the total.
+pub const TOTAL: &str = "constant-total";
+
+/// The name of the level that also forbids a negative balance.
+pub const NO_OVERDRAFT: &str = "no-overdraft";
+
+/// The checker of the total in a run that names no workload. It expects accounts to begin empty.
+pub const ZERO_TOTAL: &str = "snapshot-read";
+
+const AMOUNT_MAX: u64 = 9;
+
+static TRANSFER: Function = Function {
+    result: ValueShape::Acknowledgement,
+    request: &["from", "to", "amount"],
+    example: [r#"{"type": "transfer", "from": 0, "to": 2, "amount": 5}"#, "{}"],
+    fails: Fails::OnConflict,
+    import: |value, _| import_transfer(value),
+    words: |it| Phrases {
+        short: Phrases::new(it, "transfer $2 from $0 to $1", "").noun,
+        ..Phrases::new(
+            it,
+            "transfer of $2 from account $0 to account $1",
+            "moves $2 from account $0 to account $1",
+        )
+    },
+    result_words: |_| Some(("done".into(), "done".into())),
+    ..Function::new(
+        functions::TRANSFER,
+        "Moves an amount in one transaction. It may fail if the money is not there.",
+    )
+};
+
+static BALANCES: Function = Function {
+    aliases: &[functions::READ],
+    argument: ValueShape::Any,
+    result: ValueShape::NumbersByKey,
+    request: &["accounts"],
+    reply: Some("balances"),
+    example: [r#"{"type": "balances", "accounts": [0, 1, 2]}"#, r#"{"balances": [95, 100, 105]}"#],
+    // A database may roll back even a transaction that only reads.
+    fails: Fails::OnConflict,
+    decode: Some(decode_balances),
+    import: |value, _| import_balances(value),
+    words: |it| Phrases {
+        short: functions::BALANCES.into(),
+        ..Phrases::new(it, "read of all accounts", "reads all accounts")
+    },
+    result_words: |it| {
+        Some((balances_in_words(&it.value), format!("sum {}", Bank::total(&it.value)?)))
+    },
+    ..Function::read(functions::BALANCES, "Returns the balances of all accounts at one moment.")
+};
+
+#[derive(Clone)]
+struct Teller;
+
+fn read_all(plan: &RunPlan) -> Operation {
+    let accounts = (0..plan.keys.max(1)).map(|account| Value::Int(account as i64));
+    Operation::new(&BALANCES, Value::Nil, Value::list(accounts))
+}
+
+impl OperationGenerator for Teller {
+    fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
+        if function.is(&BALANCES) {
+            return read_all(choices.plan);
+        }
+        let accounts = choices.plan.keys.max(1);
+        let from = choices.stream.below(accounts);
+        let to = (from + 1 + choices.stream.below((accounts - 1).max(1))) % accounts;
+        let amount = 1 + choices.stream.below(AMOUNT_MAX);
+        let value = Value::list([from, to, amount].map(|number| Value::Int(number as i64)));
+        Operation::new(function, Value::Nil, value)
+    }
+
+    fn final_reads(&self, _: FunctionName, plan: &RunPlan) -> Vec<Operation> {
+        vec![read_all(plan)]
+    }
+}
+
+/// The level of Jepsen's checker with `:negative-balances? true`.
+#[must_use]
+pub fn constant_total() -> Level {
+    let about = "The balances in each read add up to the same total.";
+    Level { model: Some(&Bank), ..Level::new(TOTAL, about, |it| Total::boxed(TOTAL, it)) }
+}
+
+fn no_overdraft() -> Level {
+    let about = "The total is constant, and no balance is negative.";
+    Level {
+        model: Some(&Bank),
+        ..Level::new(NO_OVERDRAFT, about, |it| Total::boxed(NO_OVERDRAFT, it))
+    }
+}
+
+/// Checks that all reads add up to the initial total, or else to that of the first read.
+struct Total {
+    name: &'static str,
+    expected: Option<i128>,
+    first: Option<(Event, RequestId)>,
+    has_compared: bool,
+}
+
+impl Total {
+    fn boxed(name: &'static str, conditions: &Conditions) -> Box<dyn Checker> {
+        let initial = conditions.initial.as_ref();
+        let expected =
+            initial.and_then(|it| it.as_int().or_else(|| Bank::total(it))).map(i128::from);
+        Box::new(Self { name, expected, first: None, has_compared: false })
+    }
+}
+
+impl Checker for Total {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::HISTORY
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        let Fact::History(read) = &event.fact else { return Ok(()) };
+        if read.phase != Phase::Ok || !read.operation.function.is(&BALANCES) {
+            return Ok(());
+        }
+        let (reader, value) = (read.actor(), &read.operation.value);
+        let violation = |message| Violation::new(event.at, message).about(read.request);
+        if !BALANCES.result.fits(value) {
+            return Err(violation(format!("{reader} reads {value}, not balances")).because(event));
+        }
+        if let Some((account, balance)) = balances(value).find(|(_, balance)| *balance < 0)
+            && self.name == NO_OVERDRAFT
+        {
+            let message = format!("{reader} reads a balance of {balance} in account {account}");
+            return Err(violation(message).because(event).with_signature("overdrawn"));
+        }
+        let total: i128 = balances(value).map(|(_, balance)| i128::from(balance)).sum();
+        let Some(expected) = self.expected else {
+            (self.expected, self.first) = (Some(total), Some((event.clone(), read.request)));
+            return Ok(());
+        };
+        self.has_compared = true;
+        let sum = format!("the balances that {reader} reads add up to {total}, but to {expected}");
+        match &self.first {
+            _ if total == expected => Ok(()),
+            None => Err(violation(format!("{sum} at the beginning")).because(event)),
+            Some((first, request)) => Err(violation(format!("{sum} in the first read"))
+                .because_both(first, event)
+                .about(*request)),
+        }
+    }
+
+    fn finish(&mut self, _: Instant) -> Verdict {
+        Verdict::ok_if(self.has_compared, "no read has a total to be compared with")
+    }
+}
+
+/// The accounts in a result whose balances are not nil.
+fn balances(result: &Value) -> impl Iterator<Item = (&Value, i64)> {
+    result.elements().iter().filter_map(|pair| match pair.elements() {
+        [account, Value::Int(balance)] => Some((account, *balance)),
+        _ => None,
+    })
+}
+
+fn balances_in_words(result: &Value) -> String {
+    let mut parts: Vec<String> =
+        balances(result).map(|(account, it)| format!("{it} for account {account}")).collect();
+    if parts.is_empty() {
+        return "that all are empty".to_owned();
+    }
+    parts.extend((parts.len() < result.elements().len()).then(|| "nothing else".to_owned()));
+    join_list(parts)
+}
+
+fn decode_balances(read: &Operation, json: &Json) -> Result<Value, String> {
+    let accounts = read.value.elements();
+    let fits = |all: &&Vec<Json>| all.len() == accounts.len() && all.iter().all(Json::is_i64);
+    let all = json.as_array().filter(fits).ok_or_else(|| {
+        mismatch("balances", json, &format!("a list of {} integers", accounts.len()))
+    })?;
+    Ok(Value::list(
+        accounts.iter().zip(all).map(|(key, it)| Value::list([key.clone(), value_of(it)])),
+    ))
+}
+
+/// A transfer as `[from, to, amount]`. A value of an unknown form stays as it is.
+fn import_transfer(value: &Value) -> Value {
+    let fields = ["from", "to", "amount"].map(|name| field(value, name));
+    match (fields, value.elements()) {
+        ([Some(from), Some(to), Some(amount)], _) | (_, [from, to, amount @ Value::Int(_)]) => {
+            Value::list([map_key(from), map_key(to), amount.clone()])
+        }
+        _ => value.clone(),
+    }
+}
+
+/// Balances, with the accounts as transfers name them.
+fn import_balances(value: &Value) -> Value {
+    let Value::List(pairs) = value else { return value.clone() };
+    Value::list(pairs.iter().map(|pair| match pair.elements() {
+        [account, balance] => Value::list([map_key(account), balance.clone()]),
+        _ => pair.clone(),
+    }))
+}

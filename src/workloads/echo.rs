@@ -1,0 +1,94 @@
+//! Values that are sent back: the first exercise of Maelstrom.
+
+use elara_base::history::{Function, Phase, Value};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, Interest};
+use elara_checkers::{Checker, Verdict, Violation};
+use serde_json::json;
+
+use crate::Workload;
+use crate::level::Level;
+use crate::messages::field;
+
+pub(crate) static ECHO: Workload = Workload {
+    functions: &[(&SAY, 1)],
+    arguments: &[("echo", (0, 127))],
+    levels: || {
+        let about = "Each answer has the value of its request.";
+        vec![Level::new("same-value", about, |_| Box::new(Echo::default()))]
+    },
+    ..Workload::new("echo", "Values that are sent back.")
+};
+
+/// The start of each text that a program gets. A number follows.
+const PREFIX: &str = "Please echo ";
+
+static SAY: Function = Function {
+    reply: Some("echo"),
+    example: [r#"{"type": "echo", "echo": "Please echo 35"}"#, r#"{"echo": "Please echo 35"}"#],
+    encode: Some(|it| json!({ "echo": format!("{PREFIX}{}", it.value) })),
+    // Any other reply becomes text, so that it equals no request's number.
+    decode: Some(|_, echo| {
+        let number = echo.as_str().and_then(|text| text.strip_prefix(PREFIX)?.parse().ok());
+        Ok(number.map_or_else(|| echo.to_string().as_str().into(), Value::Int))
+    }),
+    import: |value, _| unwrapped(value).clone(),
+    ..Function::new("echo", "Returns its argument.")
+};
+
+/// Maelstrom records the whole body of the answer.
+fn unwrapped(value: &Value) -> &Value {
+    field(value, "echo").map_or(value, unwrapped)
+}
+
+/// Checks that a response contains the value of its request. In a run, each request must also get one, until the first fault.
+#[derive(Debug, Default)]
+struct Echo {
+    requests: SortedMap<u64, Value>,
+    answers: u64,
+    /// A recorded history has no start of a node, and does not show whether requests have arrived.
+    has_started: bool,
+    has_fault: bool,
+}
+
+impl Checker for Echo {
+    fn name(&self) -> &'static str {
+        "echo"
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::HISTORY.and(Interest::FAULTS).and(Interest::ARRIVALS)
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        self.has_started |= matches!(event.fact, Fact::Started { .. });
+        self.has_fault |=
+            matches!(event.fact, Fact::FaultBegan { .. } | Fact::Stopped(_) | Fact::Lost { .. });
+        let Fact::History(history) = &event.fact else { return Ok(()) };
+        if !history.operation.function.is(&SAY) {
+            return Ok(());
+        }
+        let expected = match history.phase {
+            Phase::Invoke => self.requests.insert(history.process, history.operation.value.clone()),
+            _ => self.requests.remove(&history.process),
+        };
+        let (Some(expected), returned) = (expected, &history.operation.value) else {
+            return Ok(());
+        };
+        self.answers += u64::from(history.phase == Phase::Ok);
+        let got = match history.phase {
+            Phase::Ok if expected != *returned => returned.to_string(),
+            Phase::Fail | Phase::Info if self.has_started && !self.has_fault => {
+                format!("no echo ({})", history.reason)
+            }
+            _ => return Ok(()),
+        };
+        let message = format!("{} asked for {expected} and got {got}", history.actor());
+        Err(Violation::new(event.at, message).because(event).about(history.request))
+    }
+
+    fn finish(&mut self, _: Instant) -> Verdict {
+        Verdict::ok_if(self.answers > 0, "no `echo` was answered")
+    }
+}

@@ -1,0 +1,137 @@
+//! The source of a client's operations.
+//!
+//! A client draws from its own stream, so that its operations do not depend on other clients. Only
+//! keys that retire are shared: see `keys.rs`.
+
+pub(crate) mod keys;
+mod mix;
+
+use std::time::Duration;
+
+use elara_base::history::{FunctionName, HistoryEvent, Operation, Value};
+use elara_base::primitives::random::Stream;
+
+use crate::generator::keys::KeyChooser;
+pub use crate::generator::mix::{Mix, MixOptions};
+
+/// Makes the operations of one client. A function with the signature of [`draw`](Self::draw) is a
+/// generator without memory.
+pub trait OperationGenerator {
+    /// Draws the key and the argument of a function that was chosen by its weight.
+    fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation;
+
+    /// Learns from the end of an operation that was invoked with `argument`. Returns the operation
+    /// that must follow it, such as the release of a lock, with the pause before it.
+    ///
+    /// Shrinking replaces [`draw`](Self::draw) by a script, and still calls this.
+    fn learn(&mut self, _argument: &Value, _ended: &HistoryEvent) -> Option<(Duration, Operation)> {
+        None
+    }
+
+    /// Adds the arguments that come from earlier answers, just before an invocation.
+    #[doc(hidden)]
+    fn complete(&mut self, _operation: &mut Operation) {}
+
+    /// The final reads for all calls of a function that may have been drawn. Clients share them.
+    #[doc(hidden)]
+    fn final_reads(&self, function: FunctionName, plan: &RunPlan) -> Vec<Operation> {
+        let keys = (0..plan.keys.max(1)).map(|key| plan.key(key));
+        keys.flat_map(|key| Operation::new(function, key, Value::Nil).final_reads()).collect()
+    }
+
+    /// Begins a round of final operations. Returns the final reads that come from its memory.
+    #[doc(hidden)]
+    fn begin_final(&mut self) -> Vec<Operation> {
+        Vec::new()
+    }
+
+    /// Its next final operation that depends on the answers, after its share of the final reads.
+    #[doc(hidden)]
+    fn next_final(&mut self) -> Option<Operation> {
+        None
+    }
+
+    /// A bound on the number of these, which falls while they make progress, and the pause before
+    /// the next one.
+    #[doc(hidden)]
+    fn final_left(&self) -> (usize, Duration) {
+        (0, Duration::ZERO)
+    }
+}
+
+impl<F: Fn(FunctionName, &mut Choices<'_>) -> Operation> OperationGenerator for F {
+    fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
+        self(function, choices)
+    }
+}
+
+pub(crate) fn call(function: FunctionName, choices: &mut Choices<'_>) -> Operation {
+    choices.call(function)
+}
+
+/// The settings that all generators of a run share.
+#[derive(Debug)]
+pub struct RunPlan {
+    clients: usize,
+    /// The functions of all clients, with their weights.
+    pub(crate) functions: Vec<(FunctionName, u32)>,
+    arguments: Vec<(String, (i64, i64))>,
+    /// 0 if there is only one object.
+    pub(crate) keys: u64,
+    pub(crate) chooser: KeyChooser,
+    pub(crate) transaction_length: u64,
+}
+
+impl RunPlan {
+    /// A clone of this generator for each client. They share whatever it keeps in an `Rc`.
+    #[must_use]
+    pub fn each(
+        &self,
+        generator: &(impl OperationGenerator + Clone + 'static),
+    ) -> Vec<Box<dyn OperationGenerator>> {
+        (0..self.clients).map(|_| Box::new(generator.clone()) as _).collect()
+    }
+
+    pub(crate) const fn key(&self, number: u64) -> Value {
+        if self.keys == 0 { Value::Nil } else { Value::Int(number as i64) }
+    }
+
+    pub(crate) fn range(&self, function: &str) -> Option<(i64, i64)> {
+        self.arguments.iter().find(|(name, _)| name == function).map(|(_, range)| *range)
+    }
+}
+
+/// The random choices for one operation.
+#[derive(Debug)]
+pub struct Choices<'a> {
+    /// The client's own random stream.
+    pub stream: &'a mut Stream,
+    pub(crate) plan: &'a RunPlan,
+    /// Each of `n` clients uses every `n`-th number.
+    next_unique: &'a mut i64,
+}
+
+impl Choices<'_> {
+    /// One of the keys; nil if there is only one object.
+    pub fn key(&mut self) -> Value {
+        self.plan.key(self.stream.below(self.plan.keys.max(1)))
+    }
+
+    /// A positive number that no client of the run gets again.
+    pub const fn unique(&mut self) -> i64 {
+        let number = *self.next_unique;
+        *self.next_unique += self.plan.clients as i64;
+        number
+    }
+
+    /// A number in the range of this function's `arguments`, if it has one.
+    pub fn argument(&mut self, function: FunctionName) -> Option<i64> {
+        let (low, high) = self.plan.range(&function)?;
+        Some(low.wrapping_add_unsigned(self.stream.below(high.abs_diff(low).saturating_add(1))))
+    }
+
+    /// A call with a [`key`](Self::key) and an [`argument`](Self::argument).
+    pub fn call(&mut self, function: FunctionName) -> Operation {
+        Operation::new(function, self.key(), self.argument(function).map_or(Value::Nil, Value::Int))
+    }
+}

@@ -1,0 +1,276 @@
+//! Consistency levels. A level builds its checker for a run, and checks a recorded history with the
+//! same code.
+
+use std::time::Duration;
+
+use elara_base::history::{HistoryEvent, Phase, Value, functions};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::words::operations::with_result;
+use elara_checkers::histories::causal_consistency::{self, CausalStrength};
+use elara_checkers::histories::linearizability::{self, Linearizability};
+use elara_checkers::histories::session_guarantees::{self, Guarantee};
+use elara_checkers::histories::{bounded_staleness, consistent_offsets, sequential_consistency};
+use elara_checkers::models::{SequentialSpecification, WithInitialState};
+use elara_checkers::recorded::{
+    Counterexample, HistoryChecker, HistoryVerdict, SearchOptions, replay,
+};
+use elara_checkers::transactions::{Consistency, DataType};
+use elara_checkers::{Checker, Checkers, Patience, Violation};
+
+/// A sequential object.
+pub type Model = &'static (dyn SequentialSpecification<State = Value> + Sync);
+
+/// A promise about the results of a workload, with its checker. Build it with [`Level::new`].
+#[derive(Clone, Copy, Debug)]
+pub struct Level {
+    /// Its name, in kebab-case: the `consistency` of the workload in a scenario.
+    pub name: &'static str,
+    /// The promise, in a sentence.
+    pub about: &'static str,
+    /// The name of its checker in reports.
+    pub checker: &'static str,
+    /// The only functions that it can judge; empty: all of its workload.
+    pub functions: &'static [&'static str],
+    /// Whether it gives the system time after the faults: see [`Conditions::patience`].
+    pub is_eventual: bool,
+    /// `Some` if its name takes a time, as in `bounded-staleness=500ms`.
+    #[doc(hidden)]
+    pub bound: Option<Duration>,
+    /// The object whose initial value may be stated, and which a search steps through.
+    #[doc(hidden)]
+    pub model: Option<Model>,
+    #[doc(hidden)]
+    pub method: Method,
+}
+
+/// The way in which a level is checked.
+#[derive(Clone, Copy, Debug)]
+pub enum Method {
+    /// By a checker that observes one event after the other.
+    Observer(fn(&Conditions) -> Box<dyn Checker>),
+    /// By the search for an order that respects real time.
+    Linearizable,
+    /// The same, but reads may be stale.
+    Bounded,
+    /// By the search for an order that respects each process.
+    Sequential,
+    /// By the write behind each read.
+    Causal(CausalStrength),
+    /// The same, for one session guarantee or all.
+    Session(Option<Guarantee>),
+    /// By the cycles among transactions.
+    Isolation(DataType, &'static Consistency),
+    /// By the offsets of logs.
+    Offsets,
+}
+
+/// The circumstances of a run or of a recorded history.
+#[derive(Clone, Debug, Default)]
+pub struct Conditions {
+    /// Decides from when on a read must show an update.
+    pub patience: Patience,
+    /// The initial value of each object, if it is not the model's.
+    #[doc(hidden)]
+    pub initial: Option<Value>,
+    /// The time in the name of the level.
+    #[doc(hidden)]
+    pub bound: Option<Duration>,
+    #[doc(hidden)]
+    pub search: SearchOptions,
+}
+
+/// Levels are compared by name and bound.
+impl PartialEq for Level {
+    fn eq(&self, other: &Self) -> bool {
+        (self.name, self.bound) == (other.name, other.bound)
+    }
+}
+
+impl Eq for Level {}
+
+impl Level {
+    /// A level whose checker `build` creates, for each run and each recorded history. Of the latter
+    /// it sees only the operations.
+    #[must_use]
+    pub fn new(
+        name: &'static str,
+        about: &'static str,
+        build: fn(&Conditions) -> Box<dyn Checker>,
+    ) -> Self {
+        let checker = build(&Conditions::default()).name();
+        Self { checker, ..Self::of(name, about, Method::Observer(build)) }
+    }
+
+    pub(crate) const fn of(name: &'static str, about: &'static str, method: Method) -> Self {
+        let (checker, bound, model) = (name, None, None);
+        Self { name, about, checker, functions: &[], is_eventual: false, bound, model, method }
+    }
+
+    /// The levels that search for a legal order of the operations on this object.
+    pub(crate) fn searches(model: Model) -> [Self; 3] {
+        let search = |name, checker, about, method| Self {
+            checker,
+            model: Some(model),
+            bound: matches!(method, Method::Bounded).then_some(Duration::ZERO),
+            ..Self::of(name, about, method)
+        };
+        [
+            search(
+                "linearizable",
+                "linearizability",
+                "Each operation seems to take effect at one moment between its invocation and its end.",
+                Method::Linearizable,
+            ),
+            search(
+                "sequential",
+                sequential_consistency::NAME,
+                "All operations seem to take effect in one order that agrees with each process.",
+                Method::Sequential,
+            ),
+            search(
+                bounded_staleness::NAME,
+                bounded_staleness::NAME,
+                "Linearizable, but reads may return a state that is up to DURATION old.",
+                Method::Bounded,
+            ),
+        ]
+    }
+
+    /// Whether it can judge calls of this function.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn judges(&self, function: &str) -> bool {
+        self.functions.is_empty() || self.functions.contains(&function)
+    }
+
+    /// Whether its checker looks up the write behind each read, so that none may be repeated.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn looks_up_writers(&self) -> bool {
+        matches!(self.method, Method::Causal(_) | Method::Session(_))
+    }
+
+    /// Whether its checker searches for an order, and so can run out of budget.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn is_search(&self) -> bool {
+        matches!(self.method, Method::Linearizable | Method::Bounded | Method::Sequential)
+    }
+
+    /// Adds its checker to those of a run.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn add_to(self, checkers: Checkers, patience: Patience) -> Checkers {
+        let conditions = Conditions { patience, bound: self.bound, ..Conditions::default() };
+        match (self.method, self.model) {
+            (Method::Observer(build), _) => checkers.with_custom(build(&conditions)),
+            (Method::Linearizable, Some(model)) => {
+                checkers.with_custom(Box::new(Linearizability::new(model)))
+            }
+            (Method::Isolation(..) | Method::Offsets, _) => checkers.with(self.checker),
+            _ => checkers.with_history_checker(
+                self.checker,
+                HistoryChecker::new(move |history| self.check(history, &conditions).remove(0).1),
+            ),
+        }
+    }
+
+    /// Checks a whole history of single operations. Returns at least one verdict, each with the name
+    /// of its property.
+    ///
+    /// # Panics
+    /// If the level is one of transactions, or the model cannot start with the initial value.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn check(
+        &self,
+        history: &[HistoryEvent],
+        conditions: &Conditions,
+    ) -> Vec<(&'static str, HistoryVerdict)> {
+        let object = || {
+            let specification = self.model.expect("a search has a model");
+            let stated = conditions.initial.as_ref().map(|it| specification.initial_from(it));
+            let initial = stated.unwrap_or_else(|| Some(specification.initial()));
+            WithInitialState { specification, initial: initial.expect("the caller has checked it") }
+        };
+        let (search, bound) = (conditions.search, self.bound.unwrap_or_default());
+        let verdict = match self.method {
+            Method::Observer(build) => replay(&mut *build(conditions), history),
+            Method::Linearizable => linearizability::check(history, &object(), search),
+            // Clients that have a function for stale reads expect fresh ones from the others.
+            Method::Bounded if history.iter().any(bounded_staleness::is_bounded_answer) => {
+                bounded_staleness::check_bounded_reads(history, &object(), bound, search)
+            }
+            Method::Bounded => bounded_staleness::check(history, &object(), bound, search),
+            Method::Sequential => sequential_consistency::check(history, &object(), search),
+            Method::Causal(strength) => causal_consistency::check(history, strength),
+            Method::Session(only) => return check_session(history, only),
+            Method::Offsets => consistent_offsets::check(history, conditions.patience.clone()),
+            Method::Isolation(..) => unreachable!("transactions have events of their own"),
+        };
+        vec![(self.checker, verdict)]
+    }
+}
+
+/// Each session guarantee, with its name as a level and its promise.
+pub(crate) const GUARANTEES: [(Guarantee, &str, &str); 4] = [
+    (
+        Guarantee::ReadYourWrites,
+        "read-your-writes",
+        "A read shows what its process wrote, or something newer.",
+    ),
+    (
+        Guarantee::MonotonicReads,
+        "monotonic-reads",
+        "A read shows what its process read before, or something newer.",
+    ),
+    (
+        Guarantee::MonotonicWrites,
+        "monotonic-writes",
+        "A write is newer than what its process wrote before.",
+    ),
+    (
+        Guarantee::WritesFollowReads,
+        "writes-follow-reads",
+        "A write is newer than what its process read before.",
+    ),
+];
+
+/// The verdict on one guarantee; for all, the violated ones, or else the combined verdict.
+fn check_session(
+    history: &[HistoryEvent],
+    only: Option<Guarantee>,
+) -> Vec<(&'static str, HistoryVerdict)> {
+    if let Some(found) = unwritten_read(history) {
+        return vec![("garbage-read", HistoryVerdict::Violation(found))];
+    }
+    let (each, combined) = session_guarantees::check(history);
+    let shown = each.into_iter().filter_map(|(guarantee, verdict)| {
+        let is_violated = matches!(verdict, HistoryVerdict::Violation(_));
+        let (_, name, _) = GUARANTEES.into_iter().find(|(it, ..)| *it == guarantee)?;
+        only.map_or(is_violated, |only| only == guarantee).then_some((name, verdict))
+    });
+    let shown: Vec<_> = shown.collect();
+    if shown.is_empty() { vec![("session-guarantees", combined)] } else { shown }
+}
+
+/// A read of a value that nobody wrote. The session guarantees only order the values, so they would accept it as a new one.
+fn unwritten_read(history: &[HistoryEvent]) -> Option<Counterexample> {
+    let mut writes: SortedMap<(&Value, &Value), i64> = SortedMap::new();
+    for event in history.iter().filter(|event| event.operation.function == functions::WRITE) {
+        *writes.entry((&event.operation.key, &event.operation.value)).or_default() +=
+            i64::from(event.phase == Phase::Invoke) - i64::from(event.phase == Phase::Fail);
+    }
+    let position = history.iter().position(|HistoryEvent { phase, operation, .. }| {
+        *phase == Phase::Ok
+            && operation.function == functions::READ
+            && operation.value != Value::Nil
+            && writes.get(&(&operation.key, &operation.value)).is_none_or(|count| *count == 0)
+    })?;
+    let read = &history[position];
+    let invoked = history[..position].iter().rposition(|event| event.process == read.process)?;
+    let what = with_result(&history[invoked].operation, &read.operation.value);
+    let message =
+        format!("{}'s {what}, but no write of this value can have taken effect", read.actor());
+    Some(Counterexample::new(Violation::new(read.at, message), vec![invoked]))
+}

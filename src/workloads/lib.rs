@@ -1,0 +1,201 @@
+//! The workloads. As in Jepsen, a workload is one value: its functions, the generator of its
+//! operations, and the consistency levels that judge their results.
+//!
+//! A run is hosts × workload × faults, and a workload knows neither of the others. Scenarios,
+//! `elara check`, `list`, `explain`, the schema and `docs/workloads.md` all read [`WORKLOADS`]. To
+//! add one, write a file like `ids.rs`, and add its row.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
+
+pub mod bank;
+pub mod commands;
+mod counter;
+mod echo;
+pub mod generator;
+mod ids;
+pub mod key_value;
+pub mod level;
+mod lock;
+pub mod log;
+pub mod messages;
+mod mutex;
+mod queue;
+pub mod set;
+pub mod transactions;
+
+use std::any::Any;
+use std::fmt;
+
+use elara_base::history::{Function, FunctionName};
+use elara_base::primitives::names::interned;
+use elara_base::system::{Description, OwnWorkload};
+
+use crate::generator::{OperationGenerator, RunPlan};
+use crate::level::Level;
+
+/// All workloads that come with elara, in reading order.
+pub static WORKLOADS: &[&Workload] = &[
+    &key_value::REGISTER,
+    &key_value::CAS_REGISTER,
+    &key_value::KEY_VALUE,
+    &key_value::STRINGS,
+    &set::SET,
+    &set::G_SET,
+    &set::BROADCAST,
+    &counter::COUNTER,
+    &counter::PN_COUNTER,
+    &counter::G_COUNTER,
+    &transactions::LIST_APPEND,
+    &transactions::RW_REGISTER,
+    &transactions::MULTI_REGISTER,
+    &bank::BANK,
+    &queue::QUEUE,
+    &queue::JOB_QUEUE,
+    &log::KAFKA,
+    &lock::LOCK,
+    &mutex::MUTEX,
+    &mutex::FENCED_LOCK,
+    &ids::UNIQUE_IDS,
+    &echo::ECHO,
+    &commands::COMMANDS,
+];
+
+/// The workloads whose functions a scenario can mix if it names no workload.
+pub static STANDARD: [&Workload; 5] = [
+    &key_value::KEY_VALUE,
+    &transactions::LIST_APPEND,
+    &transactions::RW_REGISTER,
+    &bank::BANK,
+    &log::KAFKA,
+];
+
+/// The operations of clients, and what their results must satisfy. Build it with
+/// `..Workload::new(name, about)`.
+#[derive(Clone, Copy)]
+pub struct Workload {
+    /// Its name, in kebab-case: the `kind` of the workload in a scenario.
+    pub name: &'static str,
+    /// The thing under test, in a sentence.
+    pub about: &'static str,
+    /// The functions that clients draw, with their default weights. A scenario may state others.
+    pub functions: &'static [(&'static Function, u32)],
+    /// The functions that are never drawn: follow-ups, final reads, and those of other tools.
+    pub further_functions: &'static [&'static Function],
+    /// The default number of keys; 0 if there is only one object.
+    pub keys: u64,
+    /// The default range of the argument of some functions.
+    pub arguments: &'static [(&'static str, (i64, i64))],
+    /// Creates the generator of each client of a run: see [`RunPlan::each`].
+    pub generators: fn(&RunPlan) -> Vec<Box<dyn OperationGenerator>>,
+    /// Whether every node must answer the final reads, and not just any.
+    pub reads_every_node: bool,
+    /// Its consistency levels. The first is the default.
+    pub levels: fn() -> Vec<Level>,
+    /// The default level of runs, if the first would accuse most real systems, or is too slow.
+    #[doc(hidden)]
+    pub level_of_runs: Option<&'static str>,
+    /// Its name in Maelstrom, if that is another one.
+    #[doc(hidden)]
+    pub alias: Option<&'static str>,
+    /// The default number of writes after which a new key replaces a key.
+    #[doc(hidden)]
+    pub writes_per_key: Option<u64>,
+    /// Whether a recorded history may have many objects, with values `[key, value]`.
+    #[doc(hidden)]
+    pub has_many_objects: bool,
+    /// Whether an answer can only be wrong beside another one.
+    #[doc(hidden)]
+    pub compares_answers: bool,
+}
+
+impl Workload {
+    /// A workload without functions and levels. Its generator is [`Choices::call`](generator::Choices::call).
+    #[must_use]
+    pub const fn new(name: &'static str, about: &'static str) -> Self {
+        Self {
+            name,
+            about,
+            functions: &[],
+            further_functions: &[],
+            keys: 0,
+            arguments: &[],
+            generators: |plan| plan.each(&generator::call),
+            reads_every_node: false,
+            levels: Vec::new,
+            level_of_runs: None,
+            alias: None,
+            writes_per_key: None,
+            has_many_objects: true,
+            compares_answers: false,
+        }
+    }
+
+    /// The functions that clients draw.
+    #[doc(hidden)]
+    pub fn drawn_functions(&self) -> impl Iterator<Item = &'static Function> + use<> {
+        self.functions.iter().map(|(function, _)| *function)
+    }
+
+    /// All its functions.
+    #[doc(hidden)]
+    pub fn all_functions(&self) -> impl Iterator<Item = &'static Function> + use<> {
+        self.drawn_functions().chain(self.further_functions.iter().copied())
+    }
+
+    /// The function of this name.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn function(&self, name: &str) -> Option<&'static Function> {
+        self.all_functions().find(|function| function.is_called(name))
+    }
+
+    /// The level of a run whose scenario names none; `None` if it has no levels.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn default_level(&self) -> Option<Level> {
+        (self.levels)().into_iter().find(|it| self.level_of_runs.is_none_or(|name| name == it.name))
+    }
+}
+
+impl OwnWorkload for Workload {}
+
+impl fmt::Debug for Workload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+/// Workloads are compared by name.
+impl PartialEq for Workload {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name
+    }
+}
+
+impl Eq for Workload {}
+
+/// The workloads of these systems, and those of elara. One that has an alias comes twice, so that
+/// reports show the name that their reader has chosen.
+#[must_use]
+pub fn known(systems: &[&'static Description]) -> Vec<Workload> {
+    let own = systems.iter().flat_map(|system| system.workloads);
+    let own = own.filter_map(|workload| (*workload as &dyn Any).downcast_ref());
+    let mut known = Vec::new();
+    for &workload in own.chain(WORKLOADS.iter().copied()) {
+        if !known.contains(&workload) {
+            known.push(workload);
+            known.extend(workload.alias.map(|name| Workload { name, ..workload }));
+        }
+    }
+    known
+}
+
+/// The function of this name in a scenario whose workload is `kind`, and the workload that draws it.
+/// Without a kind it is a [standard](STANDARD) function, or else one of the system under test.
+#[must_use]
+pub fn resolve(kind: Option<&Workload>, name: &str) -> (Workload, FunctionName) {
+    let found = kind.into_iter().chain(STANDARD).find_map(|workload| {
+        Some((*workload, workload.drawn_functions().find(|it| it.is_called(name))?.into()))
+    });
+    found.unwrap_or_else(|| (Workload::new("", ""), interned(name).into()))
+}

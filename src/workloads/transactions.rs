@@ -1,0 +1,215 @@
+//! Transactions on lists and on registers: each is a list of `[function, key, value]`.
+//!
+//! Source: Kingsbury and Alvaro 2020 (Elle), and Maelstrom's workloads `txn-*`.
+
+use elara_base::history::{Fails, Function, FunctionName, Operation, Value, ValueShape, functions};
+use elara_base::primitives::printable::excerpt;
+use elara_checkers::models::MultiRegister;
+use elara_checkers::transactions::{CONSISTENCIES, DataType};
+use serde_json::{Value as Json, json};
+
+use crate::Workload;
+use crate::generator::{Choices, OperationGenerator, RunPlan};
+use crate::level::{Level, Method};
+use crate::messages::value_of;
+
+pub(crate) static LIST_APPEND: Workload = Workload {
+    alias: Some("txn-list-append"),
+    functions: &[(&ON_LISTS, 1)],
+    keys: 10,
+    writes_per_key: Some(16),
+    generators: |plan| plan.each(&Transactions("append")),
+    levels: || levels(DataType::ListAppend),
+    has_many_objects: false,
+    ..Workload::new(
+        "list-append",
+        "Transactions that read lists and append unique elements to them.",
+    )
+};
+
+pub(crate) static RW_REGISTER: Workload = Workload {
+    name: "rw-register",
+    alias: Some("txn-rw-register"),
+    about: "Transactions that read registers and write unique values to them.",
+    functions: &[(&ON_REGISTERS, 1)],
+    generators: |plan| plan.each(&Transactions("w")),
+    levels: || levels(DataType::RwRegister),
+    ..LIST_APPEND
+};
+
+pub(crate) static MULTI_REGISTER: Workload = Workload {
+    name: "multi-register",
+    alias: None,
+    about: "Transactions on a few registers, judged by a search; a value may be written twice.",
+    functions: &[(&Function { result: ValueShape::List, ..ON_REGISTERS }, 1)],
+    keys: 3,
+    writes_per_key: None,
+    levels: || Level::searches(&MultiRegister).into(),
+    ..RW_REGISTER
+};
+
+static ON_LISTS: Function = Function {
+    argument: ValueShape::List,
+    request: &["txn"],
+    reply: Some("txn"),
+    example: [
+        r#"{"type": "txn", "txn": [["append", 1, 5], ["r", 2, null]]}"#,
+        r#"{"txn": [["append", 1, 5], ["r", 2, [1, 2]]]}"#,
+    ],
+    is_read: |it| it.value.elements().iter().all(is_read),
+    fails: Fails::OnConflict,
+    observes: |it| it.value.elements().iter().any(is_read),
+    final_reads: |it| {
+        let keys = it.value.elements().iter().filter_map(|step| step.elements().get(1));
+        keys.map(|key| read_of(it.function, key.clone())).collect()
+    },
+    decode: Some(|it, txn| completed_transaction(it, DataType::ListAppend, txn)),
+    ..Function::new(
+        functions::TRANSACTION,
+        "Executes the steps in one transaction, and returns them with the values that were read.",
+    )
+};
+
+static ON_REGISTERS: Function = Function {
+    aliases: &[functions::REGISTER_TRANSACTION],
+    example: [
+        r#"{"type": "txn", "txn": [["w", 1, 5], ["r", 2, null]]}"#,
+        r#"{"txn": [["w", 1, 5], ["r", 2, 3]]}"#,
+    ],
+    decode: Some(|it, txn| completed_transaction(it, DataType::RwRegister, txn)),
+    ..ON_LISTS
+};
+
+fn levels(data_type: DataType) -> Vec<Level> {
+    let levels = CONSISTENCIES.iter().rev();
+    levels.map(|it| Level::of(it.name, it.about, Method::Isolation(data_type, it))).collect()
+}
+
+/// The data type of a workload whose levels are those of Elle.
+#[must_use]
+pub fn data_type(workload: &Workload) -> Option<DataType> {
+    let Method::Isolation(data_type, _) = workload.default_level()?.method else { return None };
+    Some(data_type)
+}
+
+fn is_read(step: &Value) -> bool {
+    matches!(step.elements(), [Value::Text(name), ..] if ["r", "read"].contains(&&**name))
+}
+
+/// A transaction that reads one key.
+fn read_of(function: FunctionName, key: Value) -> Operation {
+    Operation::new(function, Value::Nil, Value::list([Value::list(["r".into(), key, Value::Nil])]))
+}
+
+/// Draws transactions whose writes have this function.
+#[derive(Clone)]
+struct Transactions(&'static str);
+
+impl OperationGenerator for Transactions {
+    fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
+        let RunPlan { chooser, transaction_length, .. } = choices.plan;
+        let steps = (0..=choices.stream.below(*transaction_length)).map(|_| {
+            let slot = chooser.draw(choices.stream);
+            if choices.stream.below(2) == 0 {
+                return Value::list(["r".into(), chooser.read(slot), Value::Nil]);
+            }
+            let (key, value) = chooser.write(slot);
+            Value::list([self.0.into(), key, value.unwrap_or_else(|| choices.unique().into())])
+        });
+        Operation::new(function, Value::Nil, Value::list(steps))
+    }
+
+    fn final_reads(&self, function: FunctionName, plan: &RunPlan) -> Vec<Operation> {
+        plan.chooser.used().into_iter().map(|key| read_of(function, key)).collect()
+    }
+}
+
+/// Converts the field `txn` of the reply to `request`, or returns the reason why it is malformed.
+///
+/// Maelstrom checks only the form of each micro-operation, and then believes the reply. So it never
+/// learns of a write that a reply leaves out or changes. Its protocol demands that writes come back
+/// unchanged, and so does elara.
+fn completed_transaction(
+    request: &Operation,
+    data_type: DataType,
+    txn: &Json,
+) -> Result<Value, String> {
+    let requested = json!(request.value);
+    let requested = requested.as_array().map_or(&[][..], Vec::as_slice);
+    let Some(returned) = txn.as_array() else {
+        let txn = excerpt(&txn.to_string());
+        return Err(format!("`txn` is {txn}, not the list of the request's micro-operations"));
+    };
+    if returned.len() != requested.len() {
+        let (returned, requested) = (returned.len(), requested.len());
+        return Err(format!(
+            "the length of `txn` is {returned} in the reply and {requested} in the request; return all reads and writes"
+        ));
+    }
+    for (requested, returned) in requested.iter().zip(returned) {
+        if let Some(problem) = problem_of(requested, returned, data_type) {
+            let returned = excerpt(&returned.to_string());
+            return Err(format!(
+                "`txn` has {returned} where the request has {requested}; {problem}"
+            ));
+        }
+    }
+    Ok(value_of(txn))
+}
+
+/// The rule that a micro-operation of a reply breaks.
+fn problem_of(requested: &Json, returned: &Json, data_type: DataType) -> Option<&'static str> {
+    let Some([function, key, value]) = returned.as_array().map(Vec::as_slice) else {
+        return Some("a micro-operation is a list of a function, a key and a value");
+    };
+    if *function != requested[0] || *key != requested[1] {
+        return Some("return the same functions and keys, in the same order");
+    }
+    if function != "r" {
+        return (*value != requested[2]).then_some("return writes unchanged");
+    }
+    let is_list = value.is_array() || value.is_null();
+    (data_type == DataType::ListAppend && !is_list).then_some("a read returns a list or null")
+}
+
+#[cfg(test)]
+mod tests {
+    use elara_base::history::functions::TRANSACTION;
+
+    use super::*;
+
+    fn completed(txn: &Json, data_type: DataType) -> Result<Value, String> {
+        let write = if data_type == DataType::ListAppend { "append" } else { "w" };
+        let requested = value_of(&json!([["r", 1, null], [write, 2, 5]]));
+        completed_transaction(&Operation::new(TRANSACTION, Value::Nil, requested), data_type, txn)
+    }
+
+    #[test]
+    fn a_reply_fills_in_the_reads() {
+        for (txn, data_type) in [
+            (json!([["r", 1, 7], ["w", 2, 5]]), DataType::RwRegister),
+            (json!([["r", 1, null], ["w", 2, 5]]), DataType::RwRegister),
+            (json!([["r", 1, [7, 8]], ["append", 2, 5]]), DataType::ListAppend),
+            (json!([["r", 1, []], ["append", 2, 5]]), DataType::ListAppend),
+            (json!([["r", 1, null], ["append", 2, 5]]), DataType::ListAppend),
+        ] {
+            assert_eq!(completed(&txn, data_type), Ok(value_of(&txn)));
+        }
+    }
+
+    #[test]
+    fn any_other_change_is_malformed() {
+        for (txn, expected) in [
+            (json!(null), "not the list"),
+            (json!([["r", 1, null]]), "is 1 in the reply and 2 in the request"),
+            (json!([["append", 2, 5], ["r", 1, null]]), "in the same order"),
+            (json!([["r", "1", null], ["append", 2, 5]]), "the same functions and keys"),
+            (json!([["r", 1], ["append", 2, 5]]), "a function, a key and a value"),
+            (json!([["r", 1, null], ["append", 2, [5]]]), "return writes unchanged"),
+            (json!([["r", 1, 7], ["append", 2, 5]]), "a list or null"),
+        ] {
+            let result = completed(&txn, DataType::ListAppend);
+            assert!(result.as_ref().is_err_and(|it| it.contains(expected)), "{txn}: {result:?}");
+        }
+    }
+}

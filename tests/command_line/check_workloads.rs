@@ -1,0 +1,95 @@
+//! The edges of the checkers of queues and locks, on histories that were written by hand.
+
+use super::check_claims::{assert_says, verdict};
+
+/// Operations one after the other, each as `PROCESS FUNCTION ARGUMENT OUTCOME RESULT`. An event takes
+/// a second.
+fn history(operations: &str) -> String {
+    let events = operations.split("; ").flat_map(|operation| {
+        let words: Vec<&str> = operation.split(' ').collect();
+        [("invoke", words[2]), (words[3], words.get(4).unwrap_or(&words[2]))].map(
+            |(phase, value)| {
+                format!(":process {} :type :{phase} :f :{} :value {value}", words[0], words[1])
+            },
+        )
+    });
+    let lines =
+        (1..).zip(events).map(|(second, event)| format!("{{{event} :time {second}000000000}}"));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// The verdicts at these levels, by their first letters.
+fn verdicts(model: &str, levels: &[&str], operations: &str) -> String {
+    let at =
+        |level| verdict(&format!("--model {model} --consistency {level}"), &history(operations));
+    levels.iter().map(|level| at(level).as_str().unwrap()[..1].to_owned()).collect()
+}
+
+#[test]
+fn each_level_of_a_queue_forbids_its_anomalies_and_no_others() {
+    let levels = ["at-least-once", "at-most-once", "exactly-once", "fifo"];
+    for (rest, expected) in [
+        ("1 drain nil ok [1,2]", "oooo"),
+        ("1 drain nil ok [2]", "vovv"),
+        ("1 dequeue nil ok 1; 1 dequeue nil ok nil", "vovv"),
+        // Nothing shows that the queue is empty.
+        ("1 dequeue nil ok 1; 1 drain nil info", "uouu"),
+        ("1 drain nil ok [1,2,3]", "vvvv"),
+        ("0 enqueue 3 fail; 1 drain nil ok [1,2,3]", "vvvv"),
+        ("0 enqueue 3 info; 1 drain nil ok [1,2,3]", "oooo"),
+        ("0 enqueue 3 info; 1 drain nil ok [1,2]", "oooo"),
+        ("0 enqueue 3 info; 2 enqueue 3 ok; 1 drain nil ok [1,2,3,3]", "oooo"),
+        ("0 enqueue 2 ok; 1 drain nil ok [1,2]", "vovv"),
+        ("1 dequeue nil ok 1; 1 ack 1 ok; 2 drain nil ok [1,2]", "ovvo"),
+        ("1 dequeue nil ok 1; 1 ack 1 info; 2 drain nil ok [1,2]", "ovoo"),
+        ("1 dequeue nil ok 2; 1 dequeue nil ok 1", "ooov"),
+        // The first consumer may have held message 1 meanwhile, but not message 2 as well.
+        ("2 dequeue nil info; 1 dequeue nil ok 2; 1 dequeue nil ok 1", "oooo"),
+        ("0 enqueue 3 ok; 2 dequeue nil info; 1 dequeue nil ok 3; 1 drain nil ok [1,2]", "ooov"),
+    ] {
+        let operations = format!("0 enqueue 1 ok; 0 enqueue 2 ok; {rest}");
+        assert_eq!(verdicts("queue", &levels, &operations), expected, "{rest}");
+    }
+    let lost = history("0 enqueue 1 ok; 0 enqueue 2 ok; 1 drain nil ok [2]");
+    assert_says("", &lost, "message 1 was enqueued, but is not delivered in the end");
+}
+
+#[test]
+fn a_holder_whose_lease_has_ended_must_not_overwrite_its_successor() {
+    let levels = ["exclusive", "fenced", "lease=3s", "lease=9s"];
+    let overtaken = "0 acquire [1,0] ok 5; 0 read [1,5] ok nil; 1 acquire [2,0] ok 6; 1 read [2,6] ok nil; \
+        1 write [2,6] ok; 1 release [2,6] ok";
+    for (late_write, token, seen, expected) in [
+        ("fail", 7, 2, "ooov"),
+        ("ok", 7, 1, "vvov"),
+        ("info", 7, 2, "ooov"),
+        ("info", 7, 1, "vvov"),
+        ("fail", 7, 1, "vvvv"),
+        ("fail", 4, 2, "ovov"),
+    ] {
+        let operations = format!(
+            "{overtaken}; 0 write [1,5] {late_write}; 1 acquire [3,0] ok {token}; \
+             1 read [3,{token}] ok {seen}; 1 write [3,{token}] ok"
+        );
+        assert_eq!(verdicts("lock", &levels, &operations), expected, "{operations}");
+    }
+}
+
+#[test]
+fn a_lock_must_be_free_again_after_the_faults() {
+    let quiet = "{:process :elara :type :info :f :quiet :value 3000000000 :time 0}\n";
+    let refused = history("0 acquire [1,0] ok 5; 0 release [1,5] info; 1 acquire [2,0] fail");
+    assert_says(
+        "--model lock",
+        &(quiet.to_owned() + &refused),
+        "cannot be acquired 3 s after the faults",
+    );
+}
+
+#[test]
+fn a_list_of_micro_operations_is_a_transaction_whatever_its_function_is() {
+    let operations = history("0 txn [[:w,1,5]] ok; 0 read [[:r,1,nil]] ok [[:r,1,5]]");
+    for arguments in ["", "--model rw-register", "--model multi-register"] {
+        assert_eq!(verdict(arguments, &operations), "ok");
+    }
+}

@@ -1,0 +1,152 @@
+//! The matrix of workloads, levels and hosts: a correct store passes, a broken one fails, and
+//! `elara check` agrees with the run. A new workload needs its store in `tests/programs/workloads.py`.
+
+use elara_run::options::RunOptions;
+use elara_run::programs::programs;
+use elara_run::report::{RunReport, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+use elara_workloads::level::Level;
+use elara_workloads::{WORKLOADS, Workload, messages};
+use serde_json::{Value, json};
+
+use crate::checkers::histories::checked;
+use crate::programs::runnable;
+
+/// A bug of the store that this level forbids.
+fn bug(workload: &str, level: &str) -> &'static str {
+    match (workload, level) {
+        (_, "monotonic-writes" | "writes-follow-reads" | "same-value") => "garbage",
+        // A store that forgets still has some order of its transactions.
+        ("list-append" | "rw-register", _) if level != "strict-serializable" => "garbage",
+        (_, "at-most-once" | "exactly-once") | ("pn-counter", _) => "repeats",
+        (_, "fifo") => "stack",
+        (_, "every-read") => "stale",
+        (_, "constant-total") => "leaks",
+        (_, "no-overdraft") => "overdraws",
+        (_, "fenced") => "counts-down",
+        ("lock", _) => "shares",
+        _ => "forgets",
+    }
+}
+
+/// A run in which clients call all functions that the level can judge. A correct server also pauses
+/// and crashes, so that some outcomes are unknown.
+fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
+    let (kind, name) = (workload.name, level.name);
+    let store =
+        runnable(&format!("python3 tests/programs/workloads.py {kind} {bug} {host} {name}"));
+    let functions = workload.functions.iter().filter(|(it, _)| level.judges(it.name));
+    let operations: Value = functions.map(|(it, weight)| (it.name, (2 * weight).max(1))).collect();
+    let bound = level.bound.map_or("", |_| "=200ms");
+    let mut scenario = json!({
+        "elara": 1, "name": format!("{host} {kind} {name} {bug}"), "duration": "2s",
+        "workload": {
+            "kind": kind, "consistency": format!("{name}{bound}"), "operations": operations,
+            "clients": [{ "count": 2 }], "keys": 2, "think": { "exponential": "50ms" },
+        },
+    });
+    if host == "server" {
+        scenario["servers"] = json!({ "db": { "run": store, "ready": { "port": 7000 } } });
+        scenario["clients"] = json!({ "run": "bash tests/programs/workloads_client.sh {server}" });
+        (scenario["recovery"], scenario["quiet"]) = (json!("1s"), json!("1.2s"));
+        let faults = [
+            json!({ "at": "0.5s", "pause": "db", "for": "0.7s" }),
+            json!({ "at": "1.6s", "crash": "db", "restart": "0.1s" }),
+        ];
+        scenario["faults"] = json!(if bug == "none" { &faults[..] } else { &[] });
+    } else {
+        scenario["system"] = json!({ "kind": host, "options": { "program": store } });
+        scenario["cluster"] = json!({ "nodes": 1 });
+        scenario["workload"]["until"] = json!("quiet");
+    }
+    let known: Vec<_> = programs().into_iter().map(System::description).collect();
+    let scenario = Scenario::parse_with(&known, kind, scenario.to_string().as_bytes(), &[]);
+    let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
+    let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
+    let options = RunOptions { keep_history: true, ..RunOptions::default() };
+    run_on(system.expect("it is known"), &scenario, &options).unwrap_or_else(|it| panic!("{it}"))
+}
+
+/// Each request has the fields of its example in the documentation.
+fn assert_requests_are_as_documented(run: &RunReport) {
+    let fields = |it: &Value| it.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
+    for (_, event) in run.invoked() {
+        let function = event.operation.function.definition();
+        let [request, result] = function.example.map(|it| it.parse::<Value>().unwrap());
+        let sent = messages::request(&event.operation);
+        assert_eq!((&sent["type"], fields(&sent)), (&request["type"], fields(&request)));
+        assert_eq!(fields(&result), function.reply.as_slice(), "{}", function.name);
+    }
+}
+
+fn matrix(host: &str, levels: fn(&Workload) -> Vec<Level>, verdict: RunVerdict) {
+    let mut wrong = Vec::new();
+    for workload in WORKLOADS {
+        for level in levels(workload) {
+            let is_correct = verdict == RunVerdict::Ok;
+            let run = run(
+                host,
+                workload,
+                &level,
+                if is_correct { "none" } else { bug(workload.name, level.name) },
+            );
+            assert_requests_are_as_documented(&run);
+            let check = checked(&run);
+            assert!(check.model == workload.name && check.consistency.starts_with(level.name));
+            let violated = run.violations.iter().map(|it| &it.checker);
+            let is_by_level = if is_correct {
+                run.held.iter().any(|it| it == level.checker)
+            } else {
+                violated.eq([level.checker])
+            };
+            if (run.verdict, check.verdict, is_by_level) != (verdict, verdict, true) {
+                wrong.push(format!("{}: {run}\n  check: {}", run.scenario, check.summary));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn a_correct_server_passes_each_level() {
+    matrix("server", |workload| (workload.levels)(), RunVerdict::Ok);
+}
+
+#[test]
+fn a_broken_server_fails_each_level() {
+    matrix("server", |workload| (workload.levels)(), RunVerdict::Violation);
+}
+
+#[test]
+fn each_workload_also_judges_a_program_for_maelstrom() {
+    for verdict in [RunVerdict::Ok, RunVerdict::Violation] {
+        matrix("program", |workload| workload.default_level().into_iter().collect(), verdict);
+    }
+}
+
+#[test]
+fn a_weaker_level_allows_the_bug_of_a_stronger_one() {
+    for (kind, level, bug) in [
+        ("queue", "at-least-once", "repeats"),
+        ("queue", "at-most-once", "forgets"),
+        ("queue", "exactly-once", "stack"),
+        ("queue", "fifo", "repeats"),
+        ("job-queue", "at-least-once", "repeats"),
+        ("set", "eventual", "stale"),
+        ("bank", "constant-total", "overdraws"),
+        ("lock", "exclusive", "counts-down"),
+    ] {
+        let workload = WORKLOADS.iter().find(|it| it.name == kind).unwrap();
+        let level = elara_scenario::workload::level_named(workload, level).unwrap();
+        let run = run("server", workload, &level, bug);
+        assert_eq!(
+            [run.verdict, checked(&run).verdict],
+            [RunVerdict::Ok; 2],
+            "{}: {run}",
+            run.scenario
+        );
+        assert_eq!(run.figures.contains_key("duplicated-messages"), bug == "repeats");
+    }
+}
