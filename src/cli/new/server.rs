@@ -26,6 +26,8 @@ pub enum ExampleServer {
     Nats,
     /// One server of postgres.
     Postgresql,
+    /// One broker of rabbitmq.
+    Rabbitmq,
     /// One Redis.
     Redis,
     /// Three Redis, each with a Sentinel.
@@ -49,6 +51,9 @@ impl ExampleServer {
             }
             Self::Postgresql => {
                 ["ls /usr/lib/postgresql/*/bin/postgres", "python3 -c 'import psycopg2'"]
+            }
+            Self::Rabbitmq => {
+                ["ls /usr/lib/rabbitmq/bin/rabbitmq-server", "python3 -c 'import pika'"]
             }
             Self::Redis | Self::RedisSentinel => {
                 ["command -v redis-server", "python3 -c 'import redis'"]
