@@ -7,6 +7,7 @@ pub mod distribution;
 pub mod file_system;
 pub mod ids;
 pub mod names;
+pub mod notice;
 pub mod printable;
 pub mod queue;
 pub mod random;

@@ -9,6 +9,7 @@ pub mod excerpt;
 pub mod index;
 mod interest;
 pub mod latest;
+pub mod notice;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -132,6 +132,7 @@ fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
     for (sum, more) in [
         (&mut merged.faults, &part.faults),
         (&mut merged.held_back, &part.held_back),
+        (&mut merged.notices, &part.notices),
         (&mut merged.coverage, &part.coverage),
     ] {
         for (name, runs) in more {

@@ -80,6 +80,10 @@ pub struct SweepReport {
     pub faults: SortedMap<String, u64>,
     /// The number of runs in which the nemesis held back each kind of fault, to keep the system's assumptions.
     pub held_back: SortedMap<String, u64>,
+    /// The number of runs with each kind of notice.
+    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
+    #[doc(hidden)]
+    pub notices: SortedMap<String, u64>,
     /// The number of runs that reached each coverage mark.
     pub coverage: SortedMap<String, u64>,
     /// Coverage marks of the system and of the scenario that no run reached.
@@ -194,6 +198,9 @@ impl SweepReport {
             for name in names.keys() {
                 *runs.entry(name.clone()).or_default() += 1;
             }
+        }
+        for reasons in run.notices.chunk_by(|one, next| one.kind == next.kind) {
+            *self.notices.entry(reasons[0].kind.to_owned()).or_default() += 1;
         }
         self.never_reached.extend(run.never_reached.iter().cloned());
         self.never_reached.retain(|mark| !self.coverage.contains_key(mark));

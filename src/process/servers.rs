@@ -9,10 +9,15 @@
 //! - `server`: a server under its supervisor. `logs`: the meaning of its log.
 //! - `setup`: the first administrator waits for the servers, and runs the set-up. Clients and faults begin after that.
 //! - `client`: a program that executes one operation after the other. `results`: its answers.
+//! - `check`: the command that must succeed after the faults. `forbid`: notices as violations.
+//! - `exceptions`: the uncaught exceptions of servers and clients.
 //! - [`checkers`]: the verdict of clients that are plain commands.
 
+mod check;
 pub mod checkers;
 mod client;
+mod exceptions;
+mod forbid;
 pub mod init;
 mod logs;
 mod results;
@@ -28,13 +33,14 @@ use elara_base::node::host::{Host, Nodes};
 use elara_base::node::{Detached, Node, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
-use elara_base::system::deployment::{CommandLine, Deployment, Placeholders, Readiness};
+use elara_base::system::deployment::{CHECK, CommandLine, Deployment, Placeholders, Readiness};
 use elara_linux::{Launch, PageCache, address_of};
 
 use crate::command;
 use crate::guest::{Guest, GuestContext};
 use crate::program::{ProgramMessage, Timer};
 use crate::protocol::Protocol;
+use crate::servers::check::CheckCommand;
 use crate::servers::client::ClientProgram;
 use crate::servers::server::Server;
 use crate::servers::setup::Setup;
@@ -69,6 +75,9 @@ pub fn check(deployment: &Deployment) -> Result<(), String> {
     let mut commands = Vec::new();
     if !has_path(&deployment.client) {
         commands.extend([&deployment.client.run].into_iter().chain(&deployment.setup));
+        // The set-up may create the program of the check.
+        let is_given = |run: &&String| deployment.setup.is_none() || !run.starts_with("./");
+        commands.extend(deployment.check.iter().filter(is_given));
     }
     for kind in &deployment.servers {
         if !has_path(&kind.command) {
@@ -167,13 +176,15 @@ impl Site {
 enum Member {
     Server(Server),
     Client(ClientProgram),
+    Check(Box<CheckCommand>),
 }
 
 impl Member {
-    const fn guest(&mut self) -> &mut Guest {
+    fn guest(&mut self) -> &mut Guest {
         match self {
             Self::Server(server) => &mut server.guest,
             Self::Client(client) => &mut client.guest,
+            Self::Check(check) => &mut check.guest,
         }
     }
 
@@ -181,6 +192,7 @@ impl Member {
         match self {
             Self::Server(server) => server.step(ctx),
             Self::Client(client) => client.step(ctx),
+            Self::Check(check) => check.step(ctx),
         }
     }
 }
@@ -193,6 +205,7 @@ impl Node for Member {
         match self {
             Self::Server(server) => server.start(ctx),
             Self::Client(client) => client.continue_setup(ctx),
+            Self::Check(_) => unreachable!("the check takes over a machine that runs"),
         }
     }
 
@@ -207,6 +220,7 @@ impl Node for Member {
     fn on_timer(&mut self, timer: Timer, ctx: &mut GuestContext<'_>) {
         match (timer, self) {
             (Timer::Setup(_), Self::Client(client)) => client.continue_setup(ctx),
+            (Timer::Setup(_), Self::Check(check)) => check.attempt(ctx),
             (_, member) => member.step(ctx),
         }
     }
@@ -222,13 +236,19 @@ impl Node for Member {
 
     fn on_invocation(&mut self, server: NodeId, request: Request, ctx: &mut GuestContext<'_>) {
         let Self::Client(client) = self else { unreachable!("only clients invoke operations") };
-        client.invoke(server, request, ctx);
+        if ctx.id() < client.site.administrator || request.operation.function != CHECK {
+            return client.invoke(server, request, ctx);
+        }
+        client.give_up();
+        let site = Rc::clone(&client.site);
+        *self = Self::Check(Box::new(CheckCommand::begin(site, request.token, ctx)));
     }
 
     fn on_stop(&mut self, ctx: &mut GuestContext<'_>) {
         match self {
             Self::Server(server) => server.request_stop(ctx),
             Self::Client(administrator) => administrator.give_up(),
+            Self::Check(_) => unreachable!("all faults have ended before the check"),
         }
     }
 
@@ -243,6 +263,7 @@ impl Node for Member {
         match self {
             Self::Server(server) => server.waits_for(),
             Self::Client(client) => client.waits_for(),
+            Self::Check(_) => String::new(),
         }
     }
 
@@ -250,6 +271,7 @@ impl Node for Member {
         let (mut symptoms, site) = match self {
             Self::Server(server) => (server.symptoms()?, &server.site),
             Self::Client(client) => (client.symptoms()?, &client.site),
+            Self::Check(check) => (check.symptoms.clone()?, &check.site),
         };
         if symptoms.standard_error.iter().any(|line| tells_of_missing_program(line)) {
             symptoms.hint = install_hint(&site.deployment).unwrap_or(symptoms.hint);

@@ -20,7 +20,7 @@ use crate::program::ProgramSettings;
 use crate::protocol::Protocol;
 use crate::protocol::checker::WellFormed;
 use crate::servers;
-use crate::servers::checkers::{CleanLogs, CommandsSucceed};
+use crate::servers::checkers::{CommandsSucceed, of_servers};
 use crate::topology::TOPOLOGIES;
 
 /// A workload: the requests of clients, and the checkers of the responses.
@@ -65,7 +65,7 @@ impl Workload {
         checkers.push(Box::new(AssertionsHold::default()));
         if let Some((deployment, _)) = config.deployment() {
             checkers.push(Box::new(Exit::of_servers(deployment.recovery)));
-            checkers.push(Box::new(CleanLogs::default()));
+            checkers.extend(of_servers(deployment));
         } else {
             checkers.push(Box::new(Exit::default()));
         }

@@ -52,7 +52,7 @@ const BILLION: u64 = 1_000_000_000;
 fn line(run: &RunReport, words: &Words<'_>, event: &Event) -> Option<String> {
     let is_shown = match &event.fact {
         Fact::Note(note) if note.kind == NoteKind::Log => return Some(format!("| {}", note.text)),
-        Fact::Incident(incident) => incident.kind == IncidentKind::Assertion,
+        Fact::Incident(it) => it.kind == IncidentKind::Assertion || it.client.is_some(),
         Fact::History(_) => run.overview.has_servers,
         Fact::Disk { error, .. } => matches!(error, Some(error) if error.is_fault()),
         Fact::Upgraded(_)

@@ -8,7 +8,7 @@ use elara_explore::failure::Failure;
 use elara_explore::summary::{Stopped, SweepReport};
 
 use crate::text::{
-    Detail, Page, Style, TextColor, comma_list, count_of, one_line, span,
+    Detail, Page, Style, TextColor, comma_list, count_of, notices, one_line, span,
     with_thousands_separators, wrapped,
 };
 
@@ -46,6 +46,7 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
         }
     }
     checkers(sweep, style, &mut page);
+    notices::of_sweep(sweep, &mut page);
     unknown_reasons(sweep, &mut page);
     failures(sweep, style, &mut page);
     let (virtual_time, events) = (span(sweep.virtual_ns), with_thousands_separators(sweep.events));

@@ -2,6 +2,7 @@
 //! verbose report also has the scenario, the phases, all counts, and the checkers' own evidence.
 
 mod course;
+pub(crate) mod notices;
 mod numbers;
 mod phases;
 mod programs;
@@ -223,6 +224,7 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
     let mut page = Page { text, colors: style.colors, width: style.width };
     let is_verbose = style.detail == Detail::Verbose;
     programs::symptoms(run, is_verbose, &mut page);
+    notices::of_run(run, is_verbose, &mut page);
     programs::figures(run, &mut page);
     if is_verbose {
         numbers::render(run, &mut page);

@@ -9,6 +9,7 @@ mod display;
 mod checker_selection;
 pub mod inputs;
 mod nemesis;
+mod notices;
 pub mod options;
 #[cfg_attr(
     not(all(
@@ -249,7 +250,7 @@ fn simulate<T>(
 ) -> Result<T, RunError> {
     let seed = options.seed.unwrap_or(scenario.seed);
     let (resolved, swarm) = nemesis::draw_swarm(scenario, seed);
-    let scenario = &expand(&resolved, seed)?;
+    let scenario = &notices::with_patient_clients(expand(&resolved, seed)?);
     let without = scenario.without_also(&options.without);
     let mut config = scenario.system.config(&without).map_err(RunError::new)?;
     if let Some(deployment) = &scenario.system.deployment {

@@ -124,6 +124,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         },
         figures: outcome.figures.iter().map(|it| (it.name.to_owned(), it.value)).collect(),
         symptoms: symptoms(scenario, &outcome),
+        notices: crate::notices::reports(&outcome, &overview),
         coverage: coverage.collect(),
         never_reached: never_reached.map(str::to_owned).collect(),
         overview,

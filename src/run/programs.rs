@@ -12,7 +12,7 @@ use elara_process::exit::Exit;
 pub(crate) use elara_process::inputs::with_inputs;
 pub use elara_process::inputs::{RunInputs, own_inputs};
 use elara_process::program::ProgramSettings;
-use elara_process::servers::checkers::CleanLogs;
+use elara_process::servers::checkers::OF_SERVERS;
 pub use elara_process::source::name_frames;
 pub use elara_process::source::place_of_disk_call;
 use elara_process::workloads::{PROGRAM, SERVICE, WORKLOADS, Workload};
@@ -36,7 +36,7 @@ impl System for Workload {
 
     fn checker_names(&self) -> Vec<&'static str> {
         let checkers = Self::checkers(self, &SystemConfig::default_of(self.description));
-        checkers.iter().map(|checker| checker.name()).chain([CleanLogs::NAME]).collect()
+        checkers.iter().map(|checker| checker.name()).chain(OF_SERVERS).collect()
     }
 
     fn runs_programs(&self) -> bool {

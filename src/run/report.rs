@@ -40,6 +40,7 @@ use elara_simulation::world::cluster::Cluster;
 pub use elara_simulation::world::disk::DiskStatistics;
 use serde::Serialize;
 
+pub use crate::notices::NoticeReport;
 use crate::programs::RunInputs;
 pub use crate::stop::{Busy, Deed, EarlyStop, StopCause};
 
@@ -105,6 +106,10 @@ pub struct RunReport {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub symptoms: Vec<NodeSymptoms>,
+    /// With real servers: all that elara did or saw, and that may hide a bug.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub notices: Vec<NoticeReport>,
     /// How often each coverage mark was reached.
     pub coverage: SortedMap<String, u64>,
     /// The coverage marks that the system or its programs declare, and that were not reached.

@@ -1,6 +1,7 @@
 //! The keys `servers`, `setup` and `clients`. They take the place of `system` and of the cluster's `nodes`, and change some
 //! defaults, so that a short file tests something.
 
+mod demands;
 mod kind;
 mod logs;
 
@@ -60,6 +61,7 @@ impl Scenario {
             .optional(&mut deployment.install, TEXT);
         keys.key("setup", "a command that runs when the servers are ready, until it succeeds")
             .optional(&mut deployment.setup, COMMAND);
+        demands::keys(&mut deployment, keys);
         let mut count = None;
         keys.key("clients", "the program of the clients, and their workload").nested(|keys| {
             client_keys(&mut deployment.client, &mut count, &mut self.system.description, keys);
@@ -180,6 +182,7 @@ fn read_workload(json: &Json, context: &Context<'_>) -> Decoded<&'static Descrip
 fn check_texts(scenario: &Json, deployment: &Deployment) -> Decoded<()> {
     let kinds = deployment.servers.iter().filter_map(|it| scenario.get("servers")?.get(&it.name));
     let mut parts: Vec<&Json> = scenario.get("setup").into_iter().collect();
+    parts.extend(scenario.get("check"));
     for owner in kinds.chain(scenario.get("clients")) {
         let keys = ["run", "init", "environment", "files", "versions"];
         parts.extend(keys.into_iter().filter_map(|key| owner.get(key)));

@@ -65,7 +65,7 @@ impl Simulation {
         self.begin();
         loop {
             watch(self);
-            let has_ended = self.ended || self.observer.stopped;
+            let has_ended = self.is_over();
             let Some((at, event)) = self.queue.pop().filter(|_| !has_ended) else { return false };
             if at > time {
                 return true;

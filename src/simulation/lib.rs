@@ -161,6 +161,8 @@ pub struct Simulation {
     /// Until the nodes are set up: the random faults that are due.
     waiting_for_setup: Option<Vec<ScheduleIndex>>,
     ended: bool,
+    /// The machine of the administrator, while it runs the command `check`.
+    checking: Option<NodeId>,
     /// The trace event that caused what the simulation is doing now (a fault's start or end, a new phase); 0 if none.
     cause: u64,
     events: u64,
@@ -220,6 +222,7 @@ impl Simulation {
             client_actions: Vec::new(),
             waiting_for_setup: options.has_setup.then(Vec::new),
             ended: false,
+            checking: None,
             cause: 0,
             events: 0,
             budget: Budget::new(&options),
@@ -247,7 +250,7 @@ impl Simulation {
 
     fn run_events(&mut self, on_progress: &mut dyn FnMut(Instant) -> ControlFlow<()>) {
         self.begin();
-        while !self.ended && !self.observer.stopped {
+        while !self.is_over() {
             if self.events >= self.budget.next_check && self.check_limits(on_progress).is_break() {
                 break;
             }
@@ -364,6 +367,7 @@ impl Simulation {
             SimulationPhase::Quiet => {
                 self.cause = self.record(0, None, Fact::PhaseBegan("quiet"));
                 self.begin_quiet_phase();
+                self.begin_check();
                 self.clients.iter_mut().for_each(|slot| slot.client.begin_quiet_phase());
                 // Idle nodes may never run a handler again.
                 self.check_invariants(None, self.cause);

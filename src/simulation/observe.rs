@@ -8,6 +8,7 @@ use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
+use elara_base::trace::notice::NoticeReader;
 use elara_base::trace::{Event, Fact, FactOrigin, Interest, Moment, Stop, Trace};
 use elara_checkers::invariant::Inspection;
 use elara_checkers::{Checkers, PANIC, Severity, Verdict, Violation};
@@ -16,7 +17,7 @@ use crate::Simulation;
 use crate::limits::Tally;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::{
-    Cutoff, Downtime, LeaderSpan, OperationCounts, Outcome, RunPhase, TimelineStep,
+    Cutoff, Downtime, LeaderSpan, NoticeCount, OperationCounts, Outcome, RunPhase, TimelineStep,
 };
 use crate::panics::{NodePanic, run_node_code};
 use crate::world::network::NetworkStatistics;
@@ -52,6 +53,8 @@ pub(super) struct Observer {
     open_downtimes: SortedMap<NodeId, Downtime>,
     /// The servers whose logs do not show that they step down. Each is taken to lead until another one does.
     silent_leaders: Vec<NodeId>,
+    /// With real servers: the reader of notices, and the number of servers.
+    notices: Option<(NoticeReader, usize)>,
 }
 
 impl Observer {
@@ -66,6 +69,7 @@ impl Observer {
         let silent = servers.filter(|(_, kind, _)| !kind.logs_role(Role::Follower));
         Self {
             silent_leaders: silent.map(|(server, ..)| server).collect(),
+            notices: options.deployment.as_ref().map(|it| (NoticeReader::default(), it.size())),
             trace: if is_traced { Trace::kept() } else { Trace::default() },
             interest: wanted.and(checkers.interest),
             usual_interest: wanted.and(checkers.interest),
@@ -119,11 +123,21 @@ impl Observer {
 
     fn notify(&mut self, event: &Event, class: Interest) {
         self.summarize(event);
+        self.count_notice(event);
         let Self { checkers, outcome, stop_at, stopped, .. } = self;
         checkers.observe(event, class, |name, violation| {
             *stopped |= violation.ends_run || stop_at.as_deref() == Some(name);
             outcome.violations.push((name, violation));
         });
+    }
+
+    fn count_notice(&mut self, event: &Event) {
+        let Some((reader, servers)) = &mut self.notices else { return };
+        let Some((kind, reason)) = reader.read(event) else { return };
+        let new = NoticeCount { first: event.at, ..NoticeCount::default() };
+        let notice = self.outcome.notices.entry((kind, reason.to_owned())).or_insert(new);
+        notice.count += 1;
+        notice.machines.extend(event.endpoint(*servers, |_| None));
     }
 
     fn summarize(&mut self, event: &Event) {

@@ -117,7 +117,8 @@ impl SimulationOptions {
     /// The number of administrators. A client has one operation at a time, so each of their faults may need its own.
     pub(super) fn administrators(&self) -> usize {
         let tasks = self.faults.iter().filter(|it| it.fault.needs_administrator());
-        tasks.count().clamp(1, ADMINISTRATORS_MAX)
+        let has_check = self.deployment.as_ref().is_some_and(|it| it.check.is_some());
+        (tasks.count() + usize::from(has_check)).clamp(1, ADMINISTRATORS_MAX)
     }
 
     /// Whether a trigger of the run waits for such a sign.

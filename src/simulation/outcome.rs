@@ -5,6 +5,7 @@ use std::time::Duration;
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::node::Symptoms;
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
+use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Event};
@@ -88,6 +89,8 @@ pub struct Outcome {
     pub waiting: Vec<(NodeId, String)>,
     /// The symptoms of each node: when it first stopped itself, or else at the end.
     pub symptoms: SortedMap<NodeId, Symptoms>,
+    /// The notices of a run with real servers, by kind and reason.
+    pub notices: SortedMap<(NoticeKind, String), NoticeCount>,
     /// The measurements of the checkers.
     pub figures: Vec<Figure>,
     /// The history, if it was kept.
@@ -96,6 +99,17 @@ pub struct Outcome {
     pub trace: Vec<Event>,
     /// The nodes' descriptions of some of these events, by event number: the content of a message, the name of a timer.
     pub texts: SortedMap<u64, String>,
+}
+
+/// The occurrences of one notice.
+#[derive(Clone, Debug, Default)]
+pub struct NoticeCount {
+    /// Their number.
+    pub count: u64,
+    /// The time of the first.
+    pub first: Instant,
+    /// Their servers and clients.
+    pub machines: SortedSet<Endpoint>,
 }
 
 /// The stop of a run before its end.

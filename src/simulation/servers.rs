@@ -6,6 +6,7 @@
 use elara_base::node::effects::Effect;
 use elara_base::node::host::Input;
 use elara_base::primitives::ids::{ClientId, NodeId};
+use elara_base::primitives::notice::NoticeKind;
 use elara_base::trace::{Fact, Stop};
 
 use crate::machine::SimulatedMachine;
@@ -36,6 +37,7 @@ impl Simulation {
     pub(super) fn perform_effect_of_client(&mut self, machine: NodeId, cause: u64, effect: Effect) {
         let client = Some(ClientId(machine.0 - self.options.cluster.size() as u32));
         match effect {
+            Effect::Reply(..) if self.checking == Some(machine) => self.checking = None,
             Effect::Reply(token, reply) => {
                 assert_eq!(token.client, machine.0, "a program answers only its own client");
                 if !self.take_command_result(token, &reply) {
@@ -95,6 +97,20 @@ impl Simulation {
         } else if phase == SimulationPhase::Audit && operations.total() > 0 && operations.ok == 0 {
             self.give_up("no operation of a client has succeeded".to_owned());
         }
+    }
+
+    /// Whether the run is over. After its last phase, it waits for the verdicts that are still open.
+    #[inline]
+    pub(super) fn is_over(&self) -> bool {
+        self.observer.stopped || (self.ended && !self.awaits_verdict())
+    }
+
+    /// Whether the check is under way, or the grace of a server that must shut down.
+    fn awaits_verdict(&self) -> bool {
+        let Some(deployment) = &self.options.deployment else { return false };
+        let awaits_stop = deployment.forbid.contains(&NoticeKind::IgnoredSignal)
+            && self.machines.iter().any(|it| it.is_up && it.stopping.is_some());
+        self.observer.outcome.untested.is_none() && (self.checking.is_some() || awaits_stop)
     }
 
     fn give_up(&mut self, reason: String) {

@@ -205,9 +205,10 @@ fn server_step<'a>(inquiry: &'a Inquiry<'a>, event: &'a Event, text: String) -> 
     })
 }
 
-/// If the servers make no progress: the last line in the log of each, beginning with the one that the client has asked.
+/// If the servers make no progress, or fail the check: the last line in the log of each, beginning
+/// with the one that the client has asked.
 pub(super) fn last_lines<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
-    if !inquiry.is_of("progress") {
+    if !inquiry.is_of("progress") && !inquiry.is_of("check") {
         return Vec::new();
     }
     let asked = inquiry.named.first().and_then(|it| last_request(inquiry.words, it));

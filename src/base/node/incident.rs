@@ -24,11 +24,18 @@ pub enum IncidentKind {
     /// The program has ended in a way in which it never may. Its node stops next.
     Crash,
     /// A server has ended, which it may do, but not again and again. Its node stops next.
+    /// Or the program of a client has ended.
     Exit,
     /// A line of a server's log shows a bug, such as a panic.
     Log,
     /// An assertion of the Antithesis SDK has failed.
     Assertion,
+    /// A server or a client has not caught an exception.
+    Exception,
+    /// The program of a client is killed, because its operation was given up.
+    Killed,
+    /// The command of the key `check` has not succeeded in time.
+    Check,
 }
 
 impl Incident {
@@ -36,5 +43,11 @@ impl Incident {
     #[must_use]
     pub const fn new(kind: IncidentKind, text: String, signature: String) -> Self {
         Self { kind, text, signature, client: None }
+    }
+
+    /// Whether it is the end of a node's program, so that the stop of the node says the same.
+    #[must_use]
+    pub const fn precedes_stop(&self) -> bool {
+        matches!(self.kind, IncidentKind::Crash | IncidentKind::Exit) && self.client.is_none()
     }
 }

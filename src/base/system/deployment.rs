@@ -9,12 +9,16 @@ use std::time::Duration;
 
 use crate::primitives::ids::NodeId;
 use crate::primitives::names::INITIAL_VERSION;
+use crate::primitives::notice::NoticeKind;
 use crate::primitives::role::Role;
 use crate::system::Assumption;
 pub use crate::system::deployment::template::{PLACEHOLDERS, Placeholders};
 
 /// The assumptions about all real servers. Whether they can repair a wiped disk is for the scenario to say, by its faults.
 pub const ASSUMPTIONS: &[Assumption] = &[Assumption::FixedMembers];
+
+/// The request that makes an administrator run [`Deployment::check`], and the name of its checker.
+pub const CHECK: &str = "check";
 
 /// The programs of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,6 +29,10 @@ pub struct Deployment {
     pub servers: Vec<ServerKind>,
     /// A command that runs when all servers are ready, until it succeeds. Clients and faults wait for it.
     pub setup: Option<String>,
+    /// A command that is repeated after the faults. It must succeed within `recovery`.
+    pub check: Option<String>,
+    /// The notices that are violations.
+    pub forbid: Vec<NoticeKind>,
     /// The program of each client.
     pub client: CommandLine,
     /// The way to install the programs. It is shown if one of them does not start, and never executed.
@@ -169,6 +177,7 @@ impl Deployment {
             texts.extend(files.map(|(name, text)| (format!("{path}.files.{name}"), text.clone())));
         }
         texts.extend(self.setup.clone().map(|command| ("setup".to_owned(), command)));
+        texts.extend(self.check.clone().map(|command| ("check".to_owned(), command)));
         texts.push(("clients.run".to_owned(), self.client.to_text()));
         texts
     }

@@ -152,6 +152,9 @@ fn incident(Incident { kind, text, .. }: &Incident) -> String {
         IncidentKind::Crash | IncidentKind::Exit => format!("has a program that ends: {text}"),
         IncidentKind::Log => format!("logs: {text}"),
         IncidentKind::Assertion => format!("fails the assertion {text}"),
+        IncidentKind::Exception => format!("has an uncaught exception: {text}"),
+        IncidentKind::Killed => format!("is killed and started again: {text}"),
+        IncidentKind::Check => format!("gives up the check: {text}"),
     }
 }
 

@@ -4,11 +4,30 @@ use elara_base::history::functions::RUN;
 use elara_base::history::{EndedBy, Phase};
 use elara_base::node::incident::IncidentKind;
 use elara_base::primitives::time::Instant;
+use elara_base::system::deployment::{CHECK, Deployment};
 use elara_base::trace::{Event, Fact, Interest};
 use elara_checkers::{Checker, Verdict, Violation};
 
 use crate::incidents::{DamagedDisks, violation};
 use crate::last_words::masked;
+use crate::servers::check::CheckSucceeds;
+use crate::servers::forbid::{self, Forbidden};
+
+/// The names of the checkers of [`of_servers`].
+pub const OF_SERVERS: [&str; 3] = [CleanLogs::NAME, CHECK, forbid::NAME];
+
+/// The checkers that only runs of servers have, with any workload.
+#[must_use]
+pub fn of_servers(deployment: &Deployment) -> Vec<Box<dyn Checker>> {
+    let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(CleanLogs::default())];
+    if deployment.check.is_some() {
+        checkers.push(Box::new(CheckSucceeds::default()));
+    }
+    if !deployment.forbid.is_empty() {
+        checkers.push(Box::new(Forbidden::new(&deployment.forbid)));
+    }
+    checkers
+}
 
 /// Checks that each client that is a plain command ends with the exit code 0.
 #[derive(Debug, Default)]
@@ -62,7 +81,8 @@ impl Checker for CommandsSucceed {
     fn finish(&mut self, _: Instant) -> Verdict {
         if self.succeeded < self.started {
             return Verdict::Unknown(
-                "a command had not ended when the run did; raise `quiet`".into(),
+                "a command had not ended within `workload.timeout`; raise that, or make this a violation \
+                 with `\"forbid\": [\"killed-client\"]`".into(),
             );
         }
         if self.are_tests && self.started > 0 && self.before_faults == Some(self.succeeded) {

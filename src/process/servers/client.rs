@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use elara_base::history::Value;
 use elara_base::history::functions::RUN;
+use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::{Reply, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
@@ -19,6 +20,7 @@ use elara_linux::StartError;
 use crate::guest::{Activity, Ending, Guest, GuestContext};
 use crate::program::Timer;
 use crate::protocol::{excerpt, requests};
+use crate::servers::exceptions::Exceptions;
 use crate::servers::setup::{LOOK_INTERVAL, RETRY_INTERVAL, Setup};
 use crate::servers::{Site, results};
 
@@ -29,6 +31,7 @@ const EARLY_ENDS_MAX: u32 = 12;
 pub(super) struct ClientProgram {
     pub site: Rc<Site>,
     pub guest: Guest,
+    exceptions: Exceptions,
     /// The command of the running program, with its placeholders filled in.
     command: String,
     /// The operation whose result is due.
@@ -48,6 +51,7 @@ impl ClientProgram {
         Self {
             site,
             guest,
+            exceptions: Exceptions::default(),
             command,
             pending: None,
             setup,
@@ -88,6 +92,10 @@ impl ClientProgram {
         let is_stuck = self.pending.replace(request).is_some();
         self.unanswered =
             (self.unanswered.0 + 1, if is_stuck { "timeout" } else { self.unanswered.1 });
+        if is_stuck {
+            let text = "it has printed no result in time".to_owned();
+            ctx.machine().report(Incident::new(IncidentKind::Killed, text.clone(), text));
+        }
         if is_command {
             return self.run_to_end(line, server, ctx);
         }
@@ -122,6 +130,7 @@ impl ClientProgram {
     /// Replaces the program. Returns whether the new one runs.
     fn start(&mut self, line: &CommandLine, server: NodeId, ctx: &mut GuestContext<'_>) -> bool {
         self.guest.kill();
+        self.exceptions = Exceptions::default();
         self.command = self.filled(line, server, ctx);
         match Guest::start(self.site.launch(line, server, ctx), ctx) {
             Ok(guest) => self.guest = guest,
@@ -132,9 +141,15 @@ impl ClientProgram {
     }
 
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
-        let Some(Activity { lines, end, is_set_up, .. }) = self.guest.step_command(ctx) else {
-            return;
-        };
+        let Some(step) = self.guest.step_command(ctx) else { return };
+        // The commands of administrators may fail.
+        let is_client = ctx.id() < self.site.administrator;
+        if is_client {
+            for exception in self.exceptions.read(&step, ctx.now()) {
+                ctx.machine().report(exception);
+            }
+        }
+        let Activity { lines, end, is_set_up, .. } = step;
         for line in &lines {
             let operation =
                 self.pending.as_ref().map(|it| &it.operation).filter(|it| it.function != RUN);
@@ -147,7 +162,11 @@ impl ClientProgram {
             }
         }
         if let Some(end @ Ending { exit_code, .. }) = &end {
-            let reason = self.guest.finish(end, &self.site.host_names(ctx)).0.text;
+            let (incident, _) = self.guest.finish(end, &self.site.host_names(ctx));
+            let reason = incident.text.clone();
+            if is_client && self.pending.as_ref().is_none_or(|it| it.operation.function != RUN) {
+                ctx.machine().report(Incident { kind: IncidentKind::Exit, ..incident });
+            }
             self.on_end(if *exit_code == Some(0) { Ok(()) } else { Err(reason) }, ctx);
         } else if is_set_up && self.setup.is_some() {
             // For Antithesis, a set-up goes on sleeping after it has reported that it is complete.

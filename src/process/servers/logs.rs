@@ -79,7 +79,7 @@ impl Log {
         Some(Incident::new(IncidentKind::Log, excerpt(&text), excerpt(&signature)))
     }
 
-    fn means(&self, meaning: &LogMeaning, line: &str) -> bool {
+    pub fn means(&self, meaning: &LogMeaning, line: &str) -> bool {
         self.patterns.iter().any(|(it, pattern)| it == meaning && pattern.is_match(line))
     }
 

@@ -6,12 +6,13 @@ use elara_base::node::Symptoms;
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
-use elara_base::system::deployment::{Readiness, ServerKind};
+use elara_base::system::deployment::{LogMeaning, Readiness, ServerKind};
 use elara_linux::StartError;
 
 use crate::guest::{Activity, Ending, Guest, GuestContext};
 use crate::program::ProgramMessage;
 use crate::servers::Site;
+use crate::servers::exceptions::Exceptions;
 use crate::servers::logs::Log;
 
 /// The coverage mark of a server that has ended by itself.
@@ -22,6 +23,7 @@ pub(super) struct Server {
     pub site: Rc<Site>,
     pub guest: Guest,
     log: Log,
+    exceptions: Exceptions,
     is_ready: bool,
     /// Whether the latest sign of a bug in its log came during the set-up. It was not reported, so it announces no crash.
     has_early_bug: bool,
@@ -37,6 +39,7 @@ impl Server {
             site,
             guest: Guest::default(),
             log,
+            exceptions: Exceptions::default(),
             is_ready: false,
             has_early_bug: false,
             end: None,
@@ -65,14 +68,20 @@ impl Server {
     }
 
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
-        let Some(Activity { lines, mut log, end, .. }) = self.guest.step_command(ctx) else {
-            return;
-        };
+        let Some(step) = self.guest.step_command(ctx) else { return };
+        let exceptions = self.exceptions.read(&step, ctx.now());
+        let Activity { lines, mut log, end, .. } = step;
         for line in lines {
             self.guest.log(&line, ctx);
             log.push(line);
         }
         self.read_log(&log, ctx);
+        for exception in exceptions {
+            if !self.guest.has_disk_error() && !self.log.means(&LogMeaning::Ignore, &exception.text)
+            {
+                ctx.machine().report(exception);
+            }
+        }
         self.site.state.borrow_mut().has_leader |= self.log.has_led;
         match end {
             Some(end) if self.guest.is_shutdown(&end) => self.guest.shut_down(&end, ctx),

@@ -32,6 +32,7 @@ import { firstWhere } from "./dom.js";
  *   "as-expected": boolean, violations: Violation[], "unknown-because": string[], held: string[],
  *   "nothing-to-check": Record<string, string>, "never-reached": string[], digest: string, "virtual-ns": number,
  *   events: number, coverage: Record<string, number>, operations: Record<string, number>, messages: Record<string, number>,
+ *   notices?: { kind: string, reason: string, count: number, machines: string[] }[],
  *   "latency-ns": { p50: number, p99: number, max: number }, replay: string }} Report
  * @typedef {{ run: Report, scene: Scene, film: import("./player.js").Film, scenario?: string }} RunPage
  * @typedef {{ "at-ns": number, "same-events": number, cause: string, then: [string, string] }} Divergence
@@ -50,7 +51,7 @@ import { firstWhere } from "./dom.js";
  *   unknown: number, causes: Cause[], failures: Failure[], checkers: Record<string, CheckerRuns>,
  *   "unknown-because": Record<string, { runs: number, "first-seed": number | string }>,
  *   "not-deterministic": number[], events: number, "virtual-ns": number, coverage: Record<string, number>,
- *   faults: Record<string, number>, "never-reached": string[] }} Sweep
+ *   faults: Record<string, number>, "never-reached": string[], notices?: Record<string, number> }} Sweep
  * @typedef {{ sweep: Sweep[], examples: RunPage[][] }} SweepPage
  * @typedef {RunPage | ComparePage | CheckPage | SweepPage} Page
  */

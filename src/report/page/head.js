@@ -163,6 +163,11 @@ export function part(title, isOpen, ...content) {
   return make("details", { class: "part", open: isOpen }, make("summary", {}, make("h2", {}, title)), ...content);
 }
 
+/** The section of the notices, if there are any. @param {string[]} lines */
+export function noticed(lines) {
+  return lines.length > 0 ? [part("Noticed", true, make("ul", {}, ...lines.map((line) => make("li", {}, line))))] : [];
+}
+
 /** @param {Record<string, number>} counts @param {string} none */
 export function coverage(counts, none) {
   const marks = Object.entries(counts).map(([name, count]) => /** @type {[string, string]} */ ([name, grouped(count)]));

@@ -1,7 +1,7 @@
 // The pages of a recorded history and of a sweep.
 
 import { counted, grouped, make, span } from "./dom.js";
-import { coverage, figures, heading, part } from "./head.js";
+import { coverage, figures, heading, noticed, part } from "./head.js";
 import { historyView, recordedBars } from "./history.js";
 import { runPage } from "./run.js";
 
@@ -115,6 +115,7 @@ export function sweepPage(element, page, hooks, signal) {
       make("li", {}, `${why} (${counted(runs, "run")}, first seed ${seed})`),
     );
     if (reasons.length > 0) element.append(part("Not checked", true, make("ul", {}, ...reasons)));
+    element.append(...noticed(Object.entries(sweep.notices ?? {}).map(([kind, runs]) => `${kind} (${counted(runs, "run")})`)));
     const checkers = Object.entries(sweep.checkers).map(([name, runs]) => make("li", {}, `${name}: ${verdicts(runs)}`));
     element.append(
       part(

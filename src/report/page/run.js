@@ -1,11 +1,11 @@
 // The page of a run. Its film is at the top; below it, side by side, are the story, the picture, and the details of the
 // current event.
 
-import { make, moment } from "./dom.js";
+import { counted, make, moment } from "./dom.js";
 import { knownOf } from "./data.js";
 import { details } from "./details.js";
 import { filter, offAtFirst } from "./filter.js";
-import { copied, coverage, part, runFigures, runHeading, story } from "./head.js";
+import { copied, coverage, noticed, part, runFigures, runHeading, story } from "./head.js";
 import { help } from "./help.js";
 import { historyView, keyWord, runBars } from "./history.js";
 import { ZOOM_MIN } from "./layout.js";
@@ -184,6 +184,9 @@ export function runPage(element, page, hooks, signal) {
     ...(isOfClients ? [seen] : []),
     make("main", {}, steps, middle, aside),
     ...(isOfClients ? [] : [seen]),
+    ...noticed(
+      (page.run.notices ?? []).map((it) => `${it.kind} (${it.machines.join(", ")}, ${counted(it.count, "time")}): ${it.reason}`),
+    ),
     part(
       "The run in numbers",
       true,

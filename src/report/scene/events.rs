@@ -5,7 +5,7 @@ use std::time::Duration;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::words::{Sentence, Words, pictures};
 use elara_run::report::{
-    Claim, DiskAction, DiskError, Event, Fact, IncidentKind, NoteKind, Role, RunReport, Versioning,
+    Claim, DiskAction, DiskError, Event, Fact, NoteKind, Role, RunReport, Versioning,
 };
 
 use crate::scene::Scene;
@@ -70,7 +70,7 @@ impl SceneEvent {
                 _ => true,
             },
             Fact::Note(note) => matches!(note.kind, NoteKind::Knows(_)),
-            Fact::Incident(it) => matches!(it.kind, IncidentKind::Log | IncidentKind::Assertion),
+            Fact::Incident(it) => !it.precedes_stop(),
             Fact::DiskLost { lost, torn, changes, was_reported_durable, .. } => {
                 *was_reported_durable || lost + torn + changes > 0
             }
@@ -241,9 +241,7 @@ fn usual_rank(fact: &Fact, count: usize) -> Rank {
         | Fact::Replied { .. }
         | Fact::Marked(_) => Rank::Detail,
         // The stop that follows says the same.
-        Fact::Incident(it) if matches!(it.kind, IncidentKind::Crash | IncidentKind::Exit) => {
-            Rank::Detail
-        }
+        Fact::Incident(it) if it.precedes_stop() => Rank::Detail,
         Fact::Note(note) if note.kind == NoteKind::Log => Rank::Routine,
         _ => Rank::Notable,
     }

@@ -7,6 +7,7 @@ use elara_base::history::{Operation, Value, functions};
 use elara_base::node::host::Input;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{NodeId, RequestId};
+use elara_base::system::deployment::CHECK;
 use elara_base::trace::{CommandEnd, Fact};
 
 use crate::client::Client;
@@ -65,6 +66,23 @@ impl Simulation {
             token: ReplyToken { client: machine.0, attempt: COMMAND | u64::from(fault_id) },
         };
         self.deliver_input(machine, self.cause, Input::Invocation(server, Box::new(request)));
+    }
+
+    /// Hands the command `check` to an administrator, who replies when it is decided.
+    pub(crate) fn begin_check(&mut self) {
+        if self.options.deployment.as_ref().is_none_or(|it| it.check.is_none()) {
+            return;
+        }
+        // If commands that never end occupy all that a run may have, it replaces one of them.
+        let administrator = self.idle_administrator().unwrap_or(self.clients.len() - 1);
+        let machine = self.machine_of_client(administrator);
+        let request = Request {
+            id: RequestId { session: 0, sequence: 0 },
+            operation: Operation::new(CHECK, Value::Nil, Value::Nil),
+            token: ReplyToken { client: machine.0, attempt: 0 },
+        };
+        self.checking = Some(machine);
+        self.deliver_input(machine, self.cause, Input::Invocation(NodeId(0), Box::new(request)));
     }
 
     /// Takes a result from the machine of a client. Returns whether it is that of an administrator's command.

@@ -1,0 +1,33 @@
+//! The kinds of events that may hide a bug of real servers. Scenarios and traces both name them.
+
+/// The kind of a notice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NoticeKind {
+    /// A program has not caught an exception.
+    UncaughtException,
+    /// A server, or a client that executes operations, has ended by itself.
+    Exit,
+    /// A client has printed no result in time, and was killed.
+    KilledClient,
+    /// A server has not ended after its stop signal, and was killed.
+    IgnoredSignal,
+    /// An operation has ended with an unknown outcome.
+    UnknownResult,
+}
+
+impl NoticeKind {
+    /// All kinds in order, with their names in scenarios and reports.
+    pub const ALL: [(&str, Self); 5] = [
+        ("uncaught-exception", Self::UncaughtException),
+        ("exit", Self::Exit),
+        ("killed-client", Self::KilledClient),
+        ("ignored-signal", Self::IgnoredSignal),
+        ("unknown-result", Self::UnknownResult),
+    ];
+
+    /// Its name.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        Self::ALL[self as usize].0
+    }
+}

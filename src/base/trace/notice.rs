@@ -1,0 +1,57 @@
+//! The events of a run with real servers that may hide a bug, though they break no promise.
+//!
+//! elara replaces a client that hangs and a server that ends, so the answers may all be right.
+//! Therefore each report lists these events, and a scenario can forbid them.
+
+use crate::history::Phase;
+use crate::node::incident::IncidentKind;
+use crate::primitives::ids::NodeId;
+use crate::primitives::notice::NoticeKind;
+use crate::primitives::sorted::SortedSet;
+use crate::trace::{Event, Fact, Stop};
+
+/// Finds the notices among the events of the classes `FAULTS` and `HISTORY`.
+#[derive(Debug, Default)]
+pub struct NoticeReader {
+    paused: SortedSet<NodeId>,
+    /// The servers that were asked to stop, and have been able to run ever since.
+    stopping: SortedSet<NodeId>,
+}
+
+impl NoticeReader {
+    /// Observes an event. If it is a notice, returns its kind and its reason.
+    pub fn read<'a>(&mut self, event: &'a Event) -> Option<(NoticeKind, &'a str)> {
+        match (&event.fact, event.node) {
+            (Fact::Paused, Some(node)) => {
+                self.paused.insert(node);
+                self.stopping.remove(&node);
+            }
+            (Fact::Resumed | Fact::Started { .. }, Some(node)) => {
+                self.paused.remove(&node);
+                self.stopping.remove(&node);
+            }
+            (Fact::StopRequested, Some(node)) if !self.paused.contains(&node) => {
+                self.stopping.insert(node);
+            }
+            (Fact::Stopped(Stop::Killed), Some(node)) if self.stopping.contains(&node) => {
+                return Some((NoticeKind::IgnoredSignal, "it was killed before it had shut down"));
+            }
+            (Fact::Stopped(Stop::Exit(why)), _) => return Some((NoticeKind::Exit, why)),
+            (Fact::History(it), _) if it.phase == Phase::Info => {
+                return Some((NoticeKind::UnknownResult, it.reason));
+            }
+            (Fact::Incident(incident), node) => {
+                let kind = match incident.kind {
+                    IncidentKind::Exception => NoticeKind::UncaughtException,
+                    IncidentKind::Killed => NoticeKind::KilledClient,
+                    // Each end of a server has a stop, but not each has an incident.
+                    IncidentKind::Exit if node.is_none() => NoticeKind::Exit,
+                    _ => return None,
+                };
+                return Some((kind, &incident.text));
+            }
+            _ => {}
+        }
+        None
+    }
+}

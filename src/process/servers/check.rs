@@ -1,0 +1,154 @@
+//! The key `check`: a command that an administrator repeats after the faults, and its checker.
+
+use std::rc::Rc;
+
+use elara_base::history::Value;
+use elara_base::node::incident::{Incident, IncidentKind};
+use elara_base::node::{Reply, ReplyToken, Symptoms};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::{Instant, LocalTime};
+use elara_base::system::deployment::{CHECK, CommandLine};
+use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::format_duration;
+use elara_checkers::{Checker, Verdict, Violation};
+use elara_linux::StartError;
+
+use crate::guest::{Activity, Guest, GuestContext};
+use crate::program::Timer;
+use crate::servers::Site;
+use crate::servers::setup::RETRY_INTERVAL;
+
+/// The coverage mark of a check that has succeeded.
+const SUCCEEDED: &str = "check.succeeded";
+
+/// The timer of the next attempt, or else of the deadline.
+const NEXT: Timer = Timer::Setup(RETRY_INTERVAL);
+
+/// The machine of the administrator who runs the check.
+pub(super) struct CheckCommand {
+    pub site: Rc<Site>,
+    pub guest: Guest,
+    /// The run waits for a reply to it.
+    token: ReplyToken,
+    deadline: LocalTime,
+    /// The start of the latest attempt.
+    started_at: LocalTime,
+    /// The end of the latest attempt that has failed, and its log.
+    failure: Option<(Incident, Symptoms)>,
+    /// The symptoms at the deadline.
+    pub symptoms: Option<Symptoms>,
+}
+
+impl CheckCommand {
+    pub fn begin(site: Rc<Site>, token: ReplyToken, ctx: &mut GuestContext<'_>) -> Self {
+        let (started_at, guest) = (ctx.now(), Guest::default());
+        let deadline = started_at + site.deployment.recovery;
+        let mut check =
+            Self { site, guest, token, deadline, started_at, failure: None, symptoms: None };
+        check.attempt(ctx);
+        check
+    }
+
+    /// Starts the command, or gives up if the time is over.
+    pub fn attempt(&mut self, ctx: &mut GuestContext<'_>) {
+        if ctx.now() >= self.deadline {
+            return self.give_up(ctx);
+        }
+        self.started_at = ctx.now();
+        ctx.set_timer(NEXT, self.deadline.since(self.started_at));
+        let run = self.site.deployment.check.clone().expect("the scenario has a check");
+        let line = CommandLine { run, ..self.site.deployment.client.clone() };
+        let reason = match Guest::start(self.site.launch(&line, NodeId(0), ctx), ctx) {
+            Ok(guest) => {
+                self.guest = guest;
+                self.guest.close_input();
+                return self.step(ctx);
+            }
+            Err(StartError::Disk(error)) => error.to_string(),
+            Err(StartError::Program(reason)) => reason,
+        };
+        self.retry(Incident::new(IncidentKind::Check, reason.clone(), reason), ctx);
+    }
+
+    pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
+        let Some(Activity { lines, end, .. }) = self.guest.step_command(ctx) else { return };
+        for line in &lines {
+            self.guest.log(line, ctx);
+        }
+        let Some(end) = end else { return };
+        let (incident, _) = self.guest.finish(&end, &self.site.host_names(ctx));
+        if end.exit_code != Some(0) {
+            return self.retry(incident, ctx);
+        }
+        ctx.cancel_timer(NEXT);
+        ctx.mark(SUCCEEDED);
+        ctx.reply(self.token, Reply::ok(Value::Nil));
+    }
+
+    fn retry(&mut self, end: Incident, ctx: &mut GuestContext<'_>) {
+        self.failure = Some((end, self.last_lines()));
+        ctx.set_timer(NEXT, RETRY_INTERVAL.min(self.deadline.since(ctx.now())));
+    }
+
+    fn last_lines(&self) -> Symptoms {
+        self.guest.symptoms("has run the check without success".into(), String::new(), false)
+    }
+
+    /// The deadline may cut an attempt short by chance, so one that has failed says more.
+    fn give_up(&mut self, ctx: &mut GuestContext<'_>) {
+        let age = format_duration(self.deadline.since(self.started_at));
+        let running = format!("it is still running after {age}");
+        let (text, signature, symptoms) = match self.failure.take() {
+            Some((end, symptoms)) if self.guest.is_running() => {
+                (format!("{}; started again, {running}", end.text), end.signature, symptoms)
+            }
+            Some((end, symptoms)) => (end.text, end.signature, symptoms),
+            None => {
+                let symptoms = self.last_lines();
+                let words = symptoms.standard_error.last().map(|line| format!(" ({line})"));
+                (running + &words.unwrap_or_default(), "it does not end".into(), symptoms)
+            }
+        };
+        self.symptoms = Some(symptoms);
+        self.guest.kill();
+        ctx.machine().report(Incident::new(IncidentKind::Check, text, signature));
+        ctx.reply(self.token, Reply::Fail("the time is over"));
+    }
+}
+
+/// Checks that the command succeeds in time.
+#[derive(Debug, Default)]
+pub(super) struct CheckSucceeds {
+    began_at: Instant,
+    has_succeeded: bool,
+}
+
+impl Checker for CheckSucceeds {
+    fn name(&self) -> &'static str {
+        CHECK
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::FAULTS.and(Interest::OTHER)
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        match &event.fact {
+            Fact::PhaseBegan("quiet") => self.began_at = event.at,
+            Fact::Marked(SUCCEEDED) => self.has_succeeded = true,
+            Fact::Incident(it) if it.kind == IncidentKind::Check => {
+                let time = format_duration(event.at.since(self.began_at));
+                let message =
+                    format!("the check has not succeeded in {time} without faults: {}", it.text);
+                let violation = Violation::new(event.at, message).because(event);
+                return Err(violation.with_signature(&it.signature));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, _: Instant) -> Verdict {
+        Verdict::ok_if(self.has_succeeded, "the run ended before the check did")
+    }
+}

@@ -1,0 +1,113 @@
+//! The checker of the key `forbid`, which makes notices violations.
+
+use elara_base::history::functions::RUN;
+use elara_base::history::{EndedBy, HistoryEvent, Phase};
+use elara_base::node::incident::IncidentKind;
+use elara_base::primitives::ids::ClientId;
+use elara_base::primitives::notice::NoticeKind;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::system::SETUP_DONE;
+use elara_base::trace::notice::NoticeReader;
+use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::{format_duration, operations};
+use elara_checkers::{Checker, Verdict, Violation};
+
+use crate::incidents::{DamagedDisks, violation};
+use crate::last_words::masked;
+
+pub(super) const NAME: &str = "forbid";
+
+/// Checks that nothing happens after the set-up that the scenario forbids.
+#[derive(Debug, Default)]
+pub(super) struct Forbidden {
+    kinds: Vec<NoticeKind>,
+    notices: NoticeReader,
+    damaged: DamagedDisks,
+    is_set_up: bool,
+    /// The signature of the end of a server whose stop comes next, unless its disk excuses it.
+    end: Option<String>,
+    /// The last invocation of each client.
+    invoked: SortedMap<ClientId, HistoryEvent>,
+}
+
+impl Forbidden {
+    pub fn new(kinds: &[NoticeKind]) -> Self {
+        Self { kinds: kinds.to_vec(), ..Self::default() }
+    }
+
+    /// A violation about the last operation of the event's client. `problem` gets its noun.
+    fn of_operation(&self, event: &Event, problem: impl Fn(&str) -> String) -> Option<Violation> {
+        let HistoryEvent { client, operation, request, at, .. } =
+            self.invoked.get(&event.fact.client()?)?;
+        let is_command = operation.function == RUN;
+        let noun = if is_command { "command".into() } else { operations::noun(operation) };
+        let after = format_duration(event.at.since(*at));
+        let message = format!("{client} {} after {after}", problem(&noun));
+        Some(Violation::new(event.at, message).because(event).about(*request))
+    }
+
+    /// The kind of an event's notice, and the violation that it is if that kind is forbidden.
+    fn judge(&mut self, event: &Event) -> Option<(NoticeKind, Violation)> {
+        let incident = self.damaged.unexcused(event);
+        if let Some(end) =
+            incident.filter(|it| it.kind == IncidentKind::Exit && it.client.is_none())
+        {
+            self.end = Some(end.signature.clone());
+        }
+        let (mut kind, reason) = self.notices.read(event)?;
+        // The kill itself comes only with the next operation, and there may be none.
+        if matches!(&event.fact, Fact::History(it) if it.ended_by == EndedBy::Timeout)
+            && self.kinds.contains(&NoticeKind::KilledClient)
+        {
+            kind = NoticeKind::KilledClient;
+        }
+        let of_server = |message| Violation::new(event.at, message).because(event);
+        let found = match (kind, event.node) {
+            (NoticeKind::KilledClient, _) => {
+                self.of_operation(event, |noun| format!("hangs: its {noun} has no result"))?
+            }
+            (NoticeKind::UnknownResult, _) => self
+                .of_operation(event, |noun| format!("gives its {noun} up as unknown ({reason})"))?
+                .with_signature(masked(reason, &[])),
+            (NoticeKind::IgnoredSignal, node) => {
+                of_server(format!("{} has not shut down in time after its stop signal", node?))
+            }
+            (NoticeKind::Exit, Some(node)) => of_server(format!("{node} ends by itself: {reason}"))
+                .with_signature(self.end.take()?),
+            (NoticeKind::Exit | NoticeKind::UncaughtException, _) => violation(event, incident?),
+        };
+        Some((kind, found))
+    }
+}
+
+impl Checker for Forbidden {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::FAULTS.and(Interest::HISTORY).and(Interest::OTHER)
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        match &event.fact {
+            Fact::Marked(SETUP_DONE) => self.is_set_up = true,
+            Fact::History(it) if it.phase == Phase::Invoke => {
+                self.invoked.insert(it.client, (**it).clone());
+            }
+            _ => {}
+        }
+        match self.judge(event) {
+            Some((kind, found)) if self.is_set_up && self.kinds.contains(&kind) => {
+                let details = found.signature.as_ref().map(|it| format!(": {it}"));
+                Err(found.with_signature(kind.name().to_owned() + &details.unwrap_or_default()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn finish(&mut self, _: Instant) -> Verdict {
+        Verdict::Ok
+    }
+}

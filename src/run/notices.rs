@@ -1,0 +1,53 @@
+//! The notices of a run with real servers: all that elara did or saw, and that may hide a bug.
+
+use std::cmp::Reverse;
+
+use elara_base::primitives::notice::NoticeKind;
+use elara_scenario::Scenario;
+use elara_simulation::outcome::Outcome;
+use serde::Serialize;
+
+use crate::report::Overview;
+
+/// The notices of one kind that have the same reason.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct NoticeReport {
+    /// Their kind, as in the key `forbid`.
+    pub kind: &'static str,
+    /// Their reason.
+    pub reason: String,
+    /// Their number.
+    pub count: u64,
+    /// The names of their servers and clients.
+    pub machines: Vec<String>,
+    /// The virtual time of the first one, in nanoseconds.
+    pub first_ns: u64,
+}
+
+/// The notices of a run by kind, the commonest reason first.
+pub(crate) fn reports(outcome: &Outcome, overview: &Overview) -> Vec<NoticeReport> {
+    let mut notices: Vec<_> = outcome.notices.iter().collect();
+    notices.sort_by_key(|((kind, _), it)| (*kind, Reverse(it.count), it.first));
+    let reports = notices.into_iter().map(|((kind, reason), it)| NoticeReport {
+        kind: kind.name(),
+        reason: reason.clone(),
+        count: it.count,
+        machines: it.machines.iter().map(|machine| overview.endpoint_name(*machine)).collect(),
+        first_ns: it.first.as_nanos(),
+    });
+    reports.collect()
+}
+
+/// A correct client may wait for as long as its server is away. So if a killed client is a
+/// violation, none is given up before the servers have had their time to recover from all faults.
+pub(crate) fn with_patient_clients(mut scenario: Scenario) -> Scenario {
+    if let Some(deployment) = &scenario.system.deployment
+        && deployment.forbid.contains(&NoticeKind::KilledClient)
+    {
+        let workload = &mut scenario.workload;
+        workload.timeout = workload.timeout.max(scenario.duration + deployment.recovery);
+        workload.retry = workload.retry.max(workload.timeout);
+    }
+    scenario
+}

@@ -1,0 +1,52 @@
+//! The key `check` of scenarios with servers.
+
+use serde_json::json;
+
+use crate::programs::notices::{RUN, expect, folder, story};
+
+#[test]
+fn a_check_is_repeated_after_the_faults_and_the_run_ends_when_it_has_succeeded() {
+    let keys = json!({
+        "setup": "echo 0 > app1",
+        "check": "read -r n < {server}; echo $((n + 1)) > app1; [ $n = 30 ]",
+        "recovery": "60s",
+    });
+    let report = folder(&keys).document(0, RUN);
+    assert!(report["held"].as_array().unwrap().contains(&"check".into()), "{report}");
+    // It begins at 2 s, and pauses 30 times for half a second.
+    assert_eq!(report["virtual-ns"].as_u64().unwrap() / 1_000_000_000, 17);
+}
+
+#[test]
+fn a_check_that_fails_or_hangs_is_a_violation_with_its_last_words() {
+    for (check, reason) in [
+        ("echo 3 jobs left; exit 2", "it exited with code 2 (3 jobs left) (check)"),
+        ("echo 3 jobs left; sleep 99", "it is still running after 5 s (3 jobs left)"),
+        ("sleep 3; echo 3 jobs left; false", "it exited with code 1 (3 jobs left); started again"),
+    ] {
+        let servers = json!({ "app": { "run": "echo the consumer stops; sleep 99" } });
+        let folder = folder(&json!({ "check": check, "servers": servers }));
+        let headline = format!("the check has not succeeded in 5 s without faults: {reason}");
+        expect(&folder, 1, RUN, &[&headline, "| 3 jobs left"]);
+        let story = story(&folder, &[]);
+        assert!(story.contains("7 s: administrator gives up the check"), "{story}");
+        assert!(story.contains("as its last line: the consumer stops"), "{story}");
+    }
+}
+
+#[test]
+fn a_check_leaves_the_command_of_a_fault_running() {
+    let faults = json!([{ "at": "1s", "administer": "sleep 1.5" }]);
+    folder(&json!({ "check": "true", "faults": faults })).expect(0, RUN);
+}
+
+#[test]
+fn a_check_is_examined_before_the_run() {
+    for (check, line, error) in [
+        ("no-such-program", RUN, "no-such-program"),
+        ("echo {servre}", RUN, "there is no placeholder `{servre}`"),
+        ("echo a stranger", "env -u ELARA_TRUST elara run s.json", "echo a stranger"),
+    ] {
+        expect(&folder(&json!({ "check": check })), 2, &format!("{line} 2>&1"), &[error]);
+    }
+}
