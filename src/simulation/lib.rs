@@ -333,7 +333,7 @@ impl Simulation {
             QueuedEvent::StopRequest { node, incarnation } => {
                 self.deliver_stop_request(node, incarnation);
             }
-            QueuedEvent::GraceEnds { node, incarnation } => self.end_grace(node, incarnation),
+            QueuedEvent::GraceEnds { node, incarnation } => self.on_grace_over(node, incarnation),
             QueuedEvent::UpgradeContinues(fault) => self.upgrade_next_node(fault),
             QueuedEvent::Backup(index) => self.make_backup(index),
             QueuedEvent::Phase(phase) => self.enter_phase(phase),

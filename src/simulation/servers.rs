@@ -6,7 +6,6 @@
 use elara_base::node::effects::Effect;
 use elara_base::node::host::Input;
 use elara_base::primitives::ids::{ClientId, NodeId};
-use elara_base::primitives::notice::NoticeKind;
 use elara_base::trace::{Fact, Stop};
 
 use crate::machine::SimulatedMachine;
@@ -99,22 +98,14 @@ impl Simulation {
         }
     }
 
-    /// Whether the run is over. After its last phase, it waits for the verdicts that are still open.
+    /// Whether the run is over. After its last phase, it waits for the command `check`.
     #[inline]
-    pub(super) fn is_over(&self) -> bool {
-        self.observer.stopped || (self.ended && !self.awaits_verdict())
-    }
-
-    /// Whether the check is under way, or the grace of a server that must shut down.
-    fn awaits_verdict(&self) -> bool {
-        let Some(deployment) = &self.options.deployment else { return false };
-        let awaits_stop = deployment.forbid.contains(&NoticeKind::IgnoredSignal)
-            && self.machines.iter().any(|it| it.is_up && it.stopping.is_some());
-        self.observer.outcome.untested.is_none() && (self.checking.is_some() || awaits_stop)
+    pub(super) const fn is_over(&self) -> bool {
+        self.observer.stopped || (self.ended && self.checking.is_none())
     }
 
     fn give_up(&mut self, reason: String) {
         self.observer.outcome.untested.get_or_insert(reason);
-        self.ended = true;
+        (self.ended, self.checking) = (true, None);
     }
 }

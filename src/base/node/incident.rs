@@ -34,6 +34,8 @@ pub enum IncidentKind {
     Exception,
     /// The program of a client is killed, because its operation was given up.
     Killed,
+    /// A server that was asked to stop has used up its grace. It is killed next.
+    Overdue,
     /// The command of the key `check` has not succeeded in time.
     Check,
 }

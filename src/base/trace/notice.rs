@@ -34,7 +34,10 @@ impl NoticeReader {
                 self.stopping.insert(node);
             }
             (Fact::Stopped(Stop::Killed), Some(node)) if self.stopping.contains(&node) => {
-                return Some((NoticeKind::IgnoredSignal, "it was killed before it had shut down"));
+                return Some((
+                    NoticeKind::IgnoredSignal,
+                    "it was killed before its grace was over",
+                ));
             }
             (Fact::Stopped(Stop::Exit(why)), _) => return Some((NoticeKind::Exit, why)),
             (Fact::History(it), _) if it.phase == Phase::Info => {
@@ -44,6 +47,9 @@ impl NoticeReader {
                 let kind = match incident.kind {
                     IncidentKind::Exception => NoticeKind::UncaughtException,
                     IncidentKind::Killed => NoticeKind::KilledClient,
+                    IncidentKind::Overdue if self.stopping.remove(&node?) => {
+                        NoticeKind::IgnoredSignal
+                    }
                     // Each end of a server has a stop, but not each has an incident.
                     IncidentKind::Exit if node.is_none() => NoticeKind::Exit,
                     _ => return None,

@@ -154,6 +154,7 @@ fn incident(Incident { kind, text, .. }: &Incident) -> String {
         IncidentKind::Assertion => format!("fails the assertion {text}"),
         IncidentKind::Exception => format!("has an uncaught exception: {text}"),
         IncidentKind::Killed => format!("is killed and started again: {text}"),
+        IncidentKind::Overdue => format!("has not shut down in time: {text}"),
         IncidentKind::Check => format!("gives up the check: {text}"),
     }
 }

@@ -3,7 +3,7 @@
 use elara_base::history::functions::RUN;
 use elara_base::history::{EndedBy, HistoryEvent, Phase};
 use elara_base::node::incident::IncidentKind;
-use elara_base::primitives::ids::ClientId;
+use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -27,6 +27,8 @@ pub(super) struct Forbidden {
     is_set_up: bool,
     /// The signature of the end of a server whose stop comes next, unless its disk excuses it.
     end: Option<String>,
+    /// A server whose grace was cut short, as the end of the faults does.
+    killed_early: Option<NodeId>,
     /// The last invocation of each client.
     invoked: SortedMap<ClientId, HistoryEvent>,
 }
@@ -71,7 +73,11 @@ impl Forbidden {
                 .of_operation(event, |noun| format!("gives its {noun} up as unknown ({reason})"))?
                 .with_signature(masked(reason, &[])),
             (NoticeKind::IgnoredSignal, node) => {
-                of_server(format!("{} has not shut down in time after its stop signal", node?))
+                let Fact::Incident(overdue) = &event.fact else {
+                    self.killed_early = node;
+                    return None;
+                };
+                violation(event, overdue)
             }
             (NoticeKind::Exit, Some(node)) => of_server(format!("{node} ends by itself: {reason}"))
                 .with_signature(self.end.take()?),
@@ -108,6 +114,11 @@ impl Checker for Forbidden {
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        Verdict::Ok
+        match self.killed_early.filter(|_| self.kinds.contains(&NoticeKind::IgnoredSignal)) {
+            Some(node) => Verdict::Unknown(format!(
+                "{node} was killed before its grace was over; shorten `grace`, or raise `duration`"
+            )),
+            None => Verdict::Ok,
+        }
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use elara_base::node::INITIAL_VERSION;
 use elara_base::node::host::Input;
+use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::random::{Purpose, Stream};
@@ -49,6 +50,18 @@ impl Simulation {
             let cause = self.record(cause, Some(node), Fact::StopRequested);
             self.deliver_input(node, cause, Input::Stop);
         }
+    }
+
+    /// Only a server that has had all of its grace is to blame for its kill.
+    pub(crate) fn on_grace_over(&mut self, node: NodeId, incarnation: u32) {
+        if self.options.deployment.is_some()
+            && let Some(cause) = self.cause_of_stop(node, incarnation)
+        {
+            let text = "it still runs at the end of its grace".to_owned();
+            let incident = Incident::new(IncidentKind::Overdue, text.clone(), text);
+            self.record(cause, Some(node), Fact::Incident(Box::new(incident)));
+        }
+        self.end_grace(node, incarnation);
     }
 
     /// Kills a process that has been asked to stop, if it still runs.

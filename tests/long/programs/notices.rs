@@ -93,7 +93,7 @@ fn each_notice_is_in_an_ok_report_and_is_a_violation_only_if_it_is_forbidden() {
         (ends, &[exit], "app1", "code 3 (no broker)", "ends by itself: it exited"),
         (client("exit 4"), &[exit, unknown], "c0", "code 4", "has a program that ends"),
         (client("sleep 99"), &[killed, unknown], "c0", "no result in time", "hangs: its read"),
-        (deaf, &[signal], "app1", "before it had shut down", "has not shut down in time"),
+        (deaf, &[signal], "app1", "the end of its grace", "has not shut down in time"),
         (client(UNKNOWN), &[unknown], "c0", "no route", "gives its read"),
     ] {
         let folder = folder(&keys);
@@ -145,11 +145,11 @@ fn a_command_that_outlasts_its_timeout_is_unknown_unless_that_is_forbidden() {
 }
 
 #[test]
-fn a_run_waits_for_the_grace_of_a_server_and_a_paused_one_ignores_no_signal() {
+fn a_server_is_not_accused_if_its_grace_is_cut_short_or_if_it_is_paused() {
     let line = forbidding(&["ignored-signal"]);
     let mut deaf = server("trap '' TERM; sleep 99");
     deaf["faults"] = json!([{ "at": "1s", "stop": "app", "grace": "30s" }]);
-    expect(&folder(&deaf), 1, &line, &["has not shut down in time"]);
+    expect(&folder(&deaf), 3, &line, &["app1 was killed before its grace was over"]);
     let faults = json!([
         { "at": "0.5s", "pause": "app", "for": "1.4s" },
         { "at": "1s", "stop": "app", "grace": "500ms" },
