@@ -19,7 +19,7 @@ use crate::program::ProgramSettings;
 use crate::protocol::Protocol;
 use crate::protocol::checker::WellFormed;
 use crate::servers;
-use crate::servers::checkers::{CleanLogs, CommandsSucceed};
+use crate::servers::checkers::{CommandsSucceed, of_servers};
 use crate::topology::TOPOLOGIES;
 
 /// One of [`MAELSTROM`], [`SERVERS`] and [`SERVICE`], perhaps with further workloads.
@@ -61,7 +61,7 @@ impl ProgramHost {
             deployment.map_or_else(Exit::default, |it| Exit::of_servers(it.recovery)),
         ));
         if has_servers {
-            checkers.push(Box::new(CleanLogs::default()));
+            checkers.extend(of_servers(deployment));
         }
         if *self.0 != SERVICE && config.workload() != COMMANDS.name {
             checkers.push(Box::new(WellFormed::new(has_servers)));

@@ -36,6 +36,7 @@ impl Simulation {
     pub(super) fn perform_effect_of_client(&mut self, machine: NodeId, cause: u64, effect: Effect) {
         let client = Some(ClientId(machine.0 - self.options.cluster.size() as u32));
         match effect {
+            Effect::Reply(..) if self.checking == Some(machine) => self.checking = None,
             Effect::Reply(token, reply) => {
                 assert_eq!(token.client, machine.0, "a program answers only its own client");
                 if !self.take_command_result(token, &reply) {
@@ -97,8 +98,14 @@ impl Simulation {
         }
     }
 
+    /// Whether the run is over. After its last phase, it waits for the command `check`.
+    #[inline]
+    pub(super) const fn is_over(&self) -> bool {
+        self.observer.stopped || (self.ended && self.checking.is_none())
+    }
+
     fn give_up(&mut self, reason: String) {
         self.observer.outcome.untested.get_or_insert(reason);
-        self.ended = true;
+        (self.ended, self.checking) = (true, None);
     }
 }

@@ -4,11 +4,27 @@ use elara_base::history::functions::RUN;
 use elara_base::history::{EndedBy, Phase};
 use elara_base::node::incident::IncidentKind;
 use elara_base::primitives::time::Instant;
+use elara_base::system::deployment::Deployment;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_checkers::{Checker, Verdict, Violation};
 
 use crate::incidents::{DamagedDisks, violation};
 use crate::last_words::masked;
+use crate::servers::check::CheckSucceeds;
+use crate::servers::forbid::Forbidden;
+
+/// The checkers that only runs of servers have, with any workload; without servers, all of them.
+#[must_use]
+pub fn of_servers(deployment: Option<&Deployment>) -> Vec<Box<dyn Checker>> {
+    let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(CleanLogs::default())];
+    if deployment.is_none_or(|it| it.check.is_some()) {
+        checkers.push(Box::new(CheckSucceeds::default()));
+    }
+    if deployment.is_none_or(|it| !it.forbid.is_empty()) {
+        checkers.push(Box::new(Forbidden::new(deployment.map_or(&[], |it| &it.forbid))));
+    }
+    checkers
+}
 
 /// Checks that each client that is a plain command ends with the exit code 0.
 #[derive(Debug, Default)]
@@ -66,7 +82,8 @@ impl Checker for CommandsSucceed {
     fn finish(&mut self, _: Instant) -> Verdict {
         if self.succeeded < self.started {
             return Verdict::Unknown(
-                "a command had not ended when the run did; raise `quiet`".into(),
+                "a command had not ended within `workload.timeout`; raise that, or make this a violation \
+                 with `\"forbid\": [\"killed-client\"]`".into(),
             );
         }
         if self.are_tests && self.started > 0 && self.before_faults == Some(self.succeeded) {
@@ -84,14 +101,9 @@ pub struct CleanLogs {
     damaged: DamagedDisks,
 }
 
-impl CleanLogs {
-    /// The name of the checker.
-    pub const NAME: &'static str = "logs";
-}
-
 impl Checker for CleanLogs {
     fn name(&self) -> &'static str {
-        Self::NAME
+        "logs"
     }
 
     fn about(&self) -> &'static str {
