@@ -11,7 +11,7 @@ use elara_base::primitives::time::Instant;
 use elara_checkers::histories::bounded_staleness;
 use elara_checkers::histories::linearizability::{self, Linearizability};
 use elara_checkers::histories::sequential_consistency;
-use elara_checkers::models::{KeyValue, MODELS, SequentialSpecification};
+use elara_checkers::models::{KeyValue, SequentialSpecification};
 use elara_checkers::recorded::{HistoryVerdict, SearchOptions};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
@@ -361,7 +361,9 @@ fn holds(verdict: &HistoryVerdict) -> bool {
 }
 
 fn all_models() -> impl Iterator<Item = (&'static str, Model<'static>)> {
-    MODELS.iter().map(|entry| (entry.name, entry.specification))
+    elara_workloads::WORKLOADS
+        .iter()
+        .filter_map(|it| Some((it.name, (it.levels)().first()?.model? as Model<'_>)))
 }
 
 #[test]

@@ -450,6 +450,8 @@ fn workload() -> BoxedStrategy<WorkloadOptions> {
                 limit,
                 routing,
             )| WorkloadOptions {
+                kind: None,
+                consistency: None,
                 script: script.filter(|_| !clients.is_empty()),
                 clients,
                 arguments: Vec::new(),
