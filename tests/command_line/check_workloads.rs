@@ -93,3 +93,56 @@ fn a_list_of_micro_operations_is_a_transaction_whatever_its_function_is() {
         assert_eq!(verdict(arguments, &operations), "ok");
     }
 }
+
+/// Single events, each as `PROCESS:TYPE:FUNCTION:VALUE`.
+fn events(events: &str) -> String {
+    let lines = events.split(' ').map(|event| {
+        let [process, phase, function, value] = event.split(':').collect::<Vec<_>>()[..] else {
+            panic!("{event}")
+        };
+        format!("{{:process {process} :type :{phase} :f :{function} :value {value}}}")
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// The histories and verdicts are those of `set-full-test` and `total-queue-test` in Jepsen's
+/// `checker_test.clj`.
+#[test]
+fn jepsen_has_the_same_violations() {
+    let of_set = |letters: &str| {
+        let each = letters.chars().map(|letter| match letter {
+            'a' => "0:invoke:add:0",
+            'A' => "0:ok:add:0",
+            'b' => "1:invoke:add:1",
+            'B' => "1:ok:add:1",
+            'r' => "2:invoke:read:nil",
+            '-' => "2:ok:read:#{}",
+            '0' => "2:ok:read:#{0}",
+            '1' => "2:ok:read:#{1}",
+            '2' => "2:ok:read:#{0,1}",
+            _ => "3:invoke:read:nil 3:ok:read:#{1}",
+        });
+        events(&each.collect::<Vec<_>>().join(" "))
+    };
+    for (histories, expected) in [
+        ("aAr0", "ok"),
+        ("aAr- abr1ABr2r0r- aAbr1Br!0", "violation"),
+        ("aA ar- ra-A raA- ar-A arA-", "unknown"),
+        // Jepsen calls these valid. Their read overlaps the addition, so it could not have failed.
+        ("ra0A raA0 ar0A arA0", "unknown"),
+    ] {
+        for letters in histories.split(' ') {
+            for level in ["eventual", "every-read"] {
+                let arguments = format!("--model set --consistency {level}");
+                assert_eq!(verdict(&arguments, &of_set(letters)), expected, "{letters} {level}");
+            }
+        }
+    }
+    let arguments = "--model queue --consistency at-least-once";
+    let begun = "1:invoke:enqueue:1 2:invoke:enqueue:2 2:ok:enqueue:2";
+    let sane = "3:invoke:dequeue:1 3:ok:dequeue:1 3:invoke:dequeue:2 3:ok:dequeue:2";
+    assert_eq!(verdict(arguments, &events(&format!("{begun} {sane}"))), "ok");
+    let broken = "3:invoke:enqueue:3 3:ok:enqueue:3 4:invoke:dequeue:nil 5:invoke:dequeue:nil 5:ok:dequeue:9 \
+        6:invoke:dequeue:nil 6:ok:dequeue:3 7:invoke:dequeue:nil 7:ok:dequeue:3";
+    assert_says(arguments, &events(&format!("{begun} {broken}")), "violation: message 9 is delivered");
+}
