@@ -1,6 +1,6 @@
 //! Scripts, which list every operation of a workload, and the values of operations.
 
-use elara_base::history::{FunctionName, Operation, Value, functions};
+use elara_base::history::{Function, FunctionName, Operation, Value, functions};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -59,8 +59,17 @@ impl Object for ScriptedOperation {
             *key = given_key.unwrap_or_default();
             check_consumer(function, key, given_value.as_ref(), json)?;
             *value = check_argument(function, given_value, json)?;
-            let shape = resolve(context.workload.as_ref(), function).1.definition().argument;
-            if context.workload.is_some() && !shape.fits(value) {
+            let Some(kind) = &context.workload else { return Ok(()) };
+            if kind.keys == 0 && *key != Value::Nil {
+                return Err(
+                    Problem::at(json, format!("{} has no keys", kind.name)).hint("leave `key` out")
+                );
+            }
+            let &Function { argument: shape, request, .. } =
+                resolve(Some(kind), function).1.definition();
+            if !shape.fits(value)
+                || *value == Value::Nil && !request.is_empty() && json.get("value").is_none()
+            {
                 return Err(Problem::at(
                     json,
                     format!("`{function}` needs {} as its `value`", shape.expected()),

@@ -187,9 +187,17 @@ const ARGUMENTS: Codec<Vec<(String, (i64, i64))>> = Codec::new(
         let read = |(index, entry): (usize, &JsonEntry)| {
             let function = context.functions.get().read(entry.id, &entry.key)?;
             reject_duplicate(&entries[..index], entry)?;
-            if functions::is_about_a_key(function) {
+            // The elements of a set are unique, unless they have a range.
+            let ignores_it = |kind: Workload| {
+                !kind.reads_every_node && kind.arguments.iter().all(|(it, _)| *it != function)
+            };
+            if functions::is_about_a_key(function) || context.workload.is_some_and(ignores_it) {
                 let problem = format!("the arguments of `{function}` cannot be set");
-                let hint = "name a function of your system";
+                let hint = if context.workload.is_some() {
+                    "leave it out"
+                } else {
+                    "name a function of your system"
+                };
                 return Err(Problem::at_id(entry.id, problem).hint(hint));
             }
             Ok((function.to_owned(), range(integer(i64::MIN..=i64::MAX))(&entry.value)?))

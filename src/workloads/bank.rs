@@ -91,7 +91,7 @@ static BALANCES: Function = Function {
 struct Teller;
 
 fn read_all(plan: &RunPlan) -> Operation {
-    let accounts = (0..plan.keys.max(1)).map(|account| Value::Int(account as i64));
+    let accounts = (0..plan.keys.max(2)).map(|account| Value::Int(account as i64));
     Operation::new(&BALANCES, Value::Nil, Value::list(accounts))
 }
 
@@ -100,9 +100,9 @@ impl OperationGenerator for Teller {
         if function.is(&BALANCES) {
             return read_all(choices.plan);
         }
-        let accounts = choices.plan.keys.max(1);
+        let accounts = choices.plan.keys.max(2);
         let from = choices.stream.below(accounts);
-        let to = (from + 1 + choices.stream.below((accounts - 1).max(1))) % accounts;
+        let to = (from + 1 + choices.stream.below(accounts - 1)) % accounts;
         let amount = 1 + choices.stream.below(AMOUNT_MAX);
         let value = Value::list([from, to, amount].map(|number| Value::Int(number as i64)));
         Operation::new(function, Value::Nil, value)

@@ -58,7 +58,7 @@ static ACQUIRE: Function = Function {
     result_words: |it| it.value.as_int().map(|token| (format!("token {token}"), token.to_string())),
     ..Function::new(
         "acquire",
-        "Takes the lock for a new owner, and returns its fencing token or nil. Fails if the lock is held.",
+        "Takes the lock for an owner, and returns its fencing token or nil. Fails if the lock is held.",
     )
 };
 
@@ -98,6 +98,8 @@ static RELEASE: Function = Function {
     )
 };
 
+const PAUSE_MS_MAX: i64 = 3_600_000;
+
 #[derive(Clone, Default)]
 struct Holder {
     pause: Duration,
@@ -118,7 +120,7 @@ impl OperationGenerator for Holder {
         let [owner, second] = argument.elements() else { return None };
         let (next, token) = match (&**function, ended.phase) {
             ("acquire", Phase::Ok) => {
-                self.pause = Duration::from_millis(second.as_int().map_or(0, i64::unsigned_abs));
+                self.pause = Duration::from_millis(second.as_int()?.clamp(0, PAUSE_MS_MAX) as u64);
                 (&READ, value)
             }
             ("acquire", Phase::Info) => (&RELEASE, &Value::Nil),
@@ -174,6 +176,12 @@ struct Sections {
     acquisitions: Vec<ClientCall>,
     /// The last acquisition that has failed, if it began after the last release.
     refusal: Option<ClientCall>,
+    /// Whether an acquisition had an unknown outcome, and none has succeeded since.
+    is_unanswered: bool,
+    /// Whether an owner got the lock twice, so that its sections cannot be told apart.
+    is_ambiguous: bool,
+    /// The first request of each owner. A repeated one may get the lease of the first.
+    requested: SortedMap<Value, Instant>,
     /// The event in which the last release ended.
     released: u64,
     /// By owner: the acquisitions whose release was not invoked, the reads, and the writes that have
@@ -193,12 +201,12 @@ impl Sections {
 
     fn on_acquired(&mut self, owner: &Value, call: ClientCall) -> Result<(), Violation> {
         // A lease begins no earlier than its request. So it is certain only from then on.
-        let is_valid = |it: &ClientCall| call.end.at < it.invoked.at + self.lease;
-        if let Some((other, held)) = self.holders.iter().find(|(_, it)| is_valid(it))
-            && is_valid(&call)
+        let is_valid = |owner: &Value| call.end.at.since(self.requested[owner]) < self.lease;
+        if let Some((other, held)) = self.holders.iter().find(|(it, _)| is_valid(it))
+            && is_valid(owner)
         {
             let [age, lease] =
-                [call.end.at.since(held.invoked.at), self.lease].map(format_duration);
+                [call.end.at.since(self.requested[other]), self.lease].map(format_duration);
             let text = format!(
                 "owner {owner} gets the lock at most {age} into the lease of owner {other}, which lasts {lease}"
             );
@@ -207,7 +215,7 @@ impl Sections {
         if self.name == FENCED {
             self.check_token(owner, &call)?;
         }
-        self.refusal = None;
+        (self.refusal, self.is_unanswered) = (None, false);
         self.holders.insert(owner.clone(), call.clone());
         self.acquisitions.push(call);
         Ok(())
@@ -289,6 +297,12 @@ impl Checker for Sections {
         let Some(call) = self.calls.observe(event) else { return Ok(()) };
         let Some(owner) = call.argument.elements().first().cloned() else { return Ok(()) };
         match (&*call.ended.operation.function, call.ended.phase) {
+            _ if self.is_ambiguous => {}
+            ("acquire", Phase::Invoke) => {
+                _ = self.requested.entry(owner).or_insert(call.invoked.at)
+            }
+            ("acquire", Phase::Info) => self.is_unanswered = true,
+            ("acquire", Phase::Ok) if self.reads.contains_key(&owner) => self.is_ambiguous = true,
             ("acquire", Phase::Ok) => self.on_acquired(&owner, call)?,
             ("acquire", Phase::Fail)
                 if self.holders.is_empty() && call.invoked.event > self.released =>
@@ -308,12 +322,21 @@ impl Checker for Sections {
     }
 
     fn is_waiting(&self) -> bool {
-        self.refusal.is_some() && self.stuck().is_none()
+        (self.refusal.is_some() || self.is_unanswered) && self.stuck().is_none()
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
         match self.stuck() {
+            _ if self.is_ambiguous => Verdict::Unknown(
+                "an owner got the lock twice; give each acquisition its own".into(),
+            ),
             Some(violation) => Verdict::Violation(violation),
+            None if self.is_waiting() => {
+                Verdict::Unknown("no acquisition shows that the lock is free in the end".into())
+            }
+            None if self.name == LEASES && self.lease.is_zero() => {
+                Verdict::Vacuous("a lease of no time excludes nobody".into())
+            }
             None if self.name == LEASES => {
                 Verdict::ok_if(self.acquisitions.len() > 1, "the lock had no two holders")
             }

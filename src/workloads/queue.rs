@@ -189,8 +189,11 @@ struct Fate {
     attempts: usize,
     /// Those that were acknowledged.
     enqueued: Vec<ClientCall>,
-    /// Each delivery, and whether it counts as consumed: its ack succeeded, or it needed none.
+    /// Each delivery, and whether it counts as consumed: its ack succeeded, or it needed none, or the
+    /// message had been acked before.
     deliveries: Vec<(ClientCall, bool)>,
+    /// The events in which its acks succeeded.
+    acks: Vec<u64>,
 }
 
 struct Deliveries {
@@ -202,13 +205,27 @@ struct Deliveries {
     unanswered: Vec<Moment>,
     /// The last call that found nothing more, when the time after the faults was up.
     exhausted: Option<ClientCall>,
+    /// The time of the last read of the finished jobs.
+    counted: Instant,
+    /// The time for missing messages starts anew when a dequeue of unknown outcome may have hidden
+    /// one, and while workers still finish jobs.
+    restarted: Instant,
 }
 
 impl Deliveries {
     fn boxed(promise: Promise, conditions: &Conditions) -> Box<dyn Checker> {
-        let (calls, messages, unanswered) = Default::default();
+        let (calls, messages, unanswered, exhausted, counted, restarted) = Default::default();
         let patience = conditions.patience.clone();
-        Box::new(Self { promise, patience, calls, messages, unanswered, exhausted: None })
+        Box::new(Self {
+            promise,
+            patience,
+            calls,
+            messages,
+            unanswered,
+            exhausted,
+            counted,
+            restarted,
+        })
     }
 
     fn on_result(&mut self, call: &ClientCall) {
@@ -219,10 +236,16 @@ impl Deliveries {
             let deliveries = &mut self.messages.entry(message.clone()).or_default().deliveries;
             let count = counts.entry(message).or_default();
             *count += 1;
+            if deliveries.is_empty() {
+                self.restarted = self.restarted.max(self.counted);
+            }
             // Each read of the finished jobs repeats those of the one before.
             if !function.is(&DONE) || *count > deliveries.len() {
                 deliveries.push((call.clone(), true));
             }
+        }
+        if function.is(&DONE) {
+            self.counted = call.invoked.at;
         }
         if !is_single && self.patience.must_show(Instant::ZERO, &call.ended, call.invoked.at) {
             self.exhausted = Some(call.clone());
@@ -246,7 +269,8 @@ impl Deliveries {
     fn lost(&self) -> Option<Violation> {
         let last = self.exhausted.as_ref().filter(|_| self.promise != Promise::AtMostOnce)?;
         let first = self.missing().min_by_key(|enqueue| enqueue.end.event)?;
-        if !self.patience.must_show(first.end.at, &last.ended, last.invoked.at) {
+        if !self.patience.must_show(first.end.at.max(self.restarted), &last.ended, last.invoked.at)
+        {
             return None;
         }
         let is_job = last.ended.operation.function.is(&DONE);
@@ -354,16 +378,20 @@ impl Checker for Deliveries {
             }
         } else if function.is(&ACK) {
             // A repeated ack comes from a new process, and may have found nothing to remove.
-            let deliveries = &mut self.messages.entry(call.argument).or_default().deliveries;
+            let Fate { deliveries, acks, attempts, .. } =
+                self.messages.entry(call.argument).or_default();
             let own = deliveries.iter_mut().rfind(|it| it.0.ended.process == call.ended.process);
-            if let Some((_, is_consumed)) = own {
-                *is_consumed = phase == Phase::Ok;
+            if let Some((delivery, is_consumed)) = own {
+                let earlier = acks.iter().filter(|ack| **ack < delivery.invoked.event).count();
+                *is_consumed = phase == Phase::Ok || earlier >= *attempts;
+                acks.extend((phase == Phase::Ok).then_some(call.end.event));
             }
         } else if function.is(&DEQUEUE) || function.is(&DRAIN) || function.is(&DONE) {
             match phase {
                 Phase::Invoke => self.unanswered.push(call.invoked),
                 Phase::Ok | Phase::Fail => self.unanswered.retain(|it| *it != call.invoked),
-                Phase::Info => {}
+                Phase::Info if function.is(&DONE) => {}
+                Phase::Info => self.restarted = call.end.at,
             }
             if phase == Phase::Ok {
                 self.on_result(&call);
@@ -372,10 +400,11 @@ impl Checker for Deliveries {
         Ok(())
     }
 
+    /// A duplicate may come as late as a missing message, after a visibility timeout.
     fn is_waiting(&self) -> bool {
-        self.promise != Promise::AtMostOnce
-            && self.missing().next().is_some()
-            && self.lost().is_none()
+        let may_repeat = [Promise::AtMostOnce, Promise::ExactlyOnce].contains(&self.promise);
+        let misses = self.promise != Promise::AtMostOnce && self.missing().next().is_some();
+        may_repeat && self.exhausted.is_none() || misses && self.lost().is_none()
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
@@ -383,11 +412,11 @@ impl Checker for Deliveries {
         if let Some(violation) = found.or_else(|| self.reordered()) {
             return Verdict::Violation(violation);
         }
-        if self.is_waiting() {
+        if self.promise != Promise::AtMostOnce && self.missing().next().is_some() {
             let missing = count_of(self.missing().count() as u64, "message");
             let when = self.patience.limit_in_words();
             return Verdict::Unknown(format!(
-                "{missing} did not arrive, but no answer shows that nothing is left {when}"
+                "{missing} did not arrive, but no answer shows a loss {when}; if the system is slow, raise `recovery`"
             ));
         }
         let has_delivered = self.messages.values().any(|fate| !fate.deliveries.is_empty());

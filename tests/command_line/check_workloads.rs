@@ -42,6 +42,11 @@ fn each_level_of_a_queue_forbids_its_anomalies_and_no_others() {
         ("0 enqueue 2 ok; 1 drain nil ok [1,2]", "vovv"),
         ("1 dequeue nil ok 1; 1 ack 1 ok; 2 drain nil ok [1,2]", "ovvo"),
         ("1 dequeue nil ok 1; 1 ack 1 info; 2 drain nil ok [1,2]", "ovoo"),
+        (
+            "1 dequeue nil ok 1; 1 ack 1 ok; 1 dequeue nil ok 1; 1 ack 1 fail; 2 drain nil ok [2]",
+            "ovvo",
+        ),
+        ("1 drain nil ok [1]; 2 drain nil info", "uouu"),
         ("1 dequeue nil ok 2; 1 dequeue nil ok 1", "ooov"),
         // The first consumer may have held message 1 meanwhile, but not message 2 as well.
         ("2 dequeue nil info; 1 dequeue nil ok 2; 1 dequeue nil ok 1", "oooo"),
@@ -84,6 +89,24 @@ fn a_lock_must_be_free_again_after_the_faults() {
         &(quiet.to_owned() + &refused),
         "cannot be acquired 3 s after the faults",
     );
+}
+
+#[test]
+fn a_lock_is_neither_accused_nor_passed_for_what_a_history_does_not_show() {
+    let repeated = "0 acquire [1,0] info; 2 acquire [1,0] ok 5; 1 acquire [2,0] ok 6";
+    assert_eq!(verdicts("lock", &["lease=0s", "lease=4s", "lease=6s"], repeated), "uov");
+    assert_eq!(verdicts("lock", &["lease=4s"], &format!("{repeated}; 1 acquire [3,0] info")), "u");
+}
+
+#[test]
+fn a_job_is_not_lost_while_workers_finish_others() {
+    let quiet = "{:process :elara :type :info :f :quiet :value 3000000000 :time 0}\n";
+    for (last, expected) in [("[1,2]", "unknown"), ("[1]", "violation")] {
+        let jobs = history(&format!(
+            "0 enqueue 1 ok; 0 enqueue 2 ok; 0 enqueue 3 ok; 0 done nil ok [1]; 0 done nil ok {last}"
+        ));
+        assert_eq!(verdict("--model job-queue", &(quiet.to_owned() + &jobs)), expected);
+    }
 }
 
 #[test]
@@ -144,5 +167,9 @@ fn jepsen_has_the_same_violations() {
     assert_eq!(verdict(arguments, &events(&format!("{begun} {sane}"))), "ok");
     let broken = "3:invoke:enqueue:3 3:ok:enqueue:3 4:invoke:dequeue:nil 5:invoke:dequeue:nil 5:ok:dequeue:9 \
         6:invoke:dequeue:nil 6:ok:dequeue:3 7:invoke:dequeue:nil 7:ok:dequeue:3";
-    assert_says(arguments, &events(&format!("{begun} {broken}")), "violation: message 9 is delivered");
+    assert_says(
+        arguments,
+        &events(&format!("{begun} {broken}")),
+        "violation: message 9 is delivered",
+    );
 }

@@ -20,7 +20,7 @@ pub struct ProgramArguments {
     /// The same for an executable file
     #[arg(long, value_name = "FILE")]
     bin: Option<PathBuf>,
-    /// The requests that the program gets: `lin-kv`, `broadcast` and others, see `elara list systems`
+    /// The requests that the program gets: `lin-kv`, `broadcast` and others, see `elara list workloads`
     #[arg(short, long, value_name = "NAME", default_value = "lin-kv", requires = "program")]
     workload: String,
     /// How many nodes run it [default: 5]
