@@ -299,7 +299,7 @@ impl Checker for Sections {
         match (&*call.ended.operation.function, call.ended.phase) {
             _ if self.is_ambiguous => {}
             ("acquire", Phase::Invoke) => {
-                _ = self.requested.entry(owner).or_insert(call.invoked.at)
+                self.requested.entry(owner).or_insert(call.invoked.at);
             }
             ("acquire", Phase::Info) => self.is_unanswered = true,
             ("acquire", Phase::Ok) if self.reads.contains_key(&owner) => self.is_ambiguous = true,

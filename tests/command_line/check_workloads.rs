@@ -1,6 +1,7 @@
 //! The edges of the checkers of queues and locks, on histories that were written by hand.
 
 use super::check_claims::{assert_says, verdict};
+use crate::common::program::{elara, out};
 
 /// Operations one after the other, each as `PROCESS FUNCTION ARGUMENT OUTCOME RESULT`. An event takes
 /// a second.
@@ -171,5 +172,17 @@ fn jepsen_has_the_same_violations() {
         arguments,
         &events(&format!("{begun} {broken}")),
         "violation: message 9 is delivered",
+    );
+}
+
+#[test]
+fn each_workload_is_listed_and_each_checker_states_its_property() {
+    let listed = out(&elara(&["list", "workloads"]));
+    let names = listed.lines().skip(1).filter_map(|line| line.split_whitespace().next());
+    assert!(names.eq(elara_workloads::known(&[]).iter().map(|it| it.name)), "{listed}");
+    let checkers = out(&elara(&["list", "checkers"]));
+    assert!(
+        checkers.contains("all-elements-stay") && !checkers.contains("Checks each run"),
+        "{checkers}"
     );
 }

@@ -6,7 +6,7 @@ Maelstrom. With the bug `none` it is linearizable, and a server replays its log 
 import json, sys, time
 
 workload, bug, host, level = sys.argv[1:] + ["none", "program", ""][len(sys.argv) - 2:]
-LEASE = 0.5
+LEASE, START = 0.5, time.time()
 FAIL = {"fail": "conflict"}
 state, requests = {}, 0
 
@@ -29,7 +29,7 @@ def key_value(op, kind, now):
 
 def sets(op, kind, now):
     if kind == "read":
-        is_stale = bug == "stale" and requests < 20
+        is_stale = bug == "stale" and requests < 20 or bug == "late" and now < START + 20
         return {"messages" if workload == "broadcast" else "value": list(state)[is_stale:]}
     state[op.get("element", op.get("message"))] = True
     if kind == "remove":

@@ -50,7 +50,9 @@ fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
     if host == "server" {
         scenario["servers"] = json!({ "db": { "run": store, "ready": { "port": 7000 } } });
         scenario["clients"] = json!({ "run": "bash tests/programs/workloads_client.sh {server}" });
-        (scenario["recovery"], scenario["quiet"]) = (json!("1s"), json!("1.2s"));
+        // A late store needs longer than Maelstrom would wait.
+        let times = if bug == "late" { ["30s", "11s"] } else { ["1s", "1.2s"] };
+        [scenario["recovery"], scenario["quiet"]] = times.map(Value::from);
         let faults = [
             json!({ "at": "0.5s", "pause": "db", "for": "0.7s" }),
             json!({ "at": "1.6s", "crash": "db", "restart": "0.1s" }),
@@ -135,6 +137,7 @@ fn a_weaker_level_allows_the_bug_of_a_stronger_one() {
         ("queue", "fifo", "repeats"),
         ("job-queue", "at-least-once", "repeats"),
         ("set", "eventual", "stale"),
+        ("g-set", "eventual", "late"),
         ("bank", "constant-total", "overdraws"),
         ("lock", "exclusive", "counts-down"),
     ] {
