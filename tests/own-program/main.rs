@@ -152,7 +152,7 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
     for name in ["tickets", "sync-first", "never-twice"] {
         assert!(list.lines().any(|line| line.starts_with(&format!("  {name} "))), "{name}: {list}");
     }
-    assert!(!list.contains("raft"), "{list}");
+    assert!(list.split(|it: char| !it.is_alphabetic()).all(|word| word != "raft"), "{list}");
     assert!(own.expect("schema", 0).contains("\"never-twice\""));
 }
 
