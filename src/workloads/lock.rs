@@ -178,7 +178,7 @@ struct Sections {
     refusal: Option<ClientCall>,
     /// Whether an acquisition had an unknown outcome, and none has succeeded since.
     is_unanswered: bool,
-    /// Whether an owner got the lock twice, so that its sections cannot be told apart.
+    /// Whether an owner got the lock twice, which makes its reads and writes ambiguous.
     is_ambiguous: bool,
     /// The first request of each owner. A repeated one may get the lease of the first.
     requested: SortedMap<Value, Instant>,

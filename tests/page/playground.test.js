@@ -1,4 +1,4 @@
-// What the playground does in a browser. `run` starts this; `src/report/playground/build` makes the file.
+// Browser tests of the playground. `run` starts this; `src/report/playground/build` makes the file.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
