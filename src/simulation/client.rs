@@ -151,6 +151,7 @@ struct ClientOptions {
     timeout: Duration,
     retry: Duration,
     backoff: Duration,
+    eager: bool,
     limit: Option<u64>,
     once: bool,
     until: WorkloadEnd,
@@ -249,6 +250,7 @@ impl Client {
                 timeout: workload.timeout,
                 retry: workload.retry,
                 backoff: workload.backoff,
+                eager: workload.eager,
                 limit: workload.limit,
                 once: workload.once,
                 until: workload.until,
@@ -289,9 +291,7 @@ impl Client {
                 .pace
                 .backs_off_until
                 .max(now + self.options.think.draw(&mut self.workload_stream)),
-            OperationSource::List(_) => {
-                now + self.options.think.draw(&mut self.stream) + self.generator.final_left().1
-            }
+            OperationSource::List(_) => now + self.final_pause(),
             OperationSource::Script(script) => {
                 let Some(&ScriptedOperation { at, .. }) = script.front() else {
                     self.state = State::Done;

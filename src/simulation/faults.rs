@@ -17,6 +17,7 @@ mod trigger;
 
 use std::time::Duration;
 
+use elara_base::history::FunctionName;
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::SortedMap;
@@ -86,6 +87,8 @@ pub(super) struct Faults {
     player: Option<Box<RoundPlayer>>,
     /// The first of the faults that the player has added last.
     last_strike: Option<ScheduleIndex>,
+    /// Whether each function that clients have called has ever succeeded.
+    has_succeeded: SortedMap<FunctionName, bool>,
     spans: Vec<FaultSpan>,
     /// Whether each due entry of the schedule has taken effect.
     took_effect: SortedMap<ScheduleIndex, bool>,

@@ -12,6 +12,9 @@ use crate::world::cluster::Cluster;
 /// The longest pause of an eager client after an occasion.
 const HURRY: Duration = Duration::from_millis(1);
 
+/// Its longest pause between final reads.
+const FINAL_PAUSE_MAX: Duration = Duration::from_millis(20);
+
 /// The time without an answer after which the client of a real server slows down, and then the
 /// longest time between its operations.
 const LONG_OUTAGE: Duration = Duration::from_secs(2);
@@ -25,6 +28,8 @@ pub(crate) enum Occasion {
     NewLeader,
     /// They read, before the next update hides what is stale or lost.
     FaultEnded,
+    /// The same, but until they get an answer: a recovery takes time.
+    Restart,
 }
 
 #[derive(Debug, Default)]
@@ -38,6 +43,8 @@ pub(super) struct ClientPace {
     calm_until: Instant,
     /// The occasion that decides its next operation.
     occasion: Option<Occasion>,
+    /// Whether it has had no answer since a node restarted.
+    awaits_recovery: bool,
 }
 
 impl ClientPace {
@@ -47,6 +54,7 @@ impl ClientPace {
 
     /// The attempts of a long outage would be most of a run's cost, and of its history.
     pub fn on_completion(&mut self, is_definite: bool, invoked_at: Instant) {
+        self.awaits_recovery &= !is_definite;
         self.unserved_since = self.unserved_since.or(Some(invoked_at)).filter(|_| !is_definite);
         if let Some(since) = self.unserved_since.filter(|_| self.has_real_servers) {
             let beyond = invoked_at.since(since + LONG_OUTAGE);
@@ -65,6 +73,7 @@ impl Client {
             self.pace.calm_until = now + self.options.think.sample(u64::MAX / 2);
         }
         self.pace.occasion = Some(occasion);
+        self.pace.awaits_recovery |= occasion == Occasion::Restart;
         let is_idle = self.state == State::Thinking && self.follow_up.is_none();
         if is_idle && self.source == OperationSource::Random {
             let pause = self.workload_stream.duration(HURRY / 1_000, HURRY);
@@ -72,12 +81,20 @@ impl Client {
         }
     }
 
+    /// The pause after a final read. The timers of an idle cluster cost much, and show nothing.
+    pub(super) fn final_pause(&mut self) -> Duration {
+        let think = self.options.think.draw(&mut self.stream);
+        let longest = if self.options.eager { FINAL_PAUSE_MAX } else { think };
+        think.min(longest) + self.generator.final_left().1
+    }
+
     pub(super) fn draw_operation(&mut self) -> Option<Operation> {
         let stream = &mut self.workload_stream;
         let preferred = match self.pace.occasion.take() {
+            _ if self.pace.awaits_recovery => self.generator.draw_access(stream, true),
             Some(Occasion::NewLeader) => self.generator.draw_access(stream, false),
             Some(Occasion::FaultEnded) => self.generator.draw_access(stream, true),
-            Some(Occasion::FaultDue) | None => None,
+            Some(Occasion::FaultDue | Occasion::Restart) | None => None,
         };
         preferred.or_else(|| self.generator.draw(stream))
     }

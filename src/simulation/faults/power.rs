@@ -18,6 +18,7 @@ use elara_base::primitives::traced::Traced;
 use elara_base::system::RECOVERY_INTERRUPTED;
 use elara_base::trace::{Fact, Stop};
 
+use crate::client::pace::Occasion;
 use crate::faults::{FaultId, FaultState};
 use crate::machine::{Outage, PowerCountdown, SimulatedMachine, Stopping};
 use crate::outcome::NodePowerLoss;
@@ -202,6 +203,7 @@ impl Simulation {
         if let Some(outage) = machine.outage.take() {
             self.maybe_fail_again(node, outage.fault);
         }
+        self.hurry_clients(Occasion::Restart);
         self.start_node(node);
     }
 

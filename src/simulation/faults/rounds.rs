@@ -57,6 +57,10 @@ impl Simulation {
         if event.phase == Phase::Ok && !event.operation.is_read() {
             invocations.updated = Some(invoked);
         }
+        if self.options.swarm.as_ref().is_some_and(|it| it.ends_on_evidence) {
+            let function = event.operation.function;
+            *self.faults.has_succeeded.entry(function).or_default() |= event.phase == Phase::Ok;
+        }
         // The span of a dropped message does not say when it was dropped.
         let harms = |it: &Fault| !only_undoes_faults(it) && !matches!(it, Fault::DropMessage(_));
         let mut spans = self.faults.spans.iter().rev();
@@ -130,6 +134,7 @@ impl Simulation {
     }
 
     /// Whether all servers run steadily, each client has had an answer, and an update has succeeded.
+    /// A function that has never succeeded gets more time, or the run would be *unknown*.
     fn has_recovered_since(&self, quiet: Instant) -> bool {
         let is_stable = |it: &Downtime| {
             it.to + if it.reason == "exit" { STABLE_AFTER_EXIT } else { STABLE_MIN } <= self.now
@@ -138,5 +143,6 @@ impl Simulation {
             && self.observer.outcome.downtimes.iter().all(is_stable)
             && self.invocations().all(|it| it.answered >= Some(quiet))
             && self.invocations().any(|it| it.updated >= Some(quiet))
+            && self.faults.has_succeeded.values().all(|it| *it)
     }
 }

@@ -257,6 +257,29 @@ fn eager_clients_invoke_at_a_fault_and_at_its_end() {
 }
 
 #[test]
+fn eager_clients_do_not_think_between_final_reads() {
+    let audit = |eager: &str| {
+        let run = common::run(&cheap("raft-kv", &["nemesis=[]", eager]), 1, &[]);
+        run.overview.phases.last().map(|it| it.to.since(it.from)).expect("it has phases")
+    };
+    assert!(5 * audit("workload.eager=true") < audit("workload.eager=false"));
+}
+
+/// Each of these needs several faults on the right nodes in the right order.
+#[test]
+fn interrupted_failovers_find_the_subtle_rules_of_consensus() {
+    for (system, kinds, rule) in [
+        ("raft-kv", r#"["sides"]"#, "current-term-commit"),
+        ("raft-kv", r#"["sides","reconfigure"]"#, "joint-consensus"),
+        ("paxos-kv", r#"["sides","power-failure-of-one"]"#, "promise-durable"),
+    ] {
+        let scenario = cheap(system, &["duration=30s", &format!(r#"nemesis={{"swarm":{kinds}}}"#)]);
+        let fails = |seed| !common::run(&scenario, seed, &[rule.to_owned()]).violations.is_empty();
+        assert!((1..=400).any(fails), "{rule}");
+    }
+}
+
+#[test]
 fn a_known_violation_does_not_hide_a_new_one_of_the_same_run() {
     let split = common::load("scenarios/west-coast-partition.json");
     let worst = |scenario: &Scenario| {

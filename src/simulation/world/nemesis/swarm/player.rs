@@ -257,6 +257,8 @@ impl RoundPlayer {
                 self.wait = match step.trigger {
                     Some(trigger) if view.is_armed => {
                         self.overdue.push(trigger);
+                        // Without their trigger, its repeats would all strike together.
+                        self.steps.retain(|it| *it != step);
                         self.steps.push_front(step);
                         Wait::Step(view.now)
                     }
