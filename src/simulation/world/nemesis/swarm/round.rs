@@ -246,7 +246,7 @@ impl Composer<'_> {
         }
         let is_at_file =
             matches!(step.trigger, Some(Trigger::Sign { sign: TriggerSign::File(..), .. }));
-        if is_at_file && is_few && strike.count == VictimCount::Any && self.one_in(2) {
+        if is_at_file && strike.count == VictimCount::Any && self.one_in(2) {
             return RoundStep { victims: Victims::Each, ..step };
         }
         // A node that returns with its memory then gets messages from before it went away.
@@ -279,7 +279,8 @@ impl Composer<'_> {
             (Victims::Next, 4 * sequel),
             (Victims::Minority, few),
             (Victims::Majority, many),
-            (Victims::All, 4 * many),
+            // Only a kill of all shows whether anything is on disk, and not just in other replicas.
+            (Victims::All, many * if strike.name == "crash" { 10 } else { 4 }),
         ];
         choose(self.stream, &weights)
     }
