@@ -267,11 +267,12 @@ fn eager_clients_do_not_think_between_final_reads() {
 
 /// Each of these needs several faults on the right nodes in the right order.
 #[test]
-fn interrupted_failovers_find_the_subtle_rules_of_consensus() {
+fn failovers_find_the_subtle_rules_of_consensus() {
     for (system, kinds, rule) in [
         ("raft-kv", r#"["sides"]"#, "current-term-commit"),
         ("raft-kv", r#"["sides","reconfigure"]"#, "joint-consensus"),
         ("paxos-kv", r#"["sides","power-failure-of-one"]"#, "promise-durable"),
+        ("paxos-kv", r#"["bridge","slower","crash"]"#, "singular-update-queue"),
     ] {
         let scenario = cheap(system, &["duration=30s", &format!(r#"nemesis={{"swarm":{kinds}}}"#)]);
         let fails = |seed| !common::run(&scenario, seed, &[rule.to_owned()]).violations.is_empty();

@@ -129,7 +129,12 @@ pub const KINDS: &[(&str, u64, VictimCount, Draw)] = &[
         disk(dice, |it, dice| it.write_error = Some(dice.probability()))
     }),
     ("full", 1, Few, |dice| disk(dice, |it, _| it.full = Some(true))),
-    ("slower", 1, Any, |dice| disk(dice, |it, dice| it.slower = Some(dice.doubled(8, 5) as u32))),
+    // If many disks were far slower, the cluster would only stand still.
+    ("slower", 1, Any, |dice| {
+        let factor = if dice.victims.len() > 1 { dice.doubled(16, 1) } else { dice.doubled(8, 5) };
+        let effect = DiskFault { slower: Some(factor as u32), ..DiskFault::default() };
+        machine(dice, MachineFault::Disk(effect))
+    }),
     ("stalled", 2, Few, |dice| disk(dice, |it, _| it.stalled = Some(true))),
     ("bit-rot", 2, Few, |dice| disk(dice, |it, dice| it.bit_rot = Some(dice.up_to(20) as u32))),
     ("misdirected-write", 1, Few, |dice| {

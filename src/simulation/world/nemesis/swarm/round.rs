@@ -1,5 +1,7 @@
 //! A round: a few faults that belong together. Each step says who is struck, when, by what, and for
-//! how long. No round is written for a certain bug: all are drawn from these parts.
+//! how long. Most rounds are drawn step by step; `failover.rs` has two that set a scene first.
+
+mod failover;
 
 use std::fmt;
 
@@ -130,7 +132,7 @@ pub fn draw_all(
     if scope.shows(Role::Leader) && composer.one_in(3) {
         // A run of programs has too few rounds to spend half of them on this.
         let times = if scope.has_programs() { 1 } else { rounds.len() };
-        rounds.extend((0..times).filter_map(|_| composer.interrupted_failover()));
+        rounds.extend((0..times).filter_map(|_| composer.failover()));
     }
     rounds
 }
@@ -177,38 +179,6 @@ impl Composer<'_> {
             steps.extend(std::iter::repeat_n(step, times));
         }
         RoundPlan { steps }
-    }
-
-    /// Cuts the leader off, and mostly its successor too, before that one has replicated anything.
-    /// Then it strikes, while they still believe in their roles, or at the next commit. Many rules
-    /// of consensus matter only in this state, which independent steps hardly ever reach.
-    fn interrupted_failover(&mut self) -> Option<RoundPlan> {
-        let cut = *self.choices.iter().find(|it| it.name == "sides")?;
-        let weight = |it: &FaultChoice| match it.name {
-            "power-failure-of-one" => 4,
-            "reconfigure" | "sides" => 2,
-            "crash" | "pause" => 1,
-            _ => 0,
-        };
-        let strike = pick(self.choices, weight, self.stream)?;
-        let is_change = strike.count == VictimCount::Drawn;
-        let side = if is_change || self.one_in(4) { Victims::Minority } else { Victims::Leader };
-        let first = RoundStep::plain(cut, side, StepLength::Near, self.stream.word());
-        let upon = |it, step| RoundStep { victims: Victims::There, trigger: Some(it), ..step };
-        let last = RoundStep { strike, variant: self.stream.word(), ..first };
-        if is_change {
-            return Some(RoundPlan { steps: vec![first, last] });
-        }
-        let last = if strike.restarts() && !self.one_in(4) {
-            RoundStep { victims: Victims::Next, length: StepLength::Moment, ..last }
-        } else {
-            // A real server does not announce its commits.
-            upon(
-                if self.scope.system.has_setup { Trigger::Leadership } else { Trigger::Commit },
-                last,
-            )
-        };
-        Some(RoundPlan { steps: vec![first, upon(Trigger::Leadership, first), last] })
     }
 
     fn step(&mut self, strike: FaultChoice, before: Option<&RoundStep>) -> RoundStep {
