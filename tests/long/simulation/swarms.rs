@@ -230,7 +230,7 @@ fn faults_last_longer_if_the_cluster_is_slow_to_react() {
         let timeout = format!("system.options.election-timeout={timeout}");
         let scenario =
             cheap("raft-kv", &[&timeout, "duration=60s", r#"nemesis={"swarm":["pause"]}"#]);
-        let faults = (1..=12).filter_map(|seed| as_run(&scenario, seed).faults.pop());
+        let faults = (1..=40).filter_map(|seed| as_run(&scenario, seed).faults.pop());
         let mut lengths: Vec<Duration> = faults.filter_map(|it| it.lasts).collect();
         lengths.sort_unstable();
         lengths[lengths.len() / 2]
