@@ -201,7 +201,16 @@ impl<'a> Decision<'a, '_> {
 
     /// A proposer must adopt a value that its followers had accepted before their promise.
     fn proposal(&self, (node, group): ReplicaId, instance: u64, value: u64) -> Option<Draft<'a>> {
-        let (_, generation) = self.logs.replica((node, group))?.leadership?;
+        let (elected, generation) = self.logs.replica((node, group))?.leadership?;
+        // A promise that is still in flight at the election binds the proposer to nothing.
+        let has_arrived = |voter: NodeId, promise: u64| {
+            let until_election =
+                self.inquiry.index.after(promise).iter().take_while(|it| it.number < elected);
+            let mut here = until_election.filter(|it| it.node == Some(node) && it.cause > promise);
+            voter == node
+                || here
+                    .any(|it| matches!(it.fact, Fact::Delivered { from, .. } if from.0 == voter.0))
+        };
         let all = (group, generation, NodeId(0))..=(group, generation, NodeId(u32::MAX));
         let promises = self.logs.votes.range(all).filter(|(_, (candidate, _))| *candidate == node);
         let accepted = promises.filter_map(|((.., voter), (_, promise))| {
@@ -213,7 +222,8 @@ impl<'a> Decision<'a, '_> {
         if accepted.iter().any(|(_, other, ..)| *other == value) {
             return None;
         }
-        let &(event, other, voter, promise) = accepted.iter().max_by_key(|it| it.2 == node)?;
+        let &(event, other, voter, promise) =
+            accepted.iter().filter(|it| has_arrived(it.2, it.3)).max_by_key(|it| it.2 == node)?;
         let fact = move |words: &Words<'_>| match words.content(other) {
             other if voter == node => format!("it had accepted {other} there itself"),
             other => format!(
