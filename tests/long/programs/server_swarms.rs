@@ -43,7 +43,9 @@ fn a_longer_run_has_more_faults_and_some_seeds_kill_all_or_slow_a_link() {
 
 /// Clients that answer each operation at once, without a server.
 fn with_ids(servers: &Value) -> Value {
-    let run = r#"i=0; while read line; do i=$((i+1)); echo "{\"id\": \"{number}-$i\"}"; done"#;
+    let run = super::runnable(
+        r#"python3 -uc 'for i, _ in enumerate(open(0)): print("{\"id\": \"{number}-%d\"}" % i)'"#,
+    );
     json!({ "servers": servers, "clients": { "run": run }, "workload": "unique-ids" })
 }
 

@@ -49,7 +49,8 @@ fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
     });
     if host == "server" {
         scenario["servers"] = json!({ "db": { "run": store, "ready": { "port": 7000 } } });
-        scenario["clients"] = json!({ "run": "bash tests/programs/workloads_client.sh {server}" });
+        scenario["clients"] =
+            json!({ "run": runnable("python3 tests/programs/workloads_client.py {server}") });
         // A late store needs longer than Maelstrom would wait.
         let times = if bug == "late" { ["30s", "11s"] } else { ["1s", "1.2s"] };
         [scenario["recovery"], scenario["quiet"]] = times.map(Value::from);
