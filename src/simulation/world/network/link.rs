@@ -41,6 +41,10 @@ pub const HELD_MAX: u32 = 1_024;
 /// The additional delay of a retransmission on an ordered link: the minimum retransmission timeout of TCP on Linux.
 pub const RETRANSMISSION: Duration = Duration::from_millis(200);
 
+/// The queue of a link that a fault has narrowed, unless the scenario states one. Queued messages
+/// keep their times, so an endless queue would go on delivering long after the fault has ended.
+const FAULT_QUEUE_SECONDS: u64 = 2;
+
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 #[derive(Clone, Debug)]
@@ -280,6 +284,9 @@ impl Link {
         let LinkOptions { bandwidth, queue_bytes, .. } = self.condition.options;
         let Some(bandwidth) = bandwidth else { return Some(now) };
         let bandwidth = bandwidth.max(1);
+        let of_fault =
+            self.condition.changes.bandwidth.map(|it| it.saturating_mul(FAULT_QUEUE_SECONDS));
+        let queue_bytes = queue_bytes.or(of_fault);
         let wait = self.busy_until.as_nanos().saturating_sub(now.as_nanos());
         let queued_bytes = u128::from(wait) * u128::from(bandwidth) / u128::from(NANOS_PER_SECOND);
         let has_room = self.ordered

@@ -203,6 +203,15 @@ fn a_bandwidth_change_and_its_queue_end_with_the_fault() {
     assert_eq!(arrival(send(&mut network, at(0), A, B)), at(11));
 }
 
+#[test]
+fn the_backlog_of_a_narrowed_link_ends_soon_after_its_fault() {
+    let mut network = network(constant(10));
+    let narrow = LinkChange { bandwidth: Some(100), ..LinkChange::default() };
+    begin(&mut network, 1, &[(A, B)], Impairment::Changed(narrow));
+    assert_eq!([(); 2].map(|()| arrival(send(&mut network, at(0), A, B))), [at(1_010), at(2_010)]);
+    assert_eq!(send(&mut network, at(0), A, B).fate, Fate::Lost(LossReason::QueueFull));
+}
+
 fn aimed(
     network: &Network,
     pairs: &[(Endpoint, Endpoint)],
