@@ -34,6 +34,9 @@ pub struct Violation {
     /// Whether the run ends with it, because the rest could show only its consequences.
     #[doc(hidden)]
     pub ends_run: bool,
+    /// Whether it would be none if a lease still lasted, such as that of a lock or a delivery.
+    #[doc(hidden)]
+    pub assumes_expiry: bool,
 }
 
 impl Violation {

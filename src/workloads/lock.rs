@@ -279,7 +279,8 @@ impl Sections {
         let when = self.patience.limit_in_words();
         let text = format!("nobody holds the lock, but it cannot be acquired {when}");
         let is_due = self.patience.must_show(last.end.at, &refusal.ended, refusal.invoked.at);
-        is_due.then(|| refusal.violation(text).about(last.ended.request).with_signature("stuck"))
+        let stuck = || refusal.violation(text).about(last.ended.request).with_signature("stuck");
+        is_due.then(|| Violation { assumes_expiry: true, ..stuck() })
     }
 }
 

@@ -286,7 +286,8 @@ impl Deliveries {
             more => format!(", like {}", count_of(more, &format!("other {noun}"))),
         };
         let text = format!("{noun} {message} was enqueued, but is not {verb} {when}{more}");
-        Some(last.contradicts(first, text).with_signature("lost"))
+        let lost = last.contradicts(first, text).with_signature("lost");
+        Some(Violation { assumes_expiry: true, ..lost })
     }
 
     fn duplicated(&self) -> Option<Violation> {

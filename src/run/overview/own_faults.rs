@@ -38,6 +38,7 @@ fn needs_service(checker: &str, violation: &Violation) -> bool {
         CHECK | "commands" | "forbid" => true,
         // A server keeps ending, maybe for want of another one.
         "exit" => violation.ends_run,
+        _ if violation.assumes_expiry => true,
         _ => registry::entry(checker).is_some_and(|it| it.kind == PropertyKind::Liveness),
     }
 }
@@ -53,9 +54,9 @@ fn given_up(outcome: &Outcome, at: Instant) -> Option<String> {
     })
 }
 
-/// A clause about a clock that was so far ahead that its deadlines cannot pass within the recovery.
+/// A clause about a clock that was so far ahead that its deadlines may not pass within the recovery.
 fn set_back(outcome: &Outcome, at: Instant, recovery: Duration) -> Option<String> {
-    let (node, step) = outcome.clock_setback.filter(|&(_, step)| recovery <= step)?;
+    let (node, step) = outcome.clock_setback.filter(|&(_, step)| recovery / 2 <= step)?;
     let is_after = outcome.phases.iter().any(|phase| phase.name == "quiet" && phase.from <= at);
     let step = format_duration(step);
     is_after.then(|| {

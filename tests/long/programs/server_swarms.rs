@@ -12,6 +12,7 @@ use elara_simulation::world::fault::{Fault, Target};
 use serde_json::{Value, json};
 
 use crate::programs::deployment::{IDLE, parse};
+use crate::programs::runnable;
 use crate::programs::servers::folder;
 
 fn swarm(mut keys: Value) -> Scenario {
@@ -43,7 +44,7 @@ fn a_longer_run_has_more_faults_and_some_seeds_kill_all_or_slow_a_link() {
 
 /// Clients that answer each operation at once, without a server.
 fn with_ids(servers: &Value) -> Value {
-    let run = super::runnable(
+    let run = runnable(
         r#"python3 -uc 'for i, _ in enumerate(open(0)): print("{\"id\": \"{number}-%d\"}" % i)'"#,
     );
     json!({ "servers": servers, "clients": { "run": run }, "workload": "unique-ids" })
@@ -94,6 +95,22 @@ fn a_seed_draws_only_the_surroundings_that_are_not_stated() {
     };
     assert_eq!((1..=40).map(keys).max(), Some(3), "a set-up may make only the default keys");
     assert_eq!((varying(open), varying(stated)), (11, 0));
+}
+
+#[test]
+fn a_job_whose_lease_elara_may_have_prolonged_is_not_called_lost() {
+    let store =
+        runnable("python3 tests/programs/workloads.py job-queue forgets server at-least-once");
+    let client = runnable("python3 tests/programs/workloads_client.py {server}");
+    for (step, verdict) in [("1h", RunVerdict::Unknown), ("-1h", RunVerdict::Violation)] {
+        let keys = json!({
+            "servers": { "db": { "run": store, "ready": { "port": 7000 } } }, "clients": { "run": client },
+            "workload": "job-queue", "duration": "2s", "recovery": "2s", "nemesis": [],
+            "faults": [{ "at": "1s", "clock": { "nodes": "db", "step": step } }],
+        });
+        let run = run(&swarm(keys), 1);
+        assert!(run.verdict == verdict && run.to_string().contains("enqueued"), "{step}: {run}");
+    }
 }
 
 /// A server that writes its identity at its first start, and never syncs it.

@@ -341,6 +341,11 @@ fn disk(dice: &mut Dice<'_>, set: fn(&mut DiskFault, &mut Dice<'_>)) -> Faults {
 fn clock_step(dice: &mut Dice<'_>) -> Faults {
     let is_short = !dice.has_servers() && dice.one_in(2);
     let step = if is_short { dice.doubled(2_000_000, 8) } else { dice.doubled(1_000_000_000, 18) };
-    let effect = ClockFault { step: Some(dice.signed(step)), ..ClockFault::default() };
-    machine(dice, MachineFault::Clock(effect))
+    let mut step = dice.signed(step);
+    // The quiet phase sets a server's clock right. After a long step forward, that prolongs its
+    // leases and may leave no verdict. A step back tests both directions too, and leaves one.
+    if dice.has_servers() && step > 4_000_000_000 && !dice.one_in(4) {
+        step = -step;
+    }
+    machine(dice, MachineFault::Clock(ClockFault { step: Some(step), ..ClockFault::default() }))
 }
