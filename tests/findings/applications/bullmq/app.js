@@ -3,7 +3,8 @@ const { Queue, Worker } = require(process.env.BULLMQ), Redis = require("ioredis"
 const connection = { host: "redis1" }, logged = (it) => it.on("error", (error) => console.error(error.message));
 const store = logged(new Redis({ ...connection, commandTimeout: 1000 }));
 if (process.argv[2] == "worker") {
-  logged(new Worker("jobs", (job) => store.rpush("done", job.data.message), { connection })).on("ready", () => console.log("ready"));
+  const options = { connection, maxStalledCount: 99 }; // By default, a job fails when it loses its second worker.
+  logged(new Worker("jobs", (job) => store.rpush("done", job.data.message), options)).on("ready", () => console.log("ready"));
 } else {
   const queue = logged(new Queue("jobs", { connection }));
   const timeout = () => new Promise((_, reject) => setTimeout(reject, 1500, "timeout"));
