@@ -171,7 +171,7 @@ impl Scene {
             verdict: run.verdict,
             expectation: expectation(run),
             story: steps.collect(),
-            contradiction: story.map(|story| story.contradiction.clone()).unwrap_or_default(),
+            contradiction: story.and_then(Story::contradiction).unwrap_or_default(),
             diagnosis: story.map(|story| story.diagnosis.clone()).unwrap_or_default(),
             violation: story.map(|story| story.violation.clone()).unwrap_or_default(),
             checker: story.map(|story| story.checker.clone()).unwrap_or_default(),

@@ -112,7 +112,7 @@ pub fn render(run: &RunReport, story: Option<&Story>, next: Option<&str>, style:
         _ if style.detail == Detail::Verbose => everything(run, story, style),
         Some(story) => {
             let used = rows(&head, style.width) + rows(&tail, style.width);
-            steps::render(run, story, ROWS_MAX.saturating_sub(used), style.width)
+            steps::render(story, ROWS_MAX.saturating_sub(used), style.width)
         }
         None => course::render(run, style.width),
     };
@@ -253,8 +253,7 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
 
 /// The whole story, the scenario, and all that happened in each phase.
 fn everything(run: &RunReport, story: Option<&Story>, style: Style) -> String {
-    let mut text =
-        story.map_or_else(String::new, |it| steps::render(run, it, usize::MAX, style.width));
+    let mut text = story.map_or_else(String::new, |it| steps::render(it, usize::MAX, style.width));
     // A scenario describes the run that it expects, which is not this one.
     let is_ablated = !run.without.is_empty() && !run.as_expected;
     let label = if is_ablated { "The scenario expects this: " } else { "" };

@@ -1,42 +1,59 @@
-//! Explains why an answer to a client was stale or slow, or why it came before the write was durable.
+//! Explains why an answer to a client was stale or slow.
 
 use elara_base::claim::agreement::Agreement;
 use elara_base::claim::ownership::Ownership;
 use elara_base::claim::{Claim, Role};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
-use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::sorted::SortedSet;
 use elara_base::trace::Interest;
 use elara_base::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
-use elara_base::words::join_list;
-use elara_run::report::{Event, Fact, Note, Stop};
+use elara_run::report::{Event, Fact, Note};
 use elara_simulation::world::fault::Fault;
 
-use crate::inquiry::{Inquiry, is_sync, loses_unsynced};
+use crate::inquiry::{Inquiry, is_sync};
 use crate::{StepSeverity, StoryStep, format_time};
 
 /// The syncs during a request are mentioned if there are at least this many, and at least one per appended entry.
 const SYNCS_MIN: usize = 5;
 
-/// The log entry of a request, and a claim that shows it.
-#[derive(Clone, Copy)]
-pub(super) struct RequestEntry<'a> {
+/// A log entry, and a claim that shows it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct LoggedEntry<'a> {
     pub event: &'a Event,
     pub index: LogIndex,
     pub digest: u64,
 }
 
-impl<'a> RequestEntry<'a> {
-    /// The entry that a claim puts into a log, or applies. In Paxos, a node has an entry in its log once it has accepted it.
-    const fn of(event: &'a Event) -> Option<Self> {
+impl<'a> LoggedEntry<'a> {
+    /// The entry that a claim is about. An instance of Paxos counts as the index with its number.
+    pub const fn of(event: &'a Event) -> Option<Self> {
         match event.fact {
             Fact::Claimed(
-                Claim::Append { index, digest, .. } | Claim::Apply { index, digest, .. },
+                Claim::Append { index, digest, .. }
+                | Claim::Apply { index, digest, .. }
+                | Claim::Shown { index, digest, .. },
             ) => Some(Self { event, index, digest }),
-            Fact::Claimed(Claim::Agreement(Agreement::Accepted { instance, value, .. })) => {
-                Some(Self { event, index: LogIndex(instance), digest: value })
-            }
+            Fact::Claimed(Claim::Agreement(
+                Agreement::Proposed { instance, value }
+                | Agreement::Accepted { instance, value, .. }
+                | Agreement::Chosen { instance, value },
+            )) => Some(Self { event, index: LogIndex(instance), digest: value }),
             _ => None,
         }
+    }
+
+    /// All claims about it, in order.
+    pub fn claims(self, index: &TraceIndex<'a>) -> Vec<&'a Event> {
+        let mut claims = index.claims_about(self.digest);
+        claims.retain(|it| {
+            it.group == self.event.group && Self::of(it).is_some_and(|it| it.index == self.index)
+        });
+        claims
+    }
+
+    /// The same entry, with the claim of the node that has made it.
+    pub fn first(self, index: &TraceIndex<'a>) -> Self {
+        Self { event: self.claims(index)[0], ..self }
     }
 }
 
@@ -44,13 +61,13 @@ impl<'a> RequestEntry<'a> {
 pub(super) fn log_entry_of<'a>(
     index: &TraceIndex<'a>,
     request: RequestId,
-) -> Option<RequestEntry<'a>> {
-    let is_own = |entry: &RequestEntry<'_>| {
+) -> Option<LoggedEntry<'a>> {
+    let is_own = |entry: &LoggedEntry<'_>| {
         index.origin_of(entry.digest) == Some(EntryOrigin::Request(request))
     };
-    index.applications(request).into_iter().find_map(RequestEntry::of).or_else(|| {
+    index.applications(request).into_iter().find_map(LoggedEntry::of).or_else(|| {
         let effects = index.arrivals(request).into_iter().rev().flat_map(|it| index.handler_of(it));
-        effects.filter_map(RequestEntry::of).find(is_own)
+        effects.filter_map(LoggedEntry::of).find(is_own)
     })
 }
 
@@ -69,8 +86,7 @@ impl<'a> ServedAnswer<'a> {
         if inquiry.run.overview.has_servers {
             return None;
         }
-        let (arrival, ..) = inquiry.causing_message(operation.end?.0)?;
-        let sent = inquiry.index.event(arrival.cause)?;
+        let sent = inquiry.answer(operation)?;
         Some(Self { inquiry, operation, node: sent.node?, sent })
     }
 
@@ -186,108 +202,9 @@ impl<'a> ServedAnswer<'a> {
         );
         step.contradict(fact, [ground.number, entry.event.number]);
         // If the write is lost, the answer is only a result of that. If other entries follow it, the node only lags.
-        let is_replaced =
-            inquiry.index.select(Interest::APPLIED, u64::MAX).into_iter().any(|event| {
-                let is_other =
-                    |it: RequestEntry<'_>| it.index == entry.index && it.digest != entry.digest;
-                event.group == entry.event.group && RequestEntry::of(event).is_some_and(is_other)
-            });
+        let is_replaced = inquiry.rival(entry).is_some();
         step.severity = if is_replaced { StepSeverity::None } else { StepSeverity::Minor };
         Some(())
-    }
-
-    /// Explains an early acknowledgement: a majority of the replicas had not yet appended the write, or not yet synced it.
-    pub fn explain_premature(&self, step: &mut StoryStep) {
-        let (index, words) = (self.inquiry.index, self.inquiry.words);
-        let Some(entry) = log_entry_of(index, self.operation.invoked.request) else { return };
-        let group = entry.event.group;
-        let mut logged: SortedMap<NodeId, u64> = SortedMap::new();
-        for event in index
-            .claims_about(entry.digest)
-            .into_iter()
-            .take_while(|it| it.number < self.sent.number)
-        {
-            let is_logged = RequestEntry::of(event).is_some_and(|it| it.index == entry.index)
-                && !matches!(event.fact, Fact::Claimed(Claim::Apply { .. }));
-            if let Some(node) = event.node.filter(|_| is_logged && event.group == group) {
-                logged.entry(node).or_insert(event.number);
-            }
-        }
-        let replicas = index.replicas(group);
-        if replicas.is_empty() {
-            return; // the nodes do not claim their logs
-        }
-        step.grounds.extend(logged.values().copied().chain([entry.event.number, self.sent.number]));
-        let mut synced: Vec<NodeId> = Vec::new();
-        for (&node, &appended) in &logged {
-            let mut later =
-                index.after(appended).iter().take_while(|it| it.number < self.sent.number);
-            // That sync may have been one of another file.
-            if later.any(|it| it.node == Some(node) && is_sync(it)) {
-                match self.returns_without(node, entry) {
-                    Some(recovery) => step.grounds.push(recovery),
-                    None => synced.push(node),
-                }
-            }
-        }
-        let names = |nodes: Vec<NodeId>| {
-            join_list(nodes.into_iter().map(|node| words.node(node)).collect())
-        };
-        // Learners do not count. After a reconfiguration the voters are not known, and a group may have only some of them.
-        let overview = &self.inquiry.run.overview;
-        let is_known =
-            !overview.faults.iter().any(|it| matches!(it.fault, Fault::Reconfigure { .. }));
-        let voters =
-            overview.voters.iter().filter(|it| !index.has_groups() || replicas.contains(it));
-        let is_minority = |has: &dyn Fn(&NodeId) -> bool| {
-            is_known && 2 * voters.clone().filter(|it| has(it)).count() <= voters.clone().count()
-        };
-        let fact = if logged.is_empty() {
-            "nobody had it in the log by then".into()
-        } else if is_minority(&|node| logged.contains_key(node)) {
-            format!("only {} had it in the log by then", names(logged.into_keys().collect()))
-        } else if synced.is_empty() {
-            "no disk had synced it by then".into()
-        } else if is_minority(&|node| synced.contains(node)) {
-            format!("at most {} had synced it by then", names(synced))
-        } else {
-            return;
-        };
-        step.contradict(fact, []);
-        step.severity = StepSeverity::Major;
-    }
-
-    /// The event in which a node comes back without an entry, although it had not removed it and its disk is sound. So it had
-    /// never synced that entry.
-    fn returns_without(&self, node: NodeId, entry: RequestEntry<'_>) -> Option<u64> {
-        let index = self.inquiry.index;
-        let is_own_loss = |it: &&Event| it.node == Some(node) && it.number > self.sent.number;
-        self.inquiry.disk_failures.iter().find(|it| is_own_loss(it))?;
-        let events = index.select(Interest::ENTRIES.and(Interest::FAULTS), self.inquiry.last);
-        let mut has_lost = false;
-        for event in events.into_iter().filter(|it| it.node == Some(node)) {
-            let is_later = event.number > self.sent.number && event.group == entry.event.group;
-            match event.fact {
-                Fact::Wiped | Fact::DiskSuspect => return None,
-                Fact::Stopped(Stop::PowerFailure) if event.number > self.sent.number => {
-                    let loss =
-                        self.inquiry.disk_failures.iter().find(|it| it.cause == event.number)?;
-                    has_lost = loses_unsynced(loss);
-                }
-                Fact::Claimed(Claim::Truncate { from }) if is_later && from <= entry.index => {
-                    return None;
-                }
-                Fact::Claimed(Claim::Recovered { last, .. }) if is_later => {
-                    // A node that loses older entries too has another problem than a missing sync.
-                    let is_short = last < entry.index
-                        && (last.0 > 0 || entry.index.0 == 1)
-                        && !index.has_promises();
-                    return (has_lost && is_short).then_some(event.number);
-                }
-                _ => {}
-            }
-        }
-        None
     }
 
     /// The last note that the node wrote while it handled the request.
@@ -352,7 +269,8 @@ impl<'a> ServedAnswer<'a> {
             .meanwhile()
             .filter(|it| matches!(it.fact, Fact::Claimed(Claim::Append { .. })))
             .count();
-        if entries > 0 && syncs.len() >= SYNCS_MIN.max(entries) {
+        let is_unbatched = (SYNCS_MIN.max(entries)..=2 * entries).contains(&syncs.len());
+        if is_unbatched && !self.inquiry.is_of("progress") {
             step.text =
                 format!("{}: meanwhile it synced its disk {} times", step.text, syncs.len());
             step.contradict("one sync could have served many entries".into(), syncs);

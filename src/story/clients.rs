@@ -1,16 +1,15 @@
 //! The operations of clients, their answers, and their retries.
 
-use elara_base::claim::Claim;
 use elara_base::history::{Operation, Phase, Value, functions};
+use elara_base::primitives::ids::RequestId;
 use elara_base::trace::index::TracedOperation;
 use elara_base::words::operations;
 use elara_run::report::{Event, Fact, Severity};
 
 use crate::answers::ServedAnswer;
-use crate::headline::is_still_read;
 use crate::inquiry::{Draft, Inquiry, elapsed};
 use crate::staleness::{StaleRead, returned};
-use crate::{StepSeverity, StoryStep, servers};
+use crate::{StoryStep, servers};
 
 /// If a run has at most this many operations, all of them are shown.
 const ALL_SHOWN_MAX: usize = 6;
@@ -21,6 +20,9 @@ pub(super) const RETRIES_MAX: usize = 20;
 pub(super) fn keys(operation: &Operation) -> Vec<Value> {
     match (&*operation.function, &operation.value) {
         (functions::BALANCES, Value::List(accounts)) => accounts.to_vec(),
+        (functions::TRANSACTION, steps) => {
+            steps.elements().iter().filter_map(|step| step.elements().get(1).cloned()).collect()
+        }
         _ => vec![operation.key.clone()],
     }
 }
@@ -92,13 +94,7 @@ fn explained_step(
         return step;
     };
     let Some(answer) = ServedAnswer::find(inquiry, operation) else { return step };
-    if inquiry.is_of("durability") {
-        answer.explain_premature(&mut step);
-        if step.severity == StepSeverity::None && !is_still_read(inquiry.run, violation) {
-            step.text.push_str(", and it is lost later");
-            step.grounds.push(inquiry.final_event());
-        }
-    } else if violation.severity() == Severity::NoAnswer {
+    if violation.severity() == Severity::NoAnswer {
         answer.explain_slow(&mut step);
     } else if let Some(stale) = stale {
         answer.explain_stale(stale.missed, &mut step);
@@ -154,19 +150,15 @@ pub(super) fn step(inquiry: &Inquiry<'_>, operation: &TracedOperation<'_>) -> St
     step
 }
 
-/// A step for each retry that put a request of the story into the log again.
-pub(super) fn retries<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
-    let is_append = |event: &&Event| matches!(event.fact, Fact::Claimed(Claim::Append { .. }));
-    let mut drafts = Vec::new();
-    for operation in &inquiry.named {
-        let mut logged = inquiry.index.arrivals(operation.invoked.request);
-        logged.truncate(RETRIES_MAX);
-        logged.retain(|it| {
-            it.number <= inquiry.last && inquiry.index.handler_of(it).iter().any(is_append)
-        });
-        drafts.extend(logged.windows(2).filter_map(|pair| retry(inquiry, pair[0], pair[1])));
-    }
-    drafts
+/// A step for each retry that put a request into the log again.
+pub(super) fn retries<'a>(inquiry: &'a Inquiry<'a>, request: RequestId) -> Vec<Draft<'a>> {
+    let is_append = |event: &&Event| event.claim().is_some_and(|(_, it)| it.entry().is_some());
+    let mut logged = inquiry.index.arrivals(request);
+    logged.truncate(RETRIES_MAX);
+    logged.retain(|it| {
+        it.number <= inquiry.last && inquiry.index.handler_of(it).iter().any(is_append)
+    });
+    logged.windows(2).filter_map(|pair| retry(inquiry, pair[0], pair[1])).collect()
 }
 
 /// The step of a client whose request arrives for the second time; `None` if the network has duplicated it.

@@ -9,8 +9,14 @@ use elara_base::trace::Interest;
 use elara_run::report::{Event, Fact, FaultSpan, NoteKind, RunReport};
 use elara_scenario::Scenario;
 
-use crate::inquiry::Inquiry;
-use crate::{STEPS_MAX, StepSeverity, Story, StoryStep, describe_ablations};
+use crate::chain::in_order;
+use crate::inquiry::{Draft, Inquiry};
+use crate::{StepSeverity, Story, StoryStep, clients, describe_ablations};
+
+/// The steps of a run that passed, apart from its operations.
+const STEPS_MAX: usize = 10;
+/// The notes among them.
+const NOTES_MAX: usize = 3;
 
 /// The stories of two runs, each of which must have its trace. If only one of them has a violation, the story of the other one
 /// shows how the same operations ended there.
@@ -92,7 +98,7 @@ fn story_without_violation(
     let mut inquiry = Inquiry::of_requests(run, &words, &requests, end);
     inquiry.named =
         requests.iter().filter_map(|request| words.index().operation(*request)).collect();
-    let (mut steps, omitted) = inquiry.steps(scenario);
+    let mut steps = same_period(&inquiry, scenario, &events);
     // This run passed, so no step was a mistake.
     for step in &mut steps {
         step.severity = StepSeverity::None;
@@ -106,7 +112,34 @@ fn story_without_violation(
     steps.extend(counterparts(&inquiry, &events));
     steps.sort_by_key(|step| step.at);
     let at = steps.last().map_or(end, |last| last.at.max(end));
-    Story { at, off: describe_ablations(scenario, run), steps, omitted, ..Story::default() }
+    Story { at, off: describe_ablations(scenario, run), steps, ..Story::default() }
+}
+
+/// The operations, and the steps that are nearest in time to these events of the failed run. A run
+/// that passed has no harm from which a search could begin.
+fn same_period<'a>(
+    inquiry: &'a Inquiry<'a>,
+    scenario: &Scenario,
+    failed: &[&Event],
+) -> Vec<StoryStep> {
+    let mut drafts = inquiry.drafts(scenario);
+    drafts.sort_by_cached_key(|draft| {
+        failed.iter().map(|it| it.at.as_nanos().abs_diff(draft.step.at.as_nanos())).min()
+    });
+    let mut notes = 0;
+    drafts.retain(|draft| match inquiry.index.event(draft.step.events[0]).map(|it| &it.fact) {
+        Some(Fact::Note(note)) => {
+            let is_related = note.key.as_ref().is_none_or(|key| inquiry.keys.contains(key));
+            notes += usize::from(is_related);
+            is_related && notes <= NOTES_MAX
+        }
+        _ => true,
+    });
+    drafts.truncate(STEPS_MAX);
+    drafts.extend(clients::operations(inquiry));
+    drafts
+        .extend(inquiry.named.iter().flat_map(|it| clients::retries(inquiry, it.invoked.request)));
+    in_order(drafts.into_iter().map(Draft::into_step).collect(), inquiry)
 }
 
 /// The steps of this run that correspond to events of the failed run: how nodes learn of the same announcement, and which

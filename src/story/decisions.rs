@@ -1,25 +1,24 @@
-//! Finds wrong decisions about elections and logs, such as a vote for a log that lacks a committed entry.
+//! Finds decisions about elections and logs that break a promise, such as a second vote.
 //!
-//! The trace has the claims of all nodes before each decision, so the rules are checked again here. Checkers find that a rule was
-//! broken; this finds the decision that was wrong. Not every design follows Raft's rules, so a decision that only Raft forbids is
-//! a mistake only if it did harm.
+//! The trace has the claims of all nodes before each decision, so the rules are checked again here.
+//! Most wrong decisions do no harm: one becomes a step only if the [chain](crate::chain) reaches it.
 
+use elara_base::claim::Claim;
 use elara_base::claim::agreement::Agreement;
-use elara_base::claim::{Claim, Role};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
-use elara_base::trace::Interest;
 use elara_base::words::Words;
 use elara_run::report::{Event, Fact};
 
+use crate::StepSeverity;
+use crate::answers::LoggedEntry;
+use crate::elections::counted_votes;
 use crate::inquiry::{Draft, Inquiry, ReplicaId, is_sync, loses_unsynced};
 use crate::logs::{Entry, Logs};
-use crate::subject::Subject;
-use crate::{StepSeverity, clients};
 
 /// Checks a claim against the state before it, and adds a step if it is a mistake.
 pub(super) fn check<'a>(
     inquiry: &'a Inquiry<'a>,
-    logs: &mut Logs,
+    logs: &Logs,
     event: &'a Event,
     drafts: &mut Vec<Draft<'a>>,
 ) {
@@ -33,14 +32,11 @@ pub(super) fn check<'a>(
                 };
                 decision.breaks_promise(vote, inquiry.mistake(event, vec![vote], fact), drafts);
             }
-            _ => drafts.extend(decision.vote(id, generation, candidate)),
+            _ => {}
         },
         Claim::Append { index, generation, digest } => {
             let entry = Entry { index, generation, digest, event: event.number };
-            let mistake = decision.append(id, entry);
-            let had_diverged =
-                std::mem::replace(&mut logs.replica_mut(id).has_diverged, mistake.is_some());
-            drafts.extend(mistake.filter(|_| !had_diverged));
+            drafts.extend(decision.append(id, entry));
         }
         Claim::Agreement(Agreement::Accepted { generation, .. }) => {
             let promise = logs.replica(id).and_then(|replica| replica.promise);
@@ -92,49 +88,6 @@ impl<'a> Decision<'a, '_> {
             drafts.push(inquiry.mistake(vote, vec![loss.number, self.event.number], fact));
         }
         drafts.push(mistake.with_severity(StepSeverity::None));
-    }
-
-    /// A vote must not make a leader of a candidate whose log is behind the voter's.
-    fn vote(
-        &self,
-        (node, group): ReplicaId,
-        generation: Generation,
-        candidate: NodeId,
-    ) -> Option<Draft<'a>> {
-        // A candidate that is recovering from a restart has not claimed its whole log yet.
-        let theirs = self.logs.replica((candidate, group)).filter(|it| !it.is_recovering)?;
-        // In Paxos, a new leader fetches what it lacks.
-        let own = self.logs.replica((node, group)).filter(|it| it.has_log)?;
-        let (own_last, their_last) = (own.last()?, theirs.last());
-        let position = |entry: Entry| (entry.generation, entry.index);
-        let mut leaders = self.inquiry.run.overview.leaders.iter();
-        if their_last.map(position) >= Some(position(own_last))
-            || !leaders
-                .any(|it| (it.node, it.group, it.generation) == (candidate, group, generation))
-        {
-            return None;
-        }
-        let is_missing = |entry: &&Entry| match theirs.entry(entry.index) {
-            Some(other) => !other.is_same_as(entry),
-            None => their_last.is_none_or(|last| last.index < entry.index),
-        };
-        let is_applied = |entry: &Entry| {
-            self.inquiry.index.claims_about(entry.digest).iter().any(|event| {
-                matches!(event.fact, Fact::Claimed(Claim::Apply { index, .. }) if index == entry.index)
-                    && event.group == group
-            })
-        };
-        // A snapshot has only committed entries.
-        let does_harm = own.log.iter().rev().take_while(is_missing).last().is_none_or(is_applied);
-        let grounds = their_last.into_iter().chain([own_last]).map(|entry| entry.event).collect();
-        let fact = move |words: &Words<'_>| {
-            let ends = |it: Entry| format!("at {} of {}", it.index, it.generation);
-            let theirs =
-                their_last.map_or_else(|| "is empty".into(), |it| format!("ends {}", ends(it)));
-            format!("{}'s log {theirs}, and its own ends {}", words.node(candidate), ends(own_last))
-        };
-        let severity = if does_harm { StepSeverity::Major } else { StepSeverity::Minor };
-        Some(self.inquiry.mistake(self.event, grounds, fact).with_severity(severity))
     }
 
     /// An entry that a follower appends must match the log that the leader had when it sent the entry.
@@ -202,15 +155,6 @@ impl<'a> Decision<'a, '_> {
     /// A proposer must adopt a value that its followers had accepted before their promise.
     fn proposal(&self, (node, group): ReplicaId, instance: u64, value: u64) -> Option<Draft<'a>> {
         let (elected, generation) = self.logs.replica((node, group))?.leadership?;
-        // A promise that is still in flight at the election binds the proposer to nothing.
-        let has_arrived = |voter: NodeId, promise: u64| {
-            let until_election =
-                self.inquiry.index.after(promise).iter().take_while(|it| it.number < elected);
-            let mut here = until_election.filter(|it| it.node == Some(node) && it.cause > promise);
-            voter == node
-                || here
-                    .any(|it| matches!(it.fact, Fact::Delivered { from, .. } if from.0 == voter.0))
-        };
         let all = (group, generation, NodeId(0))..=(group, generation, NodeId(u32::MAX));
         let promises = self.logs.votes.range(all).filter(|(_, (candidate, _))| *candidate == node);
         let accepted = promises.filter_map(|((.., voter), (_, promise))| {
@@ -222,8 +166,12 @@ impl<'a> Decision<'a, '_> {
         if accepted.iter().any(|(_, other, ..)| *other == value) {
             return None;
         }
+        accepted.first()?;
+        // A promise that is still in flight at the election binds the proposer to nothing.
+        let counted = counted_votes(self.inquiry, self.inquiry.index.event(elected)?);
+        let has_arrived = |promise| counted.iter().any(|it| it.number == promise);
         let &(event, other, voter, promise) =
-            accepted.iter().filter(|it| has_arrived(it.2, it.3)).max_by_key(|it| it.2 == node)?;
+            accepted.iter().filter(|it| has_arrived(it.3)).max_by_key(|it| it.2 == node)?;
         let fact = move |words: &Words<'_>| match words.content(other) {
             other if voter == node => format!("it had accepted {other} there itself"),
             other => format!(
@@ -243,46 +191,16 @@ impl<'a> Decision<'a, '_> {
 /// How many of the latest steps are searched for a vote that has a step already.
 const RECENT_STEPS: usize = 100;
 /// How many of the last entries of a leader are searched for one that a follower has appended in the wrong place.
-const RECENT_ENTRIES: usize = 1_000;
+const RECENT_ENTRIES: usize = 200;
 
-/// The wrong commits and executions of the entries and requests that the violations are about.
-pub(super) fn about_subjects<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
-    let mut drafts = repeated_executions(inquiry);
-    let evidence =
-        inquiry.first_broken.into_iter().chain(inquiry.violation).flat_map(|it| &it.found.evidence);
-    let mut is_blamed = false;
-    for event in evidence.filter_map(|fact| inquiry.index.event(fact.event?)) {
-        match event.fact {
-            Fact::Claimed(Claim::Commit { index }) => {
-                drafts.extend(early_commit(inquiry, event, index));
-            }
-            // Other nodes only follow the first one.
-            Fact::Claimed(Claim::Apply { index, .. } | Claim::Shown { index, .. })
-                if !is_blamed =>
-            {
-                let mistake = uncommitted(inquiry, event, index);
-                is_blamed = mistake.is_some();
-                drafts.extend(mistake);
-            }
-            _ => {}
-        }
-    }
-    drafts
-}
-
-/// The second execution of each request on the keys of the violations.
-fn repeated_executions<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
+/// The second execution of each request that has one.
+pub(super) fn repeated_executions<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     let position = |event: &Event| match event.fact {
         Fact::Claimed(Claim::Apply { index, .. }) => index,
         _ => LogIndex(0),
     };
-    let repeated =
-        inquiry.index.repeated_executions().into_iter().filter(|(request, _, second)| {
-            let keys =
-                inquiry.index.operation(*request).map(|it| clients::keys(&it.invoked.operation));
-            inquiry.may_be_cause(second)
-                && keys.is_some_and(|keys| keys.iter().any(|key| inquiry.keys.contains(key)))
-        });
+    let repeated = inquiry.index.repeated_executions().into_iter();
+    let repeated = repeated.filter(|(.., second)| inquiry.may_be_cause(second));
     let steps = repeated.map(|(_, first, second)| {
         let fact =
             move |_: &Words<'_>| format!("it had executed the same request at {}", position(first));
@@ -292,34 +210,12 @@ fn repeated_executions<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
 }
 
 /// A node must not execute an entry, or show it to a reader, before some node counts it as committed.
-pub(super) fn uncommitted<'a>(
-    inquiry: &'a Inquiry<'a>,
-    event: &'a Event,
-    index: LogIndex,
-) -> Option<Draft<'a>> {
-    let commits = inquiry.index.select(Interest::COMMITS, u64::MAX).into_iter();
-    let mut commits = commits.filter_map(|other| match other.fact {
-        Fact::Claimed(Claim::Commit { index }) if other.group == event.group => {
-            Some((other, index))
-        }
-        _ => None,
-    });
-    // If no node reports commits, it is unknown whether an entry is committed. A handler may report them last.
-    commits.clone().next()?;
-    // A node that never had this entry has committed another one.
-    let claims = inquiry.index.claims_about(event.claim()?.1.entry()?);
-    let has_entry = |node| claims.iter().any(|it| it.node == node && it.group == event.group);
-    // Only leaders count, if there are any, because a follower may report too much as committed.
-    let leaders = || inquiry.run.overview.leaders.iter().filter(|it| it.group == event.group);
-    let counts = |commit: &Event| {
-        leaders().next().is_none()
-            || leaders().any(|it| {
-                Some(it.node) == commit.node && it.from <= commit.at && commit.at <= it.to
-            })
-    };
-    let commit = commits
-        .find(|(commit, committed)| index <= *committed && has_entry(commit.node) && counts(commit))
-        .map(|(commit, _)| commit);
+pub(super) fn uncommitted<'a>(inquiry: &'a Inquiry<'a>, event: &'a Event) -> Option<Draft<'a>> {
+    // If no node reports commits, it is unknown whether an entry is committed.
+    let mut later = inquiry.index.events().iter().filter(|it| it.group == event.group);
+    later.find(|it| matches!(it.fact, Fact::Claimed(Claim::Commit { .. })))?;
+    let commit = inquiry.commit_of(LoggedEntry::of(event)?.first(inquiry.index));
+    // A handler may report its commit last.
     let is_late = commit.is_none_or(|it| {
         it.number > event.number && (it.node, it.cause) != (event.node, event.cause)
     });
@@ -327,33 +223,21 @@ pub(super) fn uncommitted<'a>(
     is_late.then(|| inquiry.mistake(event, grounds, |_| "it is not committed yet".into()))
 }
 
-/// A leader must not commit by counting the copies of an entry of an older generation (figure 8 in the Raft paper).
-fn early_commit<'a>(
-    inquiry: &'a Inquiry<'a>,
-    event: &'a Event,
-    index: LogIndex,
-) -> Option<Draft<'a>> {
-    let claims = inquiry.index.select(Interest::ELECTIONS.and(Interest::ENTRIES), event.number);
-    let mut own = claims.iter().rev().filter(|it| (it.node, it.group) == (event.node, event.group));
-    let (elected, led) = own.clone().find_map(|other| match other.fact {
-        Fact::Claimed(Claim::Role { generation, role, .. }) => {
-            Some((role == Role::Leader).then_some((other.number, generation)))
+/// A leader must not commit by counting the copies of an entry of an older generation (figure 8 in
+/// the Raft paper). Returns that fact and its grounds.
+pub(super) fn early_commit(inquiry: &Inquiry<'_>, commit: &Event) -> Option<(String, Vec<u64>)> {
+    let (_, &Claim::Commit { index }) = commit.claim()? else { return None };
+    let (elected, entry) = (inquiry.election_of(commit)?, inquiry.entry_at(index, commit)?);
+    let appended = entry.first(inquiry.index).event;
+    match (elected.claim()?.1, appended.claim()?.1) {
+        (Claim::Role { generation: led, .. }, Claim::Append { generation, .. })
+            if generation < led =>
+        {
+            let fact = format!(
+                "it leads {led}, and a later leader may still replace this entry of {generation}"
+            );
+            Some((fact, vec![elected.number, appended.number]))
         }
         _ => None,
-    })??;
-    let (appended, generation) = own.find_map(|other| match other.fact {
-        Fact::Claimed(Claim::Append { index: at, generation, .. }) if at == index => {
-            Some((other.number, generation))
-        }
-        _ => None,
-    })?;
-    let has_votes = claims
-        .iter()
-        .any(|it| it.group == event.group && matches!(it.fact, Fact::Claimed(Claim::Vote { .. })));
-    let is_subject = inquiry.subjects.contain(Subject::Entries(event.group, LogIndex(0), index));
-    let fact = move |_: &Words<'_>| {
-        format!("it leads {led}, and a later leader may still replace this entry of {generation}")
-    };
-    (has_votes && is_subject && generation < led)
-        .then(|| inquiry.mistake(event, vec![elected, appended], fact))
+    }
 }

@@ -16,6 +16,9 @@ use crate::{StepSeverity, StoryStep};
 /// This many split votes in a row are no bad luck any more.
 const SPLIT_VOTES_MIN: usize = 3;
 
+/// How many events after a vote are searched for its message.
+const CARRIER_EVENTS_MAX: usize = 10_000;
+
 /// The elections that a node has started since it last had a leader, or was one.
 struct Candidacy<'a> {
     elections: Vec<&'a Event>,
@@ -29,7 +32,7 @@ struct Candidacy<'a> {
 
 struct Elections<'a> {
     inquiry: &'a Inquiry<'a>,
-    drafts: Vec<(ReplicaId, Draft<'a>)>,
+    drafts: Vec<Draft<'a>>,
     /// The generation of each leader, and the event in which it was elected.
     leaders: SortedMap<ReplicaId, (Generation, u64)>,
     last_leaders: SortedMap<GroupId, NodeId>,
@@ -78,22 +81,47 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     for (replica, candidacy) in take(&mut elections.candidacies) {
         elections.add_failed_elections(replica, candidacy, true);
     }
-    let mut counts: SortedMap<GroupId, usize> = SortedMap::new();
-    for ((_, group), _) in &elections.drafts {
-        *counts.entry(*group).or_default() += 1;
-    }
-    // If a group has one leader all the time, and nothing happens to it, its election explains nothing.
-    let matters = |((node, group), draft): &(ReplicaId, Draft<'_>)| {
-        counts[group] > 1 || draft.step.severity > StepSeverity::None || was_faulty(inquiry, *node)
-    };
-    elections.drafts.into_iter().filter(matters).map(|(_, draft)| draft).collect()
+    elections.drafts
 }
 
-/// Whether a node was down, paused or cut off before the end of the story.
-fn was_faulty(inquiry: &Inquiry<'_>, node: NodeId) -> bool {
-    let overview = &inquiry.run.overview;
-    overview.downtimes.iter().any(|it| it.node == node && it.from <= inquiry.end)
-        || overview.faults.iter().any(|it| it.from <= inquiry.end && it.cut_off.contains(&node))
+/// The votes that a new leader had received when it was elected.
+pub(super) fn counted_votes<'a>(inquiry: &Inquiry<'a>, election: &Event) -> Vec<&'a Event> {
+    let Some((candidate, &Claim::Role { generation, role: Role::Leader, .. })) = election.claim()
+    else {
+        return Vec::new();
+    };
+    let vote = Fact::Claimed(Claim::Vote { generation, candidate });
+    let earlier = inquiry.elections.iter().copied().take_while(|it| it.number < election.number);
+    earlier
+        .filter(|it| {
+            it.group == election.group && it.fact == vote && has_arrived(inquiry, it, election)
+        })
+        .collect()
+}
+
+/// The message that takes a vote to its candidate: the handler's next one, or else its last one, or
+/// else the voter's next one. `None` if the voter does not write to the candidate.
+pub(super) fn carrier<'a>(inquiry: &Inquiry<'a>, vote: &Event) -> Option<&'a Event> {
+    let (voter, &Claim::Vote { candidate, .. }) = vote.claim()? else { return None };
+    let route = (voter != candidate).then(|| (voter.into(), candidate.into()))?;
+    let is_sent =
+        |it: &&Event| matches!(it.fact, Fact::Sent { from, to, .. } if (from, to) == route);
+    let is_own = |it: &&Event| it.cause == vote.cause;
+    let next = inquiry.index.after(vote.number).iter().take(CARRIER_EVENTS_MAX).find(is_sent);
+    let last = || inquiry.between(vote.cause, vote.number).iter().rfind(is_sent).filter(is_own);
+    next.filter(is_own).or_else(last).or(next)
+}
+
+/// Whether the candidate had handled the message with a vote, or a repetition of it, by its election.
+fn has_arrived(inquiry: &Inquiry<'_>, vote: &Event, election: &Event) -> bool {
+    let Some(sent) = carrier(inquiry, vote) else { return true };
+    let Fact::Sent { from: voter, kind: carrying, .. } = sent.fact else { return true };
+    // Messages that arrive after the input of the handler wait for their turn.
+    inquiry.between(sent.number, election.cause).iter().any(|it| {
+        it.node == election.node
+            && it.cause >= sent.number
+            && matches!(it.fact, Fact::Delivered { from, kind, .. } if (from, kind) == (voter, carrying))
+    })
 }
 
 /// Writes the sentence of an election into its step, and adds how long the node has heard nothing from the old leader.
@@ -131,7 +159,8 @@ impl<'a> Elections<'a> {
             return; // it still leads
         }
         let old_leader = self.candidacies.remove(&replica).and_then(|it| it.old_leader);
-        let votes = self.votes.get(&(group, generation, node)).cloned().unwrap_or_default();
+        let mut votes = self.votes.get(&(group, generation, node)).cloned().unwrap_or_default();
+        votes.retain(|vote| has_arrived(self.inquiry, vote, event));
         let voters: SortedSet<NodeId> = votes.iter().filter_map(|vote| vote.node).collect();
         let total = self.number_of_voters(event);
         // A node may count its own vote without claiming it.
@@ -160,7 +189,7 @@ impl<'a> Elections<'a> {
             );
         });
         let severity = if is_minority { StepSeverity::Major } else { StepSeverity::None };
-        self.drafts.push((replica, draft.with_severity(severity)));
+        self.drafts.push(draft.with_severity(severity));
     }
 
     /// The number of voters in the group of an election; `None` if it is not known.
@@ -221,7 +250,7 @@ impl<'a> Elections<'a> {
                 );
             }
         });
-        self.drafts.push((replica, draft));
+        self.drafts.push(draft);
     }
 
     /// The only vote in the generation of this event, if a node gave it to itself.
@@ -273,7 +302,7 @@ impl<'a> Elections<'a> {
             Vec::new()
         };
         let has_leader = self.leaders.keys().any(|(_, group)| *group == replica.1);
-        let is_stuck = is_open && !has_leader && count >= SPLIT_VOTES_MIN && !rivals.is_empty();
+        let is_stuck = !(is_open && has_leader) && count >= SPLIT_VOTES_MIN && !rivals.is_empty();
         let severity = match inquiry.severity() {
             Some(Severity::NoAnswer) if is_stuck => StepSeverity::Minor,
             _ if !losses.is_empty() && inquiry.is_of("stability") => StepSeverity::Major,
@@ -303,7 +332,7 @@ impl<'a> Elections<'a> {
                 step.contradict("nobody can hear it".into(), losses);
             }
         });
-        self.drafts.push((replica, draft.with_severity(severity)));
+        self.drafts.push(draft.with_severity(severity));
     }
 }
 

@@ -1,14 +1,12 @@
-//! Steps for the evidence of a violation, and for what happened to single nodes and messages.
+//! Steps for the evidence of a violation, and for full disks.
 
 use elara_base::claim::Claim;
 use elara_base::claim::membership::{Membership, Opinion};
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::Interest;
 use elara_base::words::Reference;
 use elara_run::report::{
-    Actor, DiskError, Event, Evidence, Fact, LossReason, Observation, Severity, Stop,
+    Actor, DiskError, Event, Evidence, Fact, Observation, Severity, ViolationReport,
 };
 use elara_simulation::world::options::DiskOptions;
 
@@ -17,14 +15,12 @@ use crate::{StepSeverity, StoryStep};
 
 /// At most this many pieces of evidence are shown.
 const PROOF_MAX: usize = 6;
-/// The distance from an important step within which a lost message counts as near.
-const NEAR_NS: u64 = 1_000_000;
-/// If more messages than this were lost by chance, only those near important steps are shown.
-const LOST_MAX: usize = 6;
 
 /// The evidence that is about nodes. Evidence about clients is described with their operations.
-pub(super) fn proof<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
-    let Some(violation) = inquiry.violation else { return Vec::new() };
+pub(super) fn proof<'a>(
+    inquiry: &'a Inquiry<'a>,
+    violation: &'a ViolationReport,
+) -> Vec<Draft<'a>> {
     // The application of a write and the versions that a read returned are described with the client's operation.
     let is_answer = |fact: &Evidence| {
         let event = fact.event.and_then(|event| inquiry.index.event(event));
@@ -122,65 +118,15 @@ fn with_reason<'a>(inquiry: &'a Inquiry<'a>, event: &'a Event) -> Draft<'a> {
     })
 }
 
-/// Steps for nodes that stopped themselves, and for the first failure of each disk.
-pub(super) fn failures<'a>(inquiry: &'a Inquiry<'a>, disk: &DiskOptions) -> Vec<Draft<'a>> {
-    let stops = inquiry.index.select(Interest::FAULTS, inquiry.last).into_iter();
-    let mut exits: Vec<&Event> =
-        stops.filter(|event| matches!(event.fact, Fact::Stopped(Stop::Exit(_)))).collect();
-    // A server that keeps ending would fill the story.
-    let mut seen = SortedSet::new();
-    let faults = &inquiry.run.overview.faults;
-    exits.retain(|exit| {
-        let is_first = seen.insert((exit.node, faults.partition_point(|it| it.from <= exit.at)));
-        is_first || !inquiry.run.overview.has_servers
-    });
-    let mut drafts: Vec<Draft<'_>> = exits.into_iter().map(|event| inquiry.draft(event)).collect();
-    let mut failed = SortedSet::new();
-    for &event in &inquiry.disk_failures {
-        let Fact::Disk { error, .. } = event.fact else { continue };
-        let capacity = disk.capacity.filter(|_| error == Some(DiskError::Full));
-        if failed.insert(event.node) {
-            drafts.push(Draft::new(event, move |step| {
-                inquiry.retell(event, step);
-                step.text.extend(capacity.map(|bytes| format!(" of {} kB", bytes / 1_000)));
-            }));
-        }
-    }
-    drafts
-}
-
-/// The messages that were lost by chance. If there are many, only those that were lost near one of these times.
-pub(super) fn lost_messages<'a>(inquiry: &'a Inquiry<'a>, near: &[Instant]) -> Vec<Draft<'a>> {
-    let reasons = [LossReason::Loss, LossReason::Damaged, LossReason::QueueFull];
-    let mut lost = inquiry.index.losses(&reasons, inquiry.last);
-    if lost.len() > LOST_MAX {
-        lost.retain(|event| {
-            near.iter().any(|at| at.as_nanos().abs_diff(event.at.as_nanos()) < NEAR_NS)
-        });
-    }
-    let step = |event: &'a Event| {
-        let mut draft = inquiry.draft(event);
-        draft.step.events.insert(0, event.cause);
-        draft
+/// Steps for the writes that find their disk at its capacity.
+pub(super) fn full_disks<'a>(inquiry: &'a Inquiry<'a>, disk: &DiskOptions) -> Vec<Draft<'a>> {
+    let Some(bytes) = disk.capacity else { return Vec::new() };
+    let is_full = |it: &&Event| matches!(it.fact, Fact::Disk { error: Some(DiskError::Full), .. });
+    let step = |event| {
+        Draft::new(event, move |step| {
+            inquiry.retell(event, step);
+            step.text += &format!(" of {} kB", bytes / 1_000);
+        })
     };
-    lost.into_iter().map(step).collect()
-}
-
-/// Whether a step may be related to the root cause. Two kinds of steps are not: elections in other groups, and, if a message led
-/// to the root cause, lost messages of other types.
-pub(super) fn may_matter(inquiry: &Inquiry<'_>, step: &StoryStep, root_cause: &StoryStep) -> bool {
-    let event = |step: &StoryStep| inquiry.index.event(*step.events.last()?);
-    let Some((event, cause)) = event(step).zip(event(root_cause)) else { return true };
-    match event.fact {
-        // Other events have no group.
-        Fact::Claimed(Claim::Role { .. })
-            if matches!(cause.fact, Fact::Claimed(_) | Fact::Note(_)) =>
-        {
-            event.group == cause.group
-        }
-        Fact::Lost { kind, .. } if cause.node.is_some() => {
-            inquiry.causing_message(cause).is_none_or(|(.., causing)| causing == kind)
-        }
-        _ => true,
-    }
+    inquiry.disk_failures.iter().copied().filter(is_full).map(step).collect()
 }

@@ -6,7 +6,7 @@ use elara_base::claim::Claim;
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Interest, Stop};
+use elara_base::trace::Stop;
 use elara_base::words::join_list;
 use elara_base::words::losses::{lost_amount, lost_parts};
 use elara_run::report::{Downtime, Event, Fact, FaultSpan, Overview};
@@ -22,10 +22,8 @@ const DISKS_MAX: usize = 2;
 pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     let overview = &inquiry.run.overview;
     let [mut losses, mut repeated] = disk_losses(inquiry);
-    let events = inquiry.index.select(Interest::FAULTS, u64::MAX);
-    let began = events.iter().filter(|event| matches!(event.fact, Fact::FaultBegan { .. }));
     let mut results: SortedMap<u64, Vec<&Event>> = SortedMap::new();
-    for &event in events.iter().filter(|it| is_result_of_fault(it) && it.at <= inquiry.end) {
+    for &event in inquiry.lifecycle.iter().filter(|it| is_result_of_fault(it)) {
         results.entry(event.cause).or_default().push(event);
     }
     let is_excused = inquiry.violation.is_some_and(|violation| violation.excused);
@@ -34,11 +32,8 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     for downtime in overview.downtimes.iter().filter(|it| it.reason != "pause") {
         downtimes.entry(downtime.node).or_default().push(downtime);
     }
-    for (span, &event) in overview.faults.iter().zip(began) {
+    for &(event, span) in &inquiry.faults {
         assert_eq!(span.from, event.at, "each fault begins with an event");
-        if span.from > inquiry.end {
-            break;
-        }
         // The downtimes of a node are in order, and only the last one that began before the fault can include it.
         let last_downtime = |node| {
             let own = downtimes.get(&node)?;

@@ -1,7 +1,5 @@
 //! The violation in a few words, as a client sees it: an old value, lost writes, or no answer.
 
-use std::time::Duration;
-
 use elara_base::history::{Phase, Value, functions};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -10,18 +8,13 @@ use elara_base::words::operations::{answer, noun};
 use elara_base::words::{format_duration, with_thousands_separators};
 use elara_run::report::{Bank, FaultSpan, LeaderSpan, RunReport, Severity, ViolationReport};
 
-use crate::answers::ServedAnswer;
-use crate::inquiry::{Draft, Inquiry, elapsed, loses_synced, loses_unsynced};
+use crate::StoryStep;
+use crate::answers::{ServedAnswer, log_entry_of};
+use crate::inquiry::{Inquiry, elapsed, loses_synced, loses_unsynced};
 use crate::staleness::{MissedAppend, StaleRead, replaced, returned};
-use crate::{StepSeverity, StoryStep};
-
-/// The maximal number of other violations that clients see.
-const OTHER_VIOLATIONS_MAX: usize = 2;
 
 /// At most this many lost writes are compared with the leaders of their time.
 const ANSWERS_MAX: usize = 1_000;
-/// A later power failure is not blamed for the loss of a write: operating systems write their cache back within this time.
-const RECENT_LOSS: Duration = Duration::from_secs(30);
 
 /// The violation, prefixed with "Two leaders" or "Power failure" where that applies. `None` if it cannot be put in the terms of
 /// a client.
@@ -47,56 +40,6 @@ pub(super) fn headline(
         }
         _ => problem,
     })
-}
-
-/// The step in which a node breaks the first rule, if the checker blames it.
-pub(super) fn blamed<'a>(inquiry: &'a Inquiry<'a>) -> Option<Draft<'a>> {
-    let first = inquiry.first_broken.filter(|first| !first.excused)?;
-    let event = inquiry.index.event(first.found.mistake?).filter(|it| inquiry.may_be_cause(it))?;
-    let draft = Draft::new(event, move |step| {
-        step.text = format!("{} ({})", inquiry.words.resolve(&first.found.message), first.checker);
-        step.grounds.extend(first.found.evidence.iter().filter_map(|fact| fact.event));
-        step.grounds.push(inquiry.final_event());
-    });
-    Some(draft.with_severity(StepSeverity::Minor))
-}
-
-/// Steps for the first broken rule, unless `root_cause` says it already, and for other violations that clients see.
-pub(super) fn other_violations(
-    inquiry: &Inquiry<'_>,
-    root_cause: Option<&StoryStep>,
-) -> Vec<StoryStep> {
-    let Some(shown) = inquiry.violation else { return Vec::new() };
-    let is_root_cause = |it: &ViolationReport| {
-        it.found.mistake.zip(root_cause).is_some_and(|(event, step)| step.has_event(event))
-    };
-    let is_first = |it: &ViolationReport| {
-        inquiry.first_broken.is_some_and(|first| first.checker == it.checker)
-    };
-    let others = inquiry
-        .run
-        .violations
-        .iter()
-        .filter(|it| it.excused == shown.excused && it.checker != shown.checker);
-    let others = others
-        .filter(|it| is_first(it) && !is_root_cause(it) || it.severity() < Severity::InternalRule);
-    let step = |other: &ViolationReport| {
-        let found = &other.found;
-        let text = problem(inquiry, other).unwrap_or_else(|| inquiry.words.resolve(&found.message));
-        let first = found.requests.first().and_then(|request| inquiry.index.operation(*request));
-        let evidence = found.evidence.iter().filter_map(|fact| fact.event);
-        let grounds = evidence
-            .chain(first.map(|it| it.begin.number))
-            .chain([inquiry.final_event()])
-            .collect();
-        StoryStep {
-            at: found.at,
-            text: format!("{text} ({})", other.checker),
-            grounds,
-            ..StoryStep::default()
-        }
-    };
-    others.take(OTHER_VIOLATIONS_MAX).map(step).collect()
 }
 
 /// The violation without its cause.
@@ -222,22 +165,19 @@ pub fn is_still_read(run: &RunReport, violation: &ViolationReport) -> bool {
     violation.found.requests.iter().any(|request| still_read.contains(request))
 }
 
-/// Whether the first lost write went with unsynced data: a disk lost data after its acknowledgement, and the root cause, if there
-/// is one, is that loss or an acknowledgement before the sync.
+/// Whether a step tells of a power failure that has taken a copy of the first lost write.
 fn is_lost_with_power(inquiry: &Inquiry<'_>, steps: &[StoryStep]) -> bool {
-    let Some(answer) = inquiry.named.first().and_then(|write| ServedAnswer::find(inquiry, write))
-    else {
-        return false;
-    };
-    let is_loss = |event| loses_unsynced(event) || loses_synced(event);
-    let mut losses =
-        inquiry.disk_failures.iter().filter(|it| it.number > answer.sent().number && is_loss(it));
-    let root_cause = steps.iter().find(|step| step.severity == StepSeverity::RootCause);
-    losses.any(|loss| {
-        root_cause.is_some_and(|cause| cause.has_event(loss.number))
-            || loss.node == Some(answer.node())
-                && loss.at.since(answer.sent().at) <= RECENT_LOSS
-                && root_cause.is_none_or(|cause| cause.has_event(inquiry.named[0].begin.number))
+    let entry =
+        inquiry.named.first().and_then(|it| log_entry_of(inquiry.index, it.invoked.request));
+    let copies =
+        entry.zip(inquiry.index.event(inquiry.last)).map(|(it, now)| inquiry.copies(it, now));
+    let mut lost = copies.iter().flatten().filter(|copy| copy.is_lost_in_restart());
+    lost.any(|copy| {
+        inquiry.disk_failures.iter().any(|loss| {
+            (loses_synced(loss) || loses_unsynced(loss) && inquiry.loses_unsynced_copy(copy))
+                && loss.node == Some(copy.node)
+                && steps.iter().any(|step| step.has_event(loss.number))
+        })
     })
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use elara_base::claim::Claim;
 use elara_base::history::Value;
 use elara_base::primitives::ids::{GroupId, NodeId, RequestId};
 use elara_base::primitives::time::Instant;
@@ -9,20 +10,23 @@ use elara_base::trace::Interest;
 use elara_base::trace::index::{TraceIndex, TracedOperation};
 use elara_base::words::{Words, format_duration};
 use elara_run::report::{
-    DiskAction, Endpoint, Event, Fact, LossReason, NoteKind, RunReport, Severity, ViolationReport,
+    DiskAction, Endpoint, Event, Fact, FaultSpan, LossReason, NoteKind, RunReport, Severity,
+    ViolationReport,
 };
 
 use crate::staleness::MissedAppend;
-use crate::subject::Subjects;
-use crate::{StepSeverity, StoryStep, clients};
+use crate::{StepSeverity, StoryStep, clients, servers};
 
 /// A replica: a node in a group.
 pub(super) type ReplicaId = (NodeId, GroupId);
 
 /// Shorter gaps between messages are not mentioned.
-const SILENCE_MIN: Duration = Duration::from_millis(50);
+pub(super) const SILENCE_MIN: Duration = Duration::from_millis(50);
 /// At most this many of the operations that a violation names are explained.
 const NAMED_MAX: usize = 2;
+
+/// The inputs before an event that are searched for a client's request.
+const REQUEST_INPUTS_MAX: usize = 40;
 
 /// The claims whose sentences always name their group, if there are several.
 const ABOUT_LOGS: Interest =
@@ -35,7 +39,7 @@ pub(super) struct Inquiry<'a> {
     pub index: &'a TraceIndex<'a>,
     /// The violation; `None` if the run passed, and is only shown beside one that failed.
     pub violation: Option<&'a ViolationReport>,
-    /// The earliest violation of the run that is as conclusive as that one. The cause is not later.
+    /// The first broken invariant of the run, unless it is later than that violation.
     pub first_broken: Option<&'a ViolationReport>,
     /// The end of the story, and the number of the last event until then.
     pub end: Instant,
@@ -44,10 +48,16 @@ pub(super) struct Inquiry<'a> {
     pub named: Vec<&'a TracedOperation<'a>>,
     /// The simplest proof that the transactions of servers are not strictly serializable, if there is such a one.
     pub missed_append: Option<MissedAppend<'a>>,
-    /// Their keys, and those of the first broken rule.
+    /// Their keys.
     pub keys: Vec<Value>,
-    /// The entries, instances and requests that the two violations are about.
-    pub subjects: Subjects,
+    /// The faults until the end, each with the event of its beginning.
+    pub faults: Vec<(&'a Event, &'a FaultSpan)>,
+    /// The starts, stops and pauses until the end, and the other events of faults.
+    pub lifecycle: Vec<&'a Event>,
+    /// The claims about roles and votes until the end.
+    pub elections: Vec<&'a Event>,
+    /// The other claims until the end, which include all about logs.
+    pub logs: Vec<&'a Event>,
     /// The events until the end in which a disk failed or lost data.
     pub disk_failures: Vec<&'a Event>,
 }
@@ -101,18 +111,11 @@ impl<'a> Inquiry<'a> {
         let first = run
             .violations
             .iter()
-            .filter(|it| it.excused == violation.excused)
-            .chain([violation])
+            .filter(|it| it.excused == violation.excused && it.at_ns <= violation.at_ns)
+            .filter(|it| it.severity() == Severity::InternalRule)
             .min_by_key(|it| it.at_ns);
         let end = Instant::from_nanos(violation.at_ns);
         let mut inquiry = Self::of_requests(run, words, &violation.found.requests, end);
-        for violation in first.into_iter().chain([violation]) {
-            inquiry.subjects.add(inquiry.index, &violation.found);
-            let requests = violation.found.requests.iter().take(NAMED_MAX);
-            for operation in requests.filter_map(|request| inquiry.index.operation(*request)) {
-                inquiry.keys.extend(clients::keys(&operation.invoked.operation));
-            }
-        }
         if violation.found.needs_all_requests {
             let requests = violation.found.requests.iter();
             inquiry.named =
@@ -147,7 +150,13 @@ impl<'a> Inquiry<'a> {
             Fact::Disk { error, .. } => matches!(error, Some(error) if error.is_fault()),
             _ => true,
         });
-        let (violation, first_broken, subjects) = (None, None, Subjects::default());
+        let lifecycle = index.select(Interest::FAULTS, last);
+        let began =
+            lifecycle.iter().copied().filter(|it| matches!(it.fact, Fact::FaultBegan { .. }));
+        let faults = began.zip(&run.overview.faults).collect();
+        let claims = index.select(Interest::CLAIMS, last).into_iter();
+        let (elections, logs) = claims.partition(|it| it.fact.class() == Interest::ELECTIONS);
+        let (violation, first_broken) = (None, None);
         Self {
             run,
             words,
@@ -159,7 +168,10 @@ impl<'a> Inquiry<'a> {
             named,
             missed_append: None,
             keys,
-            subjects,
+            faults,
+            lifecycle,
+            elections,
+            logs,
             disk_failures,
         }
     }
@@ -174,14 +186,58 @@ impl<'a> Inquiry<'a> {
         self.violation.is_some_and(|violation| violation.checker == checker)
     }
 
-    /// The time of the first broken rule, or the end of the story if there is none.
-    pub fn first_broken_at(&self) -> Instant {
-        self.first_broken.map_or(self.end, |first| Instant::from_nanos(first.at_ns))
+    /// The events from one number to another, including both.
+    pub fn between(&self, from: u64, to: u64) -> &'a [Event] {
+        let until = self.index.before(to.saturating_add(1));
+        &until[self.index.before(from).len().min(until.len())..]
+    }
+
+    /// The cause of an event, the cause of that, and so on.
+    pub fn inputs(&self, event: &Event) -> impl Iterator<Item = &'a Event> + use<'a> {
+        let index = self.index;
+        std::iter::successors(index.event(event.cause), |it| index.event(it.cause))
+    }
+
+    /// The request of a client that an event belongs to, if the trace shows one.
+    pub fn request_of(&self, event: &Event) -> Option<RequestId> {
+        if let Fact::Claimed(Claim::Apply { request, .. }) = event.fact {
+            return request;
+        }
+        // The first timer may be the timeout of the request. A second one is periodic.
+        let mut timers = 0;
+        let mut inputs = self.inputs(event).take(REQUEST_INPUTS_MAX).take_while(|it| {
+            timers += usize::from(matches!(it.fact, Fact::TimerFired { .. }));
+            timers < 2
+        });
+        let arrival =
+            inputs.find(|it| matches!(it.fact, Fact::Delivered { kind: "request", .. }))?;
+        let request =
+            self.between(arrival.number, event.number).iter().find_map(|it| match it.fact {
+                Fact::Requested(request) if it.cause == arrival.number => Some(request),
+                _ => None,
+            })?;
+        let keys = clients::keys(&self.index.operation(request)?.invoked.operation);
+        let is_other = matches!(&event.fact, Fact::Note(it) if it.key.as_ref().is_some_and(|it| !keys.contains(it)));
+        (!is_other).then_some(request)
+    }
+
+    /// The event in which a node has sent the answer to an operation.
+    pub fn answer(&self, operation: &TracedOperation<'_>) -> Option<&'a Event> {
+        if self.run.overview.has_servers {
+            return servers::sent_answer(self.words, operation);
+        }
+        let (arrival, ..) = self.causing_message(operation.end?.0)?;
+        self.index.event(arrival.cause)
+    }
+
+    /// The wrong answer, and the acknowledged update that it has missed, if the history shows one.
+    pub fn missed_update(&self) -> Option<(&'a TracedOperation<'a>, &'a TracedOperation<'a>)> {
+        servers::missed_update(self).filter(|_| self.severity() < Some(Severity::NoAnswer))
     }
 
     /// Whether a mistake in this event may be the cause of the violation.
     pub fn may_be_cause(&self, event: &Event) -> bool {
-        self.first_broken.is_some_and(|first| event.at.as_nanos() <= first.at_ns)
+        self.violation.is_some() && event.number <= self.last
     }
 
     /// The number of the last event of the run.

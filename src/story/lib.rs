@@ -1,13 +1,12 @@
 //! Explains how a run came to a violation: the steps that led to it, with their reasons, in order of time.
 //!
-//! A checker reports the problem and its evidence, and the trace has the cause of each event. A story has the evidence, and
-//! the faults, elections, restarts, stops and client operations that are nearest to it. Further steps are only counted.
+//! A story begins with the checker's proof, and works backwards to what that depends on (`chain`).
+//! Faults that it does not depend on are only counted.
 //!
 //! A story is checked like a verdict (`tests/long/exploring/true_stories.rs`), so it follows these rules:
 //!
 //! - Each step names its events, and the further events that prove what it says about them.
-//! - The root cause is a decision that the trace shows to be wrong, and it is not later than the first broken rule. If there is
-//!   no such decision, there is no root cause.
+//! - The root cause is a wrong decision on that chain. If there is none, there is no root cause.
 //! - A run that passed has no mistakes, and loses nothing.
 //! - Finding the candidates for steps takes a few passes over parts of the trace. Only the selected ones get their words and
 //!   their reasons, which may take a search.
@@ -20,8 +19,10 @@
 )]
 
 mod answers;
+mod chain;
 mod clients;
 mod comparison;
+mod copies;
 mod decisions;
 mod elections;
 mod facts;
@@ -32,29 +33,23 @@ mod logs;
 mod lost_writes;
 mod notes;
 mod protocols;
-mod selection;
 pub mod servers;
 mod staleness;
-mod subject;
 mod words;
 
 use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_base::words::{format_duration, join_list};
+use elara_base::words::{count_of, format_duration, join_list};
 use elara_run::report::{Evidence, Fact, Observation, RunReport, Severity, Stop, ViolationReport};
 use elara_scenario::Scenario;
 
+use crate::chain::Chain;
 pub use crate::comparison::side_by_side;
 pub use crate::headline::is_still_read;
-use crate::inquiry::Inquiry;
-use crate::selection::Selection;
+use crate::inquiry::{Draft, Inquiry};
 
-/// The maximal number of steps in a story.
-const STEPS_MAX: usize = 14;
-/// The maximal number of notes among them: the nodes' own explanations of their decisions.
-const NOTES_MAX: usize = 4;
 /// Nodes that do the same within this time share a step.
 const SAME_TIME: Duration = Duration::from_millis(100);
 
@@ -64,6 +59,8 @@ pub enum StepSeverity {
     /// The step was correct, or only the result of earlier mistakes.
     #[default]
     None,
+    /// It is the first broken invariant of the run, which need not be a cause of the violation.
+    FirstBroken,
     /// It should not have happened, but an earlier mistake may have made it unavoidable.
     Minor,
     /// It contradicts a fact that the node knew, or should have known.
@@ -94,6 +91,8 @@ pub struct StoryStep {
     pub grounds: Vec<u64>,
     /// How wrong it was.
     pub severity: StepSeverity,
+    /// The number of dependencies between it and the proof; 0 for the proof itself.
+    pub distance: u32,
 }
 
 impl StoryStep {
@@ -139,10 +138,14 @@ pub struct Story {
     pub off: Vec<String>,
     /// The events that led to it, in the order of time.
     pub steps: Vec<StoryStep>,
-    /// The two steps that contradict each other, in a sentence; empty if there are none.
-    pub contradiction: String,
-    /// The number of steps that are not shown.
-    pub omitted: usize,
+    /// The events of two steps that contradict each other, if there are such.
+    pub contradicting: Option<(u64, u64)>,
+    /// The number of earlier faults that have no step.
+    pub other_faults: usize,
+    /// Whether a fault has its step only because of where and when it struck.
+    pub has_suspects: bool,
+    /// The checkers of the run's violations that are on the way to this one, including its own.
+    pub includes: Vec<String>,
     /// If the violation needs data that a power failure has lost: sentences about that loss, and the sync that is missing. Only
     /// further runs can prove them, so they are added by `elara_explore::diagnosis`.
     pub diagnosis: Vec<String>,
@@ -153,6 +156,28 @@ impl Story {
     /// explains the worst of these instead, unless `found` is the end of a program, or its own report of a bug.
     #[must_use]
     pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
+        Self::tell(scenario, run, Self::worst(run, found), false)
+    }
+
+    /// As [`Story::of`], for a shrunk run: it needs each of its faults, so all have their steps.
+    #[must_use]
+    pub fn of_shrunk(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
+        Self::tell(scenario, run, Self::worst(run, found), true)
+    }
+
+    /// A story that includes the violation `found`. It goes on to what clients see only if that
+    /// depends on it: a run may have two bugs.
+    #[must_use]
+    pub fn including(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
+        let story = Self::of(scenario, run, found);
+        if story.includes.contains(&found.checker) {
+            story
+        } else {
+            Self::tell(scenario, run, found, false)
+        }
+    }
+
+    fn worst<'a>(run: &'a RunReport, found: &'a ViolationReport) -> &'a ViolationReport {
         let is_visible = |it: &&ViolationReport| it.severity() <= Severity::WrongAnswer;
         // A program that ends loses its memory, so wrong answers after that say little.
         let is_stop = |it: &Evidence| {
@@ -162,34 +187,46 @@ impl Story {
             )
         };
         let is_exit = matches!(&found.found.evidence[..], [only] if is_stop(only));
-        let violation = run
-            .conclusive_violations()
+        run.conclusive_violations()
             .filter(|it| is_visible(it) && !is_exit)
             .min_by_key(|it| it.severity())
-            .unwrap_or(found);
+            .unwrap_or(found)
+    }
+
+    fn tell(
+        scenario: &Scenario,
+        run: &RunReport,
+        violation: &ViolationReport,
+        is_shrunk: bool,
+    ) -> Self {
         let words = run.words();
         let inquiry = Inquiry::of_violation(run, &words, violation);
-        let (steps, omitted) = inquiry.steps(scenario);
+        let mut chain = Chain::of(&inquiry, violation, inquiry.drafts(scenario));
+        if is_shrunk {
+            chain.add_other_faults();
+        }
+        let included = run.violations.iter().filter(|it| *it == violation || chain.includes(it));
+        let includes = included.map(|it| it.checker.clone()).collect();
+        let (other_faults, has_suspects) = (chain.other_faults().len(), chain.has_suspects);
+        let steps = chain.into_steps();
         let missed_update =
             || notes::missed_update(&inquiry).pop().map(|it| it.into_step().sentence());
         let headline = headline::headline(&inquiry, violation, &steps).or_else(missed_update);
         let pair = staleness::contradiction(&inquiry, violation).or(violation.found.contradiction);
-        let story = Self {
+        Self {
             violation: headline.unwrap_or_else(|| words.resolve(&violation.found.message)),
             checker: violation.checker.clone(),
             is_seen: violation.severity() <= Severity::WrongAnswer,
             excused: violation.excused,
             at: inquiry.end,
             off: describe_ablations(scenario, run),
-            contradiction: pair.map(|pair| contradiction(&steps, pair)).unwrap_or_default(),
+            contradicting: pair,
             steps,
-            omitted,
+            other_faults,
+            has_suspects,
+            includes,
             diagnosis: Vec::new(),
-        };
-        let is_in_time =
-            story.root_cause().is_none_or(|cause| cause.at <= inquiry.first_broken_at());
-        assert!(is_in_time, "the root cause is not later than the first broken rule");
-        story
+        }
     }
 
     /// The step that is the root cause, if the trace shows one.
@@ -231,54 +268,47 @@ impl Story {
     pub fn step_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (index, step) in self.steps.iter().enumerate() {
-            let marker = if step.severity == StepSeverity::RootCause { ", root cause" } else { "" };
+            let marker = match step.severity {
+                StepSeverity::RootCause => ", root cause",
+                StepSeverity::FirstBroken => ", first broken invariant",
+                _ => "",
+            };
             let (at, text) = (format_time(step.at), step.sentence());
             lines.push(format!("{}. {at}{marker}: {text}.", index + 1));
         }
-        lines.extend((!self.contradiction.is_empty()).then(|| format!("{}.", self.contradiction)));
-        match self.omitted {
-            0 => {}
-            1 => lines.push("1 more step is not shown.".into()),
-            omitted => lines.push(format!("{omitted} more steps are not shown.")),
-        }
+        let others = count_of(self.other_faults as u64, "other fault");
+        let remarks = [
+            self.contradiction().map(|it| format!("{it}.")),
+            self.has_suspects
+                .then(|| "The trace does not prove that each of these faults is needed.".into()),
+            (self.other_faults > 0).then(|| format!("Not shown: {others}.")),
+        ];
+        let remarks: Vec<String> = remarks.into_iter().flatten().collect();
+        lines.extend((!remarks.is_empty()).then(|| remarks.join(" ")));
         lines
+    }
+
+    /// A sentence that names the two steps which contradict each other, if the story has both.
+    #[must_use]
+    pub fn contradiction(&self) -> Option<String> {
+        let number = |event| Some(self.steps.iter().position(|step| step.has_event(event))? + 1);
+        let (one, other) = self.contradicting?;
+        let (one, other) = number(one).zip(number(other)).filter(|(one, other)| one != other)?;
+        Some(format!("Steps {} and {} contradict each other", one.min(other), one.max(other)))
     }
 }
 
-impl Inquiry<'_> {
-    /// The steps of the story, in order of time, and the number of those that are left out.
-    fn steps(&self, scenario: &Scenario) -> (Vec<StoryStep>, usize) {
-        let missed_update = notes::missed_update(self);
-        let is_missed_update = !missed_update.is_empty();
-        let mut selection = Selection::new(self);
-        selection.require(clients::operations(self));
-        let mut nearby = logs::steps(self);
-        nearby.extend(protocols::mistakes(self));
-        nearby.extend(faults::steps(self));
+impl<'a> Inquiry<'a> {
+    /// The possible steps that say more than their events do.
+    fn drafts(&'a self, scenario: &Scenario) -> Vec<Draft<'a>> {
         let has_servers = self.run.overview.has_servers;
-        nearby.extend(if has_servers { servers::leaders(self) } else { elections::steps(self) });
-        nearby.extend(facts::failures(self, &scenario.disk));
-        nearby.extend(clients::retries(self));
-        let proof = if is_missed_update { missed_update } else { facts::proof(self) };
-        let mut notes = Vec::new();
-        if has_servers {
-            // TCP repeats a lost packet, so its loss explains nothing.
-            selection.require(servers::last_lines(self));
-        } else if !is_missed_update {
-            let times: Vec<Instant> =
-                proof.iter().map(|it| it.step.at).chain(selection.anchors()).collect();
-            nearby.extend(facts::lost_messages(self, &times));
-            notes = notes::steps(self);
-        }
-        selection.require_proof(proof, &mut nearby);
-        let root_cause = selection.mark_root_cause(&mut nearby, &mut notes, headline::blamed(self));
-        if let Some(root_cause) = &root_cause {
-            nearby.retain(|draft| facts::may_matter(self, &draft.step, root_cause));
-            selection.require(notes::origin(self, root_cause).into_iter().collect());
-        }
-        selection.add_nearest(nearby, STEPS_MAX);
-        selection.add_nearest(notes, NOTES_MAX);
-        selection.finish(headline::other_violations(self, root_cause.as_ref()))
+        let mut drafts = logs::steps(self);
+        drafts.extend(protocols::mistakes(self));
+        drafts.extend(faults::steps(self));
+        drafts.extend(if has_servers { servers::leaders(self) } else { elections::steps(self) });
+        drafts.extend(facts::full_disks(self, &scenario.disk));
+        drafts.extend(notes::steps(self));
+        drafts
     }
 }
 
@@ -291,17 +321,6 @@ fn describe_ablations(scenario: &Scenario, run: &RunReport) -> Vec<String> {
         format!("Without {off}: {first}.")
     };
     scenario.without_also(&run.without).iter().map(describe).collect()
-}
-
-/// A sentence that names the two steps which contradict each other; empty if the story does not have both.
-fn contradiction(steps: &[StoryStep], (one, other): (u64, u64)) -> String {
-    let step = |event| steps.iter().position(|step| step.has_event(event));
-    match step(one).zip(step(other)) {
-        Some((one, other)) if one != other => {
-            format!("Steps {} and {} contradict each other", one.min(other) + 1, one.max(other) + 1)
-        }
-        _ => String::new(),
-    }
 }
 
 /// A time in the run, rounded down to the millisecond.

@@ -44,8 +44,6 @@ pub(super) struct Replica {
     before_restart: Option<Entry>,
     /// Whether it has ever claimed an entry.
     pub has_log: bool,
-    /// Whether its log differs from its leader's. Its further mistakes only follow from that.
-    pub has_diverged: bool,
     /// The last promise, the proposer that got it, and its event.
     pub promise: Option<(Generation, NodeId, u64)>,
     /// For each instance, the event and the value that was accepted.
@@ -145,7 +143,7 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     if inquiry.index.has_promises() {
         classes = classes.and(Interest::PROTOCOL_CLAIMS);
     }
-    let (mut logs, mut drafts) = (Logs::default(), decisions::about_subjects(inquiry));
+    let (mut logs, mut drafts) = (Logs::default(), decisions::repeated_executions(inquiry));
     // The nodes that have a step for their last restart. A node of several groups has a log in each, and comes back once.
     let mut are_back: Vec<NodeId> = Vec::new();
     for event in inquiry.index.select(classes, inquiry.last) {
@@ -160,7 +158,7 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
         };
         let id = (node, event.group);
         if inquiry.may_be_cause(event) {
-            decisions::check(inquiry, &mut logs, event, &mut drafts);
+            decisions::check(inquiry, &logs, event, &mut drafts);
         }
         match *claim {
             Claim::Truncate { from } => drafts.extend(truncation(inquiry, &logs, event, from)),
@@ -191,6 +189,10 @@ fn restart<'a>(
 ) -> Draft<'a> {
     Draft::new(event, move |step| {
         inquiry.retell(event, step);
+        // An acceptor does not claim the values that it recovers, only those that it knows as chosen.
+        if inquiry.index.has_promises() && before.is_none() {
+            step.text = "is back".into();
+        }
         let Some(before) = before else { return };
         step.grounds.push(before.event);
         step.text += &match before.index {

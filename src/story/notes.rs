@@ -1,18 +1,15 @@
 //! Turns notes, the log messages that nodes write to the trace, into steps of a story.
 
-use elara_base::claim::Claim;
-use elara_base::claim::membership::Membership;
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::trace::Interest;
-use elara_base::words::Reference;
 use elara_run::report::{Endpoint, Event, Fact, Note, NoteKind};
 
 use crate::inquiry::{Draft, Inquiry};
 use crate::{StepSeverity, StoryStep};
 
-/// A note that occurs more often than this is shown only once.
-const REPEATS_MAX: usize = 5;
+/// The missed updates for which a lost message is searched.
+const UPDATES_MAX: usize = 5;
 
 /// The notes until the end of the story, each with its event.
 fn notes<'a>(inquiry: &Inquiry<'a>) -> impl DoubleEndedIterator<Item = (&'a Event, &'a Note)> {
@@ -37,81 +34,57 @@ fn draft<'a>(inquiry: &'a Inquiry<'a>, event: &'a Event, note: &'a Note) -> Draf
     draft.with_severity(if is_wrong { StepSeverity::Major } else { StepSeverity::None })
 }
 
-/// Returns the notes about decisions that a node wrote at the same time as one of its events in the evidence. If there are none,
-/// returns those about the keys of the story or about no key.
-pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
-    let violations = inquiry.first_broken.into_iter().chain(inquiry.violation);
-    let evidence = violations
-        .flat_map(|it| &it.found.evidence)
-        .filter_map(|it| inquiry.index.event(it.event?));
-    let is_answer =
-        |event: &&Event| event.fact.class().intersects(Interest::APPLIED.and(Interest::HISTORY));
-    let evidence: Vec<&Event> = evidence.filter(|it| !is_answer(it)).collect();
-    let moments: SortedSet<_> = evidence.iter().map(|it| (it.at, it.node)).collect();
-    // If the evidence is an opinion about a node, a note that names only other nodes is about something else.
-    let suspect = evidence.iter().find_map(|event| match event.fact {
-        Fact::Claimed(Claim::Membership(Membership::Thinks { of, .. })) => Some(of),
-        _ => None,
-    });
-    let is_about_others = |note: &Note| {
-        let references =
-            note.text.char_indices().filter_map(|(at, _)| Reference::parse(&note.text[at..]));
-        let mut nodes = references.filter(|(it, _)| matches!(it, Reference::Node(_))).peekable();
-        suspect.is_some_and(|suspect| {
-            nodes.peek().is_some() && nodes.all(|(it, _)| it != Reference::Node(suspect))
-        })
-    };
-    let mut seen = SortedSet::new();
-    let mut candidates: Vec<(bool, &Event, &Note)> = Vec::new();
-    for (event, note) in notes(inquiry) {
-        let is_candidate = match note.kind {
-            NoteKind::Decision | NoteKind::Files => true,
-            // Every replica writes this note; only the first one counts.
-            NoteKind::Replicated => seen.insert((&note.text, &note.contradicted_by)),
-            NoteKind::Routine
-            | NoteKind::Restates
-            | NoteKind::Knows(_)
-            | NoteKind::Members
-            | NoteKind::Log
-            | NoteKind::State => false,
-        };
-        let is_candidate = is_candidate && !is_about_others(note);
-        let is_at_evidence = is_candidate && moments.contains(&(event.at, event.node));
-        if is_at_evidence
-            || is_candidate && note.key.as_ref().is_none_or(|key| inquiry.keys.contains(key))
-        {
-            candidates.push((is_at_evidence, event, note));
-        }
-    }
-    if candidates.iter().any(|(is_at_evidence, ..)| *is_at_evidence) {
-        candidates.retain(|(is_at_evidence, ..)| *is_at_evidence);
-    }
-    let mut counts: SortedMap<(Option<NodeId>, &str), usize> = SortedMap::new();
-    for (_, event, note) in &candidates {
-        *counts.entry((event.node, &note.text)).or_default() += 1;
-    }
-    // Only the first of many equal notes is shown.
-    candidates.retain(|(_, event, note)| {
-        let count = counts.get_mut(&(event.node, &*note.text)).expect("it was counted");
-        let is_shown = *count > 0;
-        if *count > REPEATS_MAX {
-            *count = 0;
-        }
-        is_shown
-    });
-    candidates.into_iter().map(|(_, event, note)| draft(inquiry, event, note)).collect()
+/// Whether a note explains a decision.
+fn is_decision(event: &Event) -> bool {
+    matches!(&event.fact, Fact::Note(note) if !note.text.is_empty()
+        && matches!(note.kind, NoteKind::Decision | NoteKind::Files | NoteKind::Replicated))
 }
 
-/// If the root cause names files: the latest earlier note that names all of them. It shows how they were created or removed.
-pub(super) fn origin<'a>(inquiry: &'a Inquiry<'a>, root_cause: &StoryStep) -> Option<Draft<'a>> {
-    let mut earlier = notes(inquiry).rev();
-    let (cause, decision) = earlier.find(|(event, _)| root_cause.has_event(event.number))?;
-    let (event, note) = earlier.find(|(event, note)| {
-        (note.kind, event.node) == (NoteKind::Files, cause.node)
-            && !decision.files.is_empty()
+/// A step for each note about a decision.
+pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
+    notes(inquiry)
+        .filter(|it| is_decision(it.0))
+        .map(|(event, note)| draft(inquiry, event, note))
+        .collect()
+}
+
+/// The notes about decisions that the handler of an event has written for it: since its previous
+/// claim of that kind, or else before its next one.
+pub(super) fn of_handler<'a>(inquiry: &Inquiry<'a>, event: &Event) -> Vec<&'a Event> {
+    let handler = inquiry.index.handler_of(event);
+    let (before, after) = handler.split_at(handler.partition_point(|it| it.number < event.number));
+    let kind = |it: &Event| it.claim().map(|(_, claim)| std::mem::discriminant(claim));
+    let is_near =
+        |it: &&Event| it.number == event.number || kind(it).is_none() || kind(it) != kind(event);
+    let notes = |events: &mut dyn Iterator<Item = &'a Event>| -> Vec<&Event> {
+        events.take_while(is_near).filter(|it| is_decision(it)).collect()
+    };
+    let mut found = notes(&mut before.iter().copied().rev());
+    found.reverse();
+    if found.is_empty() { notes(&mut after.iter().copied()) } else { found }
+}
+
+/// The last note of an event's node before it, about the keys of the story or about no key.
+pub(super) fn last_before<'a>(inquiry: &Inquiry<'a>, now: &Event) -> Option<&'a Event> {
+    let is_it = |(event, note): &(&Event, &Note)| {
+        event.node == now.node
+            && event.number < now.number
+            && is_decision(event)
+            && note.key.as_ref().is_none_or(|key| inquiry.keys.contains(key))
+    };
+    notes(inquiry).rfind(is_it).map(|(event, _)| event)
+}
+
+/// If a note names files: the latest earlier note that names them all. It shows how they were
+/// created or removed.
+pub(super) fn origin<'a>(inquiry: &Inquiry<'a>, now: &Event, decision: &Note) -> Option<&'a Event> {
+    decision.files.first()?;
+    let is_it = |(event, note): &(&Event, &Note)| {
+        (note.kind, event.node) == (NoteKind::Files, now.node)
+            && event.number < now.number
             && decision.files.iter().all(|file| note.files.contains(file))
-    })?;
-    Some(draft(inquiry, event, note))
+    };
+    notes(inquiry).rfind(is_it).map(|(event, _)| event)
 }
 
 /// If replicas differ at the end of a run, the last update that one of them missed: its announcement, the lost message, and the
@@ -138,7 +111,7 @@ pub(super) fn missed_update<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     });
     let mut missed: Vec<_> = missed.collect();
     missed.sort_by_key(|(announcement, ..)| announcement.number);
-    let story = missed.into_iter().rev().take(REPEATS_MAX).find_map(
+    let story = missed.into_iter().rev().take(UPDATES_MAX).find_map(
         |(announcement, truth, learned, source, node)| {
             let lost = lost_update(inquiry, announcement, node)?;
             let (source, truth) = (inquiry.words.node(source), inquiry.words.resolve(truth));

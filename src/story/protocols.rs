@@ -36,7 +36,7 @@ struct Claims<'a> {
     transactions: SortedMap<u64, Transaction<'a>>,
 }
 
-/// The wrong decisions until the first broken rule.
+/// The wrong decisions until the end of the story.
 pub(super) fn mistakes<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     let (mut claims, mut drafts) = (Claims::default(), Vec::new());
     let events =
@@ -148,7 +148,7 @@ impl<'a> Claims<'a> {
 }
 
 /// A step for a transaction that one participant committed before all had voted yes, and that another one had still not committed
-/// when the first rule broke.
+/// at the violation.
 fn partial_commit<'a>(
     inquiry: &'a Inquiry<'a>,
     transaction: &Transaction<'a>,
@@ -180,13 +180,10 @@ fn dirty_reads<'a>(inquiry: &'a Inquiry<'a>) -> Option<Draft<'a>> {
         inquiry.index.arrivals(it.invoked.request).into_iter().rev().take(clients::RETRIES_MAX)
     });
     // Entries are committed in order, so the last one of an answer decides.
-    let last_shown = arrivals.filter_map(|arrival| {
-        inquiry.index.handler_of(arrival).into_iter().rev().find_map(|event| match event.fact {
-            Fact::Claimed(Claim::Shown { index, .. }) => Some((event, index)),
-            _ => None,
-        })
-    });
+    let is_shown = |event: &&Event| matches!(event.fact, Fact::Claimed(Claim::Shown { .. }));
+    let last_shown =
+        arrivals.filter_map(|it| inquiry.index.handler_of(it).into_iter().rfind(is_shown));
     last_shown
-        .filter_map(|(event, index)| decisions::uncommitted(inquiry, event, index))
+        .filter_map(|event| decisions::uncommitted(inquiry, event))
         .min_by_key(|it| it.step.at)
 }

@@ -1,0 +1,127 @@
+//! The faults that may have led to a violation, if no claim shows how it came about.
+//!
+//! Real servers, and protocols without claims, show only their answers. These bound the time in which
+//! things went wrong: from the last answer that was still right, to the first wrong one.
+
+use elara_base::history::Value;
+use elara_base::trace::index::TracedOperation;
+use elara_run::report::{Event, Fact, FaultSpan, Severity, Stop, ViolationReport};
+use elara_simulation::world::fault::{Fault, MachineFault};
+
+use crate::chain::Chain;
+use crate::notes;
+
+/// The faults of that time that become steps.
+const SUSPECTS_MAX: usize = 4;
+
+/// Whether a value is, or has, a part.
+fn contains(value: &Value, part: &Value) -> bool {
+    value == part || value.elements().iter().any(|it| contains(it, part))
+}
+
+/// Whether a fault can take away what a node knows.
+const fn destroys_state(span: &FaultSpan) -> bool {
+    !matches!(
+        span.fault,
+        Fault::Partition(_)
+            | Fault::Link(_)
+            | Fault::DropMessage(_)
+            | Fault::Restart { .. }
+            | Fault::Heal { .. }
+            | Fault::Machine {
+                effect: MachineFault::Pause
+                    | MachineFault::Freeze
+                    | MachineFault::SlowCpu(_)
+                    | MachineFault::Disk(_)
+                    | MachineFault::Clock(_),
+                ..
+            }
+    )
+}
+
+impl<'a> Chain<'a> {
+    /// Adds the faults, the leaders and the notes of the time in which things went wrong.
+    pub(super) fn add_suspects(&mut self, violation: &ViolationReport) -> Option<()> {
+        let inquiry = self.inquiry;
+        let (from, to) = self.critical_time(violation)?;
+        let is_within = |event: &Event| (from.number..=to.number).contains(&event.number);
+        let has_fault = self.steps.iter().any(|step| self.is_fault(step));
+        let is_suspect = |(event, span): &(&Event, &FaultSpan)| {
+            let is_in_force =
+                event.number < from.number && from.at <= span.to && !span.moves_clocks();
+            let is_repair = matches!(span.fault, Fault::Restart { .. } | Fault::Heal { .. });
+            (is_within(event) || is_in_force) && !is_repair && (!has_fault || destroys_state(span))
+        };
+        let mut suspects: Vec<_> = inquiry.faults.iter().copied().filter(is_suspect).collect();
+        suspects.retain(|(event, _)| self.drafts.contains_key(&event.number));
+        // In a long time, the first faults are the likely ones: the state was sound right before them.
+        let is_loss = violation.severity() < Severity::NoAnswer;
+        suspects.sort_by_key(|(event, span)| (is_loss && !destroys_state(span), event.number));
+        let mut suspects: Vec<&Event> = suspects.iter().take(SUSPECTS_MAX).map(|it| it.0).collect();
+        if suspects.is_empty() && !has_fault && inquiry.missed_update().is_none() {
+            suspects.extend(self.last_fault(to, destroys_state));
+        }
+        // A clock that has jumped stays wrong, and the trace does not show who reads it.
+        suspects.extend(self.last_fault(to, FaultSpan::moves_clocks).filter(|_| !has_fault));
+        self.has_suspects = !suspects.is_empty();
+        self.distance = 1;
+        self.explain(suspects);
+        let mut leaders = inquiry.elections.iter().copied().filter(|it| is_within(it));
+        self.explain(leaders.find(|it| inquiry.election_of(it) == Some(it)).filter(|it| {
+            inquiry.run.overview.leaders.iter().any(|old| old.group == it.group && old.from < it.at)
+        }));
+        let mut exits = inquiry.lifecycle.iter().copied().filter(|it| is_within(it));
+        self.explain(exits.find(|it| matches!(it.fact, Fact::Stopped(Stop::Exit(_)))));
+        for answer in inquiry.named.iter().take(2).filter_map(|it| inquiry.answer(it)) {
+            self.explain(notes::last_before(inquiry, answer).filter(|it| is_within(it)));
+        }
+        Some(())
+    }
+
+    /// The last event at which all was still well, and the first that shows the violation.
+    fn critical_time(&self, violation: &ViolationReport) -> Option<(&'a Event, &'a Event)> {
+        let (inquiry, index) = (self.inquiry, self.inquiry.index);
+        let last = index.event(inquiry.last)?;
+        let end_of = |it: &TracedOperation<'a>| it.end.map_or(last, |(end, _)| end);
+        let last_success = |now: &Event, is_it: &dyn Fn(&TracedOperation<'_>, &Value) -> bool| {
+            let mut earlier = index.operations().iter().filter(|it| end_of(it).number < now.number);
+            earlier
+                .rfind(|it| it.succeeded().is_some_and(|end| is_it(it, &end.operation.value)))
+                .map(|it| it.begin)
+        };
+        if let Some((read, write)) = inquiry.missed_update() {
+            let (written, node) =
+                (&write.invoked.operation, inquiry.answer(read).map(|it| it.node));
+            let seen = last_success(read.begin, &|it, value| {
+                it.begin.number > write.begin.number
+                    && it.invoked.operation.is_read()
+                    && it.invoked.operation.key == written.key
+                    && contains(value, &written.value)
+                    && inquiry.answer(it).map(|it| it.node) == node
+            });
+            return Some((seen.unwrap_or(write.begin), end_of(read)));
+        }
+        if let Some(first) = inquiry.named.iter().min_by_key(|it| it.begin.number) {
+            let own = first.invoked;
+            let previous = last_success(first.begin, &|it, _| {
+                it.invoked.operation.function == own.operation.function
+                    && it.invoked.client == own.client
+            });
+            let is_alone =
+                inquiry.named.len() == 1 || violation.severity() != Severity::WrongAnswer;
+            let from =
+                if is_alone { previous.unwrap_or(index.events().first()?) } else { first.begin };
+            return Some((from, last));
+        }
+        // A node may fail on what it finds after a restart, long after the last operation.
+        let evidence = violation.found.evidence.iter().filter_map(|it| index.event(it.event?));
+        let node = evidence.max_by_key(|it| it.number).and_then(|it| it.node);
+        let served = last_success(last, &|it, _| {
+            node.is_none() || inquiry.answer(it).is_some_and(|it| it.node == node)
+        });
+        Some((
+            served.or_else(|| last_success(last, &|_, _| true)).unwrap_or(index.events().first()?),
+            last,
+        ))
+    }
+}
