@@ -386,12 +386,6 @@ pub fn write_page(path: &Path, content: &impl Serialize) -> Result<(), Failure> 
     files::write_atomically(path, &render(content))
 }
 
-/// The scene of a run. Without a trace, it has no story.
-pub fn scene(scenario: &Scenario, report: &RunReport) -> Scene {
-    let has_trace = !report.recording.trace.is_empty();
-    Scene::of(report, has_trace.then(|| Story::of_first(scenario, report)).flatten().as_ref())
-}
-
 pub fn has_extension(path: &Path, expected: &str) -> bool {
     path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(expected))
 }

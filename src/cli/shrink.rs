@@ -27,7 +27,7 @@ use crate::arguments::TextOrJson;
 use crate::arguments::shrink::ShrinkArguments;
 use crate::program::Program;
 use crate::progress::ShrinkBar;
-use crate::run::{scene, write_page};
+use crate::run::write_page;
 use crate::terminal::Terminal;
 use crate::{Failure, files, interrupt, other_program};
 
@@ -63,7 +63,7 @@ fn write_failure_page(
     page: &Path,
 ) -> Result<(), Failure> {
     let run = &RunReport { replay: replay.to_owned(), ..report.clone() };
-    let scene = &Scene { diagnosis: story.diagnosis.clone(), ..scene(scenario, run) };
+    let scene = &Scene { diagnosis: story.diagnosis.clone(), ..Scene::of(run, Some(story)) };
     let scenario = &scenario.to_json();
     write_page(page, &RunPage { run, scene, scenario })
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant as WallClock};
 
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::nanos;
+use elara_explore::account::story_of_cause;
 use elara_explore::failure::{failure_scenario, file_name, sanitize_file_name};
 use elara_explore::pool::Pool;
 use elara_explore::seeds::Seeds;
@@ -26,7 +27,7 @@ use crate::arguments::Format;
 use crate::arguments::sweep::{SweepArguments, SweepOutput};
 use crate::program::Program;
 use crate::progress::SweepBar;
-use crate::run::{scene, write_page};
+use crate::run::write_page;
 use crate::seed_file::SeedFile;
 use crate::shard::ShardChoice;
 use crate::terminal::Terminal;
@@ -97,7 +98,7 @@ fn trace_examples(
             Ok(Repetition::Different) => report.add_difference(&run),
             Err(error) => program.terminal.notice(&format!("the page lacks events: {error}")),
         }
-        let scene = scene(&job.scenario, &run);
+        let scene = Scene::of(&run, story_of_cause(&job.scenario, &run).as_ref());
         // The scene has what the page shows. The whole traces of many causes may not fit in memory.
         let run = RunReport { recording: RunRecording::default(), ..run };
         traced.push(TracedFailure { scenario_json: job.scenario.to_json(), run, scene });

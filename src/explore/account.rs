@@ -39,7 +39,14 @@ impl Account {
         if let Some(story) = &mut story {
             add_diagnosis(system, scenario, &traced, story, (DiagnosisEffort::Brief, &|| false));
         }
-        Self::of(&traced, story.as_ref())
+        let mut account = Self::of(&traced, story.as_ref());
+        // The run stands for its first broken rule, which may be another bug than the one that harms.
+        let is_included =
+            |first: &ViolationReport| story.iter().any(|it| it.includes.contains(&first.checker));
+        if !first_broken(&traced).is_some_and(is_included) {
+            account.story.extend(story_of_cause(scenario, &traced).iter().flat_map(Story::lines));
+        }
+        account
     }
 
     /// The account of a run with its trace and its story. Without a story, it has the checkers' own words.
@@ -68,6 +75,14 @@ impl Account {
         let diagnosis = story.map(|story| story.diagnosis.clone()).unwrap_or_default();
         Self { message, first_broken, story: lines, diagnosis }
     }
+}
+
+/// The story of the violation by which a sweep groups this run: its first broken rule. `None` if the
+/// run has no trace or no violation.
+#[must_use]
+pub fn story_of_cause(scenario: &Scenario, run: &RunReport) -> Option<Story> {
+    run.recording.trace.first()?;
+    Some(Story::including(scenario, run, first_broken(run)?))
 }
 
 /// A sentence that names the other checkers with a violation, in the order of time; `None` if there are none.

@@ -118,6 +118,7 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
         ablations: Vec::new(),
         failure: Some(RecordedFailure {
             checker: failure.checker,
+            shrunk: false,
             digest: failure.digest,
             elara: run.elara.clone(),
             command: failure.replay,

@@ -387,17 +387,18 @@ impl Shrinker<'_> {
         else {
             return Err(ShrinkError::NotDeterministic(Box::new(self.best.report)));
         };
-        let ExplainedRun { report, mut story } = explain_run(&scenario, report, &checker)?;
-        let effort = (DiagnosisEffort::Whole, self.options.stop);
-        let finding = add_diagnosis(system, &scenario, &report, &mut story, effort);
-        scenario.about = [story.summary(), story.diagnosis.clone()].concat().join(" ");
-        scenario.inputs = record_inputs(&report);
         scenario.failure = Some(RecordedFailure {
             checker: checker.clone(),
             digest: report.digest.clone(),
             elara: report.elara.clone(),
             command: self.options.command.clone(),
+            shrunk: complete,
         });
+        let ExplainedRun { report, mut story } = explain_run(&scenario, report, &checker)?;
+        let effort = (DiagnosisEffort::Whole, self.options.stop);
+        let finding = add_diagnosis(system, &scenario, &report, &mut story, effort);
+        scenario.about = [story.summary(), story.diagnosis.clone()].concat().join(" ");
+        scenario.inputs = record_inputs(&report);
         let after = Size::of(&scenario, &report);
         let also = violated.iter().filter(|name| **name != checker).cloned().collect();
         let runs = self.runner.runs();

@@ -9,7 +9,7 @@ use elara_checkers::{ServiceLevel, registry};
 use elara_simulation::world::fault::Target;
 use serde_json::json;
 
-use crate::codec::{Codec, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number};
+use crate::codec::{Codec, FLAG, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number};
 use crate::entries::{Variant, variant};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent};
@@ -87,6 +87,8 @@ pub struct RecordedFailure {
     pub elara: String,
     /// The command that found it.
     pub command: String,
+    /// Whether it was shrunk to the end, so that it needs each of its faults.
+    pub shrunk: bool,
 }
 
 pub(super) const CHECKS: Codec<Checks> = Codec::new(
@@ -270,5 +272,6 @@ impl Object for RecordedFailure {
         keys.key("digest", "the digest of the run").required(&mut self.digest, TEXT);
         keys.key("elara", "the version of elara that found it").required(&mut self.elara, TEXT);
         keys.key("command", "the command that found it").required(&mut self.command, TEXT);
+        keys.key("shrunk", "it needs each of its faults").omit_default(&mut self.shrunk, FLAG);
     }
 }

@@ -7,7 +7,7 @@ use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::trace::Interest;
 use elara_base::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
-use elara_run::report::{Event, Fact, Note};
+use elara_run::report::{Event, Fact, Note, NoteKind};
 use elara_simulation::world::fault::Fault;
 
 use crate::inquiry::{Inquiry, is_sync};
@@ -65,7 +65,14 @@ pub(super) fn log_entry_of<'a>(
     let is_own = |entry: &LoggedEntry<'_>| {
         index.origin_of(entry.digest) == Some(EntryOrigin::Request(request))
     };
-    index.applications(request).into_iter().find_map(LoggedEntry::of).or_else(|| {
+    // A request that was retried may have several entries. Its answer is about the last one by then.
+    let end = index.operation(request).and_then(|it| it.end);
+    let answer = end.and_then(|(end, _)| index.event(index.event(end.cause)?.cause));
+    let applications = index.applications(request);
+    let answered = applications
+        .iter()
+        .rfind(|it| answer.is_some_and(|sent| it.node == sent.node && it.at <= sent.at));
+    answered.or(applications.first()).and_then(|it| LoggedEntry::of(it)).or_else(|| {
         let effects = index.arrivals(request).into_iter().rev().flat_map(|it| index.handler_of(it));
         effects.filter_map(LoggedEntry::of).find(is_own)
     })
@@ -279,7 +286,7 @@ impl<'a> ServedAnswer<'a> {
         }
         let mut notes = self
             .meanwhile()
-            .filter(|event| matches!(&event.fact, Fact::Note(note) if note.state.is_none()));
+            .filter(|event| matches!(&event.fact, Fact::Note(note) if note.state.is_none() && note.kind != NoteKind::Members));
         if let Some(first) = notes.next() {
             let more = match notes.count() {
                 0 => String::new(),

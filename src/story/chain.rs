@@ -22,6 +22,7 @@ mod suspects;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 
+use elara_base::claim::Claim;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_run::report::{Event, Fact, ViolationReport};
@@ -98,7 +99,9 @@ impl<'a> Chain<'a> {
         }
         chain.mark_lost_write(violation);
         chain.add_first_broken(violation, root_cause.is_some());
-        if root_cause.is_none() {
+        // Even a wrong design stalls only after something has happened.
+        let has_lead = chain.steps.iter().any(|step| step.severity > StepSeverity::None);
+if !has_lead || inquiry.is_of("progress") {
             chain.add_suspects(violation);
         }
         chain.search();
@@ -129,6 +132,20 @@ impl<'a> Chain<'a> {
 
     fn is_mistake(&self, event: &Event) -> bool {
         self.drafts.get(&event.number).is_some_and(|it| it.step.severity >= StepSeverity::Minor)
+    }
+
+    /// Whether an open question is about a mistake.
+    fn has_mistake_ahead(&self) -> bool {
+        self.open.iter().any(|(it, _)| matches!(it, Question::Why(event) if self.is_mistake(event)))
+    }
+
+    /// Whether a step, or the event of an open question, contradicts what its node knew.
+    fn has_grave_mistake(&self) -> bool {
+        let ahead = self.open.iter().filter_map(|(question, _)| match question {
+            Question::Why(event) => self.drafts.get(&event.number).map(|it| &it.step),
+            _ => None,
+        });
+        ahead.chain(&self.steps).any(|step| step.severity >= StepSeverity::Major)
     }
 
     fn search(&mut self) {
@@ -167,8 +184,12 @@ impl<'a> Chain<'a> {
 
     /// Marks an event as a mistake, now that its harm is known. `grounds` prove the `fact`.
     fn blame(&mut self, event: &'a Event, fact: String, grounds: Vec<u64>) {
-        let step = self.step(event);
+        let (inquiry, step) = (self.inquiry, self.step(event));
         if step.severity < StepSeverity::Major {
+            // A checker's remark about a commit need not say that it is one.
+            if matches!(event.fact, Fact::Claimed(Claim::Commit { .. })) {
+                inquiry.retell(event, step);
+            }
             step.contradict(fact, grounds);
             step.severity = StepSeverity::Major;
         }

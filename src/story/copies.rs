@@ -4,7 +4,7 @@ use elara_base::claim::agreement::Agreement;
 use elara_base::claim::{Claim, Role};
 use elara_base::primitives::ids::{Generation, GroupId, LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedMap;
-use elara_run::report::{Event, Fact};
+use elara_run::report::{Event, Fact, LeaderSpan};
 use elara_simulation::world::fault::Fault;
 
 use crate::answers::LoggedEntry;
@@ -116,7 +116,7 @@ impl<'a> Inquiry<'a> {
         self.between(from.number, to.number).iter().any(|it| it.node == from.node && is_sync(it))
     }
 
-    /// Another entry at the same index: the first one that is used, or else that comes later.
+    /// Another entry at the same index: the first one that is used, or else that replaces a copy.
     pub fn rival(&self, entry: LoggedEntry<'a>) -> Option<LoggedEntry<'a>> {
         let claims = self.logs.iter().filter_map(|it| LoggedEntry::of(it));
         let rivals: Vec<_> = claims
@@ -136,18 +136,11 @@ impl<'a> Inquiry<'a> {
                 )
             )
         };
-        let is_evidence = |it: &&LoggedEntry<'_>| {
-            let mut evidence = self.run.violations.iter().flat_map(|it| &it.found.evidence);
-            evidence.any(|fact| fact.event == Some(it.event.number))
-        };
         let is_replacement = |it: &&LoggedEntry<'_>| {
             let claims = entry.claims(self.index);
             claims.iter().any(|own| own.node == it.event.node && own.number < it.event.number)
         };
-        let rival = rivals
-            .iter()
-            .find(is_used)
-            .or_else(|| rivals.iter().find(|it| is_evidence(it) || is_replacement(it)));
+        let rival = rivals.iter().find(is_used).or_else(|| rivals.iter().find(is_replacement));
         rival.map(|it| it.first(self.index))
     }
 
@@ -157,10 +150,33 @@ impl<'a> Inquiry<'a> {
         claims.rev().filter_map(LoggedEntry::of).find(|it| it.index == index)
     }
 
+    /// The last two different entries that the nodes of two events have at one index before that of
+    /// `entry`, in claims of its kind.
+    pub fn divergence(&self, events: [&Event; 2], entry: LoggedEntry<'_>) -> Option<[LoggedEntry<'a>; 2]> {
+        let [one, other] = events.map(|now| {
+            let claims = self.log_claims((now.node?, entry.event.group), 0, now.number);
+            let claims = claims.filter(|it| it.fact.class() == entry.event.fact.class());
+            let mut log = SortedMap::new();
+            for claim in claims.filter_map(LoggedEntry::of).filter(|it| it.index < entry.index) {
+                log.insert(claim.index, claim);
+            }
+            Some(log)
+        });
+        let (one, other) = one.zip(other)?;
+        let pairs = one.values().filter_map(|it| Some([*it, *other.get(&it.index)?]));
+        let pair = pairs.rev().find(|[one, other]| one.digest != other.digest)?;
+        Some(pair.map(|it| it.first(self.index)))
+    }
+
     /// The generation and the index at which a node's log ends at an event, and the claim of them.
-    pub fn last_entry(&self, node: NodeId, now: &Event) -> Option<(Generation, LogIndex, u64)> {
+    pub fn last_entry(
+        &self,
+        node: NodeId,
+        group: GroupId,
+        now: &Event,
+    ) -> Option<(Generation, LogIndex, u64)> {
         let (mut end, mut snapshot) = (LogIndex(u64::MAX), None);
-        for event in self.log_claims((node, now.group), 0, now.number).rev() {
+        for event in self.log_claims((node, group), 0, now.number).rev() {
             match *event.claim()?.1 {
                 Claim::Truncate { from } => end = end.min(from),
                 Claim::Snapshot { index, generation, .. } => {
@@ -205,16 +221,27 @@ impl<'a> Inquiry<'a> {
                 .any(|it| Some(it.node) == event.node && it.from <= event.at && event.at <= it.to)
     }
 
-    /// The claim with which the replica of an event has become leader, if it leads.
-    pub fn election_of(&self, event: &Event) -> Option<&'a Event> {
+    /// The claim with which the replica of a claim has become leader, if it leads.
+    pub fn election_of(&self, claim: &Event) -> Option<&'a Event> {
+        self.election_in(claim.group, claim)
+    }
+
+    /// The claim with which the node of an event has become the leader of a group, if it leads.
+    pub fn election_in(&self, group: GroupId, now: &Event) -> Option<&'a Event> {
+        self.last_election(group, now, |span| Some(span.node) == now.node && now.at <= span.to)
+    }
+
+    /// The last election of a group until `now` whose leadership satisfies a condition.
+    pub fn last_election(
+        &self,
+        group: GroupId,
+        now: &Event,
+        is_it: impl Fn(&LeaderSpan) -> bool,
+    ) -> Option<&'a Event> {
         let mut leaders = self.run.overview.leaders.iter();
-        let span = leaders.rfind(|it| {
-            (Some(it.node), it.group) == (event.node, event.group)
-                && it.from <= event.at
-                && event.at <= it.to
-        })?;
+        let span = leaders.rfind(|it| it.group == group && it.from <= now.at && is_it(it))?;
         self.elections.iter().copied().find(|it| {
-            (it.at, it.node, it.group) == (span.from, event.node, event.group)
+            (it.at, it.node, it.group) == (span.from, Some(span.node), group)
                 && matches!(it.fact, Fact::Claimed(Claim::Role { role: Role::Leader, .. }))
         })
     }

@@ -87,7 +87,7 @@ impl<'a> Decision<'a, '_> {
             let fact = |_: &Words<'_>| "its disk has not synced that yet".to_owned();
             drafts.push(inquiry.mistake(vote, vec![loss.number, self.event.number], fact));
         }
-        drafts.push(mistake.with_severity(StepSeverity::None));
+        drafts.push(mistake.with_severity(StepSeverity::Minor));
     }
 
     /// An entry that a follower appends must match the log that the leader had when it sent the entry.

@@ -27,6 +27,8 @@ pub(super) fn proof<'a>(
         let claim = event.and_then(Event::claim).map(|(_, claim)| claim);
         violation.severity() <= Severity::WrongAnswer
             && matches!(claim, Some(Claim::Apply { .. } | Claim::Versioning(_)))
+            // A reading within its limit proves nothing.
+            || matches!(claim, Some(Claim::Gauge { value, cap, .. }) if value <= cap)
     };
     let facts = violation.found.evidence.iter().filter_map(|fact| match fact.actor {
         Some(Actor::Node(node)) if !is_answer(fact) => Some((fact, node)),

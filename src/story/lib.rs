@@ -156,13 +156,7 @@ impl Story {
     /// explains the worst of these instead, unless `found` is the end of a program, or its own report of a bug.
     #[must_use]
     pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
-        Self::tell(scenario, run, Self::worst(run, found), false)
-    }
-
-    /// As [`Story::of`], for a shrunk run: it needs each of its faults, so all have their steps.
-    #[must_use]
-    pub fn of_shrunk(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
-        Self::tell(scenario, run, Self::worst(run, found), true)
+        Self::tell(scenario, run, Self::worst(run, found))
     }
 
     /// A story that includes the violation `found`. It goes on to what clients see only if that
@@ -173,7 +167,7 @@ impl Story {
         if story.includes.contains(&found.checker) {
             story
         } else {
-            Self::tell(scenario, run, found, false)
+            Self::tell(scenario, run, found)
         }
     }
 
@@ -193,16 +187,11 @@ impl Story {
             .unwrap_or(found)
     }
 
-    fn tell(
-        scenario: &Scenario,
-        run: &RunReport,
-        violation: &ViolationReport,
-        is_shrunk: bool,
-    ) -> Self {
+    fn tell(scenario: &Scenario, run: &RunReport, violation: &ViolationReport) -> Self {
         let words = run.words();
         let inquiry = Inquiry::of_violation(run, &words, violation);
         let mut chain = Chain::of(&inquiry, violation, inquiry.drafts(scenario));
-        if is_shrunk {
+        if scenario.failure.as_ref().is_some_and(|it| it.shrunk && it.digest == run.digest) {
             chain.add_other_faults();
         }
         let included = run.violations.iter().filter(|it| *it == violation || chain.includes(it));

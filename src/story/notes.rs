@@ -1,12 +1,14 @@
 //! Turns notes, the log messages that nodes write to the trace, into steps of a story.
 
+use std::cmp::Reverse;
+
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::trace::Interest;
 use elara_run::report::{Endpoint, Event, Fact, Note, NoteKind};
 
 use crate::inquiry::{Draft, Inquiry};
-use crate::{StepSeverity, StoryStep};
+use crate::{SAME_TIME, StepSeverity, StoryStep};
 
 /// The missed updates for which a lost message is searched.
 const UPDATES_MAX: usize = 5;
@@ -49,7 +51,7 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
 }
 
 /// The notes about decisions that the handler of an event has written for it: since its previous
-/// claim of that kind, or else before its next one.
+/// claim of that kind, or else right after it.
 pub(super) fn of_handler<'a>(inquiry: &Inquiry<'a>, event: &Event) -> Vec<&'a Event> {
     let handler = inquiry.index.handler_of(event);
     let (before, after) = handler.split_at(handler.partition_point(|it| it.number < event.number));
@@ -59,9 +61,21 @@ pub(super) fn of_handler<'a>(inquiry: &Inquiry<'a>, event: &Event) -> Vec<&'a Ev
     let notes = |events: &mut dyn Iterator<Item = &'a Event>| -> Vec<&Event> {
         events.take_while(is_near).filter(|it| is_decision(it)).collect()
     };
+    let after = &after[..after.partition_point(|it| it.number <= event.number + 1)];
     let mut found = notes(&mut before.iter().copied().rev());
     found.reverse();
     if found.is_empty() { notes(&mut after.iter().copied()) } else { found }
+}
+
+/// The event itself; but for a note that each replica writes, that of the first one.
+pub(super) fn original<'a>(inquiry: &Inquiry<'a>, event: &'a Event) -> &'a Event {
+    if !matches!(&event.fact, Fact::Note(note) if note.kind == NoteKind::Replicated) {
+        return event;
+    }
+    let earlier = notes(inquiry).rev().map(|it| it.0).filter(|it| it.number <= event.number);
+    let mut replicas = SortedSet::new();
+    let same = earlier.take_while(|it| event.at.since(it.at) < SAME_TIME).filter(|it| it.fact == event.fact);
+    same.take_while(|it| replicas.insert(it.node)).last().unwrap_or(event)
 }
 
 /// The last note of an event's node before it, about the keys of the story or about no key.
@@ -111,9 +125,9 @@ pub(super) fn missed_update<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     });
     let mut missed: Vec<_> = missed.collect();
     missed.sort_by_key(|(announcement, ..)| announcement.number);
-    let story = missed.into_iter().rev().take(UPDATES_MAX).find_map(
+    let stories = missed.into_iter().rev().take(UPDATES_MAX).map(
         |(announcement, truth, learned, source, node)| {
-            let lost = lost_update(inquiry, announcement, node)?;
+            let lost = lost_update(inquiry, announcement, node);
             let (source, truth) = (inquiry.words.node(source), inquiry.words.resolve(truth));
             let still = StoryStep {
                 at: inquiry.end,
@@ -125,10 +139,10 @@ pub(super) fn missed_update<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
             let first = Draft::new(announcement, move |step| {
                 step.text = format!("{source} announces that {truth}");
             });
-            Some(vec![first, lost, still.into()])
+            [first].into_iter().chain(lost).chain([still.into()]).collect::<Vec<_>>()
         },
     );
-    story.unwrap_or_default()
+    stories.min_by_key(|steps| Reverse(steps.len())).unwrap_or_default()
 }
 
 /// The loss of the message that contained the update for another node.

@@ -41,7 +41,8 @@ pub(super) fn describe_fault(
     let each = if nodes.len() > 1 { format!("each of {names}") } else { names.clone() };
     match fault {
         Fault::Partition(partition) => {
-            format!("{}{lasts}", partition_effect(partition, &names, cluster))
+            let text = format!("{}{lasts}", partition_effect(partition, &names, cluster));
+            text.trim_end_matches(',').to_owned()
         }
         Fault::Link(LinkFault { from, to, both_ways, change }) => {
             let (from, to) = (name(from), name(to));

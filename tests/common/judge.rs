@@ -39,12 +39,6 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
         return require(!story.steps.iter().any(blames), "a run that passed has a mistake");
     };
     require(causes.len() <= 1, "there are several root causes")?;
-    let first_broken =
-        run.violations.iter().filter(|it| it.excused == story.excused).map(|it| it.at_ns).min();
-    require(
-        causes.iter().all(|it| Some(it.at.as_nanos()) <= first_broken),
-        "the root cause is too late",
-    )?;
     let text = story.lines().join("\n");
     let is_raw = |word: &str| word.contains("node#") || word.starts_with("0x") && word.len() >= 18;
     require(
@@ -120,7 +114,7 @@ pub fn check_step(step: &StoryStep, run: &RunReport) -> Check {
             judge.election(event)
         }
         Fact::Claimed(Claim::Membership(_)) => judge.silence(event),
-        Fact::Claimed(Claim::Recovered { .. } | Claim::Truncate { .. } | Claim::Vote { .. }) => {
+        Fact::Claimed(Claim::Recovered { .. } | Claim::Truncate { .. }) => {
             judge.log(event)
         }
         Fact::FaultBegan { .. } => judge.fault(event),

@@ -49,6 +49,6 @@ pub(super) fn explain_run(
             violated: violated_checkers(&report),
         });
     };
-    let story = Story::of_shrunk(scenario, &report, found);
+    let story = Story::of(scenario, &report, found);
     Ok(ExplainedRun { report, story })
 }

@@ -18,6 +18,7 @@ fn story(steps: u64) -> Story {
         at: Instant::from_nanos(number * 1_000_000_000),
         text: format!("e1 does thing {number}"),
         severity: if number == 2 { StepSeverity::RootCause } else { StepSeverity::None },
+        distance: (steps - number) as u32,
         ..StoryStep::default()
     };
     Story {
@@ -98,8 +99,10 @@ fn a_long_story_keeps_its_root_cause_and_its_end_unless_the_report_is_verbose() 
     let (run, story) = (sample::split_brain(), story(40));
     let text = render(&run, Some(&story), NEXT, Style::default());
     assert_eq!(rows(&text, WIDTH), ROWS_MAX, "{text}");
-    assert!(text.contains("root cause: e1 does thing 2.") && text.contains("\n40. "), "{text}");
-    let more = 40 - text.matches("e1 does thing").count();
+    assert!(text.contains("root cause: e1 does thing 2."), "{text}");
+    let shown = text.matches("e1 does thing").count();
+    assert!(text.contains(&format!("\n{shown}. 40 s: ")), "the numbers have no gaps: {text}");
+    let more = 40 - shown;
     assert!(text.contains(&format!("\n-v shows {more} more steps.\n")), "{text}");
     assert_eq!(render(&run, Some(&story), NEXT, verbose()).matches("e1 does thing").count(), 40);
 }

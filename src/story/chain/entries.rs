@@ -30,46 +30,79 @@ impl<'a> Chain<'a> {
         let rival = inquiry.rival(entry);
         let Some(now) = inquiry.index.event(inquiry.last) else { return };
         let copies = inquiry.copies(entry, now);
-        if rival.is_none() && copies.iter().any(|copy| copy.removal.is_none()) {
+        let removals = copies.iter().filter_map(|it| Some((it.node, it.removal?)));
+        // The leader that lacks it: the maker of its rival, or else the first to be elected without it.
+        let leader = match rival {
+            Some(rival) => inquiry.election_of(rival.event),
+            None => self.first_leader_without(entry, now),
+        };
+        if rival.is_none() && leader.is_none() && copies.iter().any(|it| it.removal.is_none()) {
             return;
         }
         for claim in [entry].into_iter().chain(rival).flat_map(|it| it.claims(inquiry.index)) {
             self.examine(claim);
         }
-        self.blame_reliance(entry, rival, &copies);
-        self.blame_uncommitted(entry, &copies);
-        let mut removed = copies.iter().filter_map(|it| Some((it.node, it.removal?)));
-        let Some(rival) = rival else {
-            return removed.for_each(|(node, _)| self.ask(Question::Lacks(node, entry, now)));
-        };
-        let first = removed.clone().min_by_key(|(_, removal)| removal.number);
-        self.explain(first.map(|(_, removal)| removal));
-        if let Some((_, wrong)) = removed.find(|(_, removal)| self.is_mistake(removal)) {
-            self.explain([wrong]);
+        for made in [entry].into_iter().chain(rival) {
+ self.blame_misplaced(made);
+}
+        self.blame_reliance(entry, rival.map(|it| it.event).or(leader), &copies);
+        // The others only follow the first node that removes it, but each restart has its own loss.
+        let first = removals.clone().min_by_key(|(_, removal)| removal.number);
+        let restarts = copies.iter().filter(|it| leader.is_none() && it.is_lost_in_restart());
+        for node in first.map(|it| it.0).into_iter().chain(restarts.map(|it| it.node)) {
+            self.lacks(node, entry, now);
         }
-        self.follow_conflict(entry, rival);
+        self.explain(removals.map(|it| it.1).find(|it| self.is_mistake(it)));
+        match (rival, leader) {
+            (Some(rival), _) => self.follow_conflict(entry, rival),
+            (None, Some(leader)) => self.follow_leader(leader, entry),
+            (None, None) => {}
+        }
+        self.blame_uncommitted(entry, &copies);
     }
 
-    /// Of the two leaders that have made different entries for one index, the later one did not know
-    /// the entry of the other.
-    fn follow_conflict(&mut self, entry: LoggedEntry<'a>, rival: LoggedEntry<'a>) -> Option<()> {
+    /// The election of the first leader that has not got an entry, if the last leader lacks it too.
+    fn first_leader_without(&self, entry: LoggedEntry<'a>, now: &Event) -> Option<&'a Event> {
         let inquiry = self.inquiry;
-        let election = |it: &LoggedEntry<'a>| inquiry.election_of(it.event);
-        let mut pair = [entry, rival];
-        pair.sort_by_key(|it| (election(it).map(|it| it.number), it.event.number));
-        let [older, newer] = pair;
-        self.ask(Question::Lacks(newer.event.node?, older, newer.event));
-        match election(&newer) {
-            Some(won) if Some(won) != election(&older) => self.follow_leader(won, older),
-            _ => self.explain([older.event, newer.event]),
+        let last = inquiry.last_election(entry.event.group, now, |_| true)?;
+        let lacks = |election: &Event, now: &Event| {
+            let has_copy =
+                |it: &EntryCopy<'_>| Some(it.node) == election.node && it.removal.is_none();
+            // It may have got the entry in a snapshot.
+            let end = election.node.and_then(|it| inquiry.last_entry(it, election.group, now));
+            end.is_none_or(|(_, index, _)| index < entry.index)
+                && !inquiry.copies(entry, now).iter().any(has_copy)
+        };
+        let later = inquiry.elections.iter().copied().filter(|it| it.number > entry.event.number);
+        let mut won =
+            later.filter(|it| it.group == last.group && inquiry.election_of(it) == Some(it));
+        lacks(last, now).then(|| won.find(|it| lacks(it, it)).unwrap_or(last))
+    }
+
+    /// Of the two nodes that have made different entries for one index, the one that was elected
+    /// later did not know the entry of the other.
+    pub(super) fn follow_conflict(&mut self, entry: LoggedEntry<'a>, rival: LoggedEntry<'a>) {
+        let inquiry = self.inquiry;
+        let mut pair = [entry, rival].map(|it| (inquiry.election_of(it.event), it));
+        pair.sort_by_key(|(election, it)| (election.map(|it| it.number), it.event.number));
+        let [(earlier, older), (later, newer)] = pair;
+        match (earlier, later) {
+            (Some(earlier), Some(later)) if earlier != later => self.follow_leader(later, older),
+            (None, None) if older.event.node != newer.event.node => {
+                self.explain([older.event, newer.event])
+            }
+            (None, None) => {}
+            // One of them was made by a follower, or both by one leader.
+            _ => return,
         }
-        // The older entry may win after all, if a still later leader has it.
-        let reliance = self.reliance(entry)?;
-        let spreads = |it: &&Event| it.number > reliance.at.number;
-        let mut later = rival.claims(inquiry.index).into_iter().filter(spreads);
-        let won = later.find_map(|it| inquiry.election_of(it)).filter(spreads)?;
-        self.follow_leader(won, entry);
-        Some(())
+        // A deposed leader has made it.
+        self.explain(
+            (older == rival && later.is_some_and(|it| it.number < rival.event.number))
+                .then_some(rival.event),
+        );
+        if let Some(node) = newer.event.node {
+            self.ask(Question::Lacks(node, older, newer.event));
+        }
     }
 
     /// Explains how a node could be elected without an entry.
@@ -95,9 +128,9 @@ impl<'a> Chain<'a> {
             self.ask(Question::Lacks(copy.node, entry, election));
         }
         // A log with a newer generation may replace this entry. Then it was wrong to commit it.
-        let own = inquiry.last_entry(leader, election);
+        let own = inquiry.last_entry(leader, election.group, election);
         let is_ahead = |it: &&EntryCopy<'_>| {
-            it.removal.is_none() && inquiry.last_entry(it.node, election) > own
+            it.removal.is_none() && inquiry.last_entry(it.node, election.group, election) > own
         };
         if let Some(copy) = copies.iter().find(is_ahead).filter(|_| !inquiry.index.has_promises()) {
             let log = own.map_or_else(
@@ -131,7 +164,11 @@ impl<'a> Chain<'a> {
             return;
         };
         let Some(removal) = copy.removal else { return };
-        self.explain([removal]);
+        // The proposal that it accepts says more.
+        if !matches!(removal.fact, Fact::Claimed(Claim::Agreement(_))) || !self.has_mistake_ahead()
+        {
+            self.explain([removal]);
+        }
         if let Some(loss) =
             copy.is_lost_in_restart().then(|| self.follow_losses(node, copy.added, removal))
         {
@@ -140,8 +177,12 @@ impl<'a> Chain<'a> {
             }
         } else if let Some((arrival, ..)) = inquiry.causing_message(removal) {
             let sent = inquiry.index.event(arrival.cause);
-            let sent = sent.map(|sent| Event { group: removal.group, ..sent.clone() });
-            self.explain(sent.and_then(|sent| inquiry.election_of(&sent)));
+            let remover = sent.and_then(|sent| inquiry.election_in(removal.group, sent));
+            // Of the two leaders, the later one tells why there are two.
+            let both = remover.into_iter().chain(inquiry.election_of(entry.event));
+            if let Some(later) = both.max_by_key(|it| it.number).filter(|_| remover.is_some()) {
+                self.follow_leader(later, entry);
+            }
         }
     }
 
@@ -163,7 +204,7 @@ impl<'a> Chain<'a> {
     fn blame_reliance(
         &mut self,
         entry: LoggedEntry<'a>,
-        rival: Option<LoggedEntry<'a>>,
+        rival: Option<&Event>,
         copies: &[EntryCopy<'a>],
     ) -> Option<()> {
         let (inquiry, Reliance { at, step }) = (self.inquiry, self.reliance(entry)?);
@@ -178,23 +219,26 @@ impl<'a> Chain<'a> {
         };
         let until = |last: u64| Vec::from_iter(copies.iter().filter(|it| it.first.number <= last));
         let logged = until(at.number);
-        let in_time = until(rival.map_or(u64::MAX, |it| it.event.number.max(at.number)));
+        let in_time = until(rival.map_or(u64::MAX, |it| it.number.max(at.number)));
         let is_lost = |it: &&EntryCopy<'_>| inquiry.loses_unsynced_copy(it);
         let mut synced = logged.clone();
         synced.retain(|it| !is_lost(it) && inquiry.syncs_between(it.first, at));
+        let is_batch =
+            matches!(step.fact, Fact::Claimed(Claim::Commit { index }) if index != entry.index);
+        let it = if is_batch { entry.index.to_string() } else { "it".into() };
         let fact = if copies.is_empty() {
             return None; // the nodes do not claim their logs
         } else if logged.is_empty() {
-            "nobody had it in the log by then".into()
+            format!("nobody had {it} in the log by then")
         } else if is_minority(&in_time) || voters.is_none() && in_time.len() == 1 && rival.is_some()
         {
-            format!("only {} had it in the log by then", names(&logged))
+            format!("only {} had {it} in the log by then", names(&logged))
         } else if !copies.iter().any(|it| is_lost(&it)) {
             return None;
         } else if synced.is_empty() {
-            "no disk had synced it by then".into()
+            format!("no disk had synced {it} by then")
         } else if is_minority(&synced) {
-            format!("at most {} had synced it by then", names(&synced))
+            format!("at most {} had synced {it} by then", names(&synced))
         } else {
             return None;
         };
@@ -206,8 +250,22 @@ impl<'a> Chain<'a> {
         {
             self.examine(election);
         }
-        let fact = if at == step { format!("{fact} ({})", entry.index) } else { fact };
+
         self.blame(step, fact, grounds);
+        Some(())
+    }
+
+    /// Blames an acceptor that has put a value into another instance than its proposer.
+    fn blame_misplaced(&mut self, entry: LoggedEntry<'a>) -> Option<()> {
+        let (_, Claim::Agreement(Agreement::Accepted { .. })) = entry.event.claim()? else { return None };
+        let (arrival, ..) = self.inquiry.causing_message(entry.event)?;
+        let mut claims = self.inquiry.index.claims_about(entry.digest).into_iter().rev();
+        let (proposal, instance) = claims.find_map(|it| match it.fact {
+            Fact::Claimed(Claim::Agreement(Agreement::Proposed { instance, .. })) if it.number < arrival.cause => Some((it, instance)),
+            _ => None,
+        })?;
+        let fact = format!("{} has proposed it for instance {instance}", self.inquiry.words.node(proposal.node?));
+        self.blame(entry.event, fact, vec![proposal.number]);
         Some(())
     }
 
@@ -240,6 +298,10 @@ impl<'a> Chain<'a> {
             matches!(it.fact, Fact::Claimed(Claim::Apply { .. } | Claim::Shown { .. }))
         };
         let Some(used) = entry.claims(inquiry.index).into_iter().find(is_use) else { return };
+        // After another mistake, the node only follows its log.
+        if used.number > inquiry.last || self.has_grave_mistake() {
+            return;
+        }
         let Some(mistake) = decisions::uncommitted(inquiry, used) else { return };
         let StoryStep { contradicted_by, grounds, .. } = mistake.into_step();
         self.blame(used, contradicted_by, grounds);

@@ -1,5 +1,7 @@
 //! The direct causes of an event: the inputs that led to its handler, and what its kind depends on.
 
+use std::time::Duration;
+
 use elara_base::claim::membership::{Membership, Opinion};
 use elara_base::claim::ownership::Ownership;
 use elara_base::claim::{Claim, Role};
@@ -9,19 +11,27 @@ use elara_simulation::world::fault::{Fault, MachineFault};
 
 use crate::chain::Chain;
 use crate::inquiry::{SILENCE_MIN, loses_synced, loses_unsynced};
-use crate::{StepSeverity, elections};
+use crate::{StepSeverity, elections, notes};
 
 /// The inputs before an event that are followed: two round trips.
 const INPUTS_MAX: usize = 8;
+
+/// A message that was lost longer ago than this is not the reason for a suspicion.
+const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
 
 impl<'a> Chain<'a> {
     /// Makes a step of an event, and asks for its causes. The effect of a fault is told by the step
     /// of that fault.
     pub(super) fn why(&mut self, event: &'a Event) {
         let inquiry = self.inquiry;
+        let event = notes::original(inquiry, event);
         let has_draft = self.drafts.contains_key(&event.number);
         match event.fact {
-            Fact::FaultBegan { .. } | Fact::DiskLost { .. } if has_draft => _ = self.step(event),
+            Fact::FaultBegan { .. } | Fact::DiskLost { .. } if has_draft => {
+                // A reader looks for the faults first, and above all for those that lose data.
+                let step = self.step(event);
+                step.distance = if step.events.len() > 1 { 0 } else { step.distance.div_ceil(2) };
+            }
             Fact::FaultBegan { .. } => {}
             Fact::Stopped(Stop::Exit(_)) => self.why_exit(event),
             Fact::Stopped(_)
@@ -31,9 +41,13 @@ impl<'a> Chain<'a> {
             | Fact::DiskSuspect => {
                 let fault =
                     inquiry.inputs(event).find(|it| matches!(it.fact, Fact::FaultBegan { .. }));
-                let hits = |span: &FaultSpan| span.stops_nodes() && hits(span, event);
+                let hits = |span: &FaultSpan| {
+                    span.stops_nodes() && hits(span, event) && event.at <= span.to
+                };
                 if let Some(fault) = fault.or_else(|| self.last_fault(event, hits)) {
                     self.why(fault);
+                } else if matches!(event.fact, Fact::Stopped(_)) && !self.steps.iter().any(|it| (it.at, it.node) == (event.at, event.node)) {
+                    self.step(event); // the quiet phase stops the nodes outside its core
                 }
             }
             Fact::Lost { .. } => match self.reason_of_loss(event) {
@@ -98,7 +112,7 @@ impl<'a> Chain<'a> {
 
     /// Adds the last notes in which the handler of an event explains its decision.
     pub(super) fn follow_notes(&mut self, event: &'a Event) {
-        let notes = crate::notes::of_handler(self.inquiry, event);
+        let notes = notes::of_handler(self.inquiry, event);
         let (wrong, others): (Vec<_>, Vec<_>) =
             notes.into_iter().partition(|it| self.is_mistake(it));
         self.explain(wrong.last().or(others.last()).copied());
@@ -159,7 +173,9 @@ impl<'a> Chain<'a> {
             let fault = self.last_fault(error, |span| hits_disk(span, error));
             self.explain(fault.or(Some(error)));
         }
-        self.follow_notes(exit);
+        for note in notes::of_handler(inquiry, exit) {
+            self.examine(note);
+        }
     }
 
     /// Follows what an event depends on because of its kind.
@@ -183,17 +199,44 @@ impl<'a> Chain<'a> {
                 of,
                 opinion: Opinion::Suspects,
             })) => {
-                self.follow_silence(*of, event);
+                self.follow_suspicion(*of, event);
+            }
+            // A node names a new leader when it no longer hears from the old one.
+            Fact::Claimed(Claim::Membership(Membership::Viewed { leader, .. })) => {
+                let earlier = self.inquiry.logs.iter().rev().filter(|it| it.number < event.number);
+                let old = earlier.filter(|it| it.node == event.node).find_map(|it| match it.fact {
+                    Fact::Claimed(Claim::Membership(Membership::Viewed {
+                        leader: old, ..
+                    })) if old != *leader => Some(old),
+                    _ => None,
+                });
+                self.follow_silence(old?, event);
             }
             Fact::Claimed(Claim::Stamped { .. }) => self.follow_clock(event),
             Fact::Claimed(Claim::Ownership(Ownership::Mapped { .. })) => self.follow_members(event),
             Fact::Note(note) if note.kind != NoteKind::Files => {
-                self.explain(crate::notes::origin(self.inquiry, event, note));
+                self.explain(notes::origin(self.inquiry, event, note));
             }
             Fact::Claimed(Claim::Recovered { .. }) => self.follow_outage(node, event),
             _ => {}
         }
         Some(())
+    }
+
+    /// A node suspects another one after a silence, or after the loss of a probe or of its answer.
+    fn follow_suspicion(&mut self, suspect: NodeId, event: &'a Event) {
+        let known = self.asked.len();
+        self.follow_silence(suspect, event);
+        let earlier = self.inquiry.index.before(event.number).iter().rev();
+        let mut recent = earlier.take_while(|it| event.at.since(it.at) <= PROBE_TIME_MAX);
+        let lost = recent.find(|it| match it.fact {
+            Fact::Lost { to, .. } => {
+                let ends = [it.node, Some(NodeId(to.0))];
+                ends.contains(&event.node) && ends.contains(&Some(suspect))
+            }
+            _ => false,
+        });
+        self.explain(lost.filter(|_| self.asked.len() == known));
     }
 
     /// The trace does not show who reads a clock. So this is for decisions that are known to.
@@ -212,7 +255,7 @@ impl<'a> Chain<'a> {
         for vote in elections::counted_votes(self.inquiry, election) {
             self.examine(vote);
             let carrier = elections::carrier(self.inquiry, vote);
-            let notes = carrier.map(|it| crate::notes::of_handler(self.inquiry, it));
+            let notes = carrier.map(|it| notes::of_handler(self.inquiry, it));
             notes.into_iter().flatten().for_each(|note| self.examine(note));
         }
         let mut leaders = self.inquiry.run.overview.leaders.iter();

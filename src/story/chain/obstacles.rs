@@ -130,12 +130,21 @@ impl<'a> Chain<'a> {
         let is_sent =
             |it: &Event| matches!(it.fact, Fact::Sent { from, to, .. } if (from, to) == route);
         let first_sent = events.find(|it| is_sent(it));
+        // If `since` is the last message that has arrived, the next one is overdue.
+        let overdue = if first_sent == Some(since) {
+            events.clone().find(|it| is_sent(it))
+        } else {
+            first_sent
+        };
         let faults = inquiry.faults.iter().filter_map(|(event, span)| {
             // A fault of the network does nothing until somebody sends.
-            let is_on_route = first_sent.is_some_and(|sent| sent.at <= span.to)
+            let delays = !matches!(&span.fault, Fault::Link(it) if it.change.delay.is_none() && it.change.bandwidth.is_none());
+let is_on_route = delays && first_sent.is_some_and(|sent| sent.at <= span.to)
                 && affects(span, route, &inquiry.run.overview.cluster);
-            let is_slow = slows(span, route.0) || slows(span, route.1);
-            (is_on_route || is_slow).then_some((*event, span.to))
+            // A slow sender explains only the time until it sends.
+            let until_sent = overdue.map_or(span.to, |sent| span.to.min(sent.at));
+            let end = is_on_route.then_some(span.to).or(slows(span, route.0).then_some(until_sent));
+            end.map(|end| (*event, end))
         });
         let outages = [route.0, route.1].into_iter().flat_map(|it| self.outages(NodeId(it.0)));
         let obstacles: Vec<(&Event, Instant)> = faults.chain(outages).collect();

@@ -1,10 +1,12 @@
 //! The first questions: those about the operations and the evidence that prove a violation.
 
+use elara_base::claim::membership::Membership;
 use elara_base::claim::{Claim, Role};
+use elara_base::history::Value;
 use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::trace::Interest;
 use elara_base::trace::index::TracedOperation;
-use elara_run::report::{Event, Fact, Severity, ViolationReport};
+use elara_run::report::{Event, Fact, LeaderSpan, Severity, ViolationReport};
 
 use crate::answers::{LoggedEntry, log_entry_of};
 use crate::chain::{Chain, Question};
@@ -89,7 +91,9 @@ impl<'a> Chain<'a> {
         let (reader, writer) = (answer.node?, acknowledgement.node?);
         let entry = log_entry_of(inquiry.index, write.invoked.request);
         let group = entry.map_or(answer.group, |it| it.event.group);
-        let election = |event: &Event| inquiry.election_of(&Event { group, ..event.clone() });
+        let election = |event: &Event| {
+            inquiry.election_in(group, event).or_else(|| inquiry.last_election(group, event, |_| true))
+        };
         if entry.is_some_and(|it| inquiry.rival(it).is_some()) {
             return None;
         }
@@ -105,6 +109,10 @@ impl<'a> Chain<'a> {
             self.follow_clock(answer);
         }
         if let Some(entry) = entry {
+            // The same entry has another effect on another state.
+            for earlier in inquiry.divergence([answer, acknowledgement], entry).into_iter().flatten() {
+                self.ask(Question::Fate(earlier));
+            }
             self.ask(Question::Lacks(reader, entry, answer));
             let applications = inquiry.index.applications(write.invoked.request);
             let applied = applications
@@ -134,8 +142,10 @@ impl<'a> Chain<'a> {
         let is_led = |group| {
             leaders.iter().any(|it| it.group == group && it.from <= middle && middle <= it.to)
         };
-        let last =
-            leaders.iter().filter(|it| it.to < middle && !is_led(it.group)).max_by_key(|it| it.to);
+                let ended = leaders.iter().filter(|it| it.to < middle && !is_led(it.group));
+        // Of several groups without a leader, the one that has lost it first.
+        let is_last = |it: &&LeaderSpan| !ended.clone().any(|other| other.group == it.group && other.to > it.to);
+        let last = ended.clone().filter(is_last).min_by_key(|it| it.to);
         if let Some(last) = last {
             let mut claims = inquiry.elections.iter().copied();
             self.explain(
@@ -176,13 +186,17 @@ impl<'a> Chain<'a> {
         let evidence = violation.found.evidence.iter().filter(|it| it.request.is_none_or(is_shown));
         let mut events: Vec<&Event> =
             evidence.filter_map(|it| inquiry.index.event(it.event?)).collect();
-        events.retain(|event| event.node.is_some());
+        // The operations of the proof lead to their entries, and any others are further examples.
+        let is_example = |it: &Event| {
+            violation.severity() < Severity::NoAnswer && it.fact.class() == Interest::APPLIED
+        };
+        events.retain(|event| event.node.is_some() && !is_example(event));
         events.sort_by_key(|event| event.number);
         let Some(&last) = events.last() else { return };
         let mut is_about_entries = false;
-        for &event in events.iter().rev().take(OPERATIONS_MAX) {
+        for &event in &events[events.len().saturating_sub(OPERATIONS_MAX)..] {
             self.examine(event);
-            if event == last || !self.has_mistake_ahead() {
+            if event == last || !self.has_mistake_ahead() && self.position(last.number).is_none() {
                 self.follow_notes(event);
             }
             is_about_entries |= self.follow_entry(event, last).is_some();
@@ -199,11 +213,6 @@ impl<'a> Chain<'a> {
         }
     }
 
-    /// Whether an open question is about a mistake.
-    fn has_mistake_ahead(&self) -> bool {
-        self.open.iter().any(|(it, _)| matches!(it, Question::Why(event) if self.is_mistake(event)))
-    }
-
     /// Follows the entry that a fact is about, if it is about one. `last` completes the proof.
     fn follow_entry(&mut self, event: &'a Event, last: &'a Event) -> Option<()> {
         let (inquiry, (node, claim)) = (self.inquiry, event.claim()?);
@@ -217,12 +226,28 @@ impl<'a> Chain<'a> {
             }
             _ => LoggedEntry::of(event)?,
         };
+        let are_equal = event != last && LoggedEntry::of(last).is_some_and(|it| it.digest == entry.digest);
+        if are_equal && let Some([one, other]) = inquiry.divergence([event, last], entry) {
+            self.follow_conflict(one, other);
+        }
         let entry = entry.first(inquiry.index);
         self.ask(Question::Fate(entry));
         if matches!(last.fact, Fact::Claimed(Claim::Role { role: Role::Leader, .. })) {
             self.follow_leader(last, entry);
+        } else if last.group == event.group
+            && let Some(other) =
+                inquiry.entry_at(entry.index, last).filter(|it| it.digest != entry.digest)
+        {
+            self.follow_conflict(entry, other.first(inquiry.index));
         }
         Some(())
+    }
+
+    /// The key that the note of a mistake is about.
+    fn key_of(&self, mistake: &Event) -> Option<&'a Value> {
+        let note = self.drafts.get(&mistake.number)?.step.events.last()?;
+        let Fact::Note(note) = &self.inquiry.index.event(*note)?.fact else { return None };
+        note.key.as_ref()
     }
 
     /// An answer depends on the earlier updates of its keys. Follows the last mistake in one of them.
@@ -230,9 +255,11 @@ impl<'a> Chain<'a> {
         let inquiry = self.inquiry;
         let is_about_keys = |(event, request): &(&Event, Option<RequestId>)| {
             let operation = request.and_then(|it| inquiry.index.operation(it));
-            let keys = match &event.fact {
-                Fact::Note(note) if note.key.is_some() => Vec::from_iter(note.key.clone()),
-                _ => operation.map(|it| clients::keys(&it.invoked.operation)).unwrap_or_default(),
+            let keys = match self.key_of(event) {
+                Some(key) => vec![key.clone()],
+                None => {
+                    operation.map(|it| clients::keys(&it.invoked.operation)).unwrap_or_default()
+                }
             };
             keys.iter().any(|key| inquiry.keys.contains(key))
         };
@@ -246,8 +273,8 @@ impl<'a> Chain<'a> {
         }
     }
 
-    /// A node acts on its state. Follows the last note in which a node of the chain admits to a
-    /// mistake that is about no single key.
+    /// A node acts on its state. Follows the last mistake of a node on the chain that has spoilt its
+    /// log, its clock, or something else that is not a single key.
     pub(super) fn follow_states(&mut self) {
         let inquiry = self.inquiry;
         let end = inquiry.index.event(inquiry.last);
@@ -257,13 +284,29 @@ impl<'a> Chain<'a> {
             reached.chain(answers).map(|it| (it.node, it)).collect();
         let states = self.steps.iter().filter(|step| step.events.is_empty());
         acts.extend(states.filter_map(|step| Some((step.node, end?))));
-        let is_behind = |note: &&Event| {
-            matches!(&note.fact, Fact::Note(it) if it.key.is_none())
-                && self.is_mistake(note)
-                && (acts.is_empty()
-                    || acts.iter().any(|(node, it)| *node == note.node && note.at <= it.at))
+        let suspected = acts.iter().filter_map(|(_, it)| match it.fact {
+            Fact::Claimed(Claim::Membership(Membership::Thinks { of, .. })) => {
+                Some((Some(of), end?))
+            }
+            _ => None,
+        });
+        acts.extend(suspected.collect::<Vec<_>>());
+        let since = inquiry.named.iter().map(|it| it.begin.number).min().unwrap_or(0);
+        let spoils_state = |event: &&Event| match &event.fact {
+            Fact::Note(note) => note.key.is_none(),
+            Fact::Claimed(Claim::Stamped { .. }) => event.number > since,
+            fact => fact.class() == Interest::ENTRIES,
         };
-        self.explain(inquiry.index.notes().iter().copied().rfind(is_behind));
+        let is_behind = |event: &&Event| {
+            // Timestamps travel with all messages.
+ acts.is_empty() || matches!(event.fact, Fact::Claimed(Claim::Stamped { .. }))
+                || acts.iter().any(|(node, it)| *node == event.node && event.at <= it.at)
+        };
+        let events = self.drafts.keys().filter_map(|number| inquiry.index.event(*number));
+        let mut mistakes = events.filter(|it| self.is_mistake(it)).filter(is_behind);
+        let Some(last) = mistakes.clone().rfind(spoils_state) else { return };
+        // A node that keeps to its mistake repeats its note.
+        self.explain(mistakes.find(|it| it.fact == last.fact));
     }
 
     /// Says of a write that it is lost, unless its step says why.
@@ -299,7 +342,8 @@ impl<'a> Chain<'a> {
             return;
         };
         let is_told = first.found.mistake.is_some_and(|it| self.position(it).is_some());
-        if is_told || has_root_cause && !self.includes(first) {
+        let is_lead = !has_root_cause && first.at_ns < violation.at_ns;
+        if is_told || !is_lead && !self.includes(first) {
             return;
         }
         self.distance = if has_root_cause { u32::MAX } else { 0 };

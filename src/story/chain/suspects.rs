@@ -6,13 +6,13 @@
 use elara_base::history::Value;
 use elara_base::trace::index::TracedOperation;
 use elara_run::report::{Event, Fact, FaultSpan, Severity, Stop, ViolationReport};
-use elara_simulation::world::fault::{Fault, MachineFault};
+use elara_simulation::world::fault::{DiskFault, Fault, MachineFault};
 
 use crate::chain::Chain;
 use crate::notes;
 
 /// The faults of that time that become steps.
-const SUSPECTS_MAX: usize = 4;
+const SUSPECTS_MAX: usize = 3;
 
 /// Whether a value is, or has, a part.
 fn contains(value: &Value, part: &Value) -> bool {
@@ -46,17 +46,24 @@ impl<'a> Chain<'a> {
         let (from, to) = self.critical_time(violation)?;
         let is_within = |event: &Event| (from.number..=to.number).contains(&event.number);
         let has_fault = self.steps.iter().any(|step| self.is_fault(step));
+        let is_loss = violation.severity() < Severity::NoAnswer;
+        // The chain explains it, unless it is a loss, which a restart may have caused instead.
+        if has_fault && !is_loss {
+            return None;
+        }
         let is_suspect = |(event, span): &(&Event, &FaultSpan)| {
             let is_in_force =
                 event.number < from.number && from.at <= span.to && !span.moves_clocks();
             let is_repair = matches!(span.fault, Fault::Restart { .. } | Fault::Heal { .. });
-            (is_within(event) || is_in_force) && !is_repair && (!has_fault || destroys_state(span))
+            (is_within(event) || is_in_force)
+                && !is_repair
+                && self.has_struck(event, span)
+                && (!has_fault || destroys_state(span))
         };
         let mut suspects: Vec<_> = inquiry.faults.iter().copied().filter(is_suspect).collect();
         suspects.retain(|(event, _)| self.drafts.contains_key(&event.number));
         // In a long time, the first faults are the likely ones: the state was sound right before them.
-        let is_loss = violation.severity() < Severity::NoAnswer;
-        suspects.sort_by_key(|(event, span)| (is_loss && !destroys_state(span), event.number));
+        suspects.sort_by_key(|(event, span)| (is_loss && !destroys_state(span), !is_within(event), event.number));
         let mut suspects: Vec<&Event> = suspects.iter().take(SUSPECTS_MAX).map(|it| it.0).collect();
         if suspects.is_empty() && !has_fault && inquiry.missed_update().is_none() {
             suspects.extend(self.last_fault(to, destroys_state));
@@ -66,6 +73,9 @@ impl<'a> Chain<'a> {
         self.has_suspects = !suspects.is_empty();
         self.distance = 1;
         self.explain(suspects);
+        if self.gravest().is_some() {
+ return None;
+}
         let mut leaders = inquiry.elections.iter().copied().filter(|it| is_within(it));
         self.explain(leaders.find(|it| inquiry.election_of(it) == Some(it)).filter(|it| {
             inquiry.run.overview.leaders.iter().any(|old| old.group == it.group && old.from < it.at)
@@ -76,6 +86,26 @@ impl<'a> Chain<'a> {
             self.explain(notes::last_before(inquiry, answer).filter(|it| is_within(it)));
         }
         Some(())
+    }
+
+    /// Whether a fault has done anything. One that makes disk operations fail may have hit none.
+    fn has_struck(&self, began: &Event, span: &FaultSpan) -> bool {
+        let Fault::Machine { effect: MachineFault::Disk(disk), .. } = &span.fault else {
+            return true;
+        };
+        let only_fails = DiskFault {
+            sync_failure: None,
+            read_error: None,
+            write_error: None,
+            full: None,
+            ..*disk
+        } == DiskFault::default();
+        !only_fails
+            || self.inquiry.disk_failures.iter().any(|it| {
+                began.number < it.number
+                    && it.at <= span.to
+                    && it.node.is_some_and(|it| span.nodes.contains(&it))
+            })
     }
 
     /// The last event at which all was still well, and the first that shows the violation.
@@ -104,8 +134,10 @@ impl<'a> Chain<'a> {
         if let Some(first) = inquiry.named.iter().min_by_key(|it| it.begin.number) {
             let own = first.invoked;
             let previous = last_success(first.begin, &|it, _| {
-                it.invoked.operation.function == own.operation.function
-                    && it.invoked.client == own.client
+                let operation = &it.invoked.operation;
+                (&operation.function, &operation.key) == (&own.operation.function, &own.operation.key)
+    // The client of a server stays with it.
+    && (it.invoked.client == own.client || !inquiry.run.overview.has_servers)
             });
             let is_alone =
                 inquiry.named.len() == 1 || violation.severity() != Severity::WrongAnswer;

@@ -147,7 +147,12 @@ impl FencedStore {
             let (resource, token, holder) = (*resource, *token, u64::from(owner.node.0));
             machine.claim(Claim::TokenAccepted { resource, token, holder });
             machine.note(|| {
-                Note::from(format!("accepts {}", describe(request))).kind(NoteKind::Restates)
+                let note =
+                    Note::from(format!("accepts {}", describe(request))).kind(NoteKind::Restates);
+                match action {
+                    StoreAction::Open => note,
+                    StoreAction::Put(key, _) => note.about(key.clone()),
+                }
             });
         }
         Ok(match action {

@@ -201,7 +201,21 @@ impl Judge<'_> {
             .events_before(event.number)
             .iter()
             .filter(|it| it.fact == vote && it.group == event.group);
-        let voters: BTreeSet<NodeId> = votes.filter_map(|it| it.node).collect();
+        // A vote counts once the voter's next message, or another of its type, has reached the candidate.
+        let has_arrived = |vote: &&Event| {
+            let trace = &self.run.recording.trace;
+            let is_vote = |it: &&Event| it.node == vote.node && matches!(it.fact, Fact::Sent { to, .. } if Some(NodeId(to.0)) == event.node);
+            let Some(Fact::Sent { kind: sent, .. }) = trace[vote.number as usize..].iter().find(is_vote).map(|it| &it.fact) else { return true };
+            vote.node == event.node || trace[..event.cause as usize].iter().any(|it| {
+                it.node == event.node && it.cause > vote.number
+                && matches!(it.fact, Fact::Delivered { from, kind, .. } if Some(NodeId(from.0)) == vote.node && kind == *sent)
+            })
+        };
+        let voters: BTreeSet<NodeId> = votes.filter(has_arrived).filter_map(|it| it.node).collect();
+        if let Some(said) = self.number_after("though its log ends at index ") {
+            require(said == self.last_indices(event).0, "its log ends elsewhere")?;
+        }
+        let rest = rest.split_once(", though ").map_or(rest, |(votes, _)| votes);
         let (names, share) = rest.split_once('(').unwrap_or((rest, "c"));
         require(
             self.nodes(names.split(';').next().unwrap_or(names)) == voters,
@@ -264,10 +278,7 @@ impl Judge<'_> {
                 self.number_after(" on (").is_none_or(|it| it == last + 1 - from.0),
                 "it removes more or fewer",
             ),
-            _ => require(
-                self.number_after("its own ends at index ").is_none_or(|it| it == last),
-                "its log ends elsewhere",
-            ),
+            _ => Ok(()),
         }
     }
 

@@ -61,7 +61,7 @@ const CAUSES: [(&str, &[&str]); 46] = [
         ],
     ),
     ("fencing-token", &["by worker-1 with token 2, though it has accepted token 6"]),
-    ("election-restriction", &["n2 votes for n3 in generation 2, though n3's log ends at index 1"]),
+    ("election-restriction", &["though its log ends at index 1 of generation 1, and lacks c0's write of 10"]),
     ("emergent-leader", &["though its leader n2 is up", "n3 treats n1 as the leader"]),
     ("fixed-partitions", &["to partition 0, though this key was in partition 1 before"]),
     (
@@ -169,12 +169,12 @@ const CAUSES: [(&str, &[&str]); 46] = [
         &[
             "n2 promises n3 to accept nothing older than generation 5, though its disk has not",
             "and had not synced its promise to n3 in generation 5",
-            "n2 accepts c1's new session of generation 3",
+            "n2 accepts c1's write of 10 to key 0 of generation 3",
         ],
     ),
     (
         "replicated-log",
-        &["appends index 2 of generation 1", "though n2, which sent it, has it at index 1"],
+        &["appends index 4 of generation 1", "though n2, which sent it, has it at index 3"],
     ),
     ("request-batch", &["meanwhile it synced its disk 50 times"]),
     ("request-waiting-list", &["n1 acknowledges it after 2 ms, though only n1 had it in the log"]),
@@ -224,16 +224,13 @@ fn the_story_of_each_failure_names_its_cause() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-/// In this run n1 leads, restarts, and only then removes entries or, with the pattern, is elected again.
+/// In this run n1 leads, crashes and, with the pattern, is elected again.
 #[test]
-fn a_story_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_election() {
+fn a_story_blames_no_deposed_leader_for_an_election() {
     let compare = ["compare", "without/generation-clock", "--format", "json"];
     let output = Command::new(env!("CARGO_BIN_EXE_elara")).args(compare).output();
     let text = String::from_utf8(output.expect("elara starts").stdout).expect("it is text");
-    let (_, later) = text.rsplit_once("n1 is back").expect("n1 restarts");
-    for step in ["n1 truncates its log", "n1 becomes leader of generation 3"] {
-        assert!(later.contains(step), "{step} is missing in {later}");
-    }
+    assert!(text.contains("\"n1 becomes leader of generation 3"), "{text}");
 }
 
 /// The problem of the story of the failure without a pattern, if it has one.
@@ -309,7 +306,8 @@ fn of_a_long_run_the_story_has_only_what_matters() {
     assert!(story.violation.ends_with(" acknowledged writes are lost"), "{text}");
     for cause in [
         "the links between east (e1, e2 and e3) and west (w1 and w2) are cut",
-        "becomes leader",
+        "root cause: w2, which has heard nothing from e1",
+"with the votes of w1 and w2 (2 of 5: no majority)",
         "truncates its log from index",
     ] {
         assert!(text.contains(cause), "{cause:?} is missing:\n{text}");

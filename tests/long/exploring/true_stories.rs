@@ -30,7 +30,7 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("consistent-core", &["its partition"]),
     ("current-term-commit", &["a later leader may still replace"]),
     ("durable-vote", &["its disk has not synced that yet"]),
-    ("election-restriction", &[", and its own ends at"]),
+    ("election-restriction", &[", which its voter "]),
     ("emergent-leader", &["is up, and it has not removed it"]),
     ("fencing-token", &["it has accepted token"]),
     ("fixed-partitions", &["this key was in partition"]),
@@ -51,11 +51,11 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("low-water-mark", &["its snapshot covers only", "has no room for its log"]),
     (
         "majority-quorum",
-        &["had it in the log", ": no majority)", "; a majority is", "(R + W = 2,", "had accepted"],
+        &[" in the log by then", ": no majority)", "; a majority is", "(R + W = 2,", "had accepted"],
     ),
     ("manifest", &["its manifest has removed"]),
     ("no-op-on-election", &["it has applied its log through"]),
-    ("paxos", &[": no majority)", "had it in the log"]),
+    ("paxos", &[": no majority)", " in the log by then"]),
     ("phi-accrual", &["it never measured how often"]),
     ("pre-vote", &["nobody can hear it", "(quiet-minority)"]),
     ("previous-entry-check", &["the entry before it is", "it is not committed yet"]),
@@ -63,9 +63,9 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("randomized-timeout", &["vote for themselves", "votes for itself"]),
     ("range-epoch", &["has given this key to another group"]),
     ("read-index", &["it has applied its log through"]),
-    ("replicated-log", &["which sent it, has", "; a majority is"]),
+    ("replicated-log", &["which sent it, has", "; a majority is", "has proposed it for"]),
     ("request-batch", &["one sync could have served many entries"]),
-    ("request-waiting-list", &["had it in the log", "had synced it"]),
+    ("request-waiting-list", &[" in the log by then", "had synced it"]),
     ("segmented-log", &["has no room for its log"]),
     ("sequence-numbers", &["may have a newer one"]),
     ("single-socket-channel", &["which sent it, has", "(ordered-channel)"]),
@@ -77,7 +77,7 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("two-phase-commit", &["has applied its part already"]),
     ("version-vector", &["nobody has taken"]),
     ("versioned-value", &["is newer than the read's timestamp"]),
-    ("write-ahead-log", &["had synced it by then"]),
+    ("write-ahead-log", &[" had synced ", "it has not synced its disk since"]),
 ];
 
 /// A swarm has all kinds of faults, and so the most confusing traces. But most of its seeds do not miss a given pattern.
@@ -207,9 +207,9 @@ fn the_stories_of_all_ablations_are_true() {
     assert!(10 * with_cause >= 8 * results.len(), "most failures have a root cause");
 }
 
-/// The first rule breaks at 5.3 s, and clients notice it 25 s later.
+/// The root cause is about the entry of the write that is lost, however many rules break before.
 #[test]
-fn the_root_cause_is_not_later_than_the_first_broken_rule() {
+fn the_root_cause_is_the_election_that_loses_the_write() {
     let nemesis = r#"nemesis=[
         { "every": { "exponential": "9999ms" }, "partition": { "bridge": "any" }, "in-flight": "kept",
           "for": { "uniform": ["80ms", "800ms"] } },
@@ -224,14 +224,9 @@ fn the_root_cause_is_not_later_than_the_first_broken_rule() {
     let story = Story::of_first(&scenario, &run).expect("it fails");
     assert_eq!(judge::problems(&story, &run), [""; 0]);
     let cause = story.root_cause().expect("the trace shows it").sentence();
-    assert!(
-        cause.contains(" votes for ") && cause.contains(" in generation 2, though "),
-        "{cause}"
-    );
-    assert!(
-        story.steps.iter().any(|step| step.text.ends_with("(leader-completeness)")),
-        "{story:#?}"
-    );
+    let lost = run.violations.iter().find(|it| it.checker == "durability").expect("a write is lost");
+    let lost = run.words().request(lost.found.requests[0]);
+    assert!(cause.contains(&format!(", and lacks {lost}, which its voter ")), "{cause}");
 }
 
 #[test]

@@ -508,6 +508,7 @@ fn judged() -> BoxedStrategy<Scenario> {
         checker: "panic".into(),
         digest: text.clone(),
         elara: text.clone(),
+        shrunk: text.is_empty(),
         command: text,
     });
     let words = ("[a-z \"\\\\é]{0,30}x", any::<u64>(), span());

@@ -82,13 +82,13 @@ fn may_have(run: &Run, key: &[u8]) -> bool {
 /// The runs that were read for a key. A correct search finds the newest value, and skips the runs that a filter rules out.
 pub(super) fn lookup(wanted: &[u8], all: &[Rc<Run>], read: &[&Rc<Run>], is_found: bool) -> Note {
     let name = decode_key(wanted);
-    let Some(last) = read.last().filter(|_| is_found) else {
-        let needlessly_read =
-            file_numbers(read.iter().copied().filter(|run| !may_have(run, wanted)));
+    let needlessly_read = file_numbers(read.iter().copied().filter(|run| !may_have(run, wanted)));
+    let Some(last) = read.last().filter(|_| is_found && needlessly_read.is_empty()) else {
         let contradicted_by =
             format!("{} of the bloom filters had excluded it", needlessly_read.len());
         let read = format_runs(&file_numbers(read.iter().copied()));
-        let text = format!("looks for key {name} in {read}, and finds no value");
+        let result = if is_found { "it in the last" } else { "no value" };
+        let text = format!("looks for key {name} in {read}, and finds {result}");
         return key_note(text, name, needlessly_read, contradicted_by);
     };
     let is_newer = |run: &&Rc<Run>| {
