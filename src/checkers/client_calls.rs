@@ -44,8 +44,7 @@ impl ClientCall {
     }
 
     fn accused(&self, message: String) -> Violation {
-        Violation { needs_all_requests: true, ..Violation::new(self.end.at, message) }
-            .about(self.ended.request)
+        Violation::new(self.end.at, message).about(self.ended.request)
     }
 
     fn evidence(&self) -> Evidence {

@@ -18,11 +18,8 @@ pub struct Violation {
     pub message: String,
     /// The facts that prove it, in order.
     pub evidence: Vec<Evidence>,
-    /// The client requests involved, the most important one first.
+    /// The client requests that prove it, the one with the wrong answer first.
     pub requests: Vec<RequestId>,
-    /// Whether they prove it only together, so that a story must show all, and not just the first.
-    #[doc(hidden)]
-    pub needs_all_requests: bool,
     /// The events of two facts that contradict each other, if that is the violation.
     #[doc(hidden)]
     pub contradiction: Option<(u64, u64)>,
@@ -91,7 +88,7 @@ impl Violation {
         self.evidence.iter().map(ToString::to_string).collect()
     }
 
-    /// Adds a client request that is involved.
+    /// Adds a client request that the proof needs. The story has a step for each.
     #[must_use]
     pub fn about(mut self, request: RequestId) -> Self {
         self.requests.push(request);

@@ -65,6 +65,15 @@ impl<V> Verdict<V> {
     pub fn ok_if(checked: bool, reason: &str) -> Self {
         if checked { Self::Ok } else { Self::Vacuous(reason.into()) }
     }
+
+    pub(crate) fn map<W>(self, convert: impl FnOnce(V) -> W) -> Verdict<W> {
+        match self {
+            Self::Ok => Verdict::Ok,
+            Self::Violation(found) => Verdict::Violation(convert(found)),
+            Self::Vacuous(reason) => Verdict::Vacuous(reason),
+            Self::Unknown(reason) => Verdict::Unknown(reason),
+        }
+    }
 }
 
 /// Checks one property of runs.

@@ -53,12 +53,7 @@ impl Counterexample {
 
 impl From<HistoryVerdict> for Verdict {
     fn from(verdict: HistoryVerdict) -> Self {
-        match verdict {
-            HistoryVerdict::Ok => Self::Ok,
-            HistoryVerdict::Violation(counterexample) => Self::Violation(counterexample.violation),
-            HistoryVerdict::Vacuous(reason) => Self::Vacuous(reason),
-            HistoryVerdict::Unknown(reason) => Self::Unknown(reason),
-        }
+        verdict.map(|counterexample| counterexample.violation)
     }
 }
 
@@ -92,22 +87,18 @@ pub fn replay(checker: &mut dyn Checker, history: &[HistoryEvent]) -> HistoryVer
         let operations = (0..history.len()).filter(is_involved).collect();
         // The facts repeat these operations.
         let violation = Violation { evidence: Vec::new(), ..violation };
-        Verdict::Violation(Counterexample { prefix, ..Counterexample::new(violation, operations) })
+        Counterexample { prefix, ..Counterexample::new(violation, operations) }
     };
     for (line, event) in history.iter().enumerate() {
         let (at, number, fact) =
             (event.at, line as u64 + 1, Fact::History(Box::new(event.clone())));
         let event = Event { at, number, cause: 0, node: None, group: GroupId(0), fact };
         if let Err(violation) = checker.observe(&event) {
-            return counterexample(violation, Some(line));
+            return Verdict::Violation(counterexample(violation, Some(line)));
         }
     }
-    match checker.finish(history.last().map_or(Instant::ZERO, |event| event.at)) {
-        Verdict::Ok => Verdict::Ok,
-        Verdict::Violation(violation) => counterexample(violation, None),
-        Verdict::Vacuous(reason) => Verdict::Vacuous(reason),
-        Verdict::Unknown(reason) => Verdict::Unknown(reason),
-    }
+    let end = history.last().map_or(Instant::ZERO, |event| event.at);
+    checker.finish(end).map(|violation| counterexample(violation, None))
 }
 
 type HistoryCheck = Box<dyn Fn(&[HistoryEvent]) -> HistoryVerdict>;

@@ -136,6 +136,37 @@ pub struct Anomaly {
     pub operations: Vec<u64>,
 }
 
+impl Anomaly {
+    /// Its meaning in plain words, and then its name.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let kind = self.name.trim_end_matches("-realtime").trim_end_matches("-process");
+        let needs_order = kind != self.name;
+        let meaning = match (kind, needs_order) {
+            ("G0", false) => "transactions overwrite each other's writes",
+            ("G0", true) => "a write takes effect before one that was committed earlier",
+            ("G1a", _) => "a transaction reads a write of an aborted one",
+            ("G1b", _) => "a transaction reads an intermediate write of another one",
+            ("G1c", false) => "transactions depend on each other's writes",
+            ("G1c", true) => "a transaction depends on a write of a later one",
+            ("G-single", false) => "a transaction misses a write of one that it depends on",
+            ("G-single", true) => "a transaction misses a write that precedes it",
+            ("G-nonadjacent", _) => "transactions see writes in different orders",
+            ("G2-item", _) => "transactions miss each other's writes",
+            ("lost-update", _) => "several transactions update the same version of a key",
+            ("dirty-update", _) => "a committed write builds on an aborted one",
+            ("incompatible-order", _) => "two reads disagree about the appends to a list",
+            ("duplicate-elements", _) => "a list has an element twice",
+            ("cyclic-versions", _) => "no order of the writes to a key fits the transactions",
+            ("garbage-read", _) => "a transaction reads a value that nobody wrote",
+            ("future-read", _) => "a transaction reads its own write before it makes it",
+            ("internal", _) => "a read contradicts an earlier step of its own transaction",
+            (other, _) => unreachable!("no level forbids {other}"),
+        };
+        format!("{meaning} ({})", self.name)
+    }
+}
+
 /// The anomalies in a history that the level forbids.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomalies {

@@ -9,11 +9,9 @@ use elara_run::report::{Event, Fact, Severity};
 use crate::answers::ServedAnswer;
 use crate::headline::is_still_read;
 use crate::inquiry::{Draft, Inquiry, elapsed};
-use crate::staleness::{StaleRead, returned};
+use crate::proof::transaction_number;
 use crate::{StepSeverity, StoryStep, servers};
 
-/// If a run has at most this many operations, all of them are shown.
-const ALL_SHOWN_MAX: usize = 6;
 /// At most this many retries of one request are examined.
 pub(super) const RETRIES_MAX: usize = 20;
 
@@ -25,68 +23,24 @@ pub(super) fn keys(operation: &Operation) -> Vec<Value> {
     }
 }
 
-/// The operations that the story is about, and those that show why their answers are wrong.
+/// One step for each operation of the proof, in the order of [`Inquiry::named`].
 pub(super) fn operations<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
-    let mut steps: Vec<StoryStep> = Vec::new();
-    let mut is_stale = false;
-    for operation in &inquiry.named {
-        let stale = StaleRead::of(inquiry, operation)
-            .filter(|_| inquiry.severity() == Some(Severity::WrongAnswer));
-        steps.push(explained_step(inquiry, operation, stale.as_ref()));
-        is_stale |= stale.is_some();
-        let others = match stale {
-            Some(stale) => stale.sources.into_iter().chain([stale.missed]).collect(),
-            None => Vec::from_iter(source(inquiry, operation)),
-        };
-        steps.extend(others.into_iter().map(|other| step(inquiry, other)));
-    }
-    let all = inquiry.index.operations();
-    let all = &all[..all.partition_point(|it| it.begin.number <= inquiry.last)];
-    let is_client =
-        |it: &&TracedOperation<'_>| it.invoked.client.index() < inquiry.run.overview.clients.len();
-    // Other reads matter if they show a loss, or if no single write contradicts the read.
-    let needs_reads = inquiry.severity().is_none_or(|it| it == Severity::DataLoss)
-        || inquiry.is_of("linearizability") && !is_stale;
-    if all.iter().filter(is_client).nth(ALL_SHOWN_MAX).is_none() {
-        for other in all.iter().filter(is_client) {
-            let operation = &other.invoked.operation;
-            let reads = operation.is_read() && operation.function != functions::TRANSACTION;
-            let has_key = inquiry.named.iter().any(|it| it.invoked.operation.key == operation.key);
-            if (!reads || needs_reads && other.end.is_some())
-                && (has_key || inquiry.named.is_empty())
-            {
-                steps.push(step(inquiry, other));
-            }
+    let Some((wrong, others)) = inquiry.named.split_first() else { return Vec::new() };
+    let mut steps = vec![explained_step(inquiry, wrong)];
+    steps.extend(others.iter().map(|it| step(inquiry, it)));
+    if inquiry.proof.dependencies.is_some() {
+        for (step, operation) in steps.iter_mut().zip(&inquiry.named) {
+            step.subject += &format!(" (T{})", transaction_number(&inquiry.named, operation));
         }
     }
     if inquiry.run.overview.has_servers {
-        let unexplained = inquiry.is_of("linearizability") && !is_stale;
-        steps.extend(
-            servers::last_update(inquiry).filter(|_| unexplained).map(|it| step(inquiry, it)),
-        );
         servers::explain_answers(inquiry, &mut steps);
     }
     steps.into_iter().map(Draft::from).collect()
 }
 
-/// The last write of the value that a read returned.
-fn source<'a>(
-    inquiry: &Inquiry<'a>,
-    read: &TracedOperation<'a>,
-) -> Option<&'a TracedOperation<'a>> {
-    let (value, (end, _)) = (returned(read)?, read.end?);
-    let earlier = inquiry.index.operations_on(&read.invoked.operation.key, end.number);
-    earlier.into_iter().rfind(|it| {
-        it.invoked.operation.function == functions::WRITE && it.invoked.operation.value == *value
-    })
-}
-
-/// The step for an operation that the violation names, with the fact that should have prevented its answer.
-fn explained_step(
-    inquiry: &Inquiry<'_>,
-    operation: &TracedOperation<'_>,
-    stale: Option<&StaleRead<'_>>,
-) -> StoryStep {
+/// The step for the first operation of the proof, with the fact that should have prevented its answer.
+fn explained_step(inquiry: &Inquiry<'_>, operation: &TracedOperation<'_>) -> StoryStep {
     let mut step = step(inquiry, operation);
     let (Some(violation), Some(_)) = (inquiry.violation, operation.succeeded()) else {
         return step;
@@ -100,8 +54,8 @@ fn explained_step(
         }
     } else if violation.severity() == Severity::NoAnswer {
         answer.explain_slow(&mut step);
-    } else if let Some(stale) = stale {
-        answer.explain_stale(stale.missed, &mut step);
+    } else if let Some(missed) = inquiry.proof.missed {
+        answer.explain_stale(missed, &mut step);
     }
     step
 }
@@ -143,8 +97,9 @@ pub(super) fn step(inquiry: &Inquiry<'_>, operation: &TracedOperation<'_>) -> St
         Phase::Ok => match operations::answer(&invoked.operation, &ended.operation) {
             Some(answer) => format!("; {responder} answers {answer} after {after}"),
             // A transaction that finds nothing is answered with its own text.
-            None if invoked.operation.is_read() => {
-                format!("; {responder} answers {} after {after}", ended.operation.value)
+            None if invoked.operation.is_read() || reads_in_transaction(&invoked.operation) => {
+                let result = operations::result(&invoked.operation, &ended.operation.value);
+                format!("; {responder} answers {result} after {after}")
             }
             None => format!("; {responder} acknowledges it after {after}"),
         },
@@ -152,6 +107,11 @@ pub(super) fn step(inquiry: &Inquiry<'_>, operation: &TracedOperation<'_>) -> St
         Phase::Info | Phase::Invoke => format!("; after {after} its outcome is unknown{reason}"),
     };
     step
+}
+
+fn reads_in_transaction(operation: &Operation) -> bool {
+    operation.function == functions::TRANSACTION
+        && (operation.function.definition().observes)(operation)
 }
 
 /// A step for each retry that put a request of the story into the log again.

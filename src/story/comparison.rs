@@ -89,9 +89,7 @@ fn story_without_violation(
         let earliest = if story.checker == "service-level" { Instant::ZERO } else { story.at };
         end = end.min(last.unwrap_or(story.at).max(earliest));
     }
-    let mut inquiry = Inquiry::of_requests(run, &words, &requests, end);
-    inquiry.named =
-        requests.iter().filter_map(|request| words.index().operation(*request)).collect();
+    let inquiry = Inquiry::of_requests(run, &words, &requests, end);
     let (mut steps, omitted) = inquiry.steps(scenario);
     // This run passed, so no step was a mistake.
     for step in &mut steps {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use elara_base::history::{Phase, Value, functions};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
 use elara_base::trace::index::TracedOperation;
 use elara_base::words::operations::{answer, noun};
 use elara_base::words::{format_duration, with_thousands_separators};
@@ -12,7 +13,7 @@ use elara_run::report::{Bank, FaultSpan, LeaderSpan, RunReport, Severity, Violat
 
 use crate::answers::ServedAnswer;
 use crate::inquiry::{Draft, Inquiry, elapsed, loses_synced, loses_unsynced};
-use crate::staleness::{MissedAppend, StaleRead, replaced, returned};
+use crate::staleness::{StaleRead, replaced, returned};
 use crate::{StepSeverity, StoryStep};
 
 /// The maximal number of other violations that clients see.
@@ -30,14 +31,7 @@ pub(super) fn headline(
     violation: &ViolationReport,
     steps: &[StoryStep],
 ) -> Option<String> {
-    if let Some(MissedAppend { read, append, key, element }) = inquiry.missed_append {
-        let [reader, writer] = [read, append].map(|it| inquiry.words.client(it.invoked.client));
-        let after = elapsed(append.ended()?.at, read.invoked.at);
-        return Some(format!(
-            "{reader} reads key {key} without {element}, {after} after {writer}'s append of it was acknowledged"
-        ));
-    }
-    let problem = problem(inquiry, violation)?;
+    let problem = inquiry.proof.headline.clone().or_else(|| problem(inquiry, violation))?;
     Some(match violation.severity() {
         Severity::DataLoss if is_lost_with_power(inquiry, steps) => {
             format!("Power failure: {problem}")
@@ -114,21 +108,10 @@ fn problem(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> Option<String>
         "all faults are over"
     };
     Some(match &*violation.checker {
-        "linearizability" | "bounded-staleness" | "session-guarantees" => {
-            match StaleRead::of(inquiry, first) {
-                Some(stale) => stale_read(inquiry, first, &stale)?,
-                // These checkers say better which version was too old.
-                None if violation.checker != "linearizability" => return None,
-                None => match answer(operation, &first.succeeded()?.operation) {
-                    Some(answer) => format!(
-                        "{client}'s {noun} returns {answer}, which no order of the operations explains"
-                    ),
-                    None => format!(
-                        "{client}'s {noun} succeeds, which no order of the operations explains"
-                    ),
-                },
-            }
-        }
+        "linearizability" => match StaleRead::of(inquiry, first) {
+            Some(stale) => stale_read(inquiry, first, &stale)?,
+            None => unexplained_answer(inquiry, first, "order of the operations")?,
+        },
         "snapshot-read" if operation.function == functions::BALANCES => {
             let sum = Bank::total(&first.succeeded()?.operation.value).filter(|sum| *sum != 0)?;
             format!("{client} reads accounts that add up to {sum}, not to 0")
@@ -168,17 +151,34 @@ fn problem(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> Option<String>
     })
 }
 
-fn stale_read(
+/// The headline for an answer that no `order` explains.
+pub(super) fn unexplained_answer(
+    inquiry: &Inquiry<'_>,
+    wrong: &TracedOperation<'_>,
+    order: &str,
+) -> Option<String> {
+    let answer = answer(&wrong.invoked.operation, &wrong.succeeded()?.operation);
+    let outcome = answer.map_or_else(|| "succeeds".to_owned(), |it| format!("returns {it}"));
+    let request = inquiry.words.request(wrong.invoked.request);
+    Some(format!("{request} {outcome}, which no {order} explains"))
+}
+
+/// `3 ms after`, or `right after`.
+pub(super) fn time_after(earlier: Instant, later: Instant) -> String {
+    if earlier == later {
+        "right after".into()
+    } else {
+        format!("{} after", elapsed(earlier, later))
+    }
+}
+
+pub(super) fn stale_read(
     inquiry: &Inquiry<'_>,
     read: &TracedOperation<'_>,
     stale: &StaleRead<'_>,
 ) -> Option<String> {
     let (update, acknowledged) = (stale.missed.invoked, stale.missed.ended()?);
-    let after = if acknowledged.at == read.invoked.at {
-        "right after".into()
-    } else {
-        format!("{} after", elapsed(acknowledged.at, read.invoked.at))
-    };
+    let after = time_after(acknowledged.at, read.invoked.at);
     let update_noun = match (&*update.operation.function, &acknowledged.operation.value) {
         (functions::WRITE, value) => format!("write of {value}"),
         (functions::DELETE, _) => "deletion".into(),

@@ -11,8 +11,9 @@ use elara_base::words::{Words, format_duration};
 use elara_run::report::{
     DiskAction, Endpoint, Event, Fact, LossReason, NoteKind, RunReport, Severity, ViolationReport,
 };
+use elara_scenario::Scenario;
 
-use crate::staleness::MissedAppend;
+use crate::proof::{self, ProofSummary};
 use crate::subject::Subjects;
 use crate::{StepSeverity, StoryStep, clients};
 
@@ -21,8 +22,6 @@ pub(super) type ReplicaId = (NodeId, GroupId);
 
 /// Shorter gaps between messages are not mentioned.
 const SILENCE_MIN: Duration = Duration::from_millis(50);
-/// At most this many of the operations that a violation names are explained.
-const NAMED_MAX: usize = 2;
 
 /// The claims whose sentences always name their group, if there are several.
 const ABOUT_LOGS: Interest =
@@ -40,10 +39,10 @@ pub(super) struct Inquiry<'a> {
     /// The end of the story, and the number of the last event until then.
     pub end: Instant,
     pub last: u64,
-    /// The operations that the story is about, the most important one first.
+    /// The operations that prove the violation, the wrong answer first.
     pub named: Vec<&'a TracedOperation<'a>>,
-    /// The simplest proof that the transactions of servers are not strictly serializable, if there is such a one.
-    pub missed_append: Option<MissedAppend<'a>>,
+    /// The conclusions from them.
+    pub proof: ProofSummary<'a>,
     /// Their keys, and those of the first broken rule.
     pub keys: Vec<Value>,
     /// The entries, instances and requests that the two violations are about.
@@ -94,6 +93,7 @@ impl From<StoryStep> for Draft<'_> {
 impl<'a> Inquiry<'a> {
     /// Asks how a run came to a violation.
     pub fn of_violation(
+        scenario: &Scenario,
         run: &'a RunReport,
         words: &'a Words<'a>,
         violation: &'a ViolationReport,
@@ -105,26 +105,14 @@ impl<'a> Inquiry<'a> {
             .chain([violation])
             .min_by_key(|it| it.at_ns);
         let end = Instant::from_nanos(violation.at_ns);
-        let mut inquiry = Self::of_requests(run, words, &violation.found.requests, end);
+        let mut inquiry = Self::of_requests(run, words, &[], end);
+        (inquiry.named, inquiry.proof) = proof::of(&inquiry, scenario, violation);
         for violation in first.into_iter().chain([violation]) {
             inquiry.subjects.add(inquiry.index, &violation.found);
-            let requests = violation.found.requests.iter().take(NAMED_MAX);
-            for operation in requests.filter_map(|request| inquiry.index.operation(*request)) {
-                inquiry.keys.extend(clients::keys(&operation.invoked.operation));
-            }
         }
-        if violation.found.needs_all_requests {
-            let requests = violation.found.requests.iter();
-            inquiry.named =
-                requests.filter_map(|request| inquiry.index.operation(*request)).collect();
-        }
-        // A cycle of transactions does not show which write a server has lost.
-        if run.overview.has_servers && violation.checker == "strict-serializable" {
-            inquiry.missed_append = MissedAppend::find(inquiry.index, inquiry.last);
-            if let Some(MissedAppend { read, append, .. }) = inquiry.missed_append {
-                inquiry.named = vec![read, append];
-            }
-        }
+        let earliest = first.and_then(|it| inquiry.index.operation(*it.found.requests.first()?));
+        let operations = inquiry.named.iter().chain(&earliest);
+        inquiry.keys = operations.flat_map(|it| clients::keys(&it.invoked.operation)).collect();
         Self { violation: Some(violation), first_broken: first, ..inquiry }
     }
 
@@ -140,7 +128,7 @@ impl<'a> Inquiry<'a> {
         let last = events[..events.partition_point(|event| event.at <= end)].last();
         let last = last.map_or(0, |event| event.number);
         let named = requests.iter().filter_map(|request| index.operation(*request));
-        let named: Vec<_> = named.take(NAMED_MAX).collect();
+        let named: Vec<_> = named.collect();
         let keys = named.iter().flat_map(|it| clients::keys(&it.invoked.operation)).collect();
         let mut disk_failures = index.select(Interest::DISK, last);
         disk_failures.retain(|event| match event.fact {
@@ -157,7 +145,7 @@ impl<'a> Inquiry<'a> {
             end,
             last,
             named,
-            missed_append: None,
+            proof: ProofSummary::default(),
             keys,
             subjects,
             disk_failures,

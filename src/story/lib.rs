@@ -31,6 +31,7 @@ mod inquiry;
 mod logs;
 mod lost_writes;
 mod notes;
+mod proof;
 mod protocols;
 mod selection;
 pub mod servers;
@@ -139,7 +140,7 @@ pub struct Story {
     pub off: Vec<String>,
     /// The events that led to it, in the order of time.
     pub steps: Vec<StoryStep>,
-    /// The two steps that contradict each other, in a sentence; empty if there are none.
+    /// The steps that contradict each other, in a sentence; empty if there are none.
     pub contradiction: String,
     /// The number of steps that are not shown.
     pub omitted: usize,
@@ -168,12 +169,14 @@ impl Story {
             .min_by_key(|it| it.severity())
             .unwrap_or(found);
         let words = run.words();
-        let inquiry = Inquiry::of_violation(run, &words, violation);
+        let inquiry = Inquiry::of_violation(scenario, run, &words, violation);
         let (steps, omitted) = inquiry.steps(scenario);
         let missed_update =
             || notes::missed_update(&inquiry).pop().map(|it| it.into_step().sentence());
         let headline = headline::headline(&inquiry, violation, &steps).or_else(missed_update);
-        let pair = staleness::contradiction(&inquiry, violation).or(violation.found.contradiction);
+        let missed = servers::missed_update(&inquiry);
+        let pair = missed.map(|(read, update)| (update.begin.number, read.begin.number));
+        let pair = pair.or(violation.found.contradiction).map(|it| contradiction(&steps, it));
         let story = Self {
             violation: headline.unwrap_or_else(|| words.resolve(&violation.found.message)),
             checker: violation.checker.clone(),
@@ -181,7 +184,7 @@ impl Story {
             excused: violation.excused,
             at: inquiry.end,
             off: describe_ablations(scenario, run),
-            contradiction: pair.map(|pair| contradiction(&steps, pair)).unwrap_or_default(),
+            contradiction: inquiry.proof.dependencies.clone().or(pair).unwrap_or_default(),
             steps,
             omitted,
             diagnosis: Vec::new(),

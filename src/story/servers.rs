@@ -15,7 +15,6 @@ use elara_run::report::{Endpoint, Event, Fact, LeaderSpan, NoteKind};
 use crate::StoryStep;
 use crate::inquiry::{Draft, Inquiry, elapsed};
 use crate::lost_writes::explain_volatile;
-use crate::staleness::{MissedAppend, StaleRead};
 
 /// The number of servers whose last line a story about progress quotes.
 const QUOTED_MAX: usize = 3;
@@ -110,27 +109,7 @@ pub(super) fn asked(
 pub(super) fn missed_update<'a>(
     inquiry: &Inquiry<'a>,
 ) -> Option<(&'a TracedOperation<'a>, &'a TracedOperation<'a>)> {
-    let first = *inquiry.named.first()?;
-    if let Some(MissedAppend { read, append, .. }) = inquiry.missed_append {
-        return Some((read, append));
-    }
-    let contradiction = inquiry.violation?.found.contradiction;
-    let witness = inquiry.named.get(1).copied().filter(|it| {
-        let is_named =
-            it.end.zip(contradiction).is_some_and(|((end, _), (one, _))| end.number == one);
-        is_named && it.succeeded().is_some() && !it.invoked.operation.is_read()
-    });
-    Some((first, witness.or_else(|| Some(StaleRead::of(inquiry, first)?.missed))?))
-}
-
-/// The last acknowledged update of the key before the operation that the violation names.
-pub(super) fn last_update<'a>(inquiry: &Inquiry<'a>) -> Option<&'a TracedOperation<'a>> {
-    let first = inquiry.named.first()?;
-    let earlier = inquiry.index.operations_on(&first.invoked.operation.key, first.begin.number);
-    earlier.into_iter().rfind(|it| {
-        let is_before = it.end.is_some_and(|(end, _)| end.number < first.begin.number);
-        is_before && it.succeeded().is_some() && !it.invoked.operation.is_read()
-    })
+    inquiry.named.first().copied().zip(inquiry.proof.missed)
 }
 
 /// Adds to the steps of a missed update and of the operation that has missed it what their servers lacked when they answered.

@@ -6,9 +6,7 @@
 use std::time::Duration;
 
 use elara_base::history::{Phase, Value, functions};
-use elara_base::primitives::sorted::SortedMap;
-use elara_base::trace::index::{TraceIndex, TracedOperation};
-use elara_run::report::ViolationReport;
+use elara_base::trace::index::TracedOperation;
 
 use crate::inquiry::Inquiry;
 
@@ -116,57 +114,4 @@ impl<'a> StaleRead<'a> {
         }
         Some(Self { missed, sources, allowed })
     }
-}
-
-/// A transaction that read a list without an element whose append was acknowledged before the transaction began.
-#[derive(Clone, Copy)]
-pub(super) struct MissedAppend<'a> {
-    pub read: &'a TracedOperation<'a>,
-    pub append: &'a TracedOperation<'a>,
-    pub key: &'a Value,
-    pub element: &'a Value,
-}
-
-impl<'a> MissedAppend<'a> {
-    /// The first one that has ended by the event with the number `last`.
-    pub fn find(index: &'a TraceIndex<'a>, last: u64) -> Option<Self> {
-        let mut appends: SortedMap<&Value, Vec<(&Value, &TracedOperation<'_>)>> = SortedMap::new();
-        for operation in index.operations() {
-            let result =
-                operation.succeeded().filter(|it| it.operation.function == functions::TRANSACTION);
-            let Some(result) =
-                result.filter(|_| operation.end.is_some_and(|(end, _)| end.number <= last))
-            else {
-                continue;
-            };
-            for step in result.operation.value.elements() {
-                let [Value::Text(function), key, value] = step.elements() else { continue };
-                let earlier = appends.entry(key).or_default();
-                if &**function == functions::APPEND {
-                    earlier.push((value, operation));
-                    continue;
-                }
-                let is_missed = |(element, append): &&(&Value, &TracedOperation<'_>)| {
-                    append.end.is_some_and(|(end, _)| end.number < operation.begin.number)
-                        && !value.elements().contains(element)
-                };
-                if let Some(&(element, append)) = earlier.iter().find(is_missed) {
-                    return Some(Self { read: operation, append, key, element });
-                }
-            }
-        }
-        None
-    }
-}
-
-/// The invocations of an acknowledged write, and of a later read that returned an older value.
-pub(super) fn contradiction(
-    inquiry: &Inquiry<'_>,
-    violation: &ViolationReport,
-) -> Option<(u64, u64)> {
-    if let Some(MissedAppend { read, append, .. }) = inquiry.missed_append {
-        return Some((append.begin.number, read.begin.number));
-    }
-    let read = inquiry.named.first().filter(|_| violation.checker == "linearizability")?;
-    Some((StaleRead::of(inquiry, read)?.missed.begin.number, read.begin.number))
 }

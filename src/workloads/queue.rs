@@ -192,8 +192,8 @@ struct Fate {
     /// Each delivery, and whether it counts as consumed: its ack succeeded, or it needed none, or the
     /// message had been acked before.
     deliveries: Vec<(ClientCall, bool)>,
-    /// The events in which its acks succeeded.
-    acks: Vec<u64>,
+    /// Its acks that succeeded.
+    acks: Vec<ClientCall>,
 }
 
 struct Deliveries {
@@ -309,7 +309,11 @@ impl Deliveries {
                 "{noun} {message} is {verb} more than the {attempts} times that it was enqueued"
             ),
         };
-        Some(again.contradicts(first, text).with_signature("duplicated"))
+        let Fate { enqueued, acks, .. } = &self.messages[message];
+        let acks = acks.iter().filter(|_| self.promise == Promise::ExactlyOnce).take(attempts + 1);
+        let others = enqueued.iter().chain(acks).map(|it| it.ended.request);
+        let violation = again.contradicts(first, text).with_signature("duplicated");
+        Some(others.fold(violation, Violation::about))
     }
 
     /// The enqueue and the first delivery of each message that was overtaken, and those of the first
@@ -380,12 +384,13 @@ impl Checker for Deliveries {
         } else if function.is(&ACK) {
             // A repeated ack comes from a new process, and may have found nothing to remove.
             let Fate { deliveries, acks, attempts, .. } =
-                self.messages.entry(call.argument).or_default();
+                self.messages.entry(call.argument.clone()).or_default();
             let own = deliveries.iter_mut().rfind(|it| it.0.ended.process == call.ended.process);
             if let Some((delivery, is_consumed)) = own {
-                let earlier = acks.iter().filter(|ack| **ack < delivery.invoked.event).count();
+                let earlier =
+                    acks.iter().filter(|ack| ack.end.event < delivery.invoked.event).count();
                 *is_consumed = phase == Phase::Ok || earlier >= *attempts;
-                acks.extend((phase == Phase::Ok).then_some(call.end.event));
+                acks.extend((phase == Phase::Ok).then_some(call));
             }
         } else if function.is(&DEQUEUE) || function.is(&DRAIN) || function.is(&DONE) {
             match phase {

@@ -2,10 +2,14 @@
 //!
 //! Source: Kingsbury and Alvaro 2020 (Elle), and Maelstrom's workloads `txn-*`.
 
-use elara_base::history::{Fails, Function, FunctionName, Operation, Value, ValueShape, functions};
+use elara_base::history::{
+    Fails, Function, FunctionName, Operation, Phrases, Value, ValueShape, functions,
+};
 use elara_base::primitives::printable::excerpt;
+use elara_base::words::join_list;
 use elara_checkers::models::MultiRegister;
-use elara_checkers::transactions::{CONSISTENCIES, DataType};
+use elara_checkers::transactions::txn::parse_operations;
+use elara_checkers::transactions::{CONSISTENCIES, DataType, MicroFunction, MicroOperation};
 use serde_json::{Value as Json, json};
 
 use crate::Workload;
@@ -57,6 +61,8 @@ static ON_LISTS: Function = Function {
         r#"{"txn": [["append", 1, 5], ["r", 2, [1, 2]]]}"#,
     ],
     is_read: |it| it.value.elements().iter().all(is_read),
+    words: |it| phrases(it).unwrap_or_else(|| Phrases::of_call(it)),
+    result_words: |it| Some((reads_in_words(&it.value)?, it.value.to_string())),
     fails: Fails::OnConflict,
     observes: |it| it.value.elements().iter().any(is_read),
     final_reads: |it| {
@@ -94,6 +100,27 @@ pub fn data_type(workload: &Workload) -> Option<DataType> {
 
 fn is_read(step: &Value) -> bool {
     matches!(step.elements(), [Value::Text(name), ..] if ["r", "read"].contains(&&**name))
+}
+
+/// `None` unless the operation has steps, and each has the usual form.
+fn phrases(transaction: &Operation) -> Option<Phrases> {
+    let steps = parse_operations(&transaction.value).filter(|it| !it.is_empty())?;
+    let clauses = steps.iter().map(|MicroOperation { function, key, value }| match function {
+        MicroFunction::Read => format!("reads key {key}"),
+        MicroFunction::Append => format!("appends {value} to key {key}"),
+        MicroFunction::Write => format!("writes {value} to key {key}"),
+    });
+    let all = join_list(clauses.collect());
+    let (noun, clause) = (format!("transaction ({all})"), format!("{all} in a transaction"));
+    Some(Phrases { noun, clause, short: transaction.to_string() })
+}
+
+/// The values that a transaction has read; `None` if it has only written.
+fn reads_in_words(result: &Value) -> Option<String> {
+    let mut reads = parse_operations(result)?;
+    reads.retain(|it| it.function == MicroFunction::Read);
+    let values = reads.iter().map(|it| format!("{} for key {}", it.value, it.key));
+    (!reads.is_empty()).then(|| join_list(values.collect()))
 }
 
 /// A transaction that reads one key.

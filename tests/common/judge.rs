@@ -56,8 +56,10 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
         _ => false,
     };
     let Some(named) = run.recording.trace.iter().find(is_invocation) else { return Ok(()) };
+    // Of several anomalies among transactions, the story has the earliest.
+    let is_transaction = matches!(&named.fact, Fact::History(it) if it.operation.function == "txn");
     require(
-        story.steps.iter().any(|it| it.events.contains(&named.number)),
+        is_transaction || story.steps.iter().any(|it| it.events.contains(&named.number)),
         "the named operation is missing",
     )?;
     // "c0 reads 10 from key 0, 353 ms after c1's write of 20 was acknowledged"

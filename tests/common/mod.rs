@@ -6,6 +6,7 @@ pub mod judge;
 pub mod needs;
 pub mod place;
 pub mod program;
+pub mod proof;
 pub mod schema;
 pub mod steps;
 #[cfg(target_os = "linux")]

@@ -161,6 +161,8 @@ impl Reads {
 struct Element {
     /// The number of its additions that have not failed.
     additions: u64,
+    /// The last one that has failed.
+    failed: Option<RequestId>,
     /// The first answer that acknowledged or returned it.
     known: Option<(Event, RequestId)>,
     /// The latest invocation of a read that returned it, and of one that did not.
@@ -208,12 +210,15 @@ impl Union {
             Violation::new(event.at, format!("{} {problem}", read.subject())).about(request)
         };
         for &value in &returned {
-            let why = match self.elements.get(value) {
-                None => "which nobody added",
-                Some(Element { additions: 0, .. }) => "though adding it had failed",
+            let (why, failed) = match self.elements.get(value) {
+                None => ("which nobody added", None),
+                Some(Element { additions: 0, failed, .. }) => {
+                    ("though adding it had failed", *failed)
+                }
                 Some(_) => continue,
             };
-            return Err(violation(format!("returns {value}, {why}")).because(event));
+            let violation = violation(format!("returns {value}, {why}")).because(event);
+            return Err(failed.into_iter().fold(violation, Violation::about));
         }
         let mut missing = Vec::new();
         let (mut is_checked, mut is_complete) = (false, true);
@@ -263,7 +268,10 @@ impl Checker for Union {
                 let element = self.elements.entry(value).or_default();
                 match history.phase {
                     Phase::Invoke => element.additions += 1,
-                    Phase::Fail => element.additions -= 1,
+                    Phase::Fail => {
+                        element.additions -= 1;
+                        element.failed = Some(history.request);
+                    }
                     Phase::Ok if element.known.is_none() => {
                         element.known = Some((event.clone(), history.request));
                     }

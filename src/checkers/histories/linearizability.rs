@@ -51,8 +51,8 @@ pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
 };
 
 pub use online::Linearizability;
-pub use segment::check;
 pub(in crate::histories) use segment::check_recording;
+pub use segment::{check, holds};
 
 #[cfg(test)]
 mod tests;

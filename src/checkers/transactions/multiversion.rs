@@ -222,7 +222,8 @@ impl MultiversionHistory {
         let ends = self.ends_of_writers(access).chain(expected_writer.map(|writer| writer.ended));
         let violation = Violation::new(ends.fold(reader.ended, Ord::max), message);
         let writers = expected_writer.into_iter().chain(source);
-        violation.because_all(writers).because(reader).about(*request)
+        let violation = violation.because_all(writers.clone()).because(reader).about(*request);
+        writers.map(|writer| writer.request).fold(violation, Violation::about)
     }
 
     /// The times at which the transactions with this write committed or aborted.

@@ -8,10 +8,13 @@ use elara_base::trace::{Event, Fact, Interest};
 
 use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
 use crate::transactions::{
-    Anomalies, Anomaly, CONSISTENCIES, Consistency, DataType, MicroFunction, MicroOperation,
-    TransactionEvent, TransactionsVerdict, check,
+    Anomaly, CONSISTENCIES, Consistency, DataType, MicroFunction, MicroOperation, TransactionEvent,
+    TransactionsVerdict, check,
 };
 use crate::{Checker, Verdict, Violation};
+
+const INITIAL_ZERO: &str =
+    "no transaction wrote 0, so it counts as the initial value and is shown as nil";
 
 /// The entry of the checker for the level with this index in [`CONSISTENCIES`].
 pub(super) const fn level_entry<const LEVEL: usize>() -> CheckerEntry {
@@ -51,6 +54,25 @@ impl TransactionChecker {
         if has_writes { DataType::RwRegister } else { DataType::ListAppend }
     }
 
+    /// Returns whether the registers begin with 0.
+    fn replace_initial_zeros(&mut self) -> bool {
+        let begin_with_zero =
+            registers_begin_with_zero(self.history.iter().flat_map(|event| &event.operations));
+        if begin_with_zero {
+            let operations = self.history.iter_mut().flat_map(|event| &mut event.operations);
+            operations.filter(|it| it.value == Value::Int(0)).for_each(|it| it.value = Value::Nil);
+        }
+        begin_with_zero
+    }
+
+    /// The verdict, with the first anomaly. Those that need no cycle come first.
+    fn simplest(&self) -> Verdict<Anomaly> {
+        match check(&self.history, self.workload(), self.consistency) {
+            Ok(verdict) => verdict.map(|mut found| found.examples.swap_remove(0)),
+            Err(malformed) => Verdict::Unknown(malformed.to_string()),
+        }
+    }
+
     /// The time at which the history proves this anomaly. The proof may need more than the anomaly's own transactions: a later
     /// read may show the order of their versions. So this bisects for the shortest prefix that contains these transactions and an
     /// anomaly of this kind.
@@ -68,7 +90,7 @@ impl TransactionChecker {
         self.requests[last].0
     }
 
-    fn add(&mut self, event: &HistoryEvent) -> Result<(), Violation> {
+    fn add(&mut self, event: &HistoryEvent, index: u64) -> Result<(), Violation> {
         if event.operation.function != TRANSACTION {
             return Ok(());
         }
@@ -83,12 +105,28 @@ impl TransactionChecker {
                     .about(event.request)
             })?,
         };
-        let (index, process, phase) = (self.history.len() as u64, event.process, event.phase);
-        let client = Some(event.client);
+        let (process, client, phase) = (event.process, Some(event.client), event.phase);
         self.history.push(TransactionEvent { index, process, client, phase, operations });
         self.requests.push((event.at, event.request));
         Ok(())
     }
+}
+
+/// Checks a part of the history of a run. `index_of` gives each line the index by which the anomaly
+/// refers to its transaction.
+pub fn simplest_anomaly(
+    history: &[HistoryEvent],
+    consistency: &'static Consistency,
+    index_of: &dyn Fn(usize) -> u64,
+) -> Verdict<Anomaly> {
+    let mut checker = TransactionChecker::new(consistency);
+    for (line, event) in history.iter().enumerate() {
+        if let Err(malformed) = checker.add(event, index_of(line)) {
+            return Verdict::Unknown(malformed.message);
+        }
+    }
+    checker.replace_initial_zeros();
+    checker.simplest()
 }
 
 /// Whether the registers of a run with these operations begin with 0: some read returns it, and no transaction writes it. Many
@@ -138,37 +176,23 @@ impl Checker for TransactionChecker {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match &event.fact {
-            Fact::History(history) => self.add(history),
+            Fact::History(history) => self.add(history, self.history.len() as u64),
             _ => Ok(()),
         }
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        let begin_with_zero =
-            registers_begin_with_zero(self.history.iter().flat_map(|event| &event.operations));
-        if begin_with_zero {
-            let operations = self.history.iter_mut().flat_map(|event| &mut event.operations);
-            operations.filter(|it| it.value == Value::Int(0)).for_each(|it| it.value = Value::Nil);
-        }
-        match check(&self.history, self.workload(), self.consistency) {
-            Ok(TransactionsVerdict::Ok) => Verdict::Ok,
-            Ok(TransactionsVerdict::Vacuous(reason)) => Verdict::Vacuous(reason),
-            Ok(TransactionsVerdict::Unknown(reason)) => Verdict::Unknown(reason),
-            Ok(TransactionsVerdict::Violation(Anomalies { examples: mut anomalies, .. })) => {
-                let first = anomalies.swap_remove(0);
-                let requests =
-                    first.operations.iter().map(|&index| self.requests[index as usize].1);
-                let message = format!("{}: {}", first.name, first.message);
-                let violation = Violation::new(self.proved_at(&first), message);
-                let shows_nil = first.evidence.iter().any(|line| line.contains("nil"));
-                let note = (begin_with_zero && shows_nil).then(|| {
-"no transaction wrote 0, so it counts as the initial value and is shown as nil".to_owned()
-});
-                let violation = violation.because_all(first.evidence.into_iter().chain(note));
-                Verdict::Violation(requests.fold(violation, Violation::about))
-            }
-            Err(malformed) => Verdict::Unknown(malformed.to_string()),
-        }
+        let begin_with_zero = self.replace_initial_zeros();
+        self.simplest().map(|anomaly| {
+            let violation = Violation::new(self.proved_at(&anomaly), anomaly.summary());
+            let Anomaly { message, evidence, operations, .. } = anomaly;
+            let shows_nil = evidence.iter().any(|line| line.contains("nil"));
+            let note = (begin_with_zero && shows_nil).then(|| INITIAL_ZERO.to_owned());
+            let violation =
+                violation.because_all(evidence.into_iter().chain([message]).chain(note));
+            let requests = operations.iter().map(|&index| self.requests[index as usize].1);
+            requests.fold(violation, Violation::about)
+        })
     }
 }
 
@@ -223,7 +247,7 @@ mod tests {
         let good = [(0, "a x 1", "a x 1"), (1, "r x nil", "r x [1]")];
         assert_eq!(verdict(&good), Verdict::Ok);
         let stale = verdict(&[(0, "a x 1", "a x 1"), (1, "r x nil; r y nil", "r x nil; r y nil")]);
-        assert_violation(&stale, "G-single-realtime: T3 -> T1 -> T3");
+        assert_violation(&stale, "misses a write that precedes it (G-single-realtime)");
         let Verdict::Violation(violation) = stale else { unreachable!("it was one") };
         assert_eq!(violation.at, Instant::from_nanos(3_000_000));
         assert_violation(&verdict(&[(0, "a x 1", "fail"), (1, "r x nil", "r x [1]")]), "aborted");

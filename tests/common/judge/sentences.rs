@@ -20,7 +20,9 @@ impl Judge<'_> {
         )?;
         let key = invoked.operation.key.to_string();
         require(
-            self.number_after(" key ").is_none() || self.text.contains(&format!("key {key}")),
+            self.number_after(" key ").is_none()
+                || key == "nil"
+                || self.text.contains(&format!("key {key}")),
             "another key",
         )?;
         let is_write = invoked.operation.function == "write";
@@ -53,7 +55,7 @@ impl Judge<'_> {
         let name = self.run.overview.name(sent.node.ok_or("no node answers")?);
         let answers = format!(
             "; {name} answers {}",
-            if invoked.operation.function == "balances" {
+            if ["balances", "txn"].contains(&&*invoked.operation.function) {
                 String::new()
             } else {
                 ended.operation.value.to_string()

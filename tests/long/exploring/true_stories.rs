@@ -168,6 +168,7 @@ fn the_stories_of_all_ablations_are_true() {
             let failures = runs.filter_map(|run| Some((Story::of_first(&scenario, &run)?, run)));
             for (number, (story, run)) in (0..wanted).zip(failures) {
                 let mut problems = story_problems(&story, &run);
+                problems.extend(common::proof::problem(&scenario, &run, &story));
                 if number % 8 == 0 {
                     problems.extend(comparison_problems(
                         &scenario,

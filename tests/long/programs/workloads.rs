@@ -7,11 +7,13 @@ use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
+use elara_story::Story;
 use elara_workloads::level::Level;
 use elara_workloads::{WORKLOADS, Workload, messages};
 use serde_json::{Value, json};
 
 use crate::checkers::histories::checked;
+use crate::common::proof;
 use crate::programs::runnable;
 
 /// A bug of the store that this level forbids.
@@ -32,7 +34,7 @@ fn bug(workload: &str, level: &str) -> &'static str {
 }
 
 /// A run in which clients call all functions that the level can judge. A correct server also pauses
-/// and crashes, so that some outcomes are unknown.
+/// and crashes, so that some outcomes are unknown. The story of a violation must prove it.
 fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
     let (kind, name) = (workload.name, level.name);
     let store =
@@ -68,8 +70,15 @@ fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
     let scenario = Scenario::parse_with(&known, kind, scenario.to_string().as_bytes(), &[]);
     let scenario = scenario.unwrap_or_else(|error| panic!("{error}"));
     let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
-    let options = RunOptions { keep_history: true, ..RunOptions::default() };
-    run_on(system.expect("it is known"), &scenario, &options).unwrap_or_else(|it| panic!("{it}"))
+    let options =
+        RunOptions { keep_history: true, keep_events: bug != "none", ..RunOptions::default() };
+    let run = run_on(system.expect("it is known"), &scenario, &options);
+    let run = run.unwrap_or_else(|it| panic!("{it}"));
+    let story = Story::of_first(&scenario, &run).filter(|_| options.keep_events);
+    if let Some(problem) = story.and_then(|it| proof::problem(&scenario, &run, &it)) {
+        panic!("{}: {problem}", run.scenario);
+    }
+    run
 }
 
 /// Each request has the fields of its example in the documentation.

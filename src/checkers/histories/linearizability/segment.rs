@@ -43,6 +43,18 @@ pub fn check<S: SequentialSpecification + ?Sized>(
     check_recording(Recording::from_history(history, specification), specification, options)
 }
 
+/// Like [`check`] for the history of one object, without the work of an explanation. `None` if the
+/// budget is spent.
+pub fn holds<S: SequentialSpecification + ?Sized>(
+    history: &[HistoryEvent],
+    specification: &S,
+    options: SearchOptions,
+) -> Option<bool> {
+    let calls = Recording::from_history(history, specification).calls;
+    let starts = [initial_configuration(specification)];
+    Search::starting_at(specification, &starts, &calls, None).run(options.steps)
+}
+
 /// Checks recorded operations. Only the order of their lines counts, not their times.
 pub(in crate::histories) fn check_recording<S: SequentialSpecification + ?Sized>(
     mut recording: Recording,

@@ -31,32 +31,32 @@ fn assert_anomaly(bug: &str, workloads: &[&str], anomaly: &str, [allowed, forbid
 #[test]
 fn read_uncommitted_forbids_dirty_writes_and_values_that_were_not_written() {
     let levels = ["", "read-uncommitted"];
-    assert_anomaly("interleaved", &[LISTS], "G0: ", levels);
-    assert_anomaly("crossed-updates", &[REGISTERS], "G0: ", levels);
-    assert_anomaly("duplicates", &[LISTS], "duplicate-elements: ", levels);
-    assert_anomaly("garbage", &[REGISTERS], "garbage-read: ", levels);
+    assert_anomaly("interleaved", &[LISTS], "(G0)", levels);
+    assert_anomaly("crossed-updates", &[REGISTERS], "(G0)", levels);
+    assert_anomaly("duplicates", &[LISTS], "(duplicate-elements)", levels);
+    assert_anomaly("garbage", &[REGISTERS], "(garbage-read)", levels);
 }
 
 #[test]
 fn read_committed_forbids_dirty_reads() {
     let levels = ["read-uncommitted", "read-committed"];
-    assert_anomaly("no-rollback", &[LISTS, REGISTERS], "G1a: ", levels);
-    assert_anomaly("intermediate", &[LISTS, REGISTERS], "G1b: ", levels);
-    assert_anomaly("late-reads", &[LISTS, REGISTERS], "G1c: ", levels);
+    assert_anomaly("no-rollback", &[LISTS, REGISTERS], "(G1a)", levels);
+    assert_anomaly("intermediate", &[LISTS, REGISTERS], "(G1b)", levels);
+    assert_anomaly("late-reads", &[LISTS, REGISTERS], "(G1c)", levels);
     let apart = "-w txn-list-append --consistency-models read-committed --node-count 2 --rate 500 --time-limit 0.1";
-    assert_found("transactions.py everywhere", apart, "read-committed", "incompatible-order: ");
+    assert_found("transactions.py everywhere", apart, "read-committed", "(incompatible-order)");
 }
 
 #[test]
 fn each_stronger_level_forbids_what_the_one_below_allows() {
     for (bug, workload, anomaly, levels) in [
-        ("unchecked-updates", REGISTERS, "lost-update: ", ["read-committed", "cursor-stability"]),
-        ("ignores-own-writes", REGISTERS, "internal: ", ["read-committed", "snapshot-isolation"]),
+        ("unchecked-updates", REGISTERS, "(lost-update)", ["read-committed", "cursor-stability"]),
+        ("ignores-own-writes", REGISTERS, "(internal)", ["read-committed", "snapshot-isolation"]),
         ("read-skew", LISTS, "G-", ["cursor-stability", "snapshot-isolation"]),
-        ("snapshots", LISTS, "G2-item: ", ["strong-snapshot-isolation", "serializable"]),
+        ("snapshots", LISTS, "(G2-item)", ["strong-snapshot-isolation", "serializable"]),
         ("snapshots", REGISTERS, "G2-item", ["strong-snapshot-isolation", "strict-serializable"]),
-        ("stale", LISTS, "-process: ", ["serializable", "strong-session-serializable"]),
-        ("stale", REGISTERS, "cyclic-versions: ", ["serializable", "strict-serializable"]),
+        ("stale", LISTS, "-process)", ["serializable", "strong-session-serializable"]),
+        ("stale", REGISTERS, "(cyclic-versions)", ["serializable", "strict-serializable"]),
     ] {
         assert_anomaly(bug, &[workload], anomaly, levels);
     }
@@ -79,7 +79,7 @@ fn totally_available_transactions_are_read_committed_but_not_serializable() {
     assert_ok("local_transactions.py", &format!(r#"{options} --set checks=["read-uncommitted"]"#));
     assert_found("local_transactions.py", options, "strict-serializable", "");
     let delayed = format!("{} --latency 5 --latency-dist uniform", at("read-committed"));
-    assert_found("local_transactions.py each-write", &delayed, "read-committed", "G1b: ");
+    assert_found("local_transactions.py each-write", &delayed, "read-committed", "(G1b)");
     // A node that forwards to another cannot answer in a partition.
     assert_found("transactions.py", &at("read-committed"), "availability", "all must");
 }

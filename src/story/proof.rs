@@ -1,0 +1,179 @@
+//! The operations that prove a violation.
+//!
+//! Most checkers name them. One that searches for an order of the operations, or for a cycle among
+//! them, knows only that the history fails. That history is reduced here, so only a run that is
+//! explained pays for it.
+
+mod reduction;
+mod transactions;
+
+use elara_base::history::{HistoryEvent, Value, functions};
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::trace::index::TracedOperation;
+use elara_checkers::Verdict;
+use elara_checkers::histories::{bounded_staleness, linearizability, progress};
+use elara_checkers::recorded::SearchOptions;
+use elara_run::report::{Severity, ViolationReport};
+use elara_scenario::Scenario;
+use elara_workloads::STANDARD;
+use elara_workloads::level::{Conditions, Level, Method};
+
+use crate::headline::{stale_read, unexplained_answer};
+use crate::inquiry::Inquiry;
+use crate::proof::reduction::Reduction;
+use crate::staleness::{StaleRead, replaced};
+
+/// A longer proof is cut to its latest answers.
+const OPERATIONS_MAX: usize = 10;
+
+/// The steps of one search, besides two for each line of its history.
+const SEARCH_STEPS: u64 = 2_000;
+
+/// The operations of a proof, the wrong answer first, and their meaning.
+type Proved<'a> = (Vec<&'a TracedOperation<'a>>, ProofSummary<'a>);
+
+/// The conclusions from the operations of a proof.
+#[derive(Default)]
+pub(super) struct ProofSummary<'a> {
+    /// The acknowledged update among them that the wrong answer has missed, if there is one.
+    pub missed: Option<&'a TracedOperation<'a>>,
+    /// The violation in their terms, unless the checker says it as well.
+    pub headline: Option<String>,
+    /// The dependencies between transactions, in sentences that use [`transaction_number`].
+    pub dependencies: Option<String>,
+}
+
+/// The number in the name of a transaction, such as `T1`: its rank in the proof, by invocation.
+pub(super) fn transaction_number(proof: &[&TracedOperation<'_>], of: &TracedOperation<'_>) -> u64 {
+    proof.iter().filter(|it| it.begin.number <= of.begin.number).count() as u64
+}
+
+/// The proof of a violation. It has no operations if the violation is not about any.
+pub(super) fn of<'a>(
+    inquiry: &Inquiry<'a>,
+    scenario: &Scenario,
+    violation: &ViolationReport,
+) -> Proved<'a> {
+    let checker = &*violation.checker;
+    let has_examples = ["durability", progress::NAME].contains(&checker);
+    let requests = violation.found.requests.iter().filter_map(|it| inquiry.index.operation(*it));
+    let named: Vec<_> = requests.take(if has_examples { 1 } else { OPERATIONS_MAX }).collect();
+    let Some(&first) = named.first() else { return Proved::default() };
+
+    let chosen = scenario.levels().into_iter().find(|it| it.checker == checker);
+    let must_be_fresh = match (checker, &*first.invoked.operation.function) {
+        ("linearizability", _) => true,
+        (bounded_staleness::NAME, functions::READ_BOUNDED)
+        | ("session-guarantees", functions::READ_SESSION) => chosen.is_none(),
+        _ => false,
+    };
+    if must_be_fresh && let Some(stale) = StaleRead::of(inquiry, first) {
+        let (missed, headline) = (Some(stale.missed), stale_read(inquiry, first, &stale));
+        let operations = distinct(named.into_iter().chain(missed).chain(stale.sources));
+        return (operations, ProofSummary { missed, headline, dependencies: None });
+    }
+
+    let level = chosen.or_else(|| {
+        let level =
+            STANDARD.iter().flat_map(|it| (it.levels)()).find(|it| it.checker == checker)?;
+        let bound = level.bound.and(Some(inquiry.run.overview.staleness));
+        // Without a level, the checker of sessions compares versions instead of values.
+        (!matches!(level.method, Method::Session(_))).then_some(Level { bound, ..level })
+    });
+    level.and_then(|level| by_reduction(inquiry, level, first)).unwrap_or_else(|| {
+        let contradicted = violation.found.contradiction.map(|(earlier, _)| earlier);
+        let missed = named.get(1).copied().filter(|it| {
+            it.end.map(|(end, _)| end.number) == contradicted && is_update_before(it, first)
+        });
+        // An operation that is only late has a right answer.
+        let is_late = violation.severity() == Severity::NoAnswer;
+        let operations = if is_late { named } else { with_sources(inquiry, &named) };
+        (operations, ProofSummary { missed, ..ProofSummary::default() })
+    })
+}
+
+/// `None` if the checker of this level names its proof itself. It has named `first`.
+fn by_reduction<'a>(
+    inquiry: &Inquiry<'a>,
+    level: Level,
+    first: &'a TracedOperation<'a>,
+) -> Option<Proved<'a>> {
+    let all = inquiry.index.operations().iter().take_while(|it| it.begin.number <= inquiry.last);
+    // Where real time counts, each key is checked alone, and the checker finds the wrong answer.
+    let (wrong, order) = match level.method {
+        Method::Observer(_) | Method::Offsets => return None,
+        Method::Isolation(_, consistency) => return transactions::of(inquiry, all, consistency),
+        Method::Linearizable => (Some(first), "order of the operations"),
+        Method::Bounded => (Some(first), "order of the operations within the staleness bound"),
+        Method::Sequential => (None, "interleaving of the clients' operations until then"),
+        Method::Session(_) => (None, "order of the writes"),
+        Method::Causal(_) => (None, "causal order of the operations"),
+    };
+    let key = wrong.map(|it| &it.invoked.operation.key);
+    let all = all.filter(|it| key.is_none_or(|key| *key == it.invoked.operation.key));
+    let mut needed = Reduction::of(all.clone(), wrong, &|it| fails(&level, it))?.operations();
+
+    let wrong = needed[0];
+    let missed = needed.get(1).copied().filter(|it| {
+        needed.len() == 2 && wrong.invoked.operation.is_read() && is_update_before(it, wrong)
+    });
+    // An answer that is wrong in any order is shown after the last update, for comparison.
+    if needed.len() == 1 {
+        let same_key = all.filter(|it| it.invoked.operation.key == wrong.invoked.operation.key);
+        needed.extend(same_key.filter(|it| is_update_before(it, wrong)).last());
+    }
+    let headline = unexplained_answer(inquiry, wrong, order);
+    Some((with_sources(inquiry, &needed), ProofSummary { missed, headline, dependencies: None }))
+}
+
+/// Whether a history violates a level; `None` if a short search does not decide it.
+fn fails(level: &Level, history: &[HistoryEvent]) -> Option<bool> {
+    let search = SearchOptions { steps: SEARCH_STEPS + 2 * history.len() as u64 };
+    if let (Method::Linearizable, Some(model)) = (level.method, level.model) {
+        return linearizability::holds(history, model, search).map(|holds| !holds);
+    }
+    is_violation(&level.check(history, &Conditions { search, ..Conditions::default() })[0].1)
+}
+
+const fn is_violation<V>(verdict: &Verdict<V>) -> Option<bool> {
+    match verdict {
+        Verdict::Violation(_) => Some(true),
+        Verdict::Ok | Verdict::Vacuous(_) => Some(false),
+        Verdict::Unknown(_) => None,
+    }
+}
+
+/// Whether an operation is an update that was acknowledged before another one began.
+fn is_update_before(update: &TracedOperation<'_>, other: &TracedOperation<'_>) -> bool {
+    update.end.is_some_and(|(end, _)| end.number < other.begin.number)
+        && update.succeeded().is_some()
+        && !update.invoked.operation.is_read()
+}
+
+/// These operations, and the last update that has stored each single value which they found.
+fn with_sources<'a>(
+    inquiry: &Inquiry<'a>,
+    operations: &[&'a TracedOperation<'a>],
+) -> Vec<&'a TracedOperation<'a>> {
+    let source = |reader: &&'a TracedOperation<'a>| {
+        let (asked, result) = (&reader.invoked.operation, &reader.succeeded()?.operation.value);
+        let found =
+            replaced(reader).or((asked.is_read() || asked.value == Value::Nil).then_some(result));
+        let found = found.filter(|it| **it != Value::Nil)?;
+        let mut updates = inquiry.index.operations_on(&asked.key, reader.end?.0.number);
+        updates.retain(|it| match (&*it.invoked.operation.function, &it.invoked.operation.value) {
+            (functions::WRITE | "put" | "enqueue", value) => value == found,
+            (functions::CAS, values) => values.elements().last() == Some(found),
+            _ => false,
+        });
+        updates.into_iter().max_by_key(|it| it.succeeded().is_some())
+    };
+    distinct(operations.iter().copied().chain(operations.iter().filter_map(source)))
+}
+
+fn distinct<'a>(
+    operations: impl Iterator<Item = &'a TracedOperation<'a>>,
+) -> Vec<&'a TracedOperation<'a>> {
+    let mut seen = SortedSet::new();
+    operations.filter(|it| seen.insert(it.begin.number)).collect()
+}

@@ -1,0 +1,135 @@
+//! Reduces a history to the few answers that contradict each other.
+//!
+//! Deleting operations would be unsound: without its write, a correct read is wrong too. So an
+//! answer is *withheld* instead: a read is dropped, and an update gets an unknown outcome. That
+//! only allows more, so the answers that remain are wrong whatever the others were.
+//!
+//! ```text
+//!   write 1   write 2   read: 2   write 3   read: 1     fails
+//!   write 1   write 2      -         ?      read: 1     fails
+//!   write 1      ?         -         ?      read: 1     passes, so write 2 is needed
+//! ```
+//!
+//! The wrong answer is the last one of the shortest prefix that fails. From there the search goes
+//! back in time, with a logarithmic number of checks for each answer that is needed.
+
+use elara_base::history::{HistoryEvent, Phase};
+use elara_base::trace::index::TracedOperation;
+
+use crate::proof::OPERATIONS_MAX;
+
+/// Whether a history fails; `None` if that is too hard to decide.
+pub(super) type HistoryTest<'t> = &'t dyn Fn(&[HistoryEvent]) -> Option<bool>;
+
+/// A history in which some answers are withheld. An answer is the number of its event.
+pub(super) struct Reduction<'a> {
+    /// The invocations and the ends, in order, each with the number of its event.
+    lines: Vec<(u64, &'a TracedOperation<'a>)>,
+    /// The answers that are needed, the latest first.
+    needed: Vec<u64>,
+    /// The answers before those, in order. They are not withheld yet.
+    earlier: Vec<u64>,
+}
+
+fn answer_of(operation: &TracedOperation<'_>) -> Option<u64> {
+    operation.succeeded().and(operation.end).map(|(end, _)| end.number)
+}
+
+impl<'a> Reduction<'a> {
+    /// Reduces the history of these operations. `wrong` is the one with the wrong answer, if the
+    /// checker knows it. `None` unless the history is seen to fail.
+    pub fn of(
+        operations: impl Iterator<Item = &'a TracedOperation<'a>>,
+        wrong: Option<&TracedOperation<'_>>,
+        fails: HistoryTest<'_>,
+    ) -> Option<Self> {
+        let (mut lines, mut answers) = (Vec::new(), Vec::new());
+        for operation in operations {
+            lines.push((operation.begin.number, operation));
+            lines.extend(operation.end.map(|(end, _)| (end.number, operation)));
+            answers.extend(answer_of(operation));
+        }
+        lines.sort_by_key(|(event, _)| *event);
+        answers.sort_unstable();
+
+        let mut reduction = Self { lines, needed: Vec::new(), earlier: answers };
+        let position = reduction.earlier.partition_point(|&last| match wrong {
+            Some(wrong) => Some(last) < answer_of(wrong),
+            None => fails(&reduction.part(0, last, &|it| it <= last)) != Some(true),
+        });
+        reduction.needed.push(*reduction.earlier.get(position)?);
+        reduction.earlier.truncate(position);
+        while reduction.needed.len() < OPERATIONS_MAX
+            && !reduction.stands_alone(fails)
+            && let Some(answer) = reduction.next_needed(fails)
+        {
+            reduction.needed.push(answer);
+        }
+        Some(reduction)
+    }
+
+    /// The operations whose answers are needed, the wrong one first.
+    pub fn operations(&self) -> Vec<&'a TracedOperation<'a>> {
+        let needed = self.lines.iter().rev().filter(|(event, _)| self.needed.contains(event));
+        needed.map(|(_, operation)| *operation).collect()
+    }
+
+    /// The history with the needed answers, and the first `count` earlier ones.
+    pub fn history(&self, count: usize) -> Vec<HistoryEvent> {
+        let last = self.earlier[..count].last();
+        self.part(0, self.needed[0], &|it| Some(&it) <= last || self.needed.contains(&it))
+    }
+
+    /// The history of the operations that are pending at some time between two events.
+    fn part(&self, from: u64, to: u64, is_kept: &dyn Fn(u64) -> bool) -> Vec<HistoryEvent> {
+        let line = |&(event, operation): &(u64, &TracedOperation<'_>)| {
+            let answer = answer_of(operation);
+            if operation.begin.number > to || answer.is_some_and(|it| it < from) {
+                return None;
+            }
+            let is_withheld = answer.is_some_and(|it| !is_kept(it));
+            if is_withheld && operation.invoked.operation.is_read() {
+                return None;
+            }
+            let ended = operation.ended().filter(|_| event != operation.begin.number);
+            let line = ended.unwrap_or(operation.invoked);
+            if !is_withheld {
+                return Some(line.clone());
+            }
+            // A process ends with an unknown outcome, so the update gets one of its own.
+            let process = u64::MAX - operation.begin.number;
+            let phase = if ended.is_some() { Phase::Info } else { Phase::Invoke };
+            Some(HistoryEvent { at: line.at, process, phase, ..operation.invoked.clone() })
+        };
+        self.lines.iter().filter_map(line).collect()
+    }
+
+    /// Withholds the earlier answers, from the latest on, and returns the first that is needed.
+    fn next_needed(&mut self, fails: HistoryTest<'_>) -> Option<u64> {
+        let (mut passing, mut distance) = (None, 1);
+        while self.earlier.len() > passing.map_or(0, |count| count + 1) {
+            let count = match passing {
+                Some(passing) => usize::midpoint(passing, self.earlier.len()),
+                None => self.earlier.len().saturating_sub(distance),
+            };
+            if fails(&self.history(count))? {
+                self.earlier.truncate(count);
+            } else {
+                passing = Some(count);
+            }
+            distance *= 4;
+        }
+        self.earlier.pop()
+    }
+
+    /// Whether the needed answers also fail without all that came before them, and only together.
+    /// Going further back would then only show that each older update was over by their time.
+    fn stands_alone(&self, fails: HistoryTest<'_>) -> bool {
+        let [last, .., first] = self.needed[..] else { return false };
+        let fails_without = |withheld: Option<u64>| {
+            fails(&self.part(first, last, &|it| self.needed.contains(&it) && Some(it) != withheld))
+        };
+        fails_without(None) == Some(true)
+            && self.needed.iter().all(|it| fails_without(Some(*it)) == Some(false))
+    }
+}
