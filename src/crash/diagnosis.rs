@@ -282,6 +282,7 @@ impl Failing<'_> {
             conclusion: evidence.conclusion(),
             places: Vec::new(),
             steps: evidence.shown_steps(),
+            is_forbidden_on_ext4: self.is_forbidden_on_ext4(&view),
             file_systems: FileSystem::ALL
                 .into_iter()
                 .filter(|it| self.fails_on(*it, &view))
@@ -339,6 +340,27 @@ impl Failing<'_> {
             self.subject.test(&point, &[]).verdict == StateVerdict::Passed
         };
         later.take(4 * SINGLE_STEPS).find(|(index, _)| passes(*index)).map(|(_, step)| step)
+    }
+
+    /// Whether the journal of ext4 forbids these losses: it would lose more with a lost change, or a
+    /// later sync would have committed that change. It protects no data.
+    fn is_forbidden_on_ext4(&self, view: &Unsynced) -> bool {
+        let file_system = FileSystem::Ext4;
+        let journaled = Unsynced { file_system, ..view.clone() };
+        let steps = &self.subject.steps()[..self.point.steps];
+        let last_sync = steps.iter().rfind(|it| {
+            matches!(it.kind, DiskStepKind::Sync | DiskStepKind::SyncDirectory)
+                && it.error.is_none()
+        });
+        let is_committed = |loss: &Loss| {
+            let point = CrashPoint { file_system, ..self.point.clone() };
+            view.change_of(loss)
+                .zip(last_sync)
+                .is_some_and(|(change, sync)| change.call < sync.call)
+                && self.subject.unsynced(&point).change_of(loss).is_none()
+        };
+        journaled.effective(&self.losses) != view.effective(&self.losses)
+            || self.losses.iter().any(is_committed)
     }
 
     /// Whether the same things can be lost on a file system, with a failure. It may allow other shapes of them.

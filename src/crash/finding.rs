@@ -43,6 +43,9 @@ pub struct CrashFinding {
     pub places: Vec<String>,
     /// The file systems on which the failure was seen. The others were tried.
     pub file_systems: Vec<FileSystem>,
+    /// Whether the rules of ext4 forbid the state. A try that has passed there does not show that.
+    #[serde(default)]
+    pub is_forbidden_on_ext4: bool,
     /// The steps of the story, the lost ones, and the last few before the power failure, in order.
     pub steps: Vec<ShownStep>,
 }
@@ -69,16 +72,16 @@ impl CrashFinding {
         lines.extend(has_complaint.then(|| self.complaint.message.clone()));
         lines.push(self.conclusion.clone());
         lines.extend(self.places.iter().cloned());
-        lines.push(
-            match self.file_systems[..] {
-                [FileSystem::Posix] => {
-                    "It needs the file system `posix`: the journal of ext4 prevents it."
-                }
-                [FileSystem::Ext4] => "It happens on the file system `ext4`.",
-                _ => "It happens on both file systems, `ext4` and `posix`.",
+        let place = match self.file_systems[..] {
+            [] => return lines,
+            [FileSystem::Posix] if self.is_forbidden_on_ext4 => {
+                "the file system `posix`. The journal of ext4 does not allow this state"
             }
-            .to_owned(),
-        );
+            [FileSystem::Posix] => "the file system `posix`, and is not ruled out on `ext4`",
+            [FileSystem::Ext4] => "the file system `ext4`",
+            _ => "both file systems, `ext4` and `posix`",
+        };
+        lines.push(format!("It happens on {place}."));
         lines
     }
 }

@@ -12,7 +12,10 @@ pub(crate) mod steps;
 pub(crate) mod subject;
 mod unwritten;
 
+use std::time::Duration;
+
 use elara_base::node::unsynced::Loss;
+use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::words::losses::loss_clauses;
 use elara_crash::diagnosis::{CrashDiagnosis, diagnose};
@@ -41,9 +44,13 @@ const BRIEF_RUNS_MAX: u64 = 100;
 /// The runs of any diagnosis.
 const RUNS_MAX: usize = 2_000;
 /// The runs of a diagnosis of real servers. Each takes seconds, and they follow each other.
-const SERVER_RUNS_MAX: usize = 20;
+const SERVER_RUNS_MAX: usize = 21;
 /// The number of nodes that are diagnosed, and of further losses that are named.
 const NODES_MAX: usize = 3;
+
+/// The delays of a restart that tell the effect of a loss from that of its timing.
+const RESTART_DELAYS: [Duration; 3] =
+    [Duration::from_millis(1), Duration::from_millis(7), Duration::from_millis(30)];
 
 /// How many runs a diagnosis may take. The result never depends on the time that they take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,14 +99,14 @@ pub fn add_diagnosis(
     if has_servers {
         story.diagnosis.extend(unwritten::next_durable_file(&reruns, &scenario, run, story));
     }
-    if lost.is_empty() || (has_servers && losses::are_too_many_for_servers(&lost)) {
+    if !may_explain(story, run, &lost) || (has_servers && losses::are_too_many_for_servers(&lost)) {
         return None;
     }
     // A run without the failure may be far longer than the one that it has ended.
     reruns.events_max =
         (effort == DiagnosisEffort::Brief).then(|| 3 * BRIEF_EVENTS / event_cost(system));
     let cause = LossCause::reduced(&reruns, &scenario, lost.clone())?;
-    if cause.losses.is_empty() || cause.has_faulty_disk() {
+    if !may_explain(story, run, &cause.losses) || cause.has_faulty_disk() || cause.is_chance() {
         return None;
     }
     let is_cause_known = !reruns.is_exhausted();
@@ -121,6 +128,20 @@ pub fn add_diagnosis(
         finding.as_ref().map_or_else(|| Vec::from_iter(cause.needs(None)), |it| it.lines(false));
     story.diagnosis.extend(preface.map(str::to_owned).into_iter().chain(lines));
     finding
+}
+
+/// Whether any of these losses can be the cause. If the trace shows a root cause, the steps from
+/// there to the harm must have the loss.
+fn may_explain(story: &Story, run: &RunReport, lost: &[ListedLoss]) -> bool {
+    let events = story.steps.iter().flat_map(|step| &step.events);
+    let told = events.filter_map(|it| run.recording.event(*it));
+    let told = told.filter(|it| matches!(it.fact, Fact::DiskLost { .. }));
+    let all = &run.overview.power_losses;
+    let mut outages = lost.iter().filter_map(|it| all.get(listed_outage(all, it.fault, it.node)?));
+    outages.any(|outage| {
+        story.root_cause().is_none()
+            || told.clone().any(|it| (it.node, it.at) == (Some(outage.node), outage.at))
+    })
 }
 
 /// A failure with only the losses that it needs.
@@ -152,6 +173,20 @@ impl<'a> LossCause<'a> {
     /// Whether a disk has lost data that it had reported as synced. An added sync would only hide that.
     pub fn has_faulty_disk(&self) -> bool {
         self.run.overview.power_losses.iter().any(|it| it.loss.was_reported_durable)
+    }
+
+    /// Whether the failure also happens without the losses, if power only returns a little later. A
+    /// loss changes the timing of all that follows, so one run that passes without it shows little.
+    fn is_chance(&self) -> bool {
+        let Some(first) = self.losses.first() else { return false };
+        let mut lossless = losses::with_only(&self.scenario, &[]);
+        let restart = losses::power_failure(&mut lossless, first.fault).and_then(|it| it.restart);
+        let count = if self.run.overview.has_servers { 1 } else { RESTART_DELAYS.len() };
+        RESTART_DELAYS[..count].iter().any(|delay| {
+            let failure = losses::power_failure(&mut lossless, first.fault).expect("it has losses");
+            failure.restart = restart.map(|it| Distribution::Constant(it.upper_bound() + *delay));
+            self.reruns.fails(&lossless)
+        })
     }
 
     /// The first diagnosis of a node that names a mistake, and the scenario that shows it.

@@ -8,7 +8,7 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Stop;
 use elara_base::words::join_list;
-use elara_base::words::losses::{lost_amount, lost_parts};
+use elara_base::words::losses::{lost_amount, lost_parts, shown_path};
 use elara_run::report::{Downtime, Event, Fact, FaultSpan, Overview};
 use elara_simulation::world::fault::{Fault, MachineFault};
 
@@ -87,7 +87,10 @@ fn repeated_failure<'a>(inquiry: &'a Inquiry<'a>, loss: &'a Event) -> Option<Dra
 fn describe_trigger(inquiry: &Inquiry<'_>, fault: &Event, step: &mut StoryStep) {
     let Some(trigger) = inquiry.index.event(fault.cause) else { return };
     let file = match &trigger.fact {
-        Fact::Disk { file, .. } => file.get().map(|file| format!(" (`{}`)", file.path)),
+        Fact::Disk { file, .. } => file.get().map(|file| match &file.new_path {
+            Some(new) => format!(" (`{}` to `{}`)", shown_path(&file.path), shown_path(new)),
+            None => format!(" (`{}`)", shown_path(&file.path)),
+        }),
         _ => None,
     };
     let sentence = inquiry.words.sentence(trigger);

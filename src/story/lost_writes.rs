@@ -2,12 +2,13 @@
 //!
 //! A power failure may take hundreds of writes and names, and the trace does not show which of them held the update.
 
+use elara_base::node::unsynced::{CallEffect, ChangeKind, Loss, LostPart, Unsynced};
 use elara_base::primitives::ids::NodeId;
 use elara_base::trace::Interest;
 use elara_base::trace::index::TracedOperation;
-use elara_base::words::losses::{lost_amount, lost_parts, shown_path};
+use elara_base::words::losses::{lost_amount, lost_parts, lost_parts_if, shown_path};
 use elara_base::words::{count_of, join_list};
-use elara_run::report::{DiskAction, Event, Fact, Stop};
+use elara_run::report::{DiskAction, DiskFile, Event, Fact, Stop};
 
 use crate::inquiry::{Inquiry, is_sync};
 use crate::servers::{during, missed_update};
@@ -19,27 +20,37 @@ const FILES_MAX: usize = 2;
 /// The step of a power failure names no more than this many losses.
 const LOSSES_MAX: usize = 3;
 
-/// The files that were written in these events, each once.
-fn written_files<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<String> {
-    let mut files = Vec::new();
-    for event in events {
-        if let Fact::Disk { action: DiskAction::Write, error: None, file, .. } = &event.fact
-            && let Some(path) = file.get().map(|it| shown_path(&it.path))
-            && !files.contains(&path)
-        {
-            files.push(path);
+/// The successful writes among these events, each with its node.
+fn writes<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<(NodeId, &'a DiskFile)> {
+    let write = |event: &'a Event| match &event.fact {
+        Fact::Disk { action: DiskAction::Write, error: None, file, .. } => {
+            event.node.zip(file.get())
         }
-    }
-    files
+        _ => None,
+    };
+    events.filter_map(write).collect()
 }
 
-/// Whether the clause about a loss names this file, or a directory that it is in.
-fn concerns(clause: &str, file: &str) -> bool {
-    // The reason after the colon may have the word "data".
-    let effect = format!(" {} ", clause.rsplit_once(": ").map_or(clause, |(effect, _)| effect));
-    let directories = file.match_indices('/').map(|(end, _)| &file[..end]);
-    let mut paths = directories.filter(|it| !it.is_empty()).chain([file]);
-    paths.any(|path| [' ', ','].iter().any(|next| effect.contains(&format!(" {path}{next}"))))
+/// Whether a loss takes bytes of this write, the name of its file, or a directory that it is in.
+fn undoes(unsynced: &Unsynced, loss: &Loss, write: &DiskFile) -> bool {
+    let CallEffect { inode, bytes, .. } = &write.effect;
+    if let Some(change) = unsynced.change_of(loss) {
+        let rest = write.path.strip_prefix(change.new_path.as_ref().unwrap_or(&change.path));
+        let is_inside = change.is_directory && rest.is_some_and(|it| it.starts_with('/'));
+        return change.kind != ChangeKind::Remove && (Some(change.inode) == *inode || is_inside);
+    }
+    unsynced.file_of(loss).zip(loss.part.bytes()).is_some_and(|(file, lost)| {
+        let both = bytes.start.max(lost.start).max(file.first_written)..bytes.end.min(lost.end);
+        Some(file.inode) == *inode && file.loses(&LostPart::Bytes(both))
+    })
+}
+
+/// The clauses about the losses of one disk that undo any of these writes.
+fn losses_of(loss: &Event, writes: &[(NodeId, &DiskFile)]) -> Vec<String> {
+    let own = writes.iter().filter(|(node, _)| Some(*node) == loss.node);
+    lost_parts_if(&loss.fact, &|unsynced, it| {
+        own.clone().any(|(_, write)| undoes(unsynced, it, write))
+    })
 }
 
 /// Explains that an update was on no disk when it was acknowledged, if its server has lost power before the event `until`. That
@@ -60,9 +71,18 @@ pub(super) fn explain_volatile(
             && it.fact == Fact::Stopped(Stop::PowerFailure)
     })?;
     let losses = inquiry.disk_failures.iter().filter(|it| it.cause == stop.number);
-    let clauses: Vec<String> = losses.flat_map(|it| lost_parts(&it.fact)).collect();
-    let mut lost = written_files(meanwhile.filter(|it| it.node == sent.node));
-    lost.retain(|file| clauses.iter().any(|clause| concerns(clause, file)));
+    let written = writes(meanwhile.filter(|it| it.node == sent.node));
+    let mut lost = Vec::new();
+    for &write in &written {
+        let path = shown_path(&write.1.path);
+        if !lost.contains(&path) && losses.clone().any(|it| !losses_of(it, &[write]).is_empty()) {
+            lost.push(path);
+        }
+    }
+    // If all that it wrote has survived, a sync would have changed nothing.
+    if lost.is_empty() && !written.is_empty() {
+        return None;
+    }
     let is_alone = inquiry.run.overview.cluster.size() == 1;
     let mut later =
         inquiry.index.after(sent.number).iter().take_while(|it| it.number < stop.number);
@@ -90,14 +110,16 @@ fn not_even(mut files: Vec<String>) -> String {
 /// Describes the losses of one power failure by the files of the missed update. `None` if it has lost none of them.
 pub(super) fn describe(inquiry: &Inquiry<'_>, losses: &[&Event]) -> Option<String> {
     let (_, update) = missed_update(inquiry).filter(|_| inquiry.run.overview.has_servers)?;
-    let files = written_files(during(inquiry.words, update).iter());
+    let written = writes(during(inquiry.words, update).iter());
     let mut named: Vec<(String, Vec<NodeId>)> = Vec::new();
     let mut has_more = false;
     for loss in losses.iter().filter(|loss| loss.number > update.begin.number) {
-        for clause in lost_parts(&loss.fact) {
+        let clauses = losses_of(loss, &written);
+        has_more |= clauses.len() < lost_parts(&loss.fact).len();
+        for clause in clauses {
             if let Some((_, nodes)) = named.iter_mut().find(|(known, _)| *known == clause) {
                 nodes.extend(loss.node);
-            } else if named.len() < LOSSES_MAX && files.iter().any(|file| concerns(&clause, file)) {
+            } else if named.len() < LOSSES_MAX {
                 named.push((clause, Vec::from_iter(loss.node)));
             } else {
                 has_more = true;
@@ -118,23 +140,4 @@ pub(super) fn describe(inquiry: &Inquiry<'_>, losses: &[&Event]) -> Option<Strin
     }));
     parts.extend(has_more.then(|| "more is lost".to_owned()));
     Some(parts.join("; "))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_loss_concerns_its_file_and_all_in_its_directory() {
-        for (clause, expected) in [
-            ("data/log loses its last byte: it was not synced", true),
-            ("the last writes to data/log are lost: they were not synced", true),
-            ("the directory data is lost, with all that is in it: its parent was not synced", true),
-            ("data/log.1 is empty: its 2 bytes were not synced", false),
-            ("old/data/log is empty: its 2 bytes were not synced", false),
-            ("other has zeros in 2 bytes at offset 0: the data were not synced", false),
-        ] {
-            assert_eq!(concerns(clause, "data/log"), expected, "{clause}");
-        }
-    }
 }

@@ -226,3 +226,14 @@ fn a_restored_disk_breaks_an_assumption_of_raft_but_one_damaged_disk_does_not() 
     assert!(!reasons(damage("n1")).contains("assumption broken"));
     assert!(reasons(damage("all")).contains("assumption broken: the disks of 3 of 3"));
 }
+
+#[test]
+fn the_story_of_a_trigger_on_a_rename_has_both_names() {
+    let upon = json!({ "file": "state", "operation": "rename", "of": "db1" });
+    let place =
+        servers(&json!([{ "at": "100ms", "upon": upon, "upgrade": "db1", "version": "bad" }]));
+    place.write("db.sh", "sleep 0.5; echo a > draft; mv draft state; exec sleep 100\n");
+    let story = stdout(&place.elara("run s.json --trust -v"));
+    let words = story.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.contains("db1 renames a file (`draft` to `state`)"), "{story}");
+}

@@ -66,11 +66,16 @@ pub fn problem(scenario: &Scenario, run: &RunReport, story: &Story) -> Option<St
     };
 
     let text = story.lines().join("\n");
-    let is_name =
-        |it: &&str| it.strip_prefix(['T', 'p']).is_some_and(|it| it.parse::<u64>().is_ok());
-    let mut names = text.split(|it: char| !it.is_alphanumeric()).filter(is_name);
-    match names.find(|name| !text.contains(&format!(" ({name}) "))) {
+    match name_without_step(&text) {
         Some(name) => Some(format!("no step has the name {name}:\n{text}")),
         None => (!fails).then(|| format!("the operations of the steps are no proof:\n{text}")),
     }
+}
+
+/// The name of a transaction or a process that a report uses, though no step has it.
+pub fn name_without_step(text: &str) -> Option<&str> {
+    let is_name =
+        |it: &&str| it.strip_prefix(['T', 'p']).is_some_and(|it| it.parse::<u64>().is_ok());
+    let mut names = text.split(|it: char| !it.is_alphanumeric()).filter(is_name);
+    names.find(|name| !text.contains(&format!(" ({name}) ")))
 }

@@ -46,6 +46,7 @@ fn every_command_names_the_missing_sync_and_the_record_has_the_one_loss() {
     );
     assert!(finding["places"][0].to_string().contains("storage/log.rs:"), "{finding:#}");
     assert_eq!(finding["file-systems"], json!(["ext4", "posix"]));
+    assert_eq!(finding["is-forbidden-on-ext4"], false, "ext4 loses unsynced appends too");
 
     let record: Value = serde_json::from_str(&place.read("short.json")).expect("it is JSON");
     assert_eq!(record["faults"][0]["loses"], json!({ "n1": [format!("writes {log}")] }));

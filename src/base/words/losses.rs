@@ -39,7 +39,7 @@ pub fn loss_clause(unsynced: &Unsynced, loss: &Loss) -> String {
 /// The [effective](Unsynced::effective) losses of a list as clauses, the most harmful first, and none twice.
 #[must_use]
 pub fn loss_clauses(unsynced: &Unsynced, listed: &[Loss]) -> Vec<String> {
-    Lost { unsynced, losses: &unsynced.effective(listed) }.clauses(Clause::with_reason)
+    Lost { unsynced, losses: &unsynced.effective(listed) }.clauses(&|_| true, Clause::with_reason)
 }
 
 /// The amount that a [`Fact::DiskLost`] has lost, as a predicate: "loses 2 sectors that it had not synced".
@@ -61,11 +61,20 @@ pub fn lost_amount(fact: &Fact) -> Option<String> {
 /// The losses of a [`Fact::DiskLost`] as clauses, the most harmful first. There are none unless a trace was kept.
 #[must_use]
 pub fn lost_parts(fact: &Fact) -> Vec<String> {
+    lost_parts_if(fact, &|_, _| true)
+}
+
+/// Like [`lost_parts`], for the losses that pass a test.
+#[must_use]
+pub fn lost_parts_if(fact: &Fact, is_wanted: &dyn Fn(&Unsynced, &Loss) -> bool) -> Vec<String> {
     let Fact::DiskLost { details, was_reported_durable, .. } = fact else { return Vec::new() };
     let Some(details) = details.get() else { return Vec::new() };
     let lost = Lost { unsynced: &details.unsynced, losses: &details.losses };
     // After a lying sync, "it was not synced" may be untrue.
-    lost.clauses(if *was_reported_durable { |clause| clause.effect } else { Clause::with_reason })
+    lost.clauses(
+        &|loss| is_wanted(lost.unsynced, loss),
+        if *was_reported_durable { |clause| clause.effect } else { Clause::with_reason },
+    )
 }
 
 /// The predicate of a [`Fact::DiskLost`]: the amount, and the first few losses.
@@ -100,8 +109,12 @@ struct Lost<'a> {
 }
 
 impl Lost<'_> {
-    fn clauses(&self, text: fn(Clause) -> String) -> Vec<String> {
-        let mut losses: Vec<&Loss> = self.losses.iter().collect();
+    fn clauses(
+        &self,
+        is_wanted: &dyn Fn(&Loss) -> bool,
+        text: fn(Clause) -> String,
+    ) -> Vec<String> {
+        let mut losses: Vec<&Loss> = self.losses.iter().filter(|it| is_wanted(it)).collect();
         losses.sort_by_key(|loss| match loss.part {
             LostPart::Change(ChangeKind::MakeDirectory) => 0,
             LostPart::Change(ChangeKind::Rename | ChangeKind::Exchange) => 1,

@@ -295,5 +295,6 @@ fn unexplained(
         places: Vec::new(),
         steps: Vec::new(),
         file_systems: FileSystem::ALL.into_iter().filter(fails_on).collect(),
+        is_forbidden_on_ext4: false,
     }
 }

@@ -2,6 +2,7 @@
 
 mod causes;
 mod crash_points;
+mod proofs;
 mod properties;
 mod shrink;
 mod shrink_causes;

@@ -89,6 +89,7 @@ impl Idioms {
             let found = finding["conclusion"].as_str().expect("a text");
             assert!(finding["mistake"] == mistake && found.contains(conclusion), "{report:#}");
             assert_eq!(finding["file-systems"].as_array().expect("a list"), on, "{report:#}");
+            assert!(on != ["posix"] || finding["is-forbidden-on-ext4"] == true, "{report:#}");
         }
     }
 }

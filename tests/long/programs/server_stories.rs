@@ -5,10 +5,21 @@ use serde_json::{Value, json};
 use crate::common::crash_test::CrashFolder;
 use crate::programs::runnable;
 
-/// The report, in one line, of a server that loses all that it has not synced between these two operations. `server` has its
+/// The report, in one line, of a server that loses all that it has not synced after the first operation. `server` has its
 /// variables.
-fn report(workload: &str, server: &str, [mut update, mut read]: [Value; 2]) -> String {
-    (update["at"], read["at"]) = ("0.5s".into(), "2s".into());
+fn report<const N: usize>(workload: &str, server: &str, script: [Value; N]) -> String {
+    report_with("", workload, server, script)
+}
+
+fn report_with<const N: usize>(
+    options: &str,
+    workload: &str,
+    server: &str,
+    mut script: [Value; N],
+) -> String {
+    for (operation, at) in script.iter_mut().zip(["0.5s", "2s", "2.5s"]) {
+        operation["at"] = at.into();
+    }
     let folder = CrashFolder::new();
     folder.write("store.py", include_str!("../../programs/unsynced_server.py"));
     let command = runnable("python3 store.py");
@@ -18,14 +29,14 @@ fn report(workload: &str, server: &str, [mut update, mut read]: [Value; 2]) -> S
         "name": "lost",
         "servers": { "store": { "run": format!("{server} {command}"), "logs": { "leader": "I lead" } } },
         "clients": { "run": format!("{command} {{server}}"), "workload": workload, "count": 1 },
-        "workload": { "script": [update, read] },
+        "workload": { "script": script[..] },
         "faults": [{ "at": "1s", "power-failure": "store1", "restart": "100ms", "loses": loses }],
         "checks": "safety",
         "duration": "3s",
     });
     folder.write("s.json", &scenario.to_string());
     folder
-        .expect(1, "ELARA_TRUST=1 elara run s.json")
+        .expect(1, &format!("ELARA_TRUST=1 elara run s.json {options}"))
         .split_whitespace()
         .collect::<Vec<_>>()
         .join(" ")
@@ -50,11 +61,26 @@ fn a_story_names_the_lost_write_its_server_and_its_file() {
 #[test]
 fn a_story_about_transactions_names_the_lost_append() {
     let transaction = |step: Value| json!({ "client": 0, "do": "txn", "value": [step] });
-    let operations = [json!(["append", 1, 7]), json!(["r", 1, null])].map(transaction);
-    let report = report("txn-list-append", "", operations);
-    for part in ["Violation: c0 reads key 1 without 7, ", ROOT_CAUSE, "store1 answers "] {
-        assert!(report.contains(part), "{part}\n{report}");
+    let steps = [json!(["append", 1, 7]), json!(["append", 1, 8]), json!(["r", 1, null])];
+    let headline = "a committed append is lost (G-single-process): c0 reads key 1 without 7, ";
+    for level in ["strict-serializable", "strong-snapshot-isolation", "strong-session-serializable"]
+    {
+        let options = format!(r#"--set 'checks=["{level}"]'"#);
+        let report = report_with(&options, "txn-list-append", "", steps.clone().map(transaction));
+        for part in [headline, ROOT_CAUSE, "store1 answers [8] for key 1"] {
+            assert!(report.contains(part), "{part}\n{report}");
+        }
+        assert!(!report.contains("appends 8"), "{report}");
     }
+}
+
+#[test]
+fn no_sync_is_blamed_for_a_write_that_has_survived() {
+    let write = json!({ "client": 0, "do": "write", "key": 1, "value": 7 });
+    let script = [write, json!({ "client": 0, "do": "read", "key": 1 })];
+    let harmless = r#"--set 'faults=[{"at":"1s","power-failure":"all","restart":"100ms","loses":{"store1":[]}}]'"#;
+    let report = report_with(harmless, "lin-kv", "rm -f store.log;", script);
+    assert!(report.contains("c0 writes 7") && !report.contains("synced"), "{report}");
 }
 
 #[test]

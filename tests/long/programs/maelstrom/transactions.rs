@@ -1,6 +1,7 @@
 //! The workloads of transactions: each anomaly is found at the weakest level that forbids it, and allowed at the level below.
 
 use super::{assert_found, assert_ok, run};
+use crate::common::proof::name_without_step;
 
 const LISTS: &str = "txn-list-append";
 const REGISTERS: &str = "txn-rw-register";
@@ -22,6 +23,8 @@ fn assert_anomaly(bug: &str, workloads: &[&str], anomaly: &str, [allowed, forbid
     let node = format!("transactions.py {bug}");
     for workload in workloads {
         assert_found(&node, &options(bug, workload, forbidden), forbidden, anomaly);
+        let (_, text) = run(&node, &options(bug, workload, forbidden));
+        assert_eq!(name_without_step(&text), None, "{text}");
         if !allowed.is_empty() {
             assert_ok(&node, &options(bug, workload, allowed));
         }
