@@ -26,7 +26,11 @@ fn each_folder_is_written_and_trusted_and_says_how_to_install_its_programs() {
     for server in servers {
         let made = without_programs(&["new", "--server", &server]);
         assert_eq!(made.status.code(), Some(0), "{}", stderr(&made));
-        let install = if server == "mongodb" { "conda install " } else { "sudo apt-get install " };
+        let install = match server.as_str() {
+            "mongodb" => "conda install ",
+            "nats" => "go install ",
+            _ => "sudo apt-get install ",
+        };
         assert!(out(&made).contains(&format!("\n  {install}")), "{}", out(&made));
         for name in names(&shipped.join(&server)) {
             let file = format!("{server}/{name}");
