@@ -42,18 +42,33 @@ impl<'a> LoggedEntry<'a> {
         }
     }
 
+    /// Whether both are one entry. Two leaders may append the same request at the same index.
+    pub fn is_same_as(self, other: Self) -> bool {
+        let generation = |it: Self| match it.event.fact {
+            Fact::Claimed(Claim::Append { generation, .. }) => Some(generation),
+            _ => None,
+        };
+        (self.index, self.digest) == (other.index, other.digest)
+            && generation(self).zip(generation(other)).is_none_or(|(one, other)| one == other)
+    }
+
     /// All claims about it, in order.
     pub fn claims(self, index: &TraceIndex<'a>) -> Vec<&'a Event> {
         let mut claims = index.claims_about(self.digest);
         claims.retain(|it| {
-            it.group == self.event.group && Self::of(it).is_some_and(|it| it.index == self.index)
+            it.group == self.event.group && Self::of(it).is_some_and(|it| it.is_same_as(self))
         });
         claims
     }
 
     /// The same entry, with the claim of the node that has made it.
     pub fn first(self, index: &TraceIndex<'a>) -> Self {
-        Self { event: self.claims(index)[0], ..self }
+        // Only the claim of an append says in which generation it was made.
+        let own = self.claims(index).into_iter().rfind(|it| {
+            it.node == self.event.node && it.number <= self.event.number && it.fact.class() == Interest::ENTRIES
+        });
+        let own = Self { event: own.unwrap_or(self.event), ..self };
+        Self { event: own.claims(index)[0], ..self }
     }
 }
 

@@ -99,6 +99,21 @@ pub(super) fn counted_votes<'a>(inquiry: &Inquiry<'a>, election: &Event) -> Vec<
         .collect()
 }
 
+/// Whether a leader has voted for itself before its voters knew of the generation, as in Raft. In a
+/// view change, the others decide whose turn it is.
+pub(super) fn is_self_nominated(inquiry: &Inquiry<'_>, election: &Event) -> bool {
+    let generation = |event: &Event| match *event.claim()?.1 {
+        Claim::Role { generation, .. } | Claim::Vote { generation, .. } => Some((event.group, generation)),
+        _ => None,
+    };
+    let votes = counted_votes(inquiry, election);
+    let claims = inquiry.elections.iter().filter(|it| generation(it) == generation(election));
+    let of_voters = claims.filter(|it| votes.iter().any(|vote| vote.node == it.node));
+    // It need not claim its own vote.
+    votes.iter().all(|vote| vote.node != election.node)
+        || of_voters.take_while(|it| it.node == election.node).any(|it| votes.contains(it))
+}
+
 /// The message that takes a vote to its candidate: the handler's next one, or else its last one, or
 /// else the voter's next one. `None` if the voter does not write to the candidate.
 pub(super) fn carrier<'a>(inquiry: &Inquiry<'a>, vote: &Event) -> Option<&'a Event> {

@@ -107,7 +107,7 @@ impl<'a> Chain<'a> {
 
     /// Explains how a node could be elected without an entry.
     pub(super) fn follow_leader(&mut self, election: &'a Event, entry: LoggedEntry<'a>) {
-        let (inquiry, words) = (self.inquiry, self.inquiry.words);
+        let inquiry = self.inquiry;
         self.explain([election]);
         let Some(leader) = election.node.filter(|_| entry.event.number < election.number) else {
             return;
@@ -127,30 +127,35 @@ impl<'a> Chain<'a> {
         for copy in &copies {
             self.ask(Question::Lacks(copy.node, entry, election));
         }
-        // A log with a newer generation may replace this entry. Then it was wrong to commit it.
-        let own = inquiry.last_entry(leader, election.group, election);
-        let is_ahead = |it: &&EntryCopy<'_>| {
-            it.removal.is_none() && inquiry.last_entry(it.node, election.group, election) > own
+        let had_it = |copy: &&EntryCopy<'_>| {
+            let mut own = votes.iter().filter(|vote| vote.node == Some(copy.node));
+            copy.removal.is_none_or(|it| own.all(|vote| vote.number < it.number))
         };
-        if let Some(copy) = copies.iter().find(is_ahead).filter(|_| !inquiry.index.has_promises()) {
-            let log = own.map_or_else(
-                || "its log is empty".into(),
-                |(generation, index, _)| format!("its log ends at {index} of {generation}"),
-            );
-            let (voter, content) = (words.node(copy.node), words.content(entry.digest));
-            let fact = format!(
-                "{log}, and lacks {content}, which its voter {voter} has at {}",
-                entry.index
-            );
-            let grounds = own.map(|it| it.2).into_iter().chain([copy.added.number]);
-            self.blame(election, fact, grounds.collect());
-        } else if let Some(commit) =
-            inquiry.commit_of(entry).filter(|it| it.number < election.number)
-            && copies.iter().any(|copy| copy.removal.is_none())
-            && let Some((fact, grounds)) = decisions::early_commit(inquiry, commit)
-        {
-            self.blame(commit, fact, grounds);
+        if let Some(copy) = copies.iter().find(had_it).filter(|_| !inquiry.index.has_promises()) {
+            self.blame_election(election, entry, copy);
         }
+    }
+
+    /// Blames the election of a leader that lacks an entry which one of its voters had.
+    fn blame_election(&mut self, election: &'a Event, entry: LoggedEntry<'a>, copy: &EntryCopy<'a>) -> Option<()> {
+        let (inquiry, words) = (self.inquiry, self.inquiry.words);
+        let [own, theirs] = [election.node?, copy.node].map(|it| inquiry.last_entry(it, election.group, election));
+        // An entry that nobody relies on may be dropped.
+        let commit = inquiry.commit_of(entry)?;
+        // Raft lets a log with a newer generation win. Then it was wrong to commit the entry.
+        if own >= theirs && elections::is_self_nominated(inquiry, election) {
+            let (fact, grounds) = decisions::early_commit(inquiry, commit)?;
+            self.blame(commit, fact, grounds);
+            return Some(());
+        }
+        let log = own.map_or_else(
+            || "its log is empty".into(),
+            |(generation, index, _)| format!("its log ends at {index} of {generation}"),
+        );
+        let voter = if election.node == Some(copy.node) { "it".into() } else { format!("its voter {}", words.node(copy.node)) };
+        let fact = format!("{log}, and lacks {}, which {voter} had at {}", words.content(entry.digest), entry.index);
+        self.blame(election, fact, own.map(|it| it.2).into_iter().chain([copy.added.number]).collect());
+        Some(())
     }
 
     /// Explains why a node does not have an entry at an event: it has lost it, or has never got it.
@@ -164,18 +169,19 @@ impl<'a> Chain<'a> {
             return;
         };
         let Some(removal) = copy.removal else { return };
-        // The proposal that it accepts says more.
-        if !matches!(removal.fact, Fact::Claimed(Claim::Agreement(_))) || !self.has_mistake_ahead()
-        {
-            self.explain([removal]);
-        }
-        if let Some(loss) =
-            copy.is_lost_in_restart().then(|| self.follow_losses(node, copy.added, removal))
-        {
-            if let Some(loss) = loss.filter(|it| loses_unsynced(it)) {
+        if copy.is_lost_in_restart() {
+            let Some(loss) = self.follow_losses(node, copy.added, removal) else { return self.explain([removal]) };
+            self.step(removal);
+            if loses_unsynced(loss) {
                 self.blame_durable(copy, entry, loss);
             }
-        } else if let Some((arrival, ..)) = inquiry.causing_message(removal) {
+            return;
+        }
+        // A wrong proposal says more than its acceptance.
+        if !matches!(removal.fact, Fact::Claimed(Claim::Agreement(_))) || !self.has_mistake_ahead() {
+            self.explain([removal]);
+        }
+        if let Some((arrival, ..)) = inquiry.causing_message(removal) {
             let sent = inquiry.index.event(arrival.cause);
             let remover = sent.and_then(|sent| inquiry.election_in(removal.group, sent));
             // Of the two leaders, the later one tells why there are two.

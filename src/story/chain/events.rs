@@ -124,7 +124,9 @@ impl<'a> Chain<'a> {
     pub(super) fn follow_ignorance(&mut self, fact: &'a Event, now: &'a Event) {
         let Some((source, node)) = fact.node.zip(now.node) else { return };
         if source == node {
-            self.explain(self.stops(node, fact, now).pop());
+            if self.follow_losses(node, fact, now).is_none() {
+ self.explain(self.stops(node, fact, now).pop());
+}
         } else if self.follow_silence(source, now).is_none() {
             self.follow_news((source, node), fact, now);
         }

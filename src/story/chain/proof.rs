@@ -207,16 +207,33 @@ impl<'a> Chain<'a> {
             }
             is_about_entries |= self.follow_entry(event, last).is_some();
         }
+        let pair = violation.found.contradiction.filter(|_| !is_about_entries);
+        let pair = pair.and_then(|(a, b)| inquiry.index.event(a.min(b)).zip(inquiry.index.event(a.max(b))));
+        if pair.is_some_and(|(fact, now)| self.follow_common_source(fact, now)) {
+            return;
+        }
         if self.is_mistake(last) || self.position(last.number).is_some() {
             self.follow_request(last);
             self.follow_inputs(last);
         }
-        if let Some((one, other)) = violation.found.contradiction.filter(|_| !is_about_entries) {
-            let pair = inquiry.index.event(one.min(other)).zip(inquiry.index.event(one.max(other)));
-            if let Some((fact, now)) = pair {
-                self.follow_ignorance(fact, now);
-            }
+        if let Some((fact, now)) = pair {
+            self.follow_ignorance(fact, now);
         }
+    }
+
+    /// If one node has sent the messages that led to both facts, and has restarted between them, it
+    /// has forgotten the first. Returns whether that is so.
+    fn follow_common_source(&mut self, fact: &'a Event, now: &'a Event) -> bool {
+        let inquiry = self.inquiry;
+        let [first, second] = [fact, now].map(|it| inquiry.index.event(inquiry.causing_message(it)?.0.cause));
+        let Some((first, second)) = first.zip(second).filter(|(a, b)| a.node == b.node) else { return false };
+        let has_restarted = first.node.is_some_and(|it| !self.stops(it, first, second).is_empty());
+        if has_restarted {
+            self.follow_ignorance(first, second);
+            // An election names its voters.
+            self.explain([first, second].into_iter().filter(|_| inquiry.election_of(now) != Some(now)));
+        }
+        has_restarted
     }
 
     /// Follows the entry that a fact is about, if it is about one. `last` completes the proof.
@@ -243,9 +260,12 @@ impl<'a> Chain<'a> {
             self.follow_leader(last, entry);
         } else if last.group == event.group
             && let Some(other) =
-                inquiry.entry_at(entry.index, last).filter(|it| it.digest != entry.digest)
+                inquiry.entry_at(entry.index, last).filter(|it| !it.is_same_as(entry))
         {
-            self.follow_conflict(entry, other.first(inquiry.index));
+            self.follow_conflict(entry, other);
+            if let Some(election) = inquiry.election_of(last).filter(|it| it.number > event.number) {
+                self.follow_leader(election, entry);
+            }
         }
         Some(())
     }

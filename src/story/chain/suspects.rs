@@ -147,6 +147,9 @@ impl<'a> Chain<'a> {
                 if is_alone { previous.unwrap_or(index.events().first()?) } else { first.begin };
             return Some((from, last));
         }
+        if let Some((one, other)) = violation.found.contradiction {
+            return index.event(one.min(other)).zip(Some(last));
+        }
         // A node may fail on what it finds after a restart, long after the last operation.
         let evidence = violation.found.evidence.iter().filter_map(|it| index.event(it.event?));
         let node = evidence.max_by_key(|it| it.number).and_then(|it| it.node);
