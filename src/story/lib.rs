@@ -32,6 +32,7 @@ mod inquiry;
 mod logs;
 mod lost_writes;
 mod notes;
+mod proof;
 mod protocols;
 pub mod servers;
 mod staleness;
@@ -140,6 +141,8 @@ pub struct Story {
     pub steps: Vec<StoryStep>,
     /// The events of two steps that contradict each other, if there are such.
     pub contradicting: Option<(u64, u64)>,
+    /// The reasons why the transactions of the steps have no order, in a sentence.
+    pub dependencies: Option<String>,
     /// The number of earlier faults that have no step.
     pub other_faults: usize,
     /// Whether a fault has its step only because of where and when it struck.
@@ -189,7 +192,7 @@ impl Story {
 
     fn tell(scenario: &Scenario, run: &RunReport, violation: &ViolationReport) -> Self {
         let words = run.words();
-        let inquiry = Inquiry::of_violation(run, &words, violation);
+        let inquiry = Inquiry::of_violation(scenario, run, &words, violation);
         let mut chain = Chain::of(&inquiry, violation, inquiry.drafts(scenario));
         if scenario.failure.as_ref().is_some_and(|it| it.shrunk && it.digest == run.digest) {
             chain.add_other_faults();
@@ -201,7 +204,8 @@ impl Story {
         let missed_update =
             || notes::missed_update(&inquiry).pop().map(|it| it.into_step().sentence());
         let headline = headline::headline(&inquiry, violation, &steps).or_else(missed_update);
-        let pair = staleness::contradiction(&inquiry, violation).or(violation.found.contradiction);
+        let missed = servers::missed_update(&inquiry);
+        let pair = missed.map(|(read, update)| (update.begin.number, read.begin.number));
         Self {
             violation: headline.unwrap_or_else(|| words.resolve(&violation.found.message)),
             checker: violation.checker.clone(),
@@ -209,7 +213,8 @@ impl Story {
             excused: violation.excused,
             at: inquiry.end,
             off: describe_ablations(scenario, run),
-            contradicting: pair,
+            contradicting: pair.or(violation.found.contradiction),
+            dependencies: inquiry.proof.dependencies.clone(),
             steps,
             other_faults,
             has_suspects,
@@ -277,9 +282,12 @@ impl Story {
         lines
     }
 
-    /// A sentence that names the two steps which contradict each other, if the story has both.
+    /// A sentence that names the steps which contradict each other, if the story has them.
     #[must_use]
     pub fn contradiction(&self) -> Option<String> {
+        if self.dependencies.is_some() {
+            return self.dependencies.clone();
+        }
         let number = |event| Some(self.steps.iter().position(|step| step.has_event(event))? + 1);
         let (one, other) = self.contradicting?;
         let (one, other) = number(one).zip(number(other)).filter(|(one, other)| one != other)?;

@@ -46,7 +46,9 @@ impl<'a> Chain<'a> {
                 };
                 if let Some(fault) = fault.or_else(|| self.last_fault(event, hits)) {
                     self.why(fault);
-                } else if matches!(event.fact, Fact::Stopped(_)) && !self.steps.iter().any(|it| (it.at, it.node) == (event.at, event.node)) {
+                } else if matches!(event.fact, Fact::Stopped(_))
+                    && !self.steps.iter().any(|it| (it.at, it.node) == (event.at, event.node))
+                {
                     self.step(event); // the quiet phase stops the nodes outside its core
                 }
             }
@@ -122,7 +124,9 @@ impl<'a> Chain<'a> {
     pub(super) fn follow_ignorance(&mut self, fact: &'a Event, now: &'a Event) {
         let Some((source, node)) = fact.node.zip(now.node) else { return };
         if source == node {
-            self.explain(self.stops(node, fact, now).pop());
+            if self.follow_losses(node, fact, now).is_none() {
+ self.explain(self.stops(node, fact, now).pop());
+}
         } else if self.follow_silence(source, now).is_none() {
             self.follow_news((source, node), fact, now);
         }

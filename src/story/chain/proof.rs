@@ -92,7 +92,9 @@ impl<'a> Chain<'a> {
         let entry = log_entry_of(inquiry.index, write.invoked.request);
         let group = entry.map_or(answer.group, |it| it.event.group);
         let election = |event: &Event| {
-            inquiry.election_in(group, event).or_else(|| inquiry.last_election(group, event, |_| true))
+            inquiry
+                .election_in(group, event)
+                .or_else(|| inquiry.last_election(group, event, |_| true))
         };
         if entry.is_some_and(|it| inquiry.rival(it).is_some()) {
             return None;
@@ -110,7 +112,9 @@ impl<'a> Chain<'a> {
         }
         if let Some(entry) = entry {
             // The same entry has another effect on another state.
-            for earlier in inquiry.divergence([answer, acknowledgement], entry).into_iter().flatten() {
+            for earlier in
+                inquiry.divergence([answer, acknowledgement], entry).into_iter().flatten()
+            {
                 self.ask(Question::Fate(earlier));
             }
             self.ask(Question::Lacks(reader, entry, answer));
@@ -142,9 +146,11 @@ impl<'a> Chain<'a> {
         let is_led = |group| {
             leaders.iter().any(|it| it.group == group && it.from <= middle && middle <= it.to)
         };
-                let ended = leaders.iter().filter(|it| it.to < middle && !is_led(it.group));
+        let ended = leaders.iter().filter(|it| it.to < middle && !is_led(it.group));
         // Of several groups without a leader, the one that has lost it first.
-        let is_last = |it: &&LeaderSpan| !ended.clone().any(|other| other.group == it.group && other.to > it.to);
+        let is_last = |it: &&LeaderSpan| {
+            !ended.clone().any(|other| other.group == it.group && other.to > it.to)
+        };
         let last = ended.clone().filter(is_last).min_by_key(|it| it.to);
         if let Some(last) = last {
             let mut claims = inquiry.elections.iter().copied();
@@ -201,16 +207,33 @@ impl<'a> Chain<'a> {
             }
             is_about_entries |= self.follow_entry(event, last).is_some();
         }
+        let pair = violation.found.contradiction.filter(|_| !is_about_entries);
+        let pair = pair.and_then(|(a, b)| inquiry.index.event(a.min(b)).zip(inquiry.index.event(a.max(b))));
+        if pair.is_some_and(|(fact, now)| self.follow_common_source(fact, now)) {
+            return;
+        }
         if self.is_mistake(last) || self.position(last.number).is_some() {
             self.follow_request(last);
             self.follow_inputs(last);
         }
-        if let Some((one, other)) = violation.found.contradiction.filter(|_| !is_about_entries) {
-            let pair = inquiry.index.event(one.min(other)).zip(inquiry.index.event(one.max(other)));
-            if let Some((fact, now)) = pair {
-                self.follow_ignorance(fact, now);
-            }
+        if let Some((fact, now)) = pair {
+            self.follow_ignorance(fact, now);
         }
+    }
+
+    /// If one node has sent the messages that led to both facts, and has restarted between them, it
+    /// has forgotten the first. Returns whether that is so.
+    fn follow_common_source(&mut self, fact: &'a Event, now: &'a Event) -> bool {
+        let inquiry = self.inquiry;
+        let [first, second] = [fact, now].map(|it| inquiry.index.event(inquiry.causing_message(it)?.0.cause));
+        let Some((first, second)) = first.zip(second).filter(|(a, b)| a.node == b.node) else { return false };
+        let has_restarted = first.node.is_some_and(|it| !self.stops(it, first, second).is_empty());
+        if has_restarted {
+            self.follow_ignorance(first, second);
+            // An election names its voters.
+            self.explain([first, second].into_iter().filter(|_| inquiry.election_of(now) != Some(now)));
+        }
+        has_restarted
     }
 
     /// Follows the entry that a fact is about, if it is about one. `last` completes the proof.
@@ -226,7 +249,8 @@ impl<'a> Chain<'a> {
             }
             _ => LoggedEntry::of(event)?,
         };
-        let are_equal = event != last && LoggedEntry::of(last).is_some_and(|it| it.digest == entry.digest);
+        let are_equal =
+            event != last && LoggedEntry::of(last).is_some_and(|it| it.digest == entry.digest);
         if are_equal && let Some([one, other]) = inquiry.divergence([event, last], entry) {
             self.follow_conflict(one, other);
         }
@@ -236,9 +260,12 @@ impl<'a> Chain<'a> {
             self.follow_leader(last, entry);
         } else if last.group == event.group
             && let Some(other) =
-                inquiry.entry_at(entry.index, last).filter(|it| it.digest != entry.digest)
+                inquiry.entry_at(entry.index, last).filter(|it| !it.is_same_as(entry))
         {
-            self.follow_conflict(entry, other.first(inquiry.index));
+            self.follow_conflict(entry, other);
+            if let Some(election) = inquiry.election_of(last).filter(|it| it.number > event.number) {
+                self.follow_leader(election, entry);
+            }
         }
         Some(())
     }
@@ -299,7 +326,8 @@ impl<'a> Chain<'a> {
         };
         let is_behind = |event: &&Event| {
             // Timestamps travel with all messages.
- acts.is_empty() || matches!(event.fact, Fact::Claimed(Claim::Stamped { .. }))
+            acts.is_empty()
+                || matches!(event.fact, Fact::Claimed(Claim::Stamped { .. }))
                 || acts.iter().any(|(node, it)| *node == event.node && event.at <= it.at)
         };
         let events = self.drafts.keys().filter_map(|number| inquiry.index.event(*number));

@@ -20,7 +20,9 @@ impl Judge<'_> {
         )?;
         let key = invoked.operation.key.to_string();
         require(
-            self.number_after(" key ").is_none() || self.text.contains(&format!("key {key}")),
+            self.number_after(" key ").is_none()
+                || key == "nil"
+                || self.text.contains(&format!("key {key}")),
             "another key",
         )?;
         let is_write = invoked.operation.function == "write";
@@ -53,7 +55,7 @@ impl Judge<'_> {
         let name = self.run.overview.name(sent.node.ok_or("no node answers")?);
         let answers = format!(
             "; {name} answers {}",
-            if invoked.operation.function == "balances" {
+            if ["balances", "txn"].contains(&&*invoked.operation.function) {
                 String::new()
             } else {
                 ended.operation.value.to_string()
@@ -115,7 +117,7 @@ impl Judge<'_> {
             _ => false,
         });
         let own = applied
-            .or(self.grounds.iter().copied().find(|it| it.claim().is_some()))
+            .or(self.grounds.iter().copied().find(|it| entry(it).is_some()))
             .and_then(entry)
             .ok_or("no entry")?;
         let (mut logged, mut synced) = (BTreeSet::new(), BTreeSet::new());
@@ -204,8 +206,15 @@ impl Judge<'_> {
         // A vote counts once the voter's next message, or another of its type, has reached the candidate.
         let has_arrived = |vote: &&Event| {
             let trace = &self.run.recording.trace;
-            let is_vote = |it: &&Event| it.node == vote.node && matches!(it.fact, Fact::Sent { to, .. } if Some(NodeId(to.0)) == event.node);
-            let Some(Fact::Sent { kind: sent, .. }) = trace[vote.number as usize..].iter().find(is_vote).map(|it| &it.fact) else { return true };
+            let is_vote = |it: &&Event| {
+                it.node == vote.node
+                    && matches!(it.fact, Fact::Sent { to, .. } if Some(NodeId(to.0)) == event.node)
+            };
+            let Some(Fact::Sent { kind: sent, .. }) =
+                trace[vote.number as usize..].iter().find(is_vote).map(|it| &it.fact)
+            else {
+                return true;
+            };
             vote.node == event.node || trace[..event.cause as usize].iter().any(|it| {
                 it.node == event.node && it.cause > vote.number
                 && matches!(it.fact, Fact::Delivered { from, kind, .. } if Some(NodeId(from.0)) == vote.node && kind == *sent)
