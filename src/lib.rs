@@ -152,6 +152,7 @@ pub mod claim {
 /// Your own checkers of the events of a run. For a rule about the state of the nodes, an
 /// [invariant](system::OwnSystem::always) is simpler.
 pub mod checker {
+    pub use elara_base::primitives::text::Text;
     pub use elara_base::primitives::time::Instant;
     pub use elara_base::trace::{Endpoint, Event, Fact, Interest, Moment, Stop};
     pub use elara_checkers::{Actor, Checker, Evidence, QuietPeriod, Rule, Verdict, Violation};

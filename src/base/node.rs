@@ -31,6 +31,7 @@ use crate::node::intervention::InterventionOrder;
 use crate::node::variant::variant_of;
 use crate::primitives::ids::{NodeId, RequestId};
 pub use crate::primitives::names::INITIAL_VERSION;
+use crate::primitives::time::LocalTime;
 
 /// A message between nodes, of a type that the system defines. It moves from the sender to the receiver without encoding.
 ///
@@ -149,7 +150,7 @@ pub trait Node: Sized + 'static {
 
     /// Describes the node if it has stopped itself, or no longer answers. Reports show this, whatever the verdict is.
     #[doc(hidden)]
-    fn symptoms(&self) -> Option<Symptoms> {
+    fn symptoms(&self, _now: LocalTime) -> Option<Symptoms> {
         None
     }
 
@@ -177,7 +178,7 @@ pub struct Symptoms {
     pub state: String,
     /// The last lines of its standard error.
     pub standard_error: Vec<String>,
-    /// A sentence with a likely cause and its remedy; empty if none is known.
+    /// A sentence with a likely cause, and its remedy if there is one; empty if none is known.
     pub hint: String,
     /// Where its program has crashed, or where some of its threads wait.
     pub threads: Vec<ThreadPlace>,

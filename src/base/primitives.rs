@@ -13,5 +13,6 @@ pub mod queue;
 pub mod random;
 pub mod role;
 pub mod sorted;
+pub mod text;
 pub mod time;
 pub mod traced;

@@ -3,13 +3,7 @@
 //! Code decides by the types of events, never by their words. So nothing reads these sentences, and they may change freely.
 //!
 //! Checkers and nodes also write free text: messages of violations, and notes. They do not know the names of nodes, or the
-//! operation behind a request. So they write *references*, which [`Words::resolve`] replaces:
-//!
-//! | reference | written with | becomes |
-//! |---|---|---|
-//! | `node#0` | `{node}` | `n1` |
-//! | `request s1.2` | `request {request}` | `c0's write of 5 to key 0` |
-//! | `0x00c0ffee00c0ffee` | `{digest:#018x}` | the content of that log entry, or else four digits |
+//! operation behind a request. So a [`Text`] has references, which [`Words::resolve`] replaces.
 
 mod claims;
 mod debug;
@@ -25,6 +19,7 @@ use crate::claim::Claim;
 use crate::history::Value;
 use crate::primitives::ids::{ClientId, GroupId, NodeId, RequestId};
 use crate::primitives::sorted::SortedMap;
+use crate::primitives::text::{Reference, Text};
 use crate::trace::index::{EntryOrigin, TraceIndex};
 use crate::trace::{Endpoint, Event, Fact};
 pub use crate::words::facts::{loss_reason, rust_name};
@@ -127,7 +122,7 @@ impl<'a> Words<'a> {
             Some(Fact::Delivered { from, .. }) if request.sequence == 0 => {
                 format!("{}'s new session", self.endpoint(*from))
             }
-            _ => format!("{REQUEST}{request}"),
+            _ => format!("request {request}"),
         }
     }
 
@@ -170,66 +165,18 @@ impl<'a> Words<'a> {
 
     /// Replaces the references in a free text by names. A reference to something unknown stays.
     #[must_use]
-    pub fn resolve(&self, text: &str) -> String {
-        let (mut resolved, mut rest) = (String::with_capacity(text.len()), text);
-        while let Some(first) = rest.chars().next() {
-            // Text in quotation marks is the value of a client.
-            let begins_word =
-                !resolved.ends_with(|last: char| last.is_alphanumeric() || last == '"');
-            let reference = if begins_word { Reference::parse(rest) } else { None };
-            let Some((reference, after)) = reference else {
-                resolved.push(first);
-                rest = &rest[first.len_utf8()..];
-                continue;
-            };
-            resolved += &match reference {
-                Reference::Node(node) => self.node(node),
-                Reference::Request(request) => self.request(request),
-                Reference::Digest(digest) => self.content(digest),
-            };
-            rest = after;
-        }
-        resolved
+    pub fn resolve(&self, text: &Text) -> String {
+        text.replacing(|reference| match reference {
+            Reference::Node(node) => self.node(node),
+            Reference::Request(request) => self.request(request),
+            Reference::Digest(digest) => self.content(digest),
+        })
     }
-}
 
-const REQUEST: &str = "request ";
-
-/// A reference in a free text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reference {
-    /// To a node.
-    Node(NodeId),
-    /// To the request of a client.
-    Request(RequestId),
-    /// To a log entry, a state or a transaction.
-    Digest(u64),
-}
-
-impl Reference {
-    /// The reference with which a text begins, and the rest of the text.
+    /// An event with its number and its time.
     #[must_use]
-    pub fn parse(text: &str) -> Option<(Self, &str)> {
-        fn number(text: &str, radix: u32) -> Option<(u64, &str)> {
-            let (digits, rest) =
-                text.split_at(text.chars().take_while(|it| it.is_digit(radix)).count());
-            Some((u64::from_str_radix(digits, radix).ok()?, rest))
-        }
-        if let Some(rest) = text.strip_prefix("node#") {
-            let (node, rest) = number(rest, 10)?;
-            return Some((Self::Node(NodeId(node.try_into().ok()?)), rest));
-        }
-        if let Some(digits) = text.strip_prefix("0x") {
-            let (digest, rest) = number(digits, 16)?;
-            return (digits.len() - rest.len() == 16).then_some((Self::Digest(digest), rest));
-        }
-        let (session, rest) = number(text.strip_prefix(REQUEST)?.strip_prefix('s')?, 10)?;
-        let (read, rest) = match rest.strip_prefix(".r") {
-            Some(rest) => (RequestId::READ, rest),
-            None => (0, rest.strip_prefix('.')?),
-        };
-        let (sequence, rest) = number(rest, 10)?;
-        Some((Self::Request(RequestId { session: session | read, sequence }), rest))
+    pub fn line(&self, event: &Event) -> String {
+        format!("#{} {} {}", event.number, event.at, self.sentence(event))
     }
 }
 
@@ -247,7 +194,7 @@ impl fmt::Display for Fact {
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "#{} {} {}", self.number, self.at, Words::default().sentence(self))
+        f.write_str(&Words::default().line(self))
     }
 }
 
@@ -337,7 +284,7 @@ mod tests {
 
     fn resolved(trace: &[Event], text: &str) -> String {
         let (nodes, descriptions) = (["e1".to_owned(), "w1".to_owned()], SortedMap::new());
-        Words::of_cluster(&nodes, 1).with_trace(trace, &descriptions).resolve(text)
+        Words::of_cluster(&nodes, 1).with_trace(trace, &descriptions).resolve(&text.into())
     }
 
     #[test]

@@ -241,7 +241,7 @@ impl Recording {
         }
         AnomalyReport {
             name: name.to_owned(),
-            message: found.violation.message,
+            message: found.violation.message.to_string(),
             operations: found.operations.iter().map(|it| self.origins[*it].index).collect(),
             evidence,
         }

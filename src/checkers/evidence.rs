@@ -5,6 +5,7 @@ use std::fmt;
 
 use elara_base::claim::Claim;
 use elara_base::primitives::ids::{ClientId, NodeId, RequestId};
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Moment};
 use elara_base::words::Words;
@@ -14,8 +15,8 @@ use elara_base::words::Words;
 pub struct Violation {
     /// When it became visible.
     pub at: Instant,
-    /// The problem, in a sentence that names nodes, indices and values. It may have references ([`Words::resolve`]).
-    pub message: String,
+    /// The problem, in a sentence that names nodes, indices and values.
+    pub message: Text,
     /// The facts that prove it, in order.
     pub evidence: Vec<Evidence>,
     /// The client requests involved, the most important one first.
@@ -42,7 +43,7 @@ pub struct Violation {
 impl Violation {
     /// A violation that became visible at `at`.
     #[must_use]
-    pub fn new(at: impl Into<Instant>, message: impl Into<String>) -> Self {
+    pub fn new(at: impl Into<Instant>, message: impl Into<Text>) -> Self {
         Self { at: at.into(), message: message.into(), ..Self::default() }
     }
 
@@ -126,12 +127,12 @@ pub enum Observation {
     /// The fact of an event. It gets its words when it is shown, like any other event.
     Fact(Fact),
     /// The node waits for this, as it describes it at the end of the run.
-    Waits(String),
+    Waits(Text),
     /// The invariant of this name is false after the node has handled the event.
     Breaks(&'static str),
     /// The checker's own words about a state or about several events: a clause such as `has a log that ends at index 3` if there
     /// is an actor, otherwise a sentence.
-    Remark(String),
+    Remark(Text),
 }
 
 /// A fact that proves a violation.
@@ -180,6 +181,11 @@ impl Evidence {
         Self { at: Some(at), actor: Some(actor.into()), ..text.to_string().into() }
     }
 
+    /// Like [`at`](Self::at), for a remark with quotations.
+    pub(crate) fn quoting(at: Instant, actor: impl Into<Actor>, text: Text) -> Self {
+        Self { at: Some(at), actor: Some(actor.into()), ..Observation::Remark(text).into() }
+    }
+
     /// Adds the request of the operation involved.
     #[must_use]
     pub const fn about(mut self, request: RequestId) -> Self {
@@ -226,7 +232,7 @@ impl From<Observation> for Evidence {
 
 impl From<String> for Evidence {
     fn from(text: String) -> Self {
-        Observation::Remark(text).into()
+        Observation::Remark(text.into()).into()
     }
 }
 

@@ -117,7 +117,7 @@ impl LoneMachine<'_> {
         kernel.close_input();
         let (mut last_words, mut sdk) = (LastWords::default(), SdkReader::default());
         loop {
-            let Step { output, errors, assertions, next_after, end, refused, exit_code, .. } =
+            let Step { output, errors, assertions, next_after, end, refused, .. } =
                 self.with_machine(|machine| kernel.step(machine));
             self.add_output(&output, &errors);
             for line in sdk.read(&assertions, end.is_some()) {
@@ -133,10 +133,10 @@ impl LoneMachine<'_> {
             );
             if let Some(end) = end {
                 self.file_in_memory = kernel.first_file_in_memory();
-                return if exit_code == Some(0) {
+                return if end.is_success() {
                     End::Succeeded
                 } else {
-                    End::Failed(last_words.explain(&end))
+                    End::Failed(last_words.explain(&end.to_string()))
                 };
             }
             let wake = next_after.map(|after| now + after);

@@ -50,15 +50,12 @@ impl Account {
             let story = vec![NOT_FOUND.to_owned()];
             return Self { message: NOT_FOUND.to_owned(), story, ..Self::default() };
         };
-        let words = |violation: &ViolationReport| match story {
-            Some(_) => run.words().resolve(&violation.found.message),
-            None => run.with_names(&violation.message),
-        };
+        let words = |violation: &ViolationReport| violation.message.clone();
         let (checker, message, mut lines) = if let Some(story) = story {
             (&story.checker, story.violation.clone(), story.lines())
         } else {
             let head = format!("{}: {}", worst.checker, words(worst));
-            let facts = worst.evidence.iter().map(|fact| format!("  {}", run.with_names(fact)));
+            let facts = worst.evidence.iter().map(|fact| format!("  {fact}"));
             (&worst.checker, words(worst), [head].into_iter().chain(facts).collect())
         };
         lines.extend(also_violated(run, checker));

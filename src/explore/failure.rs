@@ -11,9 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::causes::cause;
 
-/// The start of the cause of a run that lacks its expected violation.
-const NO_VIOLATION_OF: &str = "no violation of ";
-
 /// A run whose verdict was not expected. An unknown verdict is not a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -29,6 +26,10 @@ pub struct Failure {
     pub at_ns: u64,
     /// The cause, which this failure shares with others of the same bug.
     pub cause: String,
+    /// Whether the run has no violation, though its scenario expects one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub lacks_violation: bool,
     /// Why the run was stopped before its end, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
@@ -46,7 +47,7 @@ impl Failure {
     #[must_use]
     #[doc(hidden)]
     pub fn predicate(failures: &[Self]) -> &'static str {
-        match failures.iter().filter(|it| it.cause.starts_with(NO_VIOLATION_OF)).count() {
+        match failures.iter().filter(|it| it.lacks_violation).count() {
             0 => "failed",
             lacking if lacking == failures.len() => "had no violation",
             _ => "did not end as expected",
@@ -71,8 +72,8 @@ impl Failure {
             let Expectation::Violation(checker) = &run.overview.expect else {
                 unreachable!("a run with an unexpected verdict has a violation, or misses one");
             };
-            let cause = format!("{NO_VIOLATION_OF}{checker}");
-            return Some(Self { checker: checker.clone(), cause, ..base });
+            let cause = format!("no violation of {checker}");
+            return Some(Self { checker: checker.clone(), cause, lacks_violation: true, ..base });
         };
         Some(Self {
             checker: worst.checker.clone(),

@@ -4,7 +4,7 @@
 //! of the runs.
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
-use elara_run::report::{Exposure, NEVER_STRUCK, RunReport, RunVerdict};
+use elara_run::report::{Exposure, RunReport, RunVerdict};
 use serde::{Deserialize, Serialize};
 
 use crate::causes::CauseReport;
@@ -169,6 +169,10 @@ pub struct UnknownReason {
     pub runs: u64,
     /// The smallest of their seeds.
     pub first_seed: u64,
+    /// Whether they are unknown only because no random fault took effect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub lacks_only_faults: bool,
 }
 
 impl SweepReport {
@@ -192,9 +196,7 @@ impl SweepReport {
     #[doc(hidden)]
     pub fn doubts(&self) -> impl Iterator<Item = (&String, &UnknownReason)> {
         let has_verdict = self.ok + self.violations > 0;
-        self.unknown_because
-            .iter()
-            .filter(move |(it, _)| !(has_verdict && it.starts_with(NEVER_STRUCK)))
+        self.unknown_because.iter().filter(move |(_, it)| !(has_verdict && it.lacks_only_faults))
     }
 
     /// Counts a run of the range.
@@ -243,7 +245,9 @@ impl SweepReport {
         if run.verdict == RunVerdict::Unknown && !run.as_expected {
             let reasons: SortedSet<&String> = run.unknown_because.iter().collect();
             for reason in reasons {
-                self.add_unknown_reason(reason, UnknownReason { runs: 1, first_seed: run.seed });
+                let (first_seed, lacks_only_faults) = (run.seed, run.lacks_only_faults);
+                let runs = UnknownReason { runs: 1, first_seed, lacks_only_faults };
+                self.add_unknown_reason(reason, runs);
             }
         }
         self.add_difference(run);
@@ -269,7 +273,7 @@ impl SweepReport {
         let total = self
             .unknown_because
             .entry(reason.to_owned())
-            .or_insert(UnknownReason { runs: 0, first_seed: runs.first_seed });
+            .or_insert(UnknownReason { runs: 0, ..runs });
         total.runs += runs.runs;
         total.first_seed = total.first_seed.min(runs.first_seed);
         if self.unknown_because.len() > REASONS_MAX {
@@ -295,7 +299,7 @@ mod tests {
         let summary = |seeds: &mut dyn Iterator<Item = &u64>| {
             let mut report = SweepReport::default();
             for &seed in seeds {
-                let runs = UnknownReason { runs: 1, first_seed: seed };
+                let runs = UnknownReason { runs: 1, first_seed: seed, lacks_only_faults: false };
                 report.add_unknown_reason(&format!("reason {}", seed * 7 % 150), runs);
             }
             report

@@ -76,6 +76,10 @@ pub(crate) struct Wait {
 }
 
 impl Wait {
+    pub fn includes(&self, queue: &WaitQueue) -> bool {
+        self.queues.iter().any(|(it, _)| it.is(queue))
+    }
+
     pub fn is_over(&self, now: LocalTime) -> bool {
         self.deadline.is_some_and(|deadline| deadline <= now)
             || self.queues.iter().any(|(queue, seen)| queue.wake_ups() != *seen)

@@ -69,6 +69,15 @@ impl Interest {
         instance.queues.readable.wake();
     }
 
+    fn wants(&self, queue: &WaitQueue) -> bool {
+        let wanted = self.wanted.get().events & EVENTS;
+        // An error or a hang-up wakes both queues, so either will do for them.
+        let (wants_output, wants_input) =
+            (wanted & OUTPUT != 0, wanted & !(OUTPUT | ALWAYS) != 0 || wanted == ALWAYS);
+        (wants_output && queue.is(&self.queues.writable))
+            || (wants_input && queue.is(&self.queues.readable))
+    }
+
     fn is_open(&self) -> bool {
         self.description.strong_count() > 0
     }
@@ -81,13 +90,7 @@ impl Interest {
 
 impl Observer for Interest {
     fn on_wake(self: Rc<Self>, queue: &WaitQueue) {
-        let wanted = self.wanted.get().events & EVENTS;
-        // An error or a hang-up wakes both queues, so either will do for them.
-        let (wants_output, wants_input) =
-            (wanted & OUTPUT != 0, wanted & !(OUTPUT | ALWAYS) != 0 || wanted == ALWAYS);
-        let matters = (wants_output && queue.is(&self.queues.writable))
-            || (wants_input && queue.is(&self.queues.readable));
-        if matters && self.is_open() {
+        if self.wants(queue) && self.is_open() {
             self.list();
         }
     }
@@ -148,6 +151,11 @@ impl Epoll {
     /// The queue that is woken when there may be events.
     pub fn queue(&self) -> &WaitQueue {
         &self.0.queues.readable
+    }
+
+    /// Whether a wake-up of this queue wakes those who wait for the instance.
+    pub fn watches(&self, queue: &WaitQueue) -> bool {
+        self.0.interests.borrow().values().flatten().any(|interest| interest.wants(queue))
     }
 
     fn find(&self, fd: Fd, description: &Rc<Description>) -> Result<Rc<Interest>> {

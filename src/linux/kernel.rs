@@ -1,9 +1,11 @@
 //! The kernel of one node, and its interface to the simulation.
 
 mod debugging;
+mod end;
 mod launch;
 mod operator;
 mod turn;
+mod waits;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -17,6 +19,7 @@ use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::LocalTime;
 
 pub use self::debugging::WatchedCall;
+pub use self::end::ProgramEnd;
 pub use self::launch::{Launch, LaunchKind};
 pub use self::operator::SideCommand;
 use crate::call::{Call, Progress};
@@ -28,7 +31,7 @@ use crate::host_error::has_host_error;
 use crate::identity::Identity;
 use crate::network::{Network, Packet};
 use crate::pipes::StandardStreams;
-use crate::processes::{End, Pid, Process, Thread};
+use crate::processes::{Pid, Process, Thread};
 use crate::scheduler::Scheduler;
 use crate::terminals::Terminals;
 use crate::timers::Alarms;
@@ -64,10 +67,8 @@ pub struct Step {
     pub packets: Vec<(NodeId, Packet)>,
     /// The time after which the next step is due, unless some input comes first.
     pub next_after: Option<Duration>,
-    /// Why the program has ended, if it has, as a clause.
-    pub end: Option<String>,
-    /// Its exit code, if it has ended, and not by a signal or a limit.
-    pub exit_code: Option<u8>,
+    /// How the program has ended, if it has.
+    pub end: Option<ProgramEnd>,
     /// The last thing that it has asked for and that elara does not have, with advice. It may be the reason why the program ends.
     pub refused: Option<String>,
 }
@@ -104,9 +105,7 @@ pub struct Kernel {
     pub(crate) refused: Option<String>,
     /// See [`Step::assertions`].
     pub(crate) assertions: Vec<u8>,
-    pub(crate) end: Option<String>,
-    /// How the first process has ended, unless a limit has ended the program.
-    pub(crate) first_end: Option<End>,
+    pub(crate) end: Option<ProgramEnd>,
     pub(crate) tracer: Tracer,
     pub(crate) scheduler: Scheduler,
     streams: StandardStreams,
@@ -174,7 +173,6 @@ impl Kernel {
             refused: None,
             assertions: Vec::new(),
             end: None,
-            first_end: None,
             tracer,
             scheduler: Scheduler::new(scheduling),
             streams,
@@ -268,11 +266,12 @@ impl Kernel {
         self.busy_output += output.len() + errors.len();
         if self.busy_output > OUTPUT_MAX {
             self.end.get_or_insert_with(|| {
-                format!("it wrote more than {} MB without a pause", OUTPUT_MAX >> 20)
+                let megabytes = OUTPUT_MAX >> 20;
+                ProgramEnd::Aborted(format!("it wrote more than {megabytes} MB without a pause"))
             });
         }
         if has_host_error() {
-            self.end = Some("the real machine failed".to_owned());
+            self.end = Some(ProgramEnd::Aborted("the real machine failed".to_owned()));
         }
         let next_after = self.next_step_at().map(|at| at.since(machine.now()));
         Step {
@@ -282,10 +281,6 @@ impl Kernel {
             packets,
             next_after,
             end: self.end.clone(),
-            exit_code: match self.first_end {
-                Some(End::Exit(code)) => Some(code),
-                _ => None,
-            },
             refused: self.refused.take(),
         }
     }

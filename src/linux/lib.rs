@@ -49,7 +49,9 @@ mod wait_queue;
 
 pub use crate::files::PageCache;
 pub use crate::host_error::{catch_host_error, has_host_error};
-pub use crate::kernel::{Kernel, Launch, LaunchKind, SideCommand, StartError, Step, WatchedCall};
+pub use crate::kernel::{
+    Kernel, Launch, LaunchKind, ProgramEnd, SideCommand, StartError, Step, WatchedCall,
+};
 pub use crate::network::{Packet, address_of};
 pub use crate::table::system_calls_page;
 pub use crate::transport::{check_machine, has_symbol_table, uncontrolled_sources};

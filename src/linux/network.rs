@@ -80,6 +80,12 @@ impl Network {
         self.tcp.borrow().listens_on(port)
     }
 
+    /// The node and the port of a socket's address, if it has the family of IPv4 or IPv6.
+    pub fn locate(&self, bytes: &[u8]) -> Option<(Option<NodeId>, u16)> {
+        let address = [AF_INET, AF_INET6].iter().find_map(|&it| address::decode(it, bytes).ok())?;
+        Some((self.host.node_at(address.ip()), address.port()))
+    }
+
     pub fn reset_connections(&self, port: Option<u16>) -> u64 {
         self.tcp.borrow_mut().reset_connections(port)
     }

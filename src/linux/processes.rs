@@ -18,7 +18,7 @@ use crate::files::Directories;
 use crate::kernel::Kernel;
 use crate::memory::{Memory, Pointer};
 use crate::scheduler::Polling;
-use crate::signals::{Actions, PendingSignals, SignalInformation, SignalSet, signal_name};
+use crate::signals::{Actions, PendingSignals, SignalInformation, SignalSet};
 use crate::timers::ProcessTimers;
 use crate::transport::{Request, Tracee};
 
@@ -33,15 +33,6 @@ pub(crate) const INIT: Pid = 1;
 pub(crate) enum End {
     Exit(u8),
     Signal(i32),
-}
-
-impl End {
-    pub fn clause(self) -> String {
-        match self {
-            Self::Exit(code) => format!("it exited with code {code}"),
-            Self::Signal(signal) => format!("{} ended it", signal_name(signal)),
-        }
-    }
 }
 
 /// A change of a process, for its parent.
@@ -317,8 +308,7 @@ impl Kernel {
             report.set(Some(end));
         }
         if pid == self.first_process && self.end.is_none() {
-            self.first_end = Some(end);
-            self.end = Some(end.clause());
+            self.end = Some(end.into());
         }
         for child in self.processes_where(|process| process.parent == pid) {
             let orphan = self.process_mut(child);

@@ -57,6 +57,10 @@ fn row(number: i64) -> Option<&'static Row> {
     *ROWS.get(number as usize)?
 }
 
+pub(crate) fn name(request: &Request) -> Option<&'static str> {
+    Some(row(request.number)?.name)
+}
+
 /// Makes one attempt at a call.
 pub(crate) fn run(call: &mut Call<'_>, request: &Request) -> Result<i64> {
     let Some(Row { name, treatment }) = row(request.number) else {

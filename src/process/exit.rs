@@ -8,6 +8,7 @@ use std::time::Duration;
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest, Stop};
 use elara_checkers::{Checker, Verdict, Violation};
@@ -62,9 +63,10 @@ impl Exit {
         let Some(Incident { kind, text, signature, .. }) = ends.incident.take() else {
             return Ok(());
         };
-        let violation = |message| Violation::new(event.at, message).because(event);
+        let violation =
+            |words: String| Violation::new(event.at, Text::from(words).quote(&text)).because(event);
         let (IncidentKind::Exit, Some(recovery)) = (kind, self.recovery) else {
-            let message = format!("the program of {node} ended: {text}");
+            let message = format!("the program of {node} ended: ");
             return Err(violation(message).with_signature(signature));
         };
         let lifetime = event.at.since(ends.started_at);
@@ -77,7 +79,7 @@ impl Exit {
             return Ok(());
         }
         let problem = if lifetime < START_MAX { "refuses to start" } else { "keeps ending" };
-        let violation = violation(format!("{node} {problem}{}: {text}", ends.after));
+        let violation = violation(format!("{node} {problem}{}: ", ends.after));
         Err(Violation {
             ends_run: true,
             ..violation.with_signature(format!("{problem}: {signature}"))
@@ -135,7 +137,7 @@ impl Checker for Exit {
                 && (!is_up || end.since(*started_at) < (*lifetime).min(START_MAX) + JUST_STARTED)
             {
                 return Verdict::Unknown(format!(
-                    "{node} has ended {count} times in a row: {reason}; raise `quiet` to see whether it recovers"
+                    "{node} has ended {count} times in a row: {reason:?}; raise `quiet` to see whether it recovers"
                 ));
             }
         }

@@ -11,8 +11,9 @@ use elara_base::node::intervention::InterventionOrder;
 use elara_base::node::note::{Note, NoteKind};
 use elara_base::node::{Detached, INITIAL_VERSION, Symptoms, ThreadPlace};
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::text::Text;
 use elara_base::system::THREAD_STARVED;
-use elara_linux::{Kernel, Launch, Packet, PageCache, StartError, Step, TimeAccount};
+use elara_linux::{Kernel, Launch, Packet, PageCache, ProgramEnd, StartError, Step, TimeAccount};
 
 use crate::assertions::{SdkLine, SdkReader};
 use crate::guest::interventions::Interventions;
@@ -20,6 +21,7 @@ use crate::last_words::LastWords;
 use crate::lines::LineBuffer;
 use crate::program::output::Output;
 use crate::program::{ProgramMessage, Timer};
+use crate::test_output::TestOutput;
 
 /// The context of every handler that runs a program.
 pub(crate) type GuestContext<'a> = PartContext<'a, ProgramMessage, Timer>;
@@ -27,20 +29,6 @@ pub(crate) type GuestContext<'a> = PartContext<'a, ProgramMessage, Timer>;
 /// The shortest delay of a timer. On a fast clock, a timer may fire a nanosecond early. If it were set again for that nanosecond,
 /// which is none in true time, it would fire for ever.
 const DELAY_MIN: Duration = Duration::from_micros(1);
-
-/// The exit codes with which a shell reports that its command has crashed: 128 and the number of the signal.
-const CRASH_CODES: [(u8, &str); 6] = [
-    (132, "SIGILL"),
-    (133, "SIGTRAP"),
-    (134, "SIGABRT"),
-    (135, "SIGBUS"),
-    (136, "SIGFPE"),
-    (139, "SIGSEGV"),
-];
-
-/// The same for the signals with which operators end a process.
-const KILL_CODES: [(u8, &str); 5] =
-    [(129, "SIGHUP"), (130, "SIGINT"), (131, "SIGQUIT"), (137, "SIGKILL"), (143, "SIGTERM")];
 
 /// A program that runs, or has run.
 #[derive(Default)]
@@ -53,6 +41,7 @@ pub(crate) struct Guest {
     pub output_lines: LineBuffer,
     error_lines: LineBuffer,
     sdk: SdkReader,
+    tests: TestOutput,
     interventions: Interventions,
     has_ended: bool,
     /// Where it has crashed.
@@ -67,25 +56,7 @@ pub(crate) struct Activity {
     pub log: Vec<String>,
     /// Whether it has reported to the Antithesis SDK that its set-up is complete.
     pub is_set_up: bool,
-    pub end: Option<Ending>,
-}
-
-/// The end of a program.
-pub(crate) struct Ending {
-    /// The kernel's clause about it.
-    pub clause: String,
-    /// `None` if a signal or a limit has ended it.
-    pub exit_code: Option<u8>,
-}
-
-impl Ending {
-    /// The signal of a crash, if the exit code is that with which a shell reports it.
-    pub fn signal_behind_shell(&self) -> Option<&'static str> {
-        CRASH_CODES
-            .iter()
-            .find(|(code, _)| self.exit_code == Some(*code))
-            .map(|(_, signal)| *signal)
-    }
+    pub end: Option<ProgramEnd>,
 }
 
 impl Guest {
@@ -162,7 +133,7 @@ impl Guest {
     /// Runs the program, sends its packets, and sets the timer for its next step. `None` if it has ended before. If it ends now,
     /// [`finish`](Self::finish) or [`kill`](Self::kill) must follow.
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) -> Option<Activity> {
-        let Step { output, errors, assertions, packets, next_after, end, refused, exit_code } =
+        let Step { output, errors, assertions, packets, next_after, end, refused } =
             self.kernel.as_mut()?.step(ctx.machine());
         for (to, packet) in packets {
             ctx.send(to, ProgramMessage::Packet(packet));
@@ -181,10 +152,11 @@ impl Guest {
         }
         for line in &log {
             ctx.log(line);
+            self.tests.add(line);
         }
         let errors = String::from_utf8_lossy(&errors);
         if let Some(what) = &refused {
-            ctx.note(|| Note::from(format!("is refused {what}")).kind(NoteKind::Routine));
+            ctx.note(|| Note::from(Text::from("is refused ").quote(what)).kind(NoteKind::Routine));
         }
         self.output.add_errors(&errors);
         self.last_words.add(ctx.now(), &errors, refused);
@@ -192,7 +164,6 @@ impl Guest {
             Some(after) => ctx.set_timer(Timer::Wake, after.max(DELAY_MIN)),
             None => ctx.cancel_timer(Timer::Wake),
         }
-        let end = end.map(|clause| Ending { clause, exit_code });
         Some(Activity { lines: self.output_lines.add(&output, false), log, is_set_up, end })
     }
 
@@ -208,6 +179,7 @@ impl Guest {
     /// Treats a line of standard output as one of the log, like those of standard error.
     pub fn log(&mut self, line: &str, ctx: &mut GuestContext<'_>) {
         ctx.log(line);
+        self.tests.add(line);
         let line = format!("{line}\n");
         self.output.add_errors(&line);
         self.last_words.add(ctx.now(), &line, None);
@@ -223,35 +195,38 @@ impl Guest {
         self.last_words.replace(ctx.now(), line);
     }
 
+    /// If it has reported a failed test, takes that to explain its end.
+    pub fn blame_failed_test(&mut self, ctx: &GuestContext<'_>) {
+        if let Some(failure) = self.tests.first_failure() {
+            self.set_last_error(&failure, ctx);
+        }
+    }
+
     /// Takes note of the end. Returns it as a crash, with the program's last words, and whether a disk error may have caused it.
-    pub fn finish(&mut self, end: &Ending, host_names: &[String]) -> (Incident, bool) {
+    pub fn finish(&mut self, end: &ProgramEnd, host_names: &[String]) -> (Incident, bool) {
         let kernel = self.kernel.take().expect("a program ends once");
         (self.has_ended, self.last_places) = (true, kernel.places());
-        let text = self.last_words.explain(&end.clause);
-        let signature = self.last_words.signature(&end.clause, host_names);
+        let text = self.last_words.explain(&end.to_string());
+        let signature = self.last_words.signature(&end.to_string(), host_names);
         (Incident::new(IncidentKind::Crash, text, signature), kernel.has_disk_error())
     }
 
     /// Whether this is the end that it has been asked for. Any exit code will do, and so will the signal of the request. A crash
     /// will not.
-    pub fn is_shutdown(&self, end: &Ending) -> bool {
-        let has_crashed = CRASH_CODES.iter().any(|(_, signal)| end.clause.starts_with(signal));
-        self.is_stopping && !has_crashed && end.signal_behind_shell().is_none()
+    pub fn is_shutdown(&self, end: &ProgramEnd) -> bool {
+        self.is_stopping && end.crash_signal().is_none()
     }
 
     /// Whether a fault has ended it by a signal, directly or through its shell.
-    pub fn is_killed_by_fault(&self, end: &Ending) -> bool {
-        let is_it = |&(code, signal): &(u8, &str)| {
-            end.exit_code == Some(code) || end.clause.starts_with(signal)
-        };
-        self.interventions.may_have_killed && KILL_CODES.iter().any(is_it)
+    pub fn is_killed_by_fault(&self, end: &ProgramEnd) -> bool {
+        self.interventions.may_have_killed && end.is_kill()
     }
 
     /// Ends the node of a program that has ended after it was asked to.
-    pub fn shut_down(&mut self, end: &Ending, ctx: &mut GuestContext<'_>) {
+    pub fn shut_down(&mut self, end: &ProgramEnd, ctx: &mut GuestContext<'_>) {
         assert!(self.is_stopping, "only a request makes an end a shutdown");
         self.kill();
-        ctx.note(|| Note::from(format!("ends: {}", end.clause)).kind(NoteKind::Routine));
+        ctx.note(|| Note::from(format!("ends: {end}")).kind(NoteKind::Routine));
         ctx.shut_down();
     }
 

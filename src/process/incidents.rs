@@ -3,6 +3,7 @@
 use elara_base::node::incident::Incident;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::text::Text;
 use elara_base::trace::{Event, Fact};
 use elara_checkers::Violation;
 
@@ -30,6 +31,7 @@ impl DamagedDisks {
 pub(crate) fn violation(event: &Event, incident: &Incident) -> Violation {
     let node = event.node.map(|node| node.to_string());
     let actor = node.or(incident.client.map(|it| it.to_string())).expect("a program has a machine");
-    let violation = Violation::new(event.at, format!("{actor} {}", event.fact));
+    let message = Text::from(actor).then(" ").quote(event.fact.to_string());
+    let violation = Violation::new(event.at, message);
     violation.because(event).with_signature(&incident.signature)
 }

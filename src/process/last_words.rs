@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use elara_base::log_lines::masked;
 use elara_base::primitives::time::LocalTime;
 
 use crate::program::output::{PANICKED, error_message};
@@ -58,36 +59,6 @@ impl LastWords {
         let stable = if line.starts_with(PANICKED) { line.into() } else { masked(line, nodes) };
         format!("{end} ({})", excerpt(stable.trim_end_matches(':')))
     }
-}
-
-/// A word of hexadecimal digits is taken for an id from this length on, even if all of them are letters.
-const ID_LENGTH_MIN: usize = 8;
-
-/// Replaces numbers, ids, addresses and the names of nodes by `#`. A list of them becomes one `#`, because its length varies too.
-pub(crate) fn masked(text: &str, nodes: &[String]) -> String {
-    let is_in_word = |letter: char| letter.is_alphanumeric() || letter == '-';
-    let varies = |word: &str| {
-        let is_id = word.len() >= ID_LENGTH_MIN && word.chars().all(|it| it.is_ascii_hexdigit());
-        is_id || word.contains(char::is_numeric) || nodes.iter().any(|node| node == word)
-    };
-    let mut result = String::new();
-    // The end of the last `#`, unless a word that stays has followed it.
-    let mut mask_end = None;
-    for part in text.split_inclusive(|letter| !is_in_word(letter)) {
-        let word = part.trim_end_matches(|letter| !is_in_word(letter));
-        if varies(word) {
-            match mask_end {
-                Some(end) => result.truncate(end),
-                None => result.push('#'),
-            }
-            mask_end = Some(result.len());
-        } else if !word.is_empty() {
-            result += word;
-            mask_end = None;
-        }
-        result += &part[word.len()..];
-    }
-    result
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ pub mod protocol;
 pub mod servers;
 pub mod services;
 pub mod source;
+mod test_output;
 pub mod topology;
 
 pub use elara_linux::{

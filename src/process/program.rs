@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use elara_base::history::Operation;
+use elara_base::log_lines::masked;
 use elara_base::node::context::Context;
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::host::{Host, Nodes};
@@ -19,15 +20,14 @@ use elara_base::node::{self, Detached, Node, ReplyToken, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::LocalTime;
 use elara_base::words::count_of;
-use elara_linux::{Packet, PageCache, StartError};
+use elara_linux::{Packet, PageCache, ProgramEnd, StartError};
 
 use crate::command;
-use crate::guest::{Activity, Ending, Guest};
-use crate::last_words::masked;
+use crate::guest::{Activity, Guest};
 use crate::names::NodeNames;
 use crate::program::setup::{FirstStages, Stage};
-use crate::protocol::checker::REJECTED;
 use crate::protocol::{Message, Protocol, excerpt};
 use crate::services::Services;
 
@@ -200,7 +200,7 @@ impl Program {
     }
 
     /// Stops the node after its program has ended.
-    fn on_end(&mut self, end: &Ending, ctx: &mut Context<'_, Self>) {
+    fn on_end(&mut self, end: &ProgramEnd, ctx: &mut Context<'_, Self>) {
         if self.guest.is_shutdown(end) {
             return self.guest.shut_down(end, ctx);
         }
@@ -233,7 +233,9 @@ impl Program {
         }
         self.guest.kill();
         self.failure = Some("was stopped");
-        ctx.stop(interned(&format!("{REJECTED}{offence}")));
+        let signature = "unreadable output".to_owned();
+        ctx.machine().report(Incident::new(IncidentKind::Unreadable, offence.into(), signature));
+        ctx.stop(interned(&format!("elara stopped the program: {offence}")));
     }
 
     /// The likely reason why a running program gives no answers, if its output suggests one.
@@ -348,7 +350,7 @@ impl Node for Program {
         self.guest.detach()
     }
 
-    fn symptoms(&self) -> Option<Symptoms> {
+    fn symptoms(&self, _: LocalTime) -> Option<Symptoms> {
         let unanswered = self.shared.borrow().unanswered.get(&self.id).copied();
         let (state, hint) = match (self.failure, self.stage.get().unanswered()) {
             (Some(failure), _) => (failure.to_owned(), String::new()),

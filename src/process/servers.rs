@@ -34,6 +34,7 @@ use elara_base::node::intervention::InterventionOrder;
 use elara_base::node::{Detached, Node, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::LocalTime;
 use elara_base::system::deployment::{
     CHECK, CommandLine, Deployment, Placeholders, Readiness, ServerKind,
 };
@@ -304,9 +305,9 @@ impl Node for Member {
         }
     }
 
-    fn symptoms(&self) -> Option<Symptoms> {
+    fn symptoms(&self, now: LocalTime) -> Option<Symptoms> {
         let (mut symptoms, site) = match self {
-            Self::Server(server) => (server.symptoms()?, &server.site),
+            Self::Server(server) => (server.symptoms(now)?, &server.site),
             Self::Client(client) => (client.symptoms()?, &client.site),
             Self::Check(check) => (check.symptoms.clone()?, &check.site),
         };

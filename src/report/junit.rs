@@ -220,7 +220,7 @@ fn case(run: &RunReport, story: Option<&Story>, xml: &mut String) {
     let (kind, message, mut lines) = if run.as_expected {
         ("not-deterministic".to_owned(), "two runs differ".to_owned(), Vec::new())
     } else if run.verdict == RunVerdict::Unknown {
-        let reasons = run.with_names(&run.unknown_because.join("; "));
+        let reasons = run.unknown_because.join("; ");
         let story = story.map(Story::lines).unwrap_or_default();
         ("unknown".to_owned(), reasons.clone(), [vec![reasons], story].concat())
     } else {
@@ -284,7 +284,7 @@ mod tests {
     #[test]
     fn case_names_are_unique() {
         let mut sweep = sample::sweep();
-        let occurrences = UnknownReason { runs: 2, first_seed: 12 };
+        let occurrences = UnknownReason { runs: 2, first_seed: 12, lacks_only_faults: false };
         sweep.unknown_because.insert("the budget is spent".into(), occurrences);
         sweep.unknown_because.insert("too few reads".into(), occurrences);
         let xml = render_sweeps(&[sweep]);

@@ -154,7 +154,7 @@ impl TraceWriter<'_> {
             let name = format!("{} is violated", found.checker);
             self.events.push(json!({
                 "ph": "i", "s": "g", "name": name, "pid": WORLD_PID, "tid": 0,
-                "ts": timestamp_us(found.at_ns), "args": { "message": self.run.with_names(&found.message) },
+                "ts": timestamp_us(found.at_ns), "args": { "message": found.message },
             }));
         }
     }

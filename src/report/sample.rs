@@ -126,7 +126,10 @@ pub fn sweep() -> SweepReport {
             ("durability".into(), failed),
             ("session-guarantees".into(), held),
         ]),
-        unknown_because: SortedMap::from([(reason, UnknownReason { runs: 1, first_seed: 9 })]),
+        unknown_because: SortedMap::from([(
+            reason,
+            UnknownReason { runs: 1, first_seed: 9, lacks_only_faults: false },
+        )]),
         run_twice: 4,
         not_deterministic: vec![12],
         differences: SortedMap::from([(12, "the first event that differs is\n  a\n  b".into())]),

@@ -188,7 +188,9 @@ impl Scene {
             missing,
             evidence: violation.map_or_else(Vec::new, |violation| evidence(&words, violation)),
             also_violated: others
-                .map(|it| (it.at_ns, format!("{}: {}", it.checker, words.resolve(&it.message))))
+                .map(|it| {
+                    (it.at_ns, format!("{}: {}", it.checker, words.resolve(&it.found.message)))
+                })
                 .collect(),
             events: Vec::new(),
             activity: operations::activity(run, index),

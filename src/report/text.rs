@@ -152,11 +152,11 @@ fn quiet(run: &RunReport, story: Option<&Story>, colors: ColorMode) -> String {
 fn violation<'a>(run: &'a RunReport, story: Option<&'a Story>) -> Option<(&'a str, String)> {
     let from_story = story.map(|story| (&*story.checker, story.violation.clone()));
     let first = run.conclusive_violations().next();
-    from_story.or_else(|| first.map(|found| (&*found.checker, run.with_names(&found.message))))
+    from_story.or_else(|| first.map(|found| (&*found.checker, found.message.clone())))
 }
 
 fn first_doubt(run: &RunReport) -> String {
-    run.with_names(run.unknown_because.first().map_or("no reason is known", String::as_str))
+    run.unknown_because.first().map_or("no reason is known", String::as_str).to_owned()
 }
 
 /// The verdict in one sentence.
@@ -204,7 +204,7 @@ fn head(run: &RunReport, story: Option<&Story>, style: Style) -> String {
     if run.verdict == RunVerdict::Unknown || style.detail == Detail::Verbose {
         let others =
             run.unknown_because.iter().skip(usize::from(run.verdict == RunVerdict::Unknown));
-        notes.extend(others.map(|reason| format!("Unknown: {}.", run.with_names(reason))));
+        notes.extend(others.map(|reason| format!("Unknown: {reason}.")));
     } else if let Some(stop) = &run.stopped {
         notes.push(format!("Note: {stop}."));
     }

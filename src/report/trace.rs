@@ -171,13 +171,10 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         Fact::PhaseBegan(phase) => vec![("phase", json!(phase))],
         Fact::History(history) => operation_fields(history),
         Fact::Incident(it) => vec![("incident", json!(it.kind)), ("text", json!(it.text))],
-        Fact::Note(note) if note.kind == NoteKind::Log => {
-            vec![("text", json!(event.fact.to_string()))]
-        }
         Fact::Note(note) => {
             let known = if let NoteKind::Knows(node) = note.kind { Some(node) } else { None };
             let known_node = known.map(|node| ("knows-of", json!(run.overview.name(node))));
-            let text = json!(run.with_names(&event.fact.to_string()));
+            let text = json!(run.overview.words().predicate(&event.fact).clause);
             known_node.into_iter().chain([("text", text)]).collect()
         }
         Fact::Paused

@@ -48,7 +48,7 @@ pub(crate) fn uncontrolled_sources<T>(run: impl FnOnce() -> T) -> (T, Vec<String
     (run(), Vec::new())
 }
 
-pub(crate) fn explain_divergence(_: [(&[Event], &Event); 2]) -> Option<String> {
+pub(crate) fn diverging_calls<'a>(_: [(&'a [Event], &Event); 2]) -> Option<[&'a Event; 2]> {
     None
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::ClientId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_base::words::format_duration;
 use elara_checkers::histories::progress;
@@ -78,6 +79,9 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         (None, Some(why)) => unknown_because.push(format!("nothing was tested, because {why}")),
         (None, None) => unknown_because.append(&mut unknown_reasons(&context, &outcome, &overview)),
     }
+    let is_faultless = !context.possible_kinds.is_empty() && !outcome.has_nemesis_struck;
+    let lacks_only_faults = is_faultless && violations.is_empty() && unknown_because.is_empty();
+    unknown_because.extend(lacks_only_faults.then(|| why_never_struck(scenario, &overview)));
     let verdict = if !conclusive.is_empty() {
         RunVerdict::Violation
     } else if unknown_because.is_empty() {
@@ -109,6 +113,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         exposure: Exposure::of(&overview, &context.possible_kinds, outcome.operations_in_faults),
         violations,
         unknown_because,
+        lacks_only_faults,
         stopped,
         difference: None,
         setup_ns: overview.setup_end.map(Instant::as_nanos),
@@ -125,13 +130,9 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         faults: count_by_name(overview.faults.iter().map(|fault| fault.fault.kind())),
         held_back: count_by_name(overview.held_back.iter().map(|fault| fault.kind)),
         operations: outcome.operations,
-        latency_ns: Latency {
-            p50: nanos(outcome.latencies.percentile(50)),
-            p99: nanos(outcome.latencies.percentile(99)),
-            max: nanos(outcome.latencies.max()),
-        },
+        latency_ns: latency(&outcome),
         figures: outcome.figures.iter().map(|it| (it.name.to_owned(), it.value)).collect(),
-        symptoms: symptoms(scenario, &outcome),
+        symptoms: symptoms(&outcome, &overview),
         notices: crate::notices::reports(&outcome, &overview),
         coverage: coverage.collect(),
         never_reached: never_reached.map(str::to_owned).collect(),
@@ -142,6 +143,14 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
             history: outcome.history,
         },
         ..RunReport::default()
+    }
+}
+
+fn latency(outcome: &Outcome) -> Latency {
+    Latency {
+        p50: nanos(outcome.latencies.percentile(50)),
+        p99: nanos(outcome.latencies.percentile(99)),
+        max: nanos(outcome.latencies.max()),
     }
 }
 
@@ -166,7 +175,7 @@ fn mark_known(
     for violation in all.iter_mut().filter(|it| !it.excused && !scenario.known.is_empty()) {
         // This wording does not depend on whether the trace was kept.
         let (checker, message) =
-            (&violation.checker, overview.with_names(&violation.found.message));
+            (&violation.checker, overview.words().resolve(&violation.found.message));
         let known = scenario.known.iter().find(|known| known.matches(checker, &message));
         names.extend(known.map(|it| it.name.clone()));
         has_ended |= known.is_some() && checker == "exit";
@@ -176,12 +185,9 @@ fn mark_known(
     names.into_iter().filter(|_| has_no_other).collect()
 }
 
-fn symptoms(scenario: &Scenario, outcome: &Outcome) -> Vec<NodeSymptoms> {
+fn symptoms(outcome: &Outcome, overview: &Overview) -> Vec<NodeSymptoms> {
     let named = outcome.symptoms.iter().map(|(node, symptoms)| NodeSymptoms {
-        node: match &scenario.system.deployment {
-            Some(deployment) => deployment.host_name(*node),
-            None => scenario.cluster.name(*node).to_owned(),
-        },
+        node: overview.endpoint_name((*node).into()),
         symptoms: symptoms.clone(),
     });
     named.collect()
@@ -198,11 +204,8 @@ fn withdraw_missed_deadlines(outcome: &mut Outcome, invariants: &[Invariant], wa
         });
         if is_late || is_invariant(invariants, checker, InvariantKind::Eventually) {
             let Warning { paths, message } = warning;
-            let reason = format!(
-                "{}, but these times cannot work ({}: {message})",
-                violation.message, paths[0]
-            );
-            outcome.unknown.push((checker, reason));
+            let reason = format!(", but these times cannot work ({}: {message})", paths[0]);
+            outcome.unknown.push((checker, violation.message.then(reason)));
         } else {
             outcome.violations.push((checker, violation));
         }
@@ -263,7 +266,7 @@ fn waiting_evidence<'a>(
     overview.cluster.nodes().filter_map(move |node| {
         let downtime =
             overview.downtimes.iter().find(|downtime| downtime.node == node && downtime.to == end);
-        let waits = outcome.waiting.iter().find(|(it, _)| *it == node);
+        let waits = overview.waiting.iter().find(|(it, _)| *it == node);
         let observation = match (downtime, waits) {
             (Some(downtime), _) => {
                 let reason = if downtime.exit_reason.is_empty() {
@@ -271,11 +274,11 @@ fn waiting_evidence<'a>(
                 } else {
                     downtime.exit_reason
                 };
-                Observation::Remark(format!("is still down ({reason})"))
+                Observation::Remark(Text::from("is still down (").quote(reason).then(")"))
             }
-            (None, Some((_, text))) if !text.is_empty() => Observation::Waits(text.clone()),
-            // A real server cannot report it.
+            // A healthy server is blocked too, so its waits prove nothing.
             (None, _) if overview.has_servers => return None,
+            (None, Some((_, text))) if !text.is_empty() => Observation::Waits(text.into()),
             (None, _) => Observation::Remark("does not report what it waits for".into()),
         };
         Some(Evidence { actor: Some(node.into()), ..observation.into() })
@@ -296,7 +299,7 @@ fn unknown_reasons(
         })
         .collect();
     for (checker, reason) in &outcome.unknown {
-        unknown_reasons.push(format!("{checker}: {}", overview.with_names(reason)));
+        unknown_reasons.push(format!("{checker}: {}", overview.words().resolve(reason)));
     }
     for (checker, reason) in &outcome.vacuous {
         if context.required.iter().any(|required| required == checker) {
@@ -340,10 +343,6 @@ fn unknown_reasons(
         && unknown_reasons.is_empty()
     {
         unknown_reasons.push("no checker had anything to check".to_owned());
-    }
-    let is_faultless = !context.possible_kinds.is_empty() && !outcome.has_nemesis_struck;
-    if is_faultless && outcome.violations.is_empty() && unknown_reasons.is_empty() {
-        unknown_reasons.push(why_never_struck(context.scenario, overview));
     }
     unknown_reasons
 }
@@ -389,6 +388,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         held_back: take(&mut outcome.held_back),
         power_losses: take(&mut outcome.power_losses),
         downtimes: take(&mut outcome.downtimes),
+        waiting: take(&mut outcome.waiting),
         replayed: take(&mut outcome.replayed),
         leaders: take(&mut outcome.leaders),
         timeline: take(&mut outcome.timeline),

@@ -77,12 +77,12 @@ pub fn measure_usage<T>(run: impl FnOnce() -> T) -> (T, Option<ProcessorUsage>) 
     (result, (stops > 0).then_some(ProcessorUsage { times, stops, single_steps }))
 }
 
-/// Explains why two runs of a program differ. `runs` has the trace of each run, and the first event that differs. The
-/// explanation shows the system calls just before these events.
-pub(crate) fn explain_divergence(runs: [(&[Event], &Event); 2]) -> Option<String> {
+/// The system calls at which two runs of a program diverge. `runs` has the trace of each run, and
+/// the first event that differs.
+pub(crate) fn diverging_calls<'a>(runs: [(&'a [Event], &Event); 2]) -> Option<[&'a Event; 2]> {
     let [one, other] = runs.map(|(trace, event)| calls_before(trace, event));
     let (one, other) = one.iter().zip(&other).find(|(one, other)| text(one) != text(other))?;
-    Some(format!("\nbecause of these system calls:\n  {one}\n  {other}"))
+    Some([one, other])
 }
 
 /// The system calls of the event's node since its previous input, from the notes in the trace.

@@ -13,7 +13,7 @@ use elara_scenario::expectations::RecordedFailure;
 
 use crate::inputs::changed_inputs;
 use crate::options::RunOptions;
-use crate::programs::{explain_divergence, uncontrolled_sources, with_call_notes};
+use crate::programs::{diverging_calls, uncontrolled_sources, with_call_notes};
 use crate::report::{RunReport, RunVerdict, ViolationReport};
 use crate::systems::System;
 use crate::{RunError, run_valid};
@@ -202,10 +202,13 @@ fn describe_difference(runs: [&RunReport; 2]) -> Option<String> {
     let describe = |event: Option<&Event>, run: &RunReport| {
         let Some(event) = event else { return "the end of the run".into() };
         let content = run.recording.texts.get(&event.number).map(|text| format!(": {text}"));
-        run.with_names(&event.to_string()) + &content.unwrap_or_default()
+        run.overview.words().line(event) + &content.unwrap_or_default()
     };
     let both = one.zip(other).map(|(one, other)| [(traces[0], one), (traces[1], other)]);
-    let calls = runs[0].with_names(&both.and_then(explain_divergence).unwrap_or_default());
+    let calls = both.and_then(diverging_calls).map_or_else(String::new, |calls| {
+        let [one, other] = calls.map(|call| runs[0].overview.words().line(call));
+        format!("\nbecause of these system calls:\n  {one}\n  {other}")
+    });
     let mut lines = [describe(one, runs[0]), describe(other, runs[1])];
     // The number of an event, its first word, also counts notes.
     let reads_alike = lines[0].split(' ').skip(1).eq(lines[1].split(' ').skip(1));

@@ -139,6 +139,10 @@ pub struct RunReport {
     pub never_reached: Vec<String>,
     /// The command that repeats the run. The command line fills it in.
     pub replay: String,
+    /// Whether it is unknown only because no random fault took effect.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub lacks_only_faults: bool,
     /// Further data for the text report.
     #[serde(skip)]
     #[doc(hidden)]
@@ -151,9 +155,6 @@ pub struct RunReport {
     #[doc(hidden)]
     pub inputs: Option<RunInputs>,
 }
-
-/// The beginning of the reason of a run that would be ok, but in which no random fault took effect.
-pub const NEVER_STRUCK: &str = "the nemesis never struck";
 
 /// The verdict on a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -257,6 +258,8 @@ pub struct Overview {
     pub cluster: Cluster,
     /// Whether the nodes are real servers. Their clients are programs, and their claims come from their logs.
     pub has_servers: bool,
+    /// The condition that each running node waits for at the end.
+    pub waiting: Vec<(NodeId, String)>,
     /// Whether programs have declared coverage marks during the run.
     pub has_declared_marks: bool,
     /// When the set-up of real servers ended, and clients and faults began.
@@ -377,7 +380,7 @@ impl RunReport {
         event.endpoint(self.overview.cluster.size(), |number| self.recording.event(number))
     }
 
-    /// Replaces each `node#0` in a text by the node's name.
+    /// Replaces each `node#0` in your own words by the node's name. A report's texts have names already.
     #[must_use]
     pub fn with_names(&self, text: &str) -> String {
         self.overview.with_names(text)
@@ -407,7 +410,7 @@ impl Overview {
     /// Replaces each `node#0` in a text by the node's name. Unknown numbers stay.
     #[must_use]
     pub fn with_names(&self, text: &str) -> String {
-        self.words().resolve(text)
+        self.words().resolve(&text.into())
     }
 
     /// The endpoint of a client: clients are numbered after the nodes.

@@ -276,7 +276,8 @@ impl Simulation {
     }
 
     pub(super) fn record_symptoms(&mut self, node: NodeId) {
-        if let Some(symptoms) = run_node_code(node, || self.host.symptoms(node)) {
+        let now = self.clocks.line(node).local(self.now);
+        if let Some(symptoms) = run_node_code(node, || self.host.symptoms(node, now)) {
             let outcome = &mut self.observer.outcome;
             // A server may end and start again without any harm.
             if self.options.deployment.is_some() && outcome.violations.is_empty() {

@@ -6,6 +6,7 @@ use elara_base::claim::{Claim, Role};
 use elara_base::history::{HistoryEvent, Operation, Phase, functions};
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::notice::NoticeReader;
@@ -282,7 +283,8 @@ impl Observer {
         }
         let NodePanic { node, message, location } = panic;
         let place = location.as_ref().map(|it| format!(", at {it}")).unwrap_or_default();
-        let violation = Violation::new(at, format!("{node} panicked: {message}{place}"));
+        let message = Text::from(format!("{node} panicked: ")).quote(message).quote(place);
+        let violation = Violation::new(at, message);
         let violation = Violation { signature: location.clone(), ..violation };
         self.stopped |= self.stop_at.as_deref() == Some(PANIC);
         self.outcome.violations.push((PANIC, violation));
@@ -308,11 +310,11 @@ impl Observer {
                 Verdict::Ok => self.outcome.ok.push(name),
                 Verdict::Violation(violation) => self.outcome.violations.push((name, violation)),
                 Verdict::Vacuous(reason) => self.outcome.vacuous.push((name, reason)),
-                Verdict::Unknown(reason) => self.outcome.unknown.push((name, reason)),
+                Verdict::Unknown(reason) => self.outcome.unknown.push((name, reason.into())),
             }
         }
         if self.cutoff.is_some() {
-            self.outcome.unknown.push(("limits", "the run was stopped before its end".to_owned()));
+            self.outcome.unknown.push(("limits", "the run was stopped before its end".into()));
         }
         self.outcome.cutoff = self.cutoff;
         if self.stopped
@@ -320,7 +322,7 @@ impl Observer {
         {
             let reason =
                 format!("the run ended at a violation of {checker}; others have no verdict");
-            self.outcome.unknown.push(("stop", reason));
+            self.outcome.unknown.push(("stop", reason.into()));
         }
         let mut outcome = self.outcome;
         for downtime in self.open_downtimes.into_values() {

@@ -7,6 +7,7 @@ use elara_base::node::Symptoms;
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
 use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Event};
 use elara_checkers::{Figure, Violation};
@@ -34,7 +35,7 @@ pub struct Outcome {
     /// Why a run of real servers was given up before it had tested anything, as a clause.
     pub untested: Option<String>,
     /// The checkers without a verdict, with the reason.
-    pub unknown: Vec<(&'static str, String)>,
+    pub unknown: Vec<(&'static str, Text)>,
     /// The checkers that had nothing to check, with the reason.
     pub vacuous: Vec<(&'static str, String)>,
     /// The checkers that found no violation.

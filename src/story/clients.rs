@@ -126,6 +126,9 @@ pub(super) fn step(inquiry: &Inquiry<'_>, operation: &TracedOperation<'_>) -> St
         step.grounds.push(inquiry.final_event());
         return step;
     };
+    if crate::programs::failed_command(inquiry) == Some(end) {
+        return step;
+    }
     step.events.push(end.number);
     let responder = if has_servers {
         servers::responder(inquiry, operation, &mut step)

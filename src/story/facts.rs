@@ -6,7 +6,6 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Interest;
-use elara_base::words::Reference;
 use elara_run::report::{
     Actor, DiskError, Event, Evidence, Fact, LossReason, Observation, Severity, Stop,
 };
@@ -73,7 +72,7 @@ pub(super) fn proof<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
         };
         // Waiting for a node that is itself waiting is a deadlock, unless that node leads.
         if let Observation::Waits(what) = &fact.observation
-            && let Some((Reference::Node(other), _)) = Reference::parse(what)
+            && let Some(other) = what.leading_node()
             && is_waiting(other)
             && !leads_after_faults(inquiry, other)
         {

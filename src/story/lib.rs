@@ -31,6 +31,7 @@ mod inquiry;
 mod logs;
 mod lost_writes;
 mod notes;
+mod programs;
 mod protocols;
 mod selection;
 pub mod servers;
@@ -263,7 +264,7 @@ impl Inquiry<'_> {
         let mut notes = Vec::new();
         if has_servers {
             // TCP repeats a lost packet, so its loss explains nothing.
-            selection.require(servers::last_lines(self));
+            selection.require(programs::evidence(self));
         } else if !is_missed_update {
             let times: Vec<Instant> =
                 proof.iter().map(|it| it.step.at).chain(selection.anchors()).collect();

@@ -5,23 +5,16 @@
 
 use elara_base::claim::{Claim, Role};
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::trace::Interest;
 use elara_base::trace::index::TracedOperation;
 use elara_base::words::Words;
-use elara_run::report::{Endpoint, Event, Fact, LeaderSpan, NoteKind};
+use elara_run::report::{Endpoint, Event, Fact, LeaderSpan};
 
 use crate::StoryStep;
 use crate::inquiry::{Draft, Inquiry, elapsed};
 use crate::lost_writes::explain_volatile;
 use crate::staleness::{MissedAppend, StaleRead};
-
-/// The number of servers whose last line a story about progress quotes.
-const QUOTED_MAX: usize = 3;
-
-/// The number of characters that are quoted of a line.
-const LINE_MAX: usize = 200;
 
 /// Whether a packet of this kind can hold a request or an answer.
 #[must_use]
@@ -211,34 +204,4 @@ fn server_step<'a>(inquiry: &'a Inquiry<'a>, event: &'a Event, text: String) -> 
         step.subject = inquiry.words.node(event.node.expect("it is an event of a server"));
         step.text = text;
     })
-}
-
-/// If the servers make no progress, or fail the check: the last line in the log of each, beginning
-/// with the one that the client has asked.
-pub(super) fn last_lines<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
-    if !inquiry.is_of("progress") && !inquiry.is_of("check") {
-        return Vec::new();
-    }
-    let asked = inquiry.named.first().and_then(|it| last_request(inquiry.words, it));
-    let lines = inquiry.index.notes().iter().take_while(|it| it.number <= inquiry.last);
-    let lines = lines.filter_map(|&event| match &event.fact {
-        Fact::Note(note)
-            if note.kind == NoteKind::Log
-                && note.text.starts_with(|it: char| !it.is_whitespace()) =>
-        {
-            Some((event.node?, (event, &note.text)))
-        }
-        _ => None,
-    });
-    let mut last = SortedMap::new();
-    lines.for_each(|(server, line)| _ = last.insert(server, line));
-    let mut last: Vec<_> = last.into_iter().collect();
-    last.sort_by_key(|(server, _)| asked.is_none_or(|(asked, _)| asked != (*server).into()));
-    let step = |(_, (event, line)): (NodeId, (&'a Event, &String))| {
-        let line = printable_line(line, LINE_MAX);
-        let mut draft = server_step(inquiry, event, format!("logs, as its last line: {line}"));
-        draft.step.grounds.push(inquiry.last);
-        draft
-    };
-    last.into_iter().take(QUOTED_MAX).map(step).collect()
 }

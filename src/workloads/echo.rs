@@ -2,6 +2,7 @@
 
 use elara_base::history::{Function, Phase, Value};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_checkers::{Checker, Verdict, Violation};
@@ -84,7 +85,8 @@ impl Checker for Echo {
             }
             _ => return Ok(()),
         };
-        let message = format!("{} asked for {expected} and got {got}", history.actor());
+        let message =
+            Text::from(format!("{} asked for {expected} and got ", history.actor())).quote(got);
         Err(Violation::new(event.at, message).because(event).about(history.request))
     }
 

@@ -115,6 +115,13 @@ pub fn check_step(step: &StoryStep, run: &RunReport) -> Check {
     judge.names_and_numbers()?;
     let Some(&event) = judge.events.first() else { return Ok(()) };
     match &event.fact {
+        // The start and the end of a failed command are steps of their own.
+        Fact::History(it) if text.ends_with("starts its command") => {
+            require(it.phase == Phase::Invoke, "it does not start")
+        }
+        Fact::History(it) if it.phase == Phase::Fail => {
+            require(text.ends_with(it.reason), "another reason")
+        }
         Fact::History(_) => judge.operation(event),
         Fact::Claimed(Claim::Role { role: Role::Leader | Role::Candidate, .. }) => {
             judge.election(event)
@@ -217,7 +224,7 @@ impl Judge<'_> {
                         self.step.events.is_empty() || self.step.events.contains(&it)
                     })
                     && (self.events.is_empty() || found.mistake.is_some()))
-                .then(|| found.message.clone()),
+                .then(|| found.message.to_string()),
             );
             for fact in &found.evidence {
                 let is_here =
@@ -225,7 +232,7 @@ impl Judge<'_> {
                 if let (true, Observation::Remark(text) | Observation::Waits(text)) =
                     (is_here, &fact.observation)
                 {
-                    texts.push(text.clone());
+                    texts.push(text.to_string());
                     nodes.extend(
                         fact.actor.and_then(|it| {
                             if let Actor::Node(node) = it { Some(node) } else { None }

@@ -4,7 +4,7 @@
 use std::env;
 
 /// The programs that long tests start, with their packages in Debian and Ubuntu. A plain `cargo test` needs none of them.
-const TOOLS: [(&str, &str); 12] = [
+const TOOLS: [(&str, &str); 13] = [
     ("addr2line", "binutils"),
     ("c++", "g++"),
     ("cc", "gcc"),
@@ -13,6 +13,7 @@ const TOOLS: [(&str, &str); 12] = [
     ("lsof", "lsof"),
     ("node", "nodejs"),
     ("prlimit", "util-linux"),
+    ("pytest-3", "python3-pytest"),
     ("python3", "python3"),
     ("script", "bsdutils"),
     ("setpriv", "util-linux"),

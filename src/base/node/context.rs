@@ -16,6 +16,7 @@ use crate::node::note::{Note, NoteKind};
 use crate::node::{INITIAL_VERSION, Node, Reply, ReplyToken};
 use crate::primitives::ids::{Generation, GroupId, NodeId};
 use crate::primitives::random::Stream;
+use crate::primitives::text::Text;
 use crate::primitives::time::Instant;
 use crate::primitives::time::{ClockLine, LocalTime, WallReading};
 use crate::primitives::traced::Traced;
@@ -139,7 +140,7 @@ macro_rules! machine_methods {
 
         /// Writes a line to this node's log. The trace shows it, and the trigger `log` can wait for it.
         pub fn log(&mut self, line: &str) {
-            self.note(|| Note::from(line).kind(NoteKind::Log));
+            self.note(|| Note::from(Text::quotation(line)).kind(NoteKind::Log));
             if self.machine_ref().effects.watches_logs {
                 self.machine().effects.push(Effect::Log(line.into()));
             }

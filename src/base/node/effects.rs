@@ -17,7 +17,6 @@ use crate::node::intervention::InterventionResult;
 use crate::node::note::{Note, NoteKind};
 use crate::node::{Reply, ReplyToken};
 use crate::primitives::ids::{GroupId, NodeId};
-use crate::primitives::printable::printable_line;
 use crate::primitives::time::Instant;
 use crate::primitives::traced::Traced;
 
@@ -119,7 +118,7 @@ impl Effects {
             (!is_reported).then(|| Note::from(LEFT_OUT.to_owned()).kind(NoteKind::Routine))
         };
         if let Some(note) = note {
-            let text = printable_line(&note.text, NOTE_CHARACTERS_MAX);
+            let text = note.text.printable(NOTE_CHARACTERS_MAX);
             self.push(Effect::Note(group, Box::new(Note { text, ..note })));
         }
     }

@@ -17,6 +17,7 @@ use crate::node::timers::{TimerKey, Timers};
 use crate::node::{Detached, LinkState, Message, Node, Request, Symptoms};
 use crate::primitives::digest::Digest;
 use crate::primitives::ids::NodeId;
+use crate::primitives::time::LocalTime;
 
 /// The key of a message that a host stores.
 pub type MessageKey = u32;
@@ -86,7 +87,7 @@ pub trait Host {
     fn waits_for(&self, node: NodeId) -> String;
 
     /// Describes a running process that has stopped itself, or no longer answers.
-    fn symptoms(&self, node: NodeId) -> Option<Symptoms>;
+    fn symptoms(&self, node: NodeId, now: LocalTime) -> Option<Symptoms>;
 
     /// Gives up the real processes of a node for a debugger, if it runs and has any.
     fn detach(&mut self, node: NodeId) -> Option<Detached>;
@@ -223,8 +224,8 @@ impl<N: Node> Host for Nodes<N> {
         self.processes[node.index()].node.as_ref().map(Node::waits_for).unwrap_or_default()
     }
 
-    fn symptoms(&self, node: NodeId) -> Option<Symptoms> {
-        self.processes[node.index()].node.as_ref()?.symptoms()
+    fn symptoms(&self, node: NodeId, now: LocalTime) -> Option<Symptoms> {
+        self.processes[node.index()].node.as_ref()?.symptoms(now)
     }
 
     fn detach(&mut self, node: NodeId) -> Option<Detached> {

@@ -38,6 +38,10 @@ pub enum IncidentKind {
     Overdue,
     /// The command of the key `check` has not succeeded in time.
     Check,
+    /// A program has written something that no receiver could read. Its node stops next.
+    Unreadable,
+    /// A reply does not fit its function. The client gets the text as the reason of an error.
+    Malformed,
 }
 
 impl Incident {
@@ -50,6 +54,7 @@ impl Incident {
     /// Whether it is the end of a node's program, so that the stop of the node says the same.
     #[must_use]
     pub const fn precedes_stop(&self) -> bool {
-        matches!(self.kind, IncidentKind::Crash | IncidentKind::Exit) && self.client.is_none()
+        matches!(self.kind, IncidentKind::Crash | IncidentKind::Exit | IncidentKind::Unreadable)
+            && self.client.is_none()
     }
 }

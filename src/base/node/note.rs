@@ -3,15 +3,16 @@
 use crate::history::Value;
 use crate::node::state::ShownState;
 use crate::primitives::ids::{ClientId, NodeId};
+use crate::primitives::text::Text;
 
 /// A note. A string converts into a note: `ctx.note(|| format!("follows {leader}"))`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Note {
     /// The node's action, as a clause without the subject: `follows n1`.
-    pub text: String,
+    pub text: Text,
     /// A fact that contradicts the decision, as a clause: `n2 is up and leads`. Empty if there is none. Stories use it to find
     /// the mistake. Give it only for facts that no claim shows: stories derive the others themselves.
-    pub contradicted_by: String,
+    pub contradicted_by: Text,
     /// The kind of note.
     #[doc(hidden)]
     pub kind: NoteKind,
@@ -56,7 +57,7 @@ pub enum NoteKind {
 impl Note {
     /// Adds a fact that contradicts the decision.
     #[must_use]
-    pub fn contradicted_by(self, text: impl Into<String>) -> Self {
+    pub fn contradicted_by(self, text: impl Into<Text>) -> Self {
         Self { contradicted_by: text.into(), ..self }
     }
 
@@ -87,14 +88,8 @@ impl Note {
     }
 }
 
-impl From<String> for Note {
-    fn from(text: String) -> Self {
-        Self { text, ..Self::default() }
-    }
-}
-
-impl From<&str> for Note {
-    fn from(text: &str) -> Self {
-        text.to_owned().into()
+impl<T: Into<Text>> From<T> for Note {
+    fn from(text: T) -> Self {
+        Self { text: text.into(), ..Self::default() }
     }
 }

@@ -6,6 +6,7 @@
 //! ```
 
 use crate::primitives::ids::NodeId;
+use crate::primitives::text::literal_length;
 use crate::words::Words;
 use crate::words::facts::rust_name;
 
@@ -87,15 +88,7 @@ fn punctuation<'a>(rest: &'a str, open: &mut Vec<bool>) -> (&'a str, usize) {
     match &rest[..length] {
         "(" => open.push(true),
         ")" if open.pop() == Some(false) => return ("", length),
-        "\"" => {
-            let mut is_escaped = true;
-            let end = rest.find(|letter| {
-                let is_end = letter == '"' && !is_escaped;
-                is_escaped = letter == '\\' && !is_escaped;
-                is_end
-            });
-            length = end.map_or(rest.len(), |end| end + 1);
-        }
+        "\"" => length = literal_length(rest).unwrap_or(rest.len()),
         _ => {}
     }
     (&rest[..length], length)

@@ -119,7 +119,8 @@ impl Words<'_> {
             Fact::Note(note) if note.kind == NoteKind::Log => format!("writes: {}", note.text),
             Fact::Note(note) if note.contradicted_by.is_empty() => self.resolve(&note.text),
             Fact::Note(note) => {
-                self.resolve(&format!("{}, though {}", note.text, note.contradicted_by))
+                let (text, fact) = (self.resolve(&note.text), self.resolve(&note.contradicted_by));
+                format!("{text}, though {fact}")
             }
         };
         Sentence { subject: String::new(), clause, detail }
@@ -162,6 +163,8 @@ fn incident(Incident { kind, text, .. }: &Incident) -> String {
         IncidentKind::Exception => format!("has an uncaught exception: {text}"),
         IncidentKind::Killed => format!("is killed and started again: {text}"),
         IncidentKind::Overdue => format!("has not shut down in time: {text}"),
+        IncidentKind::Unreadable => text.clone(),
+        IncidentKind::Malformed => format!("prints a {text}"),
         IncidentKind::Check => format!("gives up the check: {text}"),
     }
 }

@@ -112,7 +112,7 @@ fn check_relaxed<S: SequentialSpecification + ?Sized>(
             .chain(&mut counterexample.prefix);
         lines.for_each(|line| *line = old_lines[*line]);
         let message = &mut counterexample.violation.message;
-        *message = format!("{message}, although a read may be {bound:?} old");
+        *message = message.clone().then(format!(", although a read may be {bound:?} old"));
     }
     verdict
 }

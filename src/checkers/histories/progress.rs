@@ -17,6 +17,7 @@
 use elara_base::history::{EndedBy, Fails, HistoryEvent, Operation, Phase};
 use elara_base::primitives::ids::{ClientId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
@@ -108,8 +109,8 @@ impl Progress {
         self.missed += 1;
         if self.evidence.len() < EVIDENCE_MAX {
             let PendingOperation { since, request, operation } = pending;
-            let text = format_args!("invokes {operation}: {outcome}");
-            self.evidence.push((*request, Evidence::at(*since, client, text).about(*request)));
+            let text = Text::quotation(format!("invokes {operation}: {outcome}"));
+            self.evidence.push((*request, Evidence::quoting(*since, client, text).about(*request)));
         }
     }
 }

@@ -13,6 +13,7 @@ mod records;
 use elara_base::claim::Claim;
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
@@ -47,7 +48,7 @@ struct LostWrite<'a> {
     acknowledged: Instant,
     request: RequestId,
     record: &'a WriteRecord,
-    reason: String,
+    reason: Text,
 }
 
 #[derive(Debug, Default)]
@@ -112,7 +113,7 @@ impl Durability {
             if record.entries.is_empty() {
                 if !record.may_change_nothing() {
                     let reason = "no node ever applied it".to_owned();
-                    lost.push(LostWrite { acknowledged, request, record, reason });
+                    lost.push(LostWrite { acknowledged, request, record, reason: reason.into() });
                 }
                 continue;
             }
@@ -178,20 +179,22 @@ impl BuiltInChecker for Durability {
         };
         let message = format!(
             "{} acknowledged {} lost; the first is {} of {}, request {request}, acknowledged at \
-             {acknowledged}: {reason}",
+             {acknowledged}: ",
             lost.len(),
             if lost.len() == 1 { "write is" } else { "writes are" },
             record.operation,
             record.client,
         );
-        let mut violation = Violation::new(end, message);
+        let mut violation = Violation::new(end, Text::from(message).then(reason.clone()));
         for LostWrite { acknowledged, request, record, reason } in
             lost.iter().take(EVIDENCE_WRITES_MAX)
         {
             violation =
                 violation.because_all(record.entries.iter().map(|entry| entry.evidence(*request)));
-            let text = format_args!("gets the acknowledgement of request {request}, but {reason}");
-            let acknowledgement = Evidence::at(*acknowledged, record.client, text).about(*request);
+            let text = Text::from(format!("gets the acknowledgement of request {request}, but "))
+                .then(reason.clone());
+            let acknowledgement =
+                Evidence::quoting(*acknowledged, record.client, text).about(*request);
             violation = violation.because(acknowledgement);
         }
         violation.requests = lost.iter().map(|write| write.request).collect();

@@ -8,6 +8,7 @@ use elara_base::node::context::Machine;
 use nix::libc;
 use nix::sys::signal::Signal;
 
+use crate::ProgramEnd;
 use crate::call::Progress;
 use crate::host_error::checked;
 use crate::kernel::{Kernel, Launch};
@@ -35,7 +36,8 @@ impl SideCommand {
     /// Whether it has succeeded, once it has ended. An error is a clause.
     #[must_use]
     pub fn result(&self) -> Option<Result<(), String>> {
-        self.end.get().map(|end| if end == End::Exit(0) { Ok(()) } else { Err(end.clause()) })
+        let end = ProgramEnd::from(self.end.get()?);
+        Some(if end.is_success() { Ok(()) } else { Err(end.to_string()) })
     }
 }
 

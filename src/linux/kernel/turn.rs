@@ -12,8 +12,10 @@ use std::time::Duration;
 
 use elara_base::node::context::Machine;
 use elara_base::node::note::{Note, NoteKind};
+use elara_base::primitives::text::Text;
 use nix::libc::siginfo_t;
 
+use crate::ProgramEnd;
 use crate::call::{OnSignal, Progress};
 use crate::clock::ClockKind;
 use crate::errno::{BLOCKED, EINTR, ERESTARTSYS, Result};
@@ -127,7 +129,8 @@ impl Kernel {
     }
 
     fn end_at_limit(&mut self, tid: Pid, limit: String) {
-        (self.end, self.culprit) = (Some(limit), Some(self.place(tid, "was computing")));
+        self.end = Some(ProgramEnd::Aborted(limit));
+        self.culprit = Some(self.place(tid, "was computing"));
     }
 
     /// Lets time pass in which a thread uses the processor.
@@ -154,7 +157,7 @@ impl Kernel {
             self.compute(tid, CALL_TIME * CALLS_PER_TICK as u32 * slowdown);
         }
         if self.scheduler.calls.is_multiple_of(CALLS_PER_MEMORY_CHECK) {
-            self.end = self.tracer.check_memory();
+            self.end = self.tracer.check_memory().map(ProgramEnd::Aborted);
         }
     }
 
@@ -251,5 +254,6 @@ fn call_note(call: &str, tid: Pid, result: Result<i64>, has_blocked: bool) -> No
         Ok(value) => format!("= {value}"),
     };
     let verb = if has_blocked { "resumes" } else { "calls" };
-    Note::from(format!("{verb} {call} {outcome} in thread {tid}")).kind(NoteKind::Routine)
+    Note::from(Text::quotation(format!("{verb} {call} {outcome} in thread {tid}")))
+        .kind(NoteKind::Routine)
 }

@@ -116,7 +116,7 @@ pub(super) fn decode_peer(common: &Common, bytes: &[u8]) -> Result<SocketAddr> {
     Ok(address)
 }
 
-fn decode(domain: i32, bytes: &[u8]) -> Result<SocketAddr> {
+pub(super) fn decode(domain: i32, bytes: &[u8]) -> Result<SocketAddr> {
     // The last field of a `sockaddr_in6` is optional.
     ensure(bytes.len() >= if domain == AF_INET { 16 } else { 24 }, EINVAL)?;
     ensure(family(bytes)? == domain, EAFNOSUPPORT)?;

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use elara_base::log_lines::{Gravity, gravity};
 use elara_base::node::Reply;
 use elara_base::words::count_of;
 
@@ -66,7 +67,8 @@ impl Output {
         })
     }
 
-    /// The last lines of standard error. Go and Rust write the error first, and then the stacks.
+    /// The last lines of standard error, after an earlier one if that is graver than all of them.
+    /// Go and Rust write the error first, and then the stacks.
     pub fn last_errors(&self) -> Vec<String> {
         let lines = self.errors.iter().map(String::as_str).filter(|it| !it.trim().is_empty());
         let lines: Vec<&str> = lines.collect();
@@ -74,8 +76,15 @@ impl Output {
             return lines[start..].iter().take(PANIC_SHOWN_MAX).map(|line| excerpt(line)).collect();
         }
         let start = lines.iter().position(|line| is_go_error(line));
-        let start = start.unwrap_or(lines.len().saturating_sub(SHOWN_MAX));
-        lines[start..].iter().take(SHOWN_MAX).map(|line| excerpt(line)).collect()
+        if let Some(start) = start {
+            return lines[start..].iter().take(SHOWN_MAX).map(|line| excerpt(line)).collect();
+        }
+        let (earlier, last) = lines.split_at(lines.len().saturating_sub(SHOWN_MAX));
+        let shown = last.iter().map(|line| gravity(line)).fold(Gravity::Plain, Gravity::max);
+        let graver =
+            earlier.iter().max_by_key(|line| gravity(line)).filter(|it| gravity(it) > shown);
+        let graver = graver.into_iter().flat_map(|line| [line, &"..."]);
+        graver.chain(last).map(|line| excerpt(line)).collect()
     }
 }
 

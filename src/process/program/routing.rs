@@ -137,7 +137,8 @@ impl Program {
         let operation = self.shared.borrow_mut().take_request(token);
         match operation {
             Some(operation) => {
-                let reply = replies::decode(&operation, message, &body);
+                let reply = replies::decode(&operation, message, &body)
+                    .unwrap_or_else(|why| replies::report_malformed(&why, ctx.machine()));
                 self.answer(token, reply, ctx);
             }
             None => self.note_stray_reply(message),

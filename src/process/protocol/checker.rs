@@ -3,17 +3,14 @@
 use std::time::Duration;
 
 use elara_base::history::{Phase, functions};
+use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Interest, Stop};
+use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::format_duration;
 use elara_checkers::{Checker, Evidence, Figure, FigureValue, QuietPeriod, Verdict, Violation};
-
-use crate::protocol::replies::MALFORMED;
-
-/// The prefix of the stop reason if a program has written something that no receiver could read.
-pub(crate) const REJECTED: &str = "elara stopped the program: ";
 
 /// The coverage marks from which the checker learns what happens outside of the network.
 pub(crate) const INIT_SENT: &str = "setup.init-sent";
@@ -32,6 +29,10 @@ const SETUP: [(&str, &str, Duration); 2] = [
 pub struct WellFormed {
     /// The request of the setup that each node has not answered: its type, its time, and its time limit.
     unanswered: SortedMap<NodeId, (&'static str, Instant, Duration)>,
+    /// The errors that have replaced malformed replies. Each counts when a client gets it.
+    malformed: SortedSet<String>,
+    /// The output for which a node is about to be stopped.
+    unreadable: SortedMap<NodeId, Incident>,
     quiet: QuietPeriod,
     has_answered: bool,
     /// Whether the programs are clients of real servers, which get no `init`, and whose packets are no measure of anything.
@@ -68,8 +69,9 @@ impl Checker for WellFormed {
                 // In Maelstrom, a commit is a part of its poll.
                 let is_commit = history.operation.function == functions::COMMIT_OFFSETS;
                 self.operations += u64::from(history.phase == Phase::Invoke && !is_commit);
-                if let Some(why) = history.reason.strip_prefix(MALFORMED) {
-                    let message = format!("{} got a malformed reply: {why}", history.actor());
+                if self.malformed.contains(history.reason) {
+                    let message =
+                        Text::from(format!("{} got a ", history.actor())).quote(history.reason);
                     return Err(Violation::new(event.at, message)
                         .with_signature("a malformed reply")
                         .because(event)
@@ -88,13 +90,19 @@ impl Checker for WellFormed {
                 self.unanswered
                     .extend(request.map(|&(kind, _, limit)| (node, (kind, event.at, limit))));
             }
-            (Fact::Stopped(stop), Some(node)) => {
+            (Fact::Incident(it), _) if it.kind == IncidentKind::Malformed => {
+                self.malformed.insert(it.text.clone());
+            }
+            (Fact::Incident(it), Some(node)) if it.kind == IncidentKind::Unreadable => {
+                self.unreadable.insert(node, (**it).clone());
+            }
+            (Fact::Stopped(_), Some(node)) => {
                 self.unanswered.remove(&node);
-                if let Stop::Exit(reason) = stop
-                    && let Some(why) = reason.strip_prefix(REJECTED)
-                {
-                    let violation = Violation::new(event.at, format!("{node} {why}"));
-                    return Err(violation.with_signature("unreadable output").because(event));
+                if let Some(Incident { text, signature, .. }) = self.unreadable.remove(&node) {
+                    let message = Text::from(format!("{node} ")).quote(text);
+                    return Err(Violation::new(event.at, message)
+                        .with_signature(signature)
+                        .because(event));
                 }
             }
             _ => {}

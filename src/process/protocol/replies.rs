@@ -5,14 +5,13 @@
 
 use elara_base::history::{Operation, Value, ValueShape};
 use elara_base::node::Reply;
+use elara_base::node::context::Machine;
+use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::names::interned;
 use elara_workloads::messages::{self, integer};
 use serde_json::Value as Json;
 
 use crate::protocol::{Message, excerpt};
-
-/// The start of the reason why the outcome is unknown after a reply that does not fit its schema.
-pub(crate) const MALFORMED: &str = "malformed reply: ";
 
 const TEMPORARILY_UNAVAILABLE: u64 = 11;
 const KEY_DOES_NOT_EXIST: u64 = 20;
@@ -22,21 +21,27 @@ const KEY_DOES_NOT_EXIST: u64 = 20;
 const DEFINITE_ERRORS: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
 /// The meaning of a program's reply to an operation. `body` is that of the message.
-#[must_use]
-pub fn decode(operation: &Operation, message: &Message, body: &Json) -> Reply {
+/// An error says why the reply is malformed.
+pub(crate) fn decode(
+    operation: &Operation,
+    message: &Message,
+    body: &Json,
+) -> Result<Reply, String> {
     if body["type"] == "error" {
-        return decode_error(operation, body);
+        return Ok(decode_error(operation, body));
     }
-    match result(operation, message, body) {
-        Ok(value) => Reply::ok(value),
-        Err(why) => Reply::Unknown(interned(&format!("{MALFORMED}{why}"))),
-    }
+    result(operation, message, body).map(Reply::ok)
+}
+
+/// Reports a malformed reply, and returns the error that its client gets instead.
+pub(crate) fn report_malformed(why: &str, machine: &mut Machine<'_>) -> Reply {
+    let reason = interned(&format!("malformed reply: {why}"));
+    machine.report(Incident::new(IncidentKind::Malformed, reason.into(), String::new()));
+    Reply::Unknown(reason)
 }
 
 fn decode_error(operation: &Operation, body: &Json) -> Reply {
-    // A program's own words must not pass for elara's finding.
-    let is_usable = |text: &&str| !text.is_empty() && !excerpt(text).starts_with(MALFORMED);
-    let text = match body["text"].as_str().filter(is_usable) {
+    let text = match body["text"].as_str().filter(|text| !text.is_empty()) {
         Some(text) => interned(&excerpt(text)),
         None => interned(&format!("error {}", excerpt(&body["code"].to_string()))),
     };
@@ -120,6 +125,10 @@ mod tests {
     use super::*;
 
     fn reply(function: &str, workload: &str, body: &str) -> Reply {
+        decoded(function, workload, body).expect("it is well-formed")
+    }
+
+    fn decoded(function: &str, workload: &str, body: &str) -> Result<Reply, String> {
         let message = Message::parse(&format!(r#"{{"src":"n0","dest":"c0","body":{body}}}"#));
         let message = message.expect("it is a message");
         let workload = elara_workloads::known(&[]).into_iter().find(|it| it.name == workload);
@@ -136,8 +145,7 @@ mod tests {
             (r#"{"type":"read_ok","value":1,"key":0}"#, "`read_ok` must not have the field `key`"),
             (r#"{"type":"read_ok","value":1,"msg_id":null}"#, "`msg_id` is null, not an integer"),
         ] {
-            let expected = interned(&format!("{MALFORMED}{problem}"));
-            assert_eq!(reply("read", "pn-counter", body), Reply::Unknown(expected));
+            assert_eq!(decoded("read", "pn-counter", body), Err(problem.into()));
         }
         let empty = reply("read", "broadcast", r#"{"type":"read_ok","messages":null,"msg_id":3}"#);
         assert_eq!(empty, Reply::ok(Value::list([])));
@@ -145,8 +153,8 @@ mod tests {
 
     #[test]
     fn the_text_of_an_error_is_not_taken_for_a_malformed_reply() {
-        let body = format!(r#"{{"type":"error","code":13,"text":"{MALFORMED}from a peer"}}"#);
-        assert_eq!(reply("write", "lin-kv", &body), Reply::Unknown("error 13"));
+        let body = r#"{"type":"error","code":13,"text":"malformed reply: x"}"#;
+        assert_eq!(reply("write", "lin-kv", body), Reply::Unknown("malformed reply: x"));
     }
 
     #[test]

@@ -6,6 +6,7 @@ use elara_base::history::Value;
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::{Reply, ReplyToken, Symptoms};
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::{Instant, LocalTime};
 use elara_base::system::deployment::{CHECK, CommandLine};
 use elara_base::trace::{Event, Fact, Interest};
@@ -77,8 +78,9 @@ impl CheckCommand {
             self.guest.log(line, ctx);
         }
         let Some(end) = end else { return };
+        self.guest.blame_failed_test(ctx);
         let (incident, _) = self.guest.finish(&end, &self.site.host_names(ctx));
-        if end.exit_code != Some(0) {
+        if !end.is_success() {
             return self.retry(incident, ctx);
         }
         ctx.cancel_timer(NEXT);
@@ -143,8 +145,8 @@ impl Checker for CheckSucceeds {
             Fact::Marked(SUCCEEDED) => self.has_succeeded = true,
             Fact::Incident(it) if it.kind == IncidentKind::Check => {
                 let time = format_duration(event.at.since(self.began_at));
-                let message =
-                    format!("the check has not succeeded in {time} without faults: {}", it.text);
+                let message = format!("the check has not succeeded in {time} without faults: ");
+                let message = Text::from(message).quote(&it.text);
                 let violation = Violation::new(event.at, message).because(event);
                 return Err(violation.with_signature(&it.signature));
             }

@@ -2,14 +2,15 @@
 
 use elara_base::history::functions::RUN;
 use elara_base::history::{EndedBy, Phase};
+use elara_base::log_lines::masked;
 use elara_base::node::incident::IncidentKind;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_checkers::{Checker, Verdict, Violation};
 
 use crate::incidents::{DamagedDisks, violation};
-use crate::last_words::masked;
 use crate::servers::check::CheckSucceeds;
 use crate::servers::forbid::Forbidden;
 
@@ -68,8 +69,8 @@ impl Checker for CommandsSucceed {
             Phase::Invoke => self.started += 1,
             Phase::Ok => self.succeeded += 1,
             Phase::Fail if history.ended_by == EndedBy::Answer => {
-                let message =
-                    format!("the command of {} failed: {}", history.actor(), history.reason);
+                let message = Text::from(format!("the command of {} failed: ", history.actor()))
+                    .quote(history.reason);
                 let violation =
                     Violation::new(event.at, message).because(event).about(history.request);
                 return Err(violation.with_signature(masked(history.reason, &[])));

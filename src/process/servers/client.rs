@@ -18,9 +18,9 @@ use elara_base::words::count_of;
 use elara_linux::{StartError, TimeAccount};
 use elara_workloads::messages;
 
-use crate::guest::{Activity, Ending, Guest, GuestContext};
+use crate::guest::{Activity, Guest, GuestContext};
 use crate::program::Timer;
-use crate::protocol::excerpt;
+use crate::protocol::{excerpt, replies};
 use crate::servers::exceptions::Exceptions;
 use crate::servers::setup::{LOOK_INTERVAL, Setup};
 use crate::servers::{Site, results};
@@ -28,6 +28,14 @@ use crate::servers::{Site, results};
 /// The number of ends before the first result after which the program of the clients is taken to be broken. It may also have met
 /// a fault while it connected.
 const EARLY_ENDS_MAX: u32 = 12;
+
+/// The reason why an operation has no result.
+#[derive(Clone, Copy)]
+enum Setback {
+    Timeout,
+    Error(&'static str),
+    FailedCommand,
+}
 
 pub(super) struct ClientProgram {
     pub site: Rc<Site>,
@@ -40,7 +48,7 @@ pub(super) struct ClientProgram {
     /// The steps that remain, if this machine takes them.
     setup: Option<Setup>,
     /// The number of operations since the last one that succeeded or failed definitely, and the reason of the last one.
-    unanswered: (u64, &'static str),
+    unanswered: (u64, Setback),
     /// Whether it has run the command of a fault, whose failure is no symptom.
     has_administered: bool,
 }
@@ -56,7 +64,7 @@ impl ClientProgram {
             command,
             pending: None,
             setup,
-            unanswered: (0, ""),
+            unanswered: (0, Setback::Timeout),
             has_administered: false,
         }
     }
@@ -91,7 +99,7 @@ impl ClientProgram {
             (request.operation.function == RUN, messages::request(&request.operation));
         let is_stuck = self.pending.replace(request).is_some();
         self.unanswered =
-            (self.unanswered.0 + 1, if is_stuck { "timeout" } else { self.unanswered.1 });
+            (self.unanswered.0 + 1, if is_stuck { Setback::Timeout } else { self.unanswered.1 });
         if is_stuck {
             let text = "it has printed no result in time".to_owned();
             ctx.machine().report(Incident::new(IncidentKind::Killed, text.clone(), text));
@@ -159,18 +167,21 @@ impl ClientProgram {
             match operation.and_then(|it| results::decode(it, line)) {
                 Some(reply) => {
                     self.site.state.borrow_mut().has_result = true;
+                    let reply =
+                        reply.unwrap_or_else(|why| replies::report_malformed(&why, ctx.machine()));
                     self.answer(reply, ctx);
                 }
                 None => self.guest.log(line, ctx),
             }
         }
-        if let Some(end @ Ending { exit_code, .. }) = &end {
+        if let Some(end) = &end {
+            self.guest.blame_failed_test(ctx);
             let (incident, _) = self.guest.finish(end, &self.site.host_names(ctx));
             let reason = incident.text.clone();
             if is_client && self.pending.as_ref().is_none_or(|it| it.operation.function != RUN) {
                 ctx.machine().report(Incident { kind: IncidentKind::Exit, ..incident });
             }
-            self.on_end(if *exit_code == Some(0) { Ok(()) } else { Err(reason) }, ctx);
+            self.on_end(if end.is_success() { Ok(()) } else { Err(reason) }, ctx);
         } else if is_set_up && self.setup.is_some() {
             // For Antithesis, a set-up goes on sleeping after it has reported that it is complete.
             self.guest.kill();
@@ -204,9 +215,9 @@ impl ClientProgram {
     fn answer(&mut self, reply: Reply, ctx: &mut GuestContext<'_>) {
         let request = self.pending.take().expect("only an operation has a result");
         self.unanswered = match reply {
-            Reply::Unknown(why) | Reply::Refused(why) => (self.unanswered.0, why),
-            Reply::Fail(why) if request.operation.function == RUN => (1, why),
-            _ => (0, ""),
+            Reply::Unknown(why) | Reply::Refused(why) => (self.unanswered.0, Setback::Error(why)),
+            Reply::Fail(_) if request.operation.function == RUN => (1, Setback::FailedCommand),
+            _ => (0, Setback::Timeout),
         };
         ctx.reply(request.token, reply);
     }
@@ -216,7 +227,10 @@ impl ClientProgram {
     }
 
     pub fn symptoms(&self) -> Option<Symptoms> {
-        let (count, reason) = self.unanswered;
+        let (count, setback) = self.unanswered;
+        let no_result = |why| {
+            format!("has no result for its last {}: {}", count_of(count, "operation"), excerpt(why))
+        };
         let is_command = self.pending.as_ref().is_some_and(|it| it.operation.function == RUN);
         let (state, hint) = match &self.setup {
             Some(_) if self.command.is_empty() => return None,
@@ -224,18 +238,14 @@ impl ClientProgram {
             None if self.has_administered => return None,
             None if is_command => ("has not finished its command".to_owned(), ""),
             None if count == 0 || (count == 1 && self.pending.is_some()) => return None,
-            None => (
-                format!(
-                    "has no result for its last {}: {}",
-                    count_of(count, "operation"),
-                    excerpt(reason)
+            None => match setback {
+                Setback::FailedCommand => ("has run its command without success".to_owned(), ""),
+                Setback::Error(why) => (no_result(why), ""),
+                Setback::Timeout => (
+                    no_result("timeout"),
+                    "A client must print each result as one line of JSON, and flush standard output.",
                 ),
-                if reason == "timeout" {
-                    "A client must print each result as one line of JSON, and flush standard output."
-                } else {
-                    ""
-                },
-            ),
+            },
         };
         Some(self.guest.symptoms(state, hint.into(), self.pending.is_some()))
     }

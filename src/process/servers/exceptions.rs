@@ -6,12 +6,13 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use elara_base::log_lines::masked;
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::time::LocalTime;
+use elara_linux::ProgramEnd;
 use regex_lite::Regex;
 
 use crate::guest::Activity;
-use crate::last_words::masked;
 use crate::protocol::excerpt;
 
 /// An interpreter exits within this time after it has printed the exception of its main thread.
@@ -39,7 +40,7 @@ pub(super) struct Exceptions {
 impl Exceptions {
     /// Reads a step that ends `now`, and returns the exceptions that it shows to be uncaught.
     pub fn read(&mut self, step: &Activity, now: LocalTime) -> Vec<Incident> {
-        let has_failed = step.end.as_ref().is_some_and(|end| end.exit_code == Some(1));
+        let has_failed = step.end == Some(ProgramEnd::Exit(1));
         let mut texts = self.errors.read(&step.log, has_failed, now);
         texts.extend(self.output.read(&step.lines, has_failed, now));
         let incident = |text: &String| {

@@ -2,10 +2,12 @@
 
 use elara_base::history::functions::RUN;
 use elara_base::history::{EndedBy, HistoryEvent, Phase};
+use elara_base::log_lines::masked;
 use elara_base::node::incident::IncidentKind;
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::system::SETUP_DONE;
 use elara_base::trace::notice::NoticeReader;
@@ -14,7 +16,6 @@ use elara_base::words::{format_duration, operations};
 use elara_checkers::{Checker, Verdict, Violation};
 
 use crate::incidents::{DamagedDisks, violation};
-use crate::last_words::masked;
 
 /// Checks that nothing happens after the set-up that the scenario forbids.
 #[derive(Debug, Default)]
@@ -43,7 +44,7 @@ impl Forbidden {
         let is_command = operation.function == RUN;
         let noun = if is_command { "command".into() } else { operations::noun(operation) };
         let after = format_duration(event.at.since(*at));
-        let message = format!("{client} {} after {after}", problem(&noun));
+        let message = Text::quotation(format!("{client} {} after {after}", problem(&noun)));
         Some(Violation::new(event.at, message).because(event).about(*request))
     }
 
@@ -77,8 +78,10 @@ impl Forbidden {
                 };
                 violation(event, overdue)
             }
-            (NoticeKind::Exit, Some(node)) => of_server(format!("{node} ends by itself: {reason}"))
-                .with_signature(self.end.take()?),
+            (NoticeKind::Exit, Some(node)) => {
+                of_server(Text::from(format!("{node} ends by itself: ")).quote(reason))
+                    .with_signature(self.end.take()?)
+            }
             (NoticeKind::Exit | NoticeKind::UncaughtException, _) => violation(event, incident?),
         };
         Some((kind, found))

@@ -74,7 +74,7 @@ impl Installer {
             None => self.report(None),
             Some(end) => {
                 let (reason, _) = self.guest.finish(&end, &[]);
-                self.stop(if end.exit_code == Some(0) { Ok(()) } else { Err(reason.text) }, ctx);
+                self.stop(if end.is_success() { Ok(()) } else { Err(reason.text) }, ctx);
             }
         }
     }

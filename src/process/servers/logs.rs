@@ -1,11 +1,11 @@
 //! The meaning of a server's log: claims, coverage marks, signs of bugs, and the sign that it is ready.
 
 mod bugs;
-mod errors;
 
 use std::time::Duration;
 
 use elara_base::claim::Role;
+use elara_base::log_lines::{Gravity, gravity, masked, message};
 use elara_base::node::context::Machine;
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::{Generation, GroupId};
@@ -14,9 +14,7 @@ use elara_base::primitives::time::LocalTime;
 use elara_base::system::deployment::{GROUP_CAPTURE, LogMeaning, Readiness, ServerKind};
 use regex_lite::Regex;
 
-use crate::last_words::masked;
 use crate::protocol::excerpt;
-use crate::servers::logs::errors::{Gravity, gravity, message};
 
 /// A line that is older than this is taken to have nothing to do with the end of its server.
 const AGE_MAX: Duration = Duration::from_secs(2);

@@ -18,20 +18,15 @@ const ERRORS: [(&str, ErrorReply); 3] =
     [("fail", Reply::Fail), ("refused", Reply::Refused), ("unknown", Reply::Unknown)];
 
 /// The meaning of a line; `None` if it is no JSON object, and so a line of the log.
-pub(super) fn decode(operation: &Operation, line: &str) -> Option<Reply> {
+/// An error says why the result is malformed.
+pub(super) fn decode(operation: &Operation, line: &str) -> Option<Result<Reply, String>> {
     let mut fields: Map<String, Json> = serde_json::from_str(line).ok()?;
     // If a result has several, the one that says least is safe.
     for (key, reply) in ERRORS.into_iter().rev() {
         if let Some(reason) = fields.get(key).filter(|reason| !reason.is_null()) {
             let reason = reason.as_str().map_or_else(|| reason.to_string(), str::to_owned);
             let reason = if reason.is_empty() { key.to_owned() } else { excerpt(&reason) };
-            // The checker `protocol` takes this beginning for elara's own words.
-            let reason = if reason.starts_with(replies::MALFORMED) {
-                format!("{key}: {reason}")
-            } else {
-                reason
-            };
-            return Some(reply(interned(&reason)));
+            return Some(Ok(reply(interned(&reason))));
         }
     }
     let kind = messages::request_type(operation);

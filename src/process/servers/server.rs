@@ -7,10 +7,12 @@ use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::intervention::InterventionOrder;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
+use elara_base::primitives::time::LocalTime;
 use elara_base::system::deployment::{CommandLine, LogMeaning, Readiness, ServerKind};
-use elara_linux::{StartError, TimeAccount};
+use elara_base::words::{format_duration, join_list};
+use elara_linux::{Kernel, ProgramEnd, StartError, TimeAccount};
 
-use crate::guest::{Activity, Ending, Guest, GuestContext};
+use crate::guest::{Activity, Guest, GuestContext};
 use crate::program::{ProgramMessage, Timer};
 use crate::servers::Site;
 use crate::servers::exceptions::Exceptions;
@@ -29,8 +31,9 @@ pub(super) struct Server {
     is_ready: bool,
     /// Whether the latest sign of a bug in its log came during the set-up. It was not reported, so it announces no crash.
     has_early_bug: bool,
-    /// The reason why it has ended, and whether it has reported success.
-    end: Option<(String, bool)>,
+    /// The time of its last line, or else of its start.
+    silent_since: LocalTime,
+    end: Option<ProgramEnd>,
 }
 
 impl Server {
@@ -44,6 +47,7 @@ impl Server {
             exceptions: Exceptions::default(),
             is_ready: false,
             has_early_bug: false,
+            silent_since: LocalTime::default(),
             end: None,
         }
     }
@@ -72,14 +76,14 @@ impl Server {
         let started = Guest::start(self.site.launch(&command, self.id, ctx), ctx);
         let reason = match started {
             Ok(guest) => {
-                self.guest = guest;
+                (self.guest, self.silent_since) = (guest, ctx.now());
                 return self.step(ctx);
             }
             Err(StartError::Disk(error)) => format!("its files cannot be read: {error}"),
             Err(StartError::Program(reason)) => reason,
         };
         ctx.stop(interned(&reason));
-        self.end = Some((reason, false));
+        self.end = Some(ProgramEnd::Aborted(reason));
     }
 
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
@@ -124,6 +128,7 @@ impl Server {
         if lines.is_empty() {
             return;
         }
+        self.silent_since = ctx.now();
         let names = self.site.host_names(ctx);
         let bug =
             self.log.read(lines, &names, &mut self.site.state.borrow_mut().groups, ctx.machine());
@@ -162,20 +167,14 @@ impl Server {
 
     /// A server may exit on purpose, for its supervisor to start it again. Only a crash is a violation by itself, unless the log
     /// has announced it: then the line is the violation, or the scenario ignores it.
-    fn on_end(&mut self, end: &Ending, ctx: &mut GuestContext<'_>) {
+    fn on_end(&mut self, end: &ProgramEnd, ctx: &mut GuestContext<'_>) {
         let (error, is_announced) = self.log.last_error(ctx.now()).unwrap_or_default();
         self.guest.set_last_error(&error, ctx);
-        let signal = end.signal_behind_shell();
-        let clause = match signal {
-            Some(signal) => format!("{}, as a shell does after {signal}", end.clause),
-            None => end.clause.clone(),
-        };
-        let (incident, has_disk_error) =
-            self.guest.finish(&Ending { clause, ..*end }, &self.site.host_names(ctx));
+        let (incident, has_disk_error) = self.guest.finish(end, &self.site.host_names(ctx));
         let mut state = self.site.state.borrow_mut();
         state.ready.remove(&self.id);
-        let is_crash =
-            (end.exit_code.is_none() || signal.is_some()) && (!is_announced || self.has_early_bug);
+        let is_orderly = matches!(end, ProgramEnd::Exit(_)) && end.crash_signal().is_none();
+        let is_crash = !is_orderly && (!is_announced || self.has_early_bug);
         let kind = if is_crash { IncidentKind::Crash } else { IncidentKind::Exit };
         let reason = incident.text.clone();
         if state.is_set_up && !has_disk_error {
@@ -183,7 +182,7 @@ impl Server {
         }
         ctx.mark(EXITED);
         ctx.stop(interned(&reason));
-        self.end = Some((reason, end.exit_code == Some(0)));
+        self.end = Some(end.clone());
     }
 
     pub fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, ProgramMessage)> {
@@ -191,19 +190,30 @@ impl Server {
     }
 
     pub fn waits_for(&self) -> String {
-        if self.is_ready { String::new() } else { "its start to finish".into() }
+        let awaited = self.guest.kernel().map(Kernel::waits_for);
+        awaited.filter(|it| !it.is_empty()).map(join_list).unwrap_or_default()
     }
 
-    pub fn symptoms(&self) -> Option<Symptoms> {
+    /// A sentence about a server that runs, but may be stuck.
+    fn silence(&self, now: LocalTime) -> String {
+        let (silence, awaited) = (format_duration(now.since(self.silent_since)), self.waits_for());
+        let waits = if awaited.is_empty() { "" } else { ", and waits for " };
+        format!("It has logged nothing for {silence}{waits}{awaited}.")
+    }
+
+    pub fn symptoms(&self, now: LocalTime) -> Option<Symptoms> {
         let is_set_up = self.site.state.borrow().is_set_up;
+        let ever_ready = self.site.state.borrow().ever_ready.clone();
+        let is_ahead = !self.site.unready(|_| true).is_empty()
+            || (ever_ready.contains(&self.id) && ever_ready.len() < self.site.deployment.size());
         // A server that only waits for others would hide their logs.
         if self.site.awaited(self.kind()).is_some()
-            || (self.is_ready && self.end.is_none() && !self.site.unready(|_| true).is_empty())
+            || (self.is_ready && self.end.is_none() && is_ahead)
         {
             return None;
         }
         let (state, hint) = match (&self.end, &self.kind().ready) {
-            (Some((_, true)), _) if !is_set_up => (
+            (Some(ProgramEnd::Exit(0)), _) if !is_set_up => (
                 "has ended".into(),
                 "A server must stay in the foreground: switch off its option to become a daemon.",
             ),
@@ -217,6 +227,7 @@ impl Server {
             (None, _) if !is_set_up => ("runs".into(), ""),
             (None, _) => return None,
         };
-        Some(self.guest.symptoms(state, hint.into(), false))
+        let hint = if self.end.is_some() { hint.into() } else { self.silence(now) };
+        Some(self.guest.symptoms(state, hint, false))
     }
 }

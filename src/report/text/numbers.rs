@@ -78,12 +78,9 @@ fn coverage(run: &RunReport, page: &mut Page) {
 }
 
 fn evidence(run: &RunReport, violation: &ViolationReport, name: &str, page: &mut Page) {
-    page.wrapped_field(
-        name,
-        &format!("{}: {}", violation.checker, run.with_names(&violation.message)),
-    );
+    page.wrapped_field(name, &format!("{}: {}", violation.checker, violation.message));
     for fact in &violation.evidence {
-        page.line(&format!("  {}", run.with_names(fact)));
+        page.line(&format!("  {fact}"));
     }
 }
 

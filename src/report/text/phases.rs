@@ -64,7 +64,7 @@ pub(super) fn events(run: &RunReport) -> Vec<(Instant, String)> {
         let mut text = format!("{} check fails", violation.checker);
         // The story explains the violations that clients notice.
         if violation.severity() == Severity::InternalRule {
-            text = format!("{text}: {}", run.with_names(&violation.message));
+            text = format!("{text}: {}", violation.message);
         }
         (Instant::from_nanos(violation.at_ns), text)
     });

@@ -45,7 +45,7 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
     }
     if !others.is_empty() {
         let names = join_list(others.iter().map(|it| it.node.clone()).collect());
-        page.wrapped_line(&format!("Also ended or silent: {names} (-v shows more)."));
+        page.wrapped_line(&format!("-v also shows {names}."));
     }
 }
 

@@ -13,7 +13,9 @@ use elara_simulation::outcome::{Downtime, MissedFault, Outcome};
 use elara_simulation::world::assumptions::harms_disk;
 use elara_simulation::world::fault::{Fault, Intervention, MachineFault, ScheduledFault, Target};
 
-use crate::report::{NEVER_STRUCK, Overview};
+use crate::report::Overview;
+
+const NEVER_STRUCK: &str = "the nemesis never struck";
 
 /// A server that was started less than this ago may be about to give up again.
 const START_MAX: Duration = Duration::from_secs(5);
@@ -26,7 +28,7 @@ pub fn withdraw_excused(outcome: &mut Outcome, recovery: Duration) {
             .or_else(|| set_back(outcome, violation.at, recovery).filter(|_| checker != "forbid"));
         match excuse.filter(|_| needs_service(checker, &violation)) {
             Some(excuse) => {
-                outcome.unknown.push((checker, format!("{}; but {excuse}", violation.message)));
+                outcome.unknown.push((checker, violation.message.then("; but ").then(excuse)));
             }
             None => outcome.violations.push((checker, violation)),
         }

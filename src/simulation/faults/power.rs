@@ -13,6 +13,7 @@ use elara_base::node::unsynced::{DiskLosses, LostPart};
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::primitives::traced::Traced;
 use elara_base::system::RECOVERY_INTERRUPTED;
@@ -66,7 +67,8 @@ impl Simulation {
         }
         let cause = self.record(self.cause, Some(node), Fact::Stopped(stop));
         if let Some((last, next)) = crash_point {
-            let note = Note::from(format!("is interrupted between {last} and {next}"));
+            let note =
+                Note::from(Text::quotation(format!("is interrupted between {last} and {next}")));
             self.record(cause, Some(node), Fact::Note(Box::new(note.kind(NoteKind::Routine))));
         }
         self.machines[node.index()].last_stop_event = cause;

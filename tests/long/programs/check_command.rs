@@ -24,7 +24,7 @@ fn a_check_that_fails_or_hangs_is_a_violation_with_its_last_words() {
         ("echo 3 jobs left; sleep 99", "it is still running after 5 s (3 jobs left)"),
         ("sleep 3; echo 3 jobs left; false", "it exited with code 1 (3 jobs left); started again"),
     ] {
-        let servers = json!({ "app": { "run": "echo the consumer stops; sleep 99" } });
+        let servers = json!({ "app": { "run": "sleep 1; echo the consumer stops; sleep 99" } });
         let folder = folder(&json!({ "check": check, "servers": servers }));
         let headline = format!("the check has not succeeded in 5 s without faults: {reason}");
         expect(&folder, 1, RUN, &[&headline, "| 3 jobs left"]);

@@ -10,6 +10,7 @@ mod debugging;
 mod deployment;
 mod elsewhere;
 mod everyday;
+mod evidence;
 mod files;
 mod host_errors;
 mod idioms;

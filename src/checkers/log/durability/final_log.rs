@@ -3,6 +3,7 @@
 use elara_base::claim::Claim;
 use elara_base::primitives::ids::{GroupId, LogIndex, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Moment;
 
@@ -34,7 +35,7 @@ pub(super) enum EntryFate {
     /// No leader serves clients at the end, and a node that does not claim its log may have the entry on its disk.
     Unknown,
     /// It is not in the final log, for this reason.
-    Lost(String),
+    Lost(Text),
 }
 
 /// The indices at which different entries were applied, each with the last entry of each node there. A node is missing if it
@@ -111,7 +112,8 @@ impl<'a> FinalLog<'a> {
                 EntryFate::Lost(reason) => lost.push(reason),
             }
         }
-        if is_unknown { EntryFate::Unknown } else { EntryFate::Lost(lost.join("; ")) }
+        let reasons = lost.into_iter().reduce(|all, next| all.then("; ").then(next));
+        if is_unknown { EntryFate::Unknown } else { EntryFate::Lost(reasons.unwrap_or_default()) }
     }
 
     fn fate_on_node(&self, node: NodeId, entry: &AppliedEntry) -> EntryFate {
@@ -121,20 +123,21 @@ impl<'a> FinalLog<'a> {
         if let Some((_, reason)) = node_log.failed_recovery
             && !node_log.has_suspect_disk
         {
-            return EntryFate::Lost(format!("{node} does not recover its log: {reason}"));
+            let problem = Text::from(format!("{node} does not recover its log: "));
+            return EntryFate::Lost(problem.quote(reason));
         }
         if index > log.last() && self.may_catch_up && !node_log.claims_log {
             return EntryFate::Unknown;
         }
         if index > log.last() {
-            return EntryFate::Lost(format!("the log of {node} ends at {}", log.last()));
+            return EntryFate::Lost(format!("the log of {node} ends at {}", log.last()).into());
         }
         // If a snapshot covers the index, only the node's `Apply` claim shows which entry it had.
         let in_log = log.get(index).map(|entry| entry.digest);
         match in_log.or_else(|| self.contested.digest_applied_by(node, entry)) {
-            Some(found) if found != digest => {
-                EntryFate::Lost(format!("{node} has another entry at {index} ({found:#018x})"))
-            }
+            Some(found) if found != digest => EntryFate::Lost(
+                format!("{node} has another entry at {index} ({found:#018x})").into(),
+            ),
             _ => EntryFate::Survives,
         }
     }

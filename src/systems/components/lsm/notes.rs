@@ -36,7 +36,7 @@ fn decode_key(bytes: &[u8]) -> Value {
 /// A note about a key. `contradicted_by` is shown only if there are `files` that contradict the decision.
 fn key_note(text: String, key: Value, files: Vec<u64>, contradicted_by: String) -> Note {
     let contradicted_by = if files.is_empty() { String::new() } else { contradicted_by };
-    Note { text, contradicted_by, key: Some(key), files, ..Note::default() }
+    Note::from(text).contradicted_by(contradicted_by).about(key).files(files)
 }
 
 pub(super) fn flushed(run: &[Rc<Run>]) -> Note {

@@ -1,18 +1,21 @@
-//! Guesses which line of a log explains the end of its server. The last one seldom does: it says that the server shuts down.
+//! Guesses which line of a log explains a failure. The last one seldom does.
 //!
-//! No verdict depends on this guess, only the sentence and the signature of an end.
+//! No verdict depends on this guess, only explanations and the signature of an end.
 
 use serde_json::Value as Json;
 
 /// How likely a line is to explain an end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Gravity {
+pub enum Gravity {
     /// It is part of a stack trace, or only says that the server ends.
     Noise,
+    /// It has no sign of a problem.
     Plain,
     /// It has a word such as `cannot`.
     Complaint,
+    /// It has the level of an error, or names an exception.
     Error,
+    /// It has the highest level.
     Fatal,
     /// It shows a panic or a failed assertion.
     Bug,
@@ -41,8 +44,11 @@ const SIGNS: [(Gravity, &[&str]); 5] = [
             "unsupported storage engine",
         ],
     ),
-    (Gravity::Fatal, &["FATAL", "Fatal", "fatal", "[FTL]", "CRITICAL", " C | "]),
-    (Gravity::Error, &["ERROR", "Error", "\"error\"", "error:", "[ERR]", "Exception", " E | "]),
+    (Gravity::Fatal, &["FATAL", "Fatal", "fatal", "[FTL]", "CRITICAL", " C | ", r#""s":"F""#]),
+    (
+        Gravity::Error,
+        &["ERROR", "Error", "\"error\"", "error:", "[ERR]", "Exception", " E | ", r#""s":"E""#],
+    ),
     (
         Gravity::Complaint,
         &[
@@ -67,8 +73,14 @@ const EMPTY_WORDS: [&str; 9] =
 /// The number of bytes at the start of a line in which its time is looked for.
 const PREFIX_MAX: usize = 60;
 
-pub(super) fn gravity(line: &str) -> Gravity {
-    if line.starts_with(char::is_whitespace) || !line.contains(char::is_alphabetic) {
+/// The gravity of a line, by its words. It is never [`Gravity::Bug`].
+#[must_use]
+pub fn gravity(line: &str) -> Gravity {
+    // Stack traces are indented, but so are the whole logs of some servers.
+    let has_level = ["[", "ERROR", "FATAL"].iter().any(|it| line.trim_start().starts_with(it));
+    let is_continuation =
+        line.starts_with(char::is_whitespace) && !has_level && time_position(line).is_none();
+    if is_continuation || !line.contains(char::is_alphabetic) {
         return Gravity::Noise;
     }
     let row = SIGNS.iter().find(|(_, signs)| signs.iter().any(|sign| line.contains(sign)));
@@ -84,26 +96,69 @@ fn gives_no_reason(line: &str) -> bool {
 }
 
 /// A line without its time and what precedes that. Of a line in JSON, the message and the error.
-pub(super) fn message(line: &str) -> String {
+#[must_use]
+pub fn message(line: &str) -> String {
     let json: Json = serde_json::from_str(line).unwrap_or_default();
     let fields = ["msg", "message", "error"].into_iter().filter_map(|name| json[name].as_str());
     let fields: Vec<&str> = fields.collect();
     if !fields.is_empty() {
         return fields.join(": ");
     }
-    let is_time = |bytes: &[u8]| {
-        let fits =
-            |(byte, form): (&u8, &u8)| byte == form || *form == b'0' && byte.is_ascii_digit();
-        bytes.iter().zip(b"00:00:00").all(fits)
+    let Some(time) = time_position(line) else { return line.trim().to_owned() };
+    let (_, mut rest) = first_word(&line[time..]);
+    while !rest.is_empty() {
+        // The zone, a process id, or a sign for the level; but a number may begin the message.
+        let (word, after) = first_word(rest);
+        let is_count = word.parse::<u64>().is_ok() && after.starts_with(char::is_lowercase);
+        if is_count || (word != "UTC" && word.contains(char::is_alphabetic)) {
+            return rest.trim_end().to_owned();
+        }
+        rest = after;
+    }
+    line.trim().to_owned()
+}
+
+/// The first word of a text, and the text from its second word on.
+fn first_word(text: &str) -> (&str, &str) {
+    let (word, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
+    (word, rest.trim_start())
+}
+
+fn time_position(line: &str) -> Option<usize> {
+    let fits = |(byte, form): (&u8, &u8)| byte == form || *form == b'0' && byte.is_ascii_digit();
+    let is_time = |bytes: &[u8]| bytes.iter().zip(b"00:00:00").all(fits);
+    line.as_bytes().windows(8).take(PREFIX_MAX).position(is_time)
+}
+
+/// A word of hexadecimal digits is taken for an id from this length on, even if all of them are letters.
+const ID_LENGTH_MIN: usize = 8;
+
+/// Replaces numbers, ids, addresses and the names of nodes by `#`. A list of them becomes one `#`, because its length varies too.
+#[must_use]
+pub fn masked(text: &str, nodes: &[String]) -> String {
+    let is_in_word = |letter: char| letter.is_alphanumeric() || letter == '-';
+    let varies = |word: &str| {
+        let is_id = word.len() >= ID_LENGTH_MIN && word.chars().all(|it| it.is_ascii_hexdigit());
+        is_id || word.contains(char::is_numeric) || nodes.iter().any(|node| node == word)
     };
-    let Some(time) = line.as_bytes().windows(8).take(PREFIX_MAX).position(is_time) else {
-        return line.trim().to_owned();
-    };
-    let mut words = line[time..].split_whitespace().skip(1).peekable();
-    // The zone, a process id, or a sign for the level.
-    while words.next_if(|word| *word == "UTC" || !word.contains(char::is_alphabetic)).is_some() {}
-    let rest = words.collect::<Vec<_>>().join(" ");
-    if rest.is_empty() { line.trim().to_owned() } else { rest }
+    let mut result = String::new();
+    // The end of the last `#`, unless a word that stays has followed it.
+    let mut mask_end = None;
+    for part in text.split_inclusive(|letter| !is_in_word(letter)) {
+        let word = part.trim_end_matches(|letter| !is_in_word(letter));
+        if varies(word) {
+            match mask_end {
+                Some(end) => result.truncate(end),
+                None => result.push('#'),
+            }
+            mask_end = Some(result.len());
+        } else if !word.is_empty() {
+            result += word;
+            mask_end = None;
+        }
+        result += &part[word.len()..];
+    }
+    result
 }
 
 #[cfg(test)]
@@ -114,7 +169,8 @@ mod tests {
     fn a_message_has_no_time() {
         for (line, expected) in [
             ("7:M 01 Jan 2026 00:00:01.000 # Bad file format", "Bad file format"),
-            ("2026-01-01 00:00:01.000 UTC [7] FATAL:  no file", "FATAL: no file"),
+            ("2026-01-01 00:00:01.000 UTC [7] FATAL:  no file", "FATAL:  no file"),
+            ("00:00:01 3 of 5 disks  failed", "3 of 5 disks  failed"),
             (
                 r#"{"level":"fatal","ts":1,"msg":"cannot open WAL","error":"EOF"}"#,
                 "cannot open WAL: EOF",
