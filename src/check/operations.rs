@@ -242,7 +242,7 @@ impl Recording {
         AnomalyReport {
             name: name.to_owned(),
             message: found.violation.message.to_string(),
-            operations: found.operations.iter().map(|it| self.origins[*it].index).collect(),
+            operations: found.operations.into_iter().map(|it| self.origins[it].index).collect(),
             evidence,
         }
     }

@@ -1,27 +1,21 @@
 //! The violation in a few words, as a client sees it: an old value, lost writes, or no answer.
 
-use std::time::Duration;
-
 use elara_base::history::{Phase, Value, functions};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
 use elara_base::trace::index::TracedOperation;
 use elara_base::words::operations::{answer, noun};
 use elara_base::words::{format_duration, with_thousands_separators};
 use elara_run::report::{Bank, FaultSpan, LeaderSpan, RunReport, Severity, ViolationReport};
 
-use crate::answers::ServedAnswer;
-use crate::inquiry::{Draft, Inquiry, elapsed, loses_synced, loses_unsynced};
-use crate::staleness::{MissedAppend, StaleRead, replaced, returned};
-use crate::{StepSeverity, StoryStep};
-
-/// The maximal number of other violations that clients see.
-const OTHER_VIOLATIONS_MAX: usize = 2;
+use crate::StoryStep;
+use crate::answers::{ServedAnswer, log_entry_of};
+use crate::inquiry::{Inquiry, elapsed, loses_synced, loses_unsynced};
+use crate::staleness::{StaleRead, replaced, returned};
 
 /// At most this many lost writes are compared with the leaders of their time.
 const ANSWERS_MAX: usize = 1_000;
-/// A later power failure is not blamed for the loss of a write: operating systems write their cache back within this time.
-const RECENT_LOSS: Duration = Duration::from_secs(30);
 
 /// The violation, prefixed with "Two leaders" or "Power failure" where that applies. `None` if it cannot be put in the terms of
 /// a client.
@@ -30,14 +24,7 @@ pub(super) fn headline(
     violation: &ViolationReport,
     steps: &[StoryStep],
 ) -> Option<String> {
-    if let Some(MissedAppend { read, append, key, element }) = inquiry.missed_append {
-        let [reader, writer] = [read, append].map(|it| inquiry.words.client(it.invoked.client));
-        let after = elapsed(append.ended()?.at, read.invoked.at);
-        return Some(format!(
-            "{reader} reads key {key} without {element}, {after} after {writer}'s append of it was acknowledged"
-        ));
-    }
-    let problem = problem(inquiry, violation)?;
+    let problem = inquiry.proof.headline.clone().or_else(|| problem(inquiry, violation))?;
     Some(match violation.severity() {
         Severity::DataLoss if is_lost_with_power(inquiry, steps) => {
             format!("Power failure: {problem}")
@@ -47,56 +34,6 @@ pub(super) fn headline(
         }
         _ => problem,
     })
-}
-
-/// The step in which a node breaks the first rule, if the checker blames it.
-pub(super) fn blamed<'a>(inquiry: &'a Inquiry<'a>) -> Option<Draft<'a>> {
-    let first = inquiry.first_broken.filter(|first| !first.excused)?;
-    let event = inquiry.index.event(first.found.mistake?).filter(|it| inquiry.may_be_cause(it))?;
-    let draft = Draft::new(event, move |step| {
-        step.text = format!("{} ({})", inquiry.words.resolve(&first.found.message), first.checker);
-        step.grounds.extend(first.found.evidence.iter().filter_map(|fact| fact.event));
-        step.grounds.push(inquiry.final_event());
-    });
-    Some(draft.with_severity(StepSeverity::Minor))
-}
-
-/// Steps for the first broken rule, unless `root_cause` says it already, and for other violations that clients see.
-pub(super) fn other_violations(
-    inquiry: &Inquiry<'_>,
-    root_cause: Option<&StoryStep>,
-) -> Vec<StoryStep> {
-    let Some(shown) = inquiry.violation else { return Vec::new() };
-    let is_root_cause = |it: &ViolationReport| {
-        it.found.mistake.zip(root_cause).is_some_and(|(event, step)| step.has_event(event))
-    };
-    let is_first = |it: &ViolationReport| {
-        inquiry.first_broken.is_some_and(|first| first.checker == it.checker)
-    };
-    let others = inquiry
-        .run
-        .violations
-        .iter()
-        .filter(|it| it.excused == shown.excused && it.checker != shown.checker);
-    let others = others
-        .filter(|it| is_first(it) && !is_root_cause(it) || it.severity() < Severity::InternalRule);
-    let step = |other: &ViolationReport| {
-        let found = &other.found;
-        let text = problem(inquiry, other).unwrap_or_else(|| inquiry.words.resolve(&found.message));
-        let first = found.requests.first().and_then(|request| inquiry.index.operation(*request));
-        let evidence = found.evidence.iter().filter_map(|fact| fact.event);
-        let grounds = evidence
-            .chain(first.map(|it| it.begin.number))
-            .chain([inquiry.final_event()])
-            .collect();
-        StoryStep {
-            at: found.at,
-            text: format!("{text} ({})", other.checker),
-            grounds,
-            ..StoryStep::default()
-        }
-    };
-    others.take(OTHER_VIOLATIONS_MAX).map(step).collect()
 }
 
 /// The violation without its cause.
@@ -114,21 +51,10 @@ fn problem(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> Option<String>
         "all faults are over"
     };
     Some(match &*violation.checker {
-        "linearizability" | "bounded-staleness" | "session-guarantees" => {
-            match StaleRead::of(inquiry, first) {
-                Some(stale) => stale_read(inquiry, first, &stale)?,
-                // These checkers say better which version was too old.
-                None if violation.checker != "linearizability" => return None,
-                None => match answer(operation, &first.succeeded()?.operation) {
-                    Some(answer) => format!(
-                        "{client}'s {noun} returns {answer}, which no order of the operations explains"
-                    ),
-                    None => format!(
-                        "{client}'s {noun} succeeds, which no order of the operations explains"
-                    ),
-                },
-            }
-        }
+        "linearizability" => match StaleRead::of(inquiry, first) {
+            Some(stale) => stale_read(inquiry, first, &stale)?,
+            None => unexplained_answer(inquiry, first, "order of the operations")?,
+        },
         "snapshot-read" if operation.function == functions::BALANCES => {
             let sum = Bank::total(&first.succeeded()?.operation.value).filter(|sum| *sum != 0)?;
             format!("{client} reads accounts that add up to {sum}, not to 0")
@@ -168,17 +94,34 @@ fn problem(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> Option<String>
     })
 }
 
-fn stale_read(
+/// The headline for an answer that no `order` explains.
+pub(super) fn unexplained_answer(
+    inquiry: &Inquiry<'_>,
+    wrong: &TracedOperation<'_>,
+    order: &str,
+) -> Option<String> {
+    let answer = answer(&wrong.invoked.operation, &wrong.succeeded()?.operation);
+    let outcome = answer.map_or_else(|| "succeeds".to_owned(), |it| format!("returns {it}"));
+    let request = inquiry.words.request(wrong.invoked.request);
+    Some(format!("{request} {outcome}, which no {order} explains"))
+}
+
+/// `3 ms after`, or `right after`.
+pub(super) fn time_after(earlier: Instant, later: Instant) -> String {
+    if earlier == later {
+        "right after".into()
+    } else {
+        format!("{} after", elapsed(earlier, later))
+    }
+}
+
+pub(super) fn stale_read(
     inquiry: &Inquiry<'_>,
     read: &TracedOperation<'_>,
     stale: &StaleRead<'_>,
 ) -> Option<String> {
     let (update, acknowledged) = (stale.missed.invoked, stale.missed.ended()?);
-    let after = if acknowledged.at == read.invoked.at {
-        "right after".into()
-    } else {
-        format!("{} after", elapsed(acknowledged.at, read.invoked.at))
-    };
+    let after = time_after(acknowledged.at, read.invoked.at);
     let update_noun = match (&*update.operation.function, &acknowledged.operation.value) {
         (functions::WRITE, value) => format!("write of {value}"),
         (functions::DELETE, _) => "deletion".into(),
@@ -222,22 +165,19 @@ pub fn is_still_read(run: &RunReport, violation: &ViolationReport) -> bool {
     violation.found.requests.iter().any(|request| still_read.contains(request))
 }
 
-/// Whether the first lost write went with unsynced data: a disk lost data after its acknowledgement, and the root cause, if there
-/// is one, is that loss or an acknowledgement before the sync.
+/// Whether a step tells of a power failure that has taken a copy of the first lost write.
 fn is_lost_with_power(inquiry: &Inquiry<'_>, steps: &[StoryStep]) -> bool {
-    let Some(answer) = inquiry.named.first().and_then(|write| ServedAnswer::find(inquiry, write))
-    else {
-        return false;
-    };
-    let is_loss = |event| loses_unsynced(event) || loses_synced(event);
-    let mut losses =
-        inquiry.disk_failures.iter().filter(|it| it.number > answer.sent().number && is_loss(it));
-    let root_cause = steps.iter().find(|step| step.severity == StepSeverity::RootCause);
-    losses.any(|loss| {
-        root_cause.is_some_and(|cause| cause.has_event(loss.number))
-            || loss.node == Some(answer.node())
-                && loss.at.since(answer.sent().at) <= RECENT_LOSS
-                && root_cause.is_none_or(|cause| cause.has_event(inquiry.named[0].begin.number))
+    let entry =
+        inquiry.named.first().and_then(|it| log_entry_of(inquiry.index, it.invoked.request));
+    let copies =
+        entry.zip(inquiry.index.event(inquiry.last)).map(|(it, now)| inquiry.copies(it, now));
+    let mut lost = copies.iter().flatten().filter(|copy| copy.is_lost_in_restart());
+    lost.any(|copy| {
+        inquiry.disk_failures.iter().any(|loss| {
+            (loses_synced(loss) || loses_unsynced(loss) && inquiry.loses_unsynced_copy(copy))
+                && loss.node == Some(copy.node)
+                && steps.iter().any(|step| step.has_event(loss.number))
+        })
     })
 }
 

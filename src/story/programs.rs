@@ -267,7 +267,7 @@ fn servers<'a>(inquiry: &Inquiry<'a>) -> Vec<Server<'a>> {
         let Some(server) = event.node.and_then(|node| all.get_mut(node.index())) else { continue };
         match &event.fact {
             Fact::Started { .. } => {
-                (server.start, server.started_at) = (Some(event.number), event.at)
+                (server.start, server.started_at) = (Some(event.number), event.at);
             }
             Fact::Note(note) if note.kind == NoteKind::Log => {
                 server.lines.push(LogLine {

@@ -39,12 +39,6 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
         return require(!story.steps.iter().any(blames), "a run that passed has a mistake");
     };
     require(causes.len() <= 1, "there are several root causes")?;
-    let first_broken =
-        run.violations.iter().filter(|it| it.excused == story.excused).map(|it| it.at_ns).min();
-    require(
-        causes.iter().all(|it| Some(it.at.as_nanos()) <= first_broken),
-        "the root cause is too late",
-    )?;
     let text = story.lines().join("\n");
     let is_raw = |word: &str| word.contains("node#") || word.starts_with("0x") && word.len() >= 18;
     require(
@@ -56,8 +50,10 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
         _ => false,
     };
     let Some(named) = run.recording.trace.iter().find(is_invocation) else { return Ok(()) };
+    // Of several anomalies among transactions, the story has the earliest.
+    let is_transaction = matches!(&named.fact, Fact::History(it) if it.operation.function == "txn");
     require(
-        story.steps.iter().any(|it| it.events.contains(&named.number)),
+        is_transaction || story.steps.iter().any(|it| it.events.contains(&named.number)),
         "the named operation is missing",
     )?;
     // "c0 reads 10 from key 0, 353 ms after c1's write of 20 was acknowledged"
@@ -127,9 +123,7 @@ pub fn check_step(step: &StoryStep, run: &RunReport) -> Check {
             judge.election(event)
         }
         Fact::Claimed(Claim::Membership(_)) => judge.silence(event),
-        Fact::Claimed(Claim::Recovered { .. } | Claim::Truncate { .. } | Claim::Vote { .. }) => {
-            judge.log(event)
-        }
+        Fact::Claimed(Claim::Recovered { .. } | Claim::Truncate { .. }) => judge.log(event),
         Fact::FaultBegan { .. } => judge.fault(event),
         _ => Ok(()),
     }

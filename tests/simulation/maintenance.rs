@@ -102,7 +102,7 @@ fn life(outcome: &Outcome, node: u32) -> Vec<String> {
         fact => matches!(fact, Fact::Stopped(_) | Fact::Damaged(_) | Fact::Restored(_)),
     });
     let text = |fact: &Fact| match fact {
-        Fact::Note(note) => note.text.clone(),
+        Fact::Note(note) => note.text.to_string(),
         fact => fact.to_string(),
     };
     shown.map(|it| format!("{} {}", it.at.as_nanos() / 1_000_000, text(&it.fact))).collect()
