@@ -105,14 +105,10 @@ impl Bench {
             outcome.effects.extend(output.lines().map(|line| (format!("print {line}"), 0)));
             outcome.output += &output;
             outcome.errors += &String::from_utf8_lossy(&step.errors);
-            if step.end.is_some() {
+            if let Some(end) = step.end {
                 self.disk.crash(self.now);
                 let in_memory = kernel.first_file_in_memory();
-                return Ok(Outcome {
-                    has_succeeded: step.exit_code == Some(0),
-                    in_memory,
-                    ..outcome
-                });
+                return Ok(Outcome { has_succeeded: end.is_success(), in_memory, ..outcome });
             }
             self.now = self.now + wait.expect("it does not hang");
         }

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use crate::common::needs;
-use crate::programs::blank_server::commands;
 use crate::programs::notices::{RUN, expect, folder, story};
 use crate::programs::runnable;
+use crate::programs::servers::commands;
 
 /// It looks like the references of a checker.
 const SAID: &str = "node#0 has 0x00007f3a12345678";
