@@ -112,7 +112,7 @@ pub(super) fn missed_update<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     let stops = inquiry.index.select(Interest::FAULTS, inquiry.last).into_iter();
     let stops = stops.filter(|event| matches!(event.fact, Fact::Stopped(_)));
     let last_stops: SortedMap<_, _> = stops.map(|event| (event.node, event.number)).collect();
-    let mut beliefs: SortedMap<(NodeId, NodeId), (&str, &Event)> = SortedMap::new();
+    let mut beliefs: SortedMap<(NodeId, NodeId), (_, &Event)> = SortedMap::new();
     for (event, note) in notes(inquiry) {
         if let (NoteKind::Knows(source), Some(node)) = (note.kind, event.node)
             && last_stops.get(&event.node).is_none_or(|stop| *stop < event.number)
