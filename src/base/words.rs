@@ -130,7 +130,13 @@ impl<'a> Words<'a> {
     #[must_use]
     pub fn content(&self, digest: u64) -> String {
         match self.index.origin_of(digest) {
-            Some(EntryOrigin::Request(request)) => self.request(request),
+            Some(EntryOrigin::Request(request)) => {
+                // A request that was retried may be in two different entries.
+                let entries = self.index.applications(request).into_iter();
+                let mut digests = entries.filter_map(|it| it.claim()?.1.entry());
+                let is_repeated = digests.next().is_some_and(|first| first != digest);
+                format!("{}{}", if is_repeated { "another entry for " } else { "" }, self.request(request))
+            }
             Some(EntryOrigin::NoOp) => "the no-op of a new leader".into(),
             None => self.digits(digest),
         }

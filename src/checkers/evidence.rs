@@ -67,8 +67,9 @@ impl Violation {
         self.because(one).because(other)
     }
 
-    /// Names the event in which a node decided against the rule. If this is the first broken rule of a run, and the trace shows
-    /// no graver mistake before it, the story marks it as the root cause. Do not use it if the node may only follow others.
+    /// Names the event in which a node decided against the rule. If the violation that a story explains
+    /// depends on it, and on no other mistake, the story marks it as the root cause.
+    /// Do not use it if the node may only follow others.
     #[must_use]
     pub const fn blaming(mut self, mistake: Moment) -> Self {
         self.mistake = Some(mistake.event);

@@ -2,6 +2,8 @@
 
 use std::cmp::Reverse;
 
+use elara_base::claim::Claim;
+use elara_base::claim::membership::Membership;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::trace::Interest;
@@ -54,6 +56,11 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
 /// claim of that kind, or else right after it.
 pub(super) fn of_handler<'a>(inquiry: &Inquiry<'a>, event: &Event) -> Vec<&'a Event> {
     let handler = inquiry.index.handler_of(event);
+    // A node may judge several others at once.
+    if let Fact::Claimed(Claim::Membership(Membership::Thinks { of, .. })) = event.fact {
+        let is_about = |it: &&Event| matches!(&it.fact, Fact::Note(note) if note.text.mentions(of));
+        return handler.into_iter().filter(|it| is_decision(it) && is_about(it)).collect();
+    }
     let (before, after) = handler.split_at(handler.partition_point(|it| it.number < event.number));
     let kind = |it: &Event| it.claim().map(|(_, claim)| std::mem::discriminant(claim));
     let is_near =

@@ -60,6 +60,13 @@ impl Text {
         }
     }
 
+    /// Whether the text refers to this node.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn mentions(&self, node: NodeId) -> bool {
+        self.references.iter().any(|(_, it)| *it == Reference::Node(node))
+    }
+
     /// The text with a name for each reference.
     pub(crate) fn replacing(&self, name: impl Fn(Reference) -> String) -> String {
         let (mut result, mut done) = (String::new(), 0);

@@ -269,9 +269,11 @@ impl<'a> Chain<'a> {
                 inquiry.entry_at(entry.index, last).filter(|it| !it.is_same_as(entry))
         {
             self.follow_conflict(entry, other);
-            if let Some(election) = inquiry.election_of(last).filter(|it| it.number > event.number)
-            {
-                self.follow_leader(election, entry);
+            // The later of the two leaders was elected without the entry of the other.
+            let leaders = [(last, entry), (event, other)].map(|(it, lacked)| inquiry.election_of(it).zip(Some(lacked)));
+            if let [Some(one), Some(other)] = leaders {
+                let (election, lacked) = std::cmp::max_by_key(one, other, |it| it.0.number);
+                self.follow_leader(election, lacked);
             }
         }
         Some(())

@@ -68,7 +68,7 @@ impl<'a> Chain<'a> {
         });
         let mut suspects: Vec<&Event> = suspects.iter().take(SUSPECTS_MAX).map(|it| it.0).collect();
         if suspects.is_empty() && !has_fault && inquiry.missed_update().is_none() {
-            suspects.extend(self.last_fault(to, destroys_state));
+            suspects.extend(self.last_fault(to, destroys_state).or(self.last_fault(to, |_| true)));
         }
         // A clock that has jumped stays wrong, and the trace does not show who reads it.
         suspects.extend(self.last_fault(to, FaultSpan::moves_clocks).filter(|_| !has_fault));

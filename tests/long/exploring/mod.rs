@@ -1,6 +1,7 @@
 //! Sweeps, and the failures that they find: shrunk, grouped by cause, and explained.
 
 mod causes;
+mod chains;
 mod crash_points;
 mod proofs;
 mod properties;
