@@ -52,6 +52,12 @@ pub trait Message: Clone + fmt::Debug + Hash + 'static {
     fn refusal(&self) -> Option<Self> {
         None
     }
+
+    /// Its Ethernet frames from the first of these machines to the second, if it is a packet.
+    #[doc(hidden)]
+    fn frames(&self, _ends: [NodeId; 2]) -> Vec<Vec<u8>> {
+        Vec::new()
+    }
 }
 
 /// For nodes that send no messages.

@@ -27,9 +27,9 @@ use crate::arguments::shrink::ShrinkArguments;
 use crate::arguments::sweep::{MergeArguments, SweepArguments};
 use crate::browser::{BrowserArguments, Open};
 use crate::completions::CompletionsArguments;
-use crate::debugging::ALL_NODES;
 use crate::new::NewArguments;
 use crate::registry::EntryKind;
+use crate::tap::ALL_NODES;
 use crate::watch::WatchArguments;
 
 const EXAMPLES: &str = "\
@@ -232,7 +232,8 @@ pub struct OutputArguments {
     /// The form of the report
     #[arg(long, value_enum, default_value_t = Format::Text)]
     pub format: Format,
-    /// Write every event to this file: as JSON lines (.jsonl), for `ShiViz` (.shiviz) or for Perfetto (.perfetto.json)
+    /// Write every event to this file: as JSON lines (.jsonl), for `ShiViz` (.shiviz) or for Perfetto (.perfetto.json);
+    /// or the packets of real programs, for Wireshark (.pcap)
     #[arg(long, value_name = "FILE", value_parser = parse_trace_file)]
     pub trace: Option<TraceFile>,
     /// Write the operations of clients to this file, as JSON lines, or as EDN if the name ends in .edn
@@ -252,13 +253,14 @@ pub struct OutputArguments {
     /// Write each node's disk into this folder, as the last power failure before the violation left it
     #[arg(long, value_name = "FOLDER")]
     pub export: Option<PathBuf>,
-    /// Write the log of each program into this folder, with virtual times, and with its starts, ends and faults
+    /// Write the log of each program into this folder, and all of them in order as merged.txt,
+    /// with virtual times, starts, ends and faults
     #[arg(long, value_name = "FOLDER")]
     pub logs: Option<PathBuf>,
     /// Run twice and compare
     #[arg(long)]
     pub check_determinism: bool,
-    /// Print the system calls of the program on this node, or on all nodes
+    /// Print the system calls and their data as the run goes: of this node or client, or of all
     #[arg(long, value_name = "NODE", num_args = 0..=1, require_equals = true, default_missing_value = ALL_NODES)]
     pub strace: Option<String>,
     #[command(flatten)]
@@ -276,19 +278,26 @@ fn parse_breakpoint(text: &str) -> Result<(String, Instant), String> {
     Ok((node.to_owned(), parse_instant(time)?))
 }
 
-type RenderTrace = fn(&RunReport) -> String;
+#[derive(Clone, Copy, Debug)]
+pub enum TraceFormat {
+    /// This function renders the events after the run.
+    Events(fn(&RunReport) -> String),
+    /// The packets are written during the run.
+    Packets,
+}
 
 /// The formats of a trace, by file extension. A name without an extension, such as a pipe, gets the first one.
-const TRACE_FORMATS: [(&str, RenderTrace); 3] = [
-    (".jsonl", trace::json_lines),
-    (".shiviz", shiviz::render),
-    (".perfetto.json", perfetto::render),
+const TRACE_FORMATS: [(&str, TraceFormat); 4] = [
+    (".jsonl", TraceFormat::Events(trace::json_lines)),
+    (".shiviz", TraceFormat::Events(shiviz::render)),
+    (".perfetto.json", TraceFormat::Events(perfetto::render)),
+    (".pcap", TraceFormat::Packets),
 ];
 
 #[derive(Clone, Debug)]
 pub struct TraceFile {
     pub path: PathBuf,
-    pub render: RenderTrace,
+    pub format: TraceFormat,
 }
 
 #[derive(Args, Clone, Copy, Debug)]
@@ -342,13 +351,13 @@ fn parse_trace_file(name: &str) -> Result<TraceFile, String> {
     let path = PathBuf::from(name);
     let known = TRACE_FORMATS.iter().find(|(ending, _)| name.ends_with(ending));
     let format = known.or_else(|| path.extension().is_none().then_some(&TRACE_FORMATS[0]));
-    let Some(&(_, render)) = format else {
+    let Some(&(_, format)) = format else {
         let endings = TRACE_FORMATS.map(|(ending, _)| ending).join(", ");
         return Err(format!(
             "the ending of the name selects the format; expected one of {endings}"
         ));
     };
-    Ok(TraceFile { path, render })
+    Ok(TraceFile { path, format })
 }
 
 /// A name without an extension is valid, because it may be a pipe.

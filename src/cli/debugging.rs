@@ -7,45 +7,13 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_report::Exit;
 use elara_run::detach_at;
-use elara_run::programs::{name_frames, with_call_notes};
-use elara_run::repeat::Repetition;
-use elara_run::report::{Event, Fact, NoteKind, RunReport};
+use elara_run::programs::name_frames;
+use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_scenario::{Scenario, name_hint};
 
 use crate::terminal::Terminal;
 use crate::{Failure, interrupt};
-
-/// The value of `--strace` without a node. No node has this name.
-pub const ALL_NODES: &str = "*";
-
-/// Prints the system calls of a node. `run` must keep its trace. It is a run of its own, because the many notes may fill the
-/// trace, which would change the verdict.
-pub fn print_system_calls(
-    name: &str,
-    scenario: &Scenario,
-    terminal: &Terminal,
-    run: impl FnOnce() -> Result<Repetition, Failure>,
-) -> Result<(), Failure> {
-    let node = (name != ALL_NODES).then(|| node_named(name, scenario)).transpose()?;
-    let (Repetition::Same(run) | Repetition::CutShort(run)) = with_call_notes(run)? else {
-        terminal.notice("no system calls are shown, because the run did not repeat");
-        return Ok(());
-    };
-    let is_wanted = |event: &&Event| {
-        let Fact::Note(note) = &event.fact else { return false };
-        let is_call = note.text.starts_with("calls ") || note.text.starts_with("resumes ");
-        is_call && note.kind != NoteKind::Log && (node.is_none() || event.node == node)
-    };
-    let words = run.words();
-    for event in run.recording.trace.iter().filter(is_wanted) {
-        terminal.notice(&format!("{} {}", event.at, words.sentence(event)));
-    }
-    if let Some(stop) = run.stopped.as_ref().filter(|_| run.is_partial()) {
-        terminal.notice(&format!("later system calls are missing: {stop}"));
-    }
-    Ok(())
-}
 
 /// Looks up the functions in the backtraces of a report. That is slow, so a run itself records only files and addresses.
 pub fn name_functions(report: &mut RunReport) {

@@ -68,6 +68,10 @@ fn cannot_read(name: impl Display, error: &io::Error) -> Failure {
     Failure::Other(format!("cannot read {name}: {error}"))
 }
 
+pub fn cannot_write(path: &Path, error: &io::Error) -> Failure {
+    Failure::Other(format!("cannot write {}: {error}", path.display()))
+}
+
 fn not_found_message(name: &str, shipped: &Shipped<'_>) -> String {
     let with_ending = format!("{name}.json");
     if Path::new(&with_ending).exists() {
@@ -84,7 +88,7 @@ fn not_found_message(name: &str, shipped: &Shipped<'_>) -> String {
 
 /// Writes a file atomically: a reader sees either the old content or the new one, even if writing fails.
 pub fn write_atomically(path: &Path, content: &str) -> Result<(), Failure> {
-    let to_failure = |error| Failure::Other(format!("cannot write {}: {error}", path.display()));
+    let to_failure = |error| cannot_write(path, &error);
     // If the path is a link, its target is replaced.
     let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     // A device such as /dev/stdout cannot be replaced, and need not be.
@@ -108,7 +112,7 @@ pub fn check_writable(path: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     let temporary = temporary_path(path);
-    let to_failure = |error| Failure::Other(format!("cannot write {}: {error}", path.display()));
+    let to_failure = |error| cannot_write(path, &error);
     if path.is_dir() {
         return Err(Failure::Other(format!("cannot write {}: it is a directory", path.display())));
     }

@@ -38,6 +38,7 @@ mod shard;
 mod shipped;
 mod shrink;
 mod sweep;
+mod tap;
 mod terminal;
 mod trust;
 mod watch;

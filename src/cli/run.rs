@@ -6,6 +6,7 @@ mod replay;
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Instant as WallClock;
 
 use elara_base::primitives::time::nanos;
@@ -26,10 +27,11 @@ use elara_story::Story;
 use serde::Serialize;
 
 use crate::arguments::program::LogArguments;
-use crate::arguments::{Format, OutputArguments, RunArguments, TraceFile};
+use crate::arguments::{Format, OutputArguments, RunArguments, TraceFile, TraceFormat};
 use crate::next::{self, ScenarioSource};
 use crate::program::Program;
 pub use crate::run::replay::replay;
+use crate::tap::LiveOutput;
 use crate::terminal::Terminal;
 use crate::{Failure, debugging, export, files, interrupt, progress};
 
@@ -179,8 +181,9 @@ fn new_job<'a>(
 }
 
 fn run_options(output: &OutputArguments) -> RunOptions {
+    let has_events = matches!(output.trace, Some(TraceFile { format: TraceFormat::Events(_), .. }));
     RunOptions {
-        keep_trace: output.trace.is_some() || output.diagram.is_some() || output.report.is_some(),
+        keep_trace: has_events || output.diagram.is_some() || output.report.is_some(),
         keep_events: output.logs.is_some(),
         keep_history: output.history.is_some(),
         ..RunOptions::default()
@@ -194,16 +197,14 @@ fn run_and_report(
     log: LogArguments,
     program: &Program<'_>,
 ) -> Result<((RunReport, Option<Story>), Exit), Failure> {
-    let mut report = run_job(job, &job.options)?;
+    let live = Arc::new(LiveOutput::open(output, &job.scenario, job.system)?);
+    let mut report = run_job(job, &RunOptions { tap: Some(live.clone()), ..job.options.clone() })?;
+    live.finish(&program.terminal)?;
     report.replay.clone_from(&job.command);
     // All repetitions come before the report, because any of them may find a violation.
     let mismatch = replay_mismatch(job, &mut report)?;
     let is_identical = job.check_determinism
         && matches!(repeat_job(job, &mut report, &job.options)?, Repetition::Same(_));
-    if let Some(node) = &output.strace {
-        let run = || repeat_job(job, &mut report, &traced_options(job));
-        debugging::print_system_calls(node, &job.scenario, &program.terminal, run)?;
-    }
     log.lines(&report).for_each(|line| program.terminal.notice(&line));
     let story = build_story(job, &mut report, program);
     if report.verdict != RunVerdict::Ok || output.verbosity.verbose {
@@ -244,9 +245,15 @@ fn run_and_report(
 fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
     let start = WallClock::now();
     let length = job.scenario.length();
-    let (result, usage) = progress::with_bar(&job.scenario.name, length, &options.progress, || {
+    let run = || {
         measure_usage(|| run_until(job.system, &job.scenario, options, &interrupt::is_interrupted))
-    });
+    };
+    // A bar would tear the lines of the system calls.
+    let (result, usage) = if options.tap.as_ref().is_some_and(|tap| tap.interest().calls) {
+        run()
+    } else {
+        progress::with_bar(&job.scenario.name, length, &options.progress, run)
+    };
     let mut report = result.map_err(|error| Failure::cannot_run(&job.name, &error))?;
     (report.wall_ns, report.usage) = (nanos(start.elapsed()), usage);
     Ok(report)
@@ -343,13 +350,13 @@ fn write_files(
     output: &OutputArguments,
 ) -> Result<(), Failure> {
     write_pictures(job, report, story, output)?;
-    if let Some(TraceFile { path, render }) = &output.trace {
+    if let Some(TraceFile { path, format: TraceFormat::Events(render) }) = &output.trace {
         files::write_atomically(path, &render(report))?;
     }
     if let Some(folder) = &output.logs {
         files::create_folder(folder)?;
         for (name, log) in elara_report::logs::render(report) {
-            files::write_atomically(&folder.join(format!("{name}.log")), &log)?;
+            files::write_atomically(&folder.join(name), &log)?;
         }
     }
     if let Some(path) = &output.history {

@@ -118,7 +118,7 @@ fn print_unchanged(text: &str) -> io::Result<()> {
 }
 
 /// Ignores errors, because standard error may be gone.
-fn print_to_stderr(text: &str) {
+pub fn print_to_stderr(text: &str) {
     let _ = stderr().lock().write_all(printable(text).as_bytes());
 }
 

@@ -1,19 +1,32 @@
 //! The typed arguments of handlers. A type says how to decode a register, and how to show the argument in a trace of calls.
 
+mod data;
+
 use std::fmt::Write;
 
+pub(crate) use self::data::{DataPointer, MessagePointer, MessagesPointer, OUT, VectorsPointer};
 use crate::call::Call;
 use crate::errno::Result;
 use crate::memory::{Memory, PATH_MAX, Pointer};
 
-/// The number of bytes of a buffer that a trace shows.
-const PREVIEW_MAX: usize = 60;
-
 pub(crate) trait Argument: Sized {
+    /// Whether a trace shows it after the call, with the data that the call has put there.
+    const IS_OUTPUT: bool = false;
+
     fn decode(register: u64) -> Self;
 
-    /// Appends it to a trace. `next` is the following register, in which most calls have the length of a buffer.
-    fn show(self, memory: Memory, next: u64, text: &mut String);
+    /// Appends it to a trace.
+    fn show(self, call: ShownCall, text: &mut String);
+}
+
+/// The rest of a call, as far as it is needed to show an argument.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ShownCall {
+    memory: Memory,
+    /// The following register, in which most calls have the length of a buffer.
+    next: u64,
+    /// The result, once a call with an output has succeeded.
+    result: Option<usize>,
 }
 
 macro_rules! numbers {
@@ -23,7 +36,7 @@ macro_rules! numbers {
                 register as Self
             }
 
-            fn show(self, _: Memory, _: u64, text: &mut String) {
+            fn show(self, _: ShownCall, text: &mut String) {
                 *text += &self.to_string();
             }
         }
@@ -53,7 +66,7 @@ impl Argument for Fd {
         Self(register as i32)
     }
 
-    fn show(self, _: Memory, _: u64, text: &mut String) {
+    fn show(self, _: ShownCall, text: &mut String) {
         *text +=
             &if self == Self::WORKING_DIRECTORY { "AT_FDCWD".into() } else { self.0.to_string() };
     }
@@ -65,7 +78,7 @@ impl Argument for Pointer {
         Self(register)
     }
 
-    fn show(self, _: Memory, _: u64, text: &mut String) {
+    fn show(self, _: ShownCall, text: &mut String) {
         *text += if self.is_null() { "NULL" } else { "_" };
     }
 }
@@ -85,34 +98,10 @@ impl Argument for PathPointer {
         Self(Pointer(register))
     }
 
-    fn show(self, memory: Memory, next: u64, text: &mut String) {
-        match self.read(memory) {
+    fn show(self, call: ShownCall, text: &mut String) {
+        match self.read(call.memory) {
             Ok(path) => _ = write!(text, "\"{}\"", path.escape_ascii()),
-            Err(_) => self.0.show(memory, next, text),
-        }
-    }
-}
-
-/// The address of bytes that the program writes or sends. The next argument is their number.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct DataPointer(pub Pointer);
-
-impl Argument for DataPointer {
-    fn decode(register: u64) -> Self {
-        Self(Pointer(register))
-    }
-
-    fn show(self, memory: Memory, length: u64, text: &mut String) {
-        let length = length as usize;
-        let Ok(bytes) = memory.bytes(self.0, length.min(1 << 16)) else { return *text += "_" };
-        _ = write!(text, "\"{}\"", bytes[..length.min(PREVIEW_MAX)].escape_ascii());
-        if length > PREVIEW_MAX {
-            // Two runs may differ only in the rest.
-            _ = write!(
-                text,
-                "...#{:08x}",
-                elara_base::primitives::digest::Digest::of(&bytes) as u32
-            );
+            Err(_) => self.0.show(call, text),
         }
     }
 }
@@ -143,7 +132,8 @@ impl Returned for Pointer {
 /// A function with a [`Call`] and up to six [`Argument`]s.
 pub(crate) trait Handler<Arguments> {
     fn run(&self, call: &mut Call<'_>, registers: [u64; 6]) -> Result<i64>;
-    fn show(&self, memory: Memory, registers: [u64; 6]) -> String;
+    fn show(&self, memory: Memory, registers: [u64; 6], result: Option<usize>) -> String;
+    fn has_output(&self) -> bool;
 }
 
 macro_rules! handler {
@@ -157,13 +147,18 @@ macro_rules! handler {
                 self(call, $($type::decode(registers[$index])),*).map(Output::register)
             }
 
-            fn show(&self, memory: Memory, registers: [u64; 6]) -> String {
+            fn show(&self, memory: Memory, registers: [u64; 6], result: Option<usize>) -> String {
                 let mut text = String::new();
                 $(
                     text += if $index > 0 { ", " } else { "" };
-                    $type::decode(registers[$index]).show(memory, registers[($index + 1) % 6], &mut text);
+                    let call = ShownCall { memory, next: registers[($index + 1) % 6], result };
+                    $type::decode(registers[$index]).show(call, &mut text);
                 )*
                 text
+            }
+
+            fn has_output(&self) -> bool {
+                false $(|| $type::IS_OUTPUT)*
             }
         }
     };

@@ -15,6 +15,7 @@ use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::LocalTime;
+use elara_base::trace::tap::Tapped;
 
 pub use self::debugging::WatchedCall;
 pub use self::launch::{Launch, LaunchKind};
@@ -27,7 +28,7 @@ use crate::files::{Files, working_directory};
 use crate::host_error::has_host_error;
 use crate::identity::Identity;
 use crate::network::{Network, Packet};
-use crate::pipes::StandardStreams;
+use crate::pipes::{OutputStream, StandardStreams};
 use crate::processes::{End, Pid, Process, Thread};
 use crate::scheduler::Scheduler;
 use crate::terminals::Terminals;
@@ -58,6 +59,8 @@ pub struct Step {
     pub output: Vec<u8>,
     /// The bytes that it has written to its standard error.
     pub errors: Vec<u8>,
+    /// If it has written to both: the stream of each line break, in the order of the writes.
+    pub line_order: Vec<OutputStream>,
     /// The bytes that it has written to the file of the Antithesis SDK.
     pub assertions: Vec<u8>,
     /// The packets that it sends to other nodes.
@@ -253,7 +256,7 @@ impl Kernel {
         self.clock.update(machine);
         self.must_end_step = false;
         self.next_step.wake();
-        self.settle();
+        self.settle(machine);
         while self.may_go_on(machine)
             && let Some(tid) = self.scheduler.pick(&self.runnable_threads().collect::<Vec<_>>())
         {
@@ -264,6 +267,7 @@ impl Kernel {
         }
         self.files.after_step(machine);
         let packets = self.network.take_output(self.clock.now());
+        let line_order = self.streams.take_line_order();
         let [output, errors] = self.streams.take_output();
         self.busy_output += output.len() + errors.len();
         if self.busy_output > OUTPUT_MAX {
@@ -278,6 +282,7 @@ impl Kernel {
         Step {
             output,
             errors,
+            line_order,
             assertions: std::mem::take(&mut self.assertions),
             packets,
             next_after,
@@ -313,7 +318,7 @@ impl Kernel {
     }
 
     /// Does what has become due by a system call, or by the passing of time.
-    fn settle(&mut self) {
+    fn settle(&mut self, machine: &mut Machine<'_>) {
         let now = self.clock.now();
         self.alarms.ring(&self.clock);
         self.expire_timers();
@@ -321,6 +326,10 @@ impl Kernel {
             self.end_dying_processes();
         }
         self.network.advance(now);
+        if machine.tap_interest().frames {
+            self.network.capture_local().for_each(|frame| machine.tap(Tapped::Frame(frame)));
+        }
+        self.streams.note_writes();
     }
 
     fn call<'a>(

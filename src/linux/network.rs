@@ -12,6 +12,7 @@
 mod address;
 mod common;
 mod dns;
+mod frames;
 mod interfaces;
 mod listing;
 mod message;
@@ -145,6 +146,15 @@ impl Network {
         // The messages may hold the last reference to a TCP socket.
         self.unix.drop_discarded();
         self.tcp.borrow_mut().advance(now);
+    }
+
+    /// The frames of the packets within the node since the last call. The first call begins the
+    /// capture. The simulation captures the packets between nodes.
+    pub fn capture_local(&self) -> impl Iterator<Item = Vec<u8>> {
+        let udp = self.udp.borrow_mut().captured.replace(Vec::new());
+        let tcp = self.tcp.borrow_mut().captured.replace(Vec::new());
+        let packets = udp.into_iter().chain(tcp).flatten();
+        packets.flat_map(|it| frames::encode(&Packet(it), [self.host.node; 2]))
     }
 
     /// Takes the packets for other nodes, at the end of a step.

@@ -348,11 +348,22 @@ fn open(
     Err(call.block([&queue], None, OnSignal::Restart))
 }
 
+/// One of the two streams that a program writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OutputStream {
+    /// Standard output.
+    Output,
+    /// Standard error.
+    Errors,
+}
+
 /// elara's ends of the pipes that are the standard streams of a node's first process.
 #[derive(Debug)]
 pub(crate) struct StandardStreams {
     input: Option<PipeEnd>,
     outputs: [PipeEnd; 2],
+    /// The lengths of the outputs after each write.
+    lengths: Vec<[usize; 2]>,
 }
 
 impl StandardStreams {
@@ -363,7 +374,7 @@ impl StandardStreams {
         errors.pipe.capacity.set(CAPACITY_MAX);
         let ends = [(stdin, libc::O_RDONLY), (stdout, libc::O_WRONLY), (stderr, libc::O_WRONLY)];
         let descriptions = ends.map(|(end, flags)| Description::new(end, flags));
-        (Self { input: Some(input), outputs: [output, errors] }, descriptions)
+        (Self { input: Some(input), outputs: [output, errors], lengths: Vec::new() }, descriptions)
     }
 
     /// Appends to standard input, however full that is.
@@ -381,6 +392,31 @@ impl StandardStreams {
     /// Whether standard output holds any bytes.
     pub fn has_output(&self) -> bool {
         !self.outputs[0].pipe.pages.borrow().bytes.is_empty()
+    }
+
+    /// Follows each system call, to learn the order of the writes.
+    pub fn note_writes(&mut self) {
+        let [output, errors] = &self.outputs;
+        let now = [output.pipe.pages.borrow().bytes.len(), errors.pipe.pages.borrow().bytes.len()];
+        if now != *self.lengths.last().unwrap_or(&[0, 0]) {
+            self.lengths.push(now);
+        }
+    }
+
+    /// See [`Step::line_order`](crate::Step::line_order). It comes before `take_output`.
+    pub fn take_line_order(&mut self) -> Vec<OutputStream> {
+        let (mut order, mut starts) = (Vec::new(), [0, 0]);
+        let has_both = self.lengths.last().is_some_and(|last| !last.contains(&0));
+        for ends in self.lengths.drain(..).filter(|_| has_both) {
+            for stream in [OutputStream::Output, OutputStream::Errors] {
+                let index = stream as usize;
+                let pages = self.outputs[index].pipe.pages.borrow();
+                let written = pages.bytes.iter().take(ends[index]).skip(starts[index]);
+                order.extend(written.filter(|&&byte| byte == b'\n').map(|_| stream));
+            }
+            starts = ends;
+        }
+        order
     }
 
     /// Empties standard output and standard error. Each holds a megabyte.

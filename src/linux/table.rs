@@ -26,7 +26,8 @@ enum Treatment {
     /// A handler answers it.
     Emulated {
         run: fn(&mut Call<'_>, [u64; 6]) -> Result<i64>,
-        show: fn(Memory, [u64; 6]) -> String,
+        show: fn(Memory, [u64; 6], Option<usize>) -> String,
+        has_output: fn() -> bool,
     },
     /// The real kernel executes it, without a stop. Contains the reason why that is safe and repeatable.
     Native(&'static str),
@@ -76,11 +77,22 @@ pub(crate) fn run(call: &mut Call<'_>, request: &Request) -> Result<i64> {
 pub(crate) fn show(request: &Request, memory: Memory) -> String {
     match row(request.number) {
         Some(Row { name, treatment: Treatment::Emulated { show, .. } }) => {
-            format!("{name}({})", show(memory, request.arguments))
+            format!("{name}({})", show(memory, request.arguments, None))
         }
         Some(Row { name, .. }) => format!("{name}(...)"),
         None => format!("syscall({}, ...)", request.number),
     }
+}
+
+/// The same after the call, if it has filled buffers: with their data.
+pub(crate) fn show_filled(
+    request: &Request,
+    memory: Memory,
+    result: Result<i64>,
+) -> Option<String> {
+    let (Row { name, treatment }, result) = (row(request.number)?, result.ok()? as usize);
+    let Treatment::Emulated { show, has_output, .. } = treatment else { return None };
+    has_output().then(|| format!("{name}({})", show(memory, request.arguments, Some(result))))
 }
 
 /// The numbers of the calls that the filter lets pass.

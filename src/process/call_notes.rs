@@ -1,4 +1,4 @@
-//! Notes about the system calls of a program: for `--strace`, and to find out why two runs differ.
+//! Notes about the system calls of a program, to find out why two runs differ.
 
 use std::cell::Cell;
 

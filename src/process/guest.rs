@@ -2,6 +2,7 @@
 
 mod interventions;
 
+use std::iter::repeat_n;
 use std::time::Duration;
 
 use elara_base::node::context::PartContext;
@@ -12,7 +13,7 @@ use elara_base::node::note::{Note, NoteKind};
 use elara_base::node::{Detached, INITIAL_VERSION, Symptoms, ThreadPlace};
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::THREAD_STARVED;
-use elara_linux::{Kernel, Launch, Packet, PageCache, StartError, Step, TimeAccount};
+use elara_linux::{Kernel, Launch, OutputStream, Packet, PageCache, StartError, Step, TimeAccount};
 
 use crate::assertions::{SdkLine, SdkReader};
 use crate::guest::interventions::Interventions;
@@ -65,9 +66,22 @@ pub(crate) struct Activity {
     pub lines: Vec<String>,
     /// The lines that it has completed on standard error, and its events in the Antithesis SDK.
     pub log: Vec<String>,
+    /// See [`Step::line_order`].
+    pub line_order: Vec<OutputStream>,
     /// Whether it has reported to the Antithesis SDK that its set-up is complete.
     pub is_set_up: bool,
     pub end: Option<Ending>,
+}
+
+impl Activity {
+    /// The lines of both streams, in the order in which the program has completed them.
+    pub fn in_order(&self) -> impl Iterator<Item = (OutputStream, &str)> {
+        let mut streams = [self.lines.iter(), self.log.iter()];
+        let known = self.line_order.iter().copied();
+        let output = repeat_n(OutputStream::Output, self.lines.len());
+        let order = known.chain(output).chain(repeat_n(OutputStream::Errors, self.log.len()));
+        order.filter_map(move |stream| Some((stream, streams[stream as usize].next()?.as_str())))
+    }
 }
 
 /// The end of a program.
@@ -160,10 +174,19 @@ impl Guest {
     }
 
     /// Runs the program, sends its packets, and sets the timer for its next step. `None` if it has ended before. If it ends now,
-    /// [`finish`](Self::finish) or [`kill`](Self::kill) must follow.
+    /// [`finish`](Self::finish) or [`kill`](Self::kill) must follow. The caller logs its lines.
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) -> Option<Activity> {
-        let Step { output, errors, assertions, packets, next_after, end, refused, exit_code } =
-            self.kernel.as_mut()?.step(ctx.machine());
+        let Step {
+            output,
+            errors,
+            line_order,
+            assertions,
+            packets,
+            next_after,
+            end,
+            refused,
+            exit_code,
+        } = self.kernel.as_mut()?.step(ctx.machine());
         for (to, packet) in packets {
             ctx.send(to, ProgramMessage::Packet(packet));
         }
@@ -179,9 +202,6 @@ impl Guest {
                 log.extend(line.report(ctx.machine()));
             }
         }
-        for line in &log {
-            ctx.log(line);
-        }
         let errors = String::from_utf8_lossy(&errors);
         if let Some(what) = &refused {
             ctx.note(|| Note::from(format!("is refused {what}")).kind(NoteKind::Routine));
@@ -193,20 +213,43 @@ impl Guest {
             None => ctx.cancel_timer(Timer::Wake),
         }
         let end = end.map(|clause| Ending { clause, exit_code });
-        Some(Activity { lines: self.output_lines.add(&output, false), log, is_set_up, end })
+        Some(Activity {
+            lines: self.output_lines.add(&output, false),
+            log,
+            line_order,
+            is_set_up,
+            end,
+        })
     }
 
     /// Like [`step`](Self::step), for a command whose last line of output counts even without a line break.
+    /// All its lines are logged.
     pub fn step_command(&mut self, ctx: &mut GuestContext<'_>) -> Option<Activity> {
+        self.step_client(ctx, |_| false)
+    }
+
+    /// The same, but the lines of standard output that `take` accepts are not logged.
+    pub fn step_client(
+        &mut self,
+        ctx: &mut GuestContext<'_>,
+        mut take: impl FnMut(&str) -> bool,
+    ) -> Option<Activity> {
         let mut activity = self.step(ctx)?;
         if activity.end.is_some() {
             activity.lines.extend(self.output_lines.add(&[], true));
+        }
+        for (stream, line) in activity.in_order() {
+            match stream {
+                OutputStream::Errors => ctx.log(line),
+                OutputStream::Output if take(line) => {}
+                OutputStream::Output => self.log(line, ctx),
+            }
         }
         Some(activity)
     }
 
     /// Treats a line of standard output as one of the log, like those of standard error.
-    pub fn log(&mut self, line: &str, ctx: &mut GuestContext<'_>) {
+    fn log(&mut self, line: &str, ctx: &mut GuestContext<'_>) {
         ctx.log(line);
         let line = format!("{line}\n");
         self.output.add_errors(&line);

@@ -20,10 +20,10 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::count_of;
-use elara_linux::{Packet, PageCache, StartError};
+use elara_linux::{OutputStream, Packet, PageCache, StartError};
 
 use crate::command;
-use crate::guest::{Activity, Ending, Guest};
+use crate::guest::{Ending, Guest};
 use crate::last_words::masked;
 use crate::names::NodeNames;
 use crate::program::setup::{FirstStages, Stage};
@@ -148,6 +148,13 @@ impl node::Message for ProgramMessage {
         }
     }
 
+    fn frames(&self, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
+        match self {
+            Self::Line(_) => Vec::new(),
+            Self::Packet(packet) => packet.frames(ends),
+        }
+    }
+
     fn size(&self) -> usize {
         match self {
             Self::Line(message) => message.size(),
@@ -188,13 +195,20 @@ impl Program {
         if let Some(line) = line {
             self.guest.write_line(line);
         }
-        let Some(Activity { lines, end, .. }) = self.guest.step(ctx) else { return };
-        // `elara-claims` and `elara-tokio` write an empty line before each of their own.
-        let mut lines = lines.iter().filter(|line| !line.trim().is_empty());
-        if let Err(offence) = lines.try_for_each(|line| self.handle_line(line, ctx)) {
+        let Some(step) = self.guest.step(ctx) else { return };
+        let mut result = Ok(());
+        for (stream, line) in step.in_order() {
+            match stream {
+                OutputStream::Errors => ctx.log(line),
+                // `elara-claims` and `elara-tokio` write an empty line before each of their own.
+                OutputStream::Output if line.trim().is_empty() => {}
+                OutputStream::Output => result = result.and_then(|()| self.handle_line(line, ctx)),
+            }
+        }
+        if let Err(offence) = result {
             return self.reject(&offence, ctx);
         }
-        if let Some(end) = end {
+        if let Some(end) = step.end {
             self.on_end(&end, ctx);
         }
     }

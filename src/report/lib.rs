@@ -21,6 +21,7 @@ pub mod logs;
 pub mod markdown;
 mod operations;
 pub mod page;
+pub mod pcap;
 pub mod perfetto;
 #[cfg(test)]
 mod sample;

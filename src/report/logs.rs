@@ -1,7 +1,7 @@
-//! The logs of the programs of a run, as one text for each machine.
+//! The logs of the programs of a run: a file for each machine, and one that merges them.
 //!
-//! Each line begins with its virtual time, so `sort` merges several. The lines of the program follow a `|`, and those of elara a
-//! `*`: starts, ends, faults, and the operations of a client.
+//! Each line begins with its virtual time. The lines of a program follow the name of its machine
+//! and a `|`, and those of elara a `*`: starts, ends, faults, and the operations of a client.
 
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -9,11 +9,17 @@ use elara_base::words::Words;
 use elara_run::report::{Endpoint, Event, Fact, FaultSpan, IncidentKind, NoteKind, RunReport};
 use elara_story::faults;
 
-/// The name and the log of each node, and of each client whose program has run. The run must have its events.
+/// It has another ending than the logs of machines, so that `*.log` names no line twice.
+const MERGED: &str = "merged.txt";
+
+/// The name and the text of each file: for each node, for each client whose program has run, and
+/// for all together. The run must have its events.
 #[must_use]
 pub fn render(run: &RunReport) -> Vec<(String, String)> {
     let words = run.words();
     let mut logs: SortedMap<Endpoint, String> = SortedMap::new();
+    let mut merged = String::new();
+    let width = run.overview.cluster.names.iter().map(String::len).max().unwrap_or_default();
     let mut spans = run.overview.faults.iter();
     for event in &run.recording.trace {
         let fault = match event.fact {
@@ -28,30 +34,36 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
             }
             _ => None,
         };
-        let mut add = |machine, line: &str| {
+        let mut add = |machines: &[Endpoint], (writer, text): (String, String)| {
             let (seconds, nanos) = (event.at.as_nanos() / BILLION, event.at.as_nanos() % BILLION);
-            *logs.entry(machine).or_default() +=
-                &format!("{seconds:4}.{:06} {line}\n", nanos / 1_000);
+            let line = format!("{seconds:4}.{:06} {writer:width$} {text}\n", nanos / 1_000);
+            for &machine in machines {
+                *logs.entry(machine).or_default() += &line;
+            }
+            merged += &line;
         };
         if let Some((span, text)) = fault {
             // A fault of the network concerns both sides.
             let is_concerned = |node: &_| span.nodes.contains(node) || !span.cut_off.is_empty();
-            let nodes = run.overview.cluster.nodes().filter(is_concerned);
-            nodes.for_each(|node| add(node.into(), &format!("* {text}")));
-        } else if let Some((machine, line)) = words.endpoint_of(event).zip(line(run, &words, event))
-        {
-            add(machine, &line);
+            let nodes = run.overview.cluster.nodes().filter(is_concerned).map(Endpoint::from);
+            add(&nodes.collect::<Vec<_>>(), (String::new(), format!("* {text}")));
+        } else if let Some(line) = line(run, &words, event) {
+            add(words.endpoint_of(event).as_slice(), line);
         }
     }
-    logs.into_iter().map(|(machine, log)| (words.endpoint(machine), log)).collect()
+    let files = logs.into_iter().map(|(machine, log)| (words.endpoint(machine) + ".log", log));
+    files.chain([(MERGED.to_owned(), merged)]).collect()
 }
 
 const BILLION: u64 = 1_000_000_000;
 
-/// The line for an event of a machine, if its log has one.
-fn line(run: &RunReport, words: &Words<'_>, event: &Event) -> Option<String> {
+/// The writer and the line for an event of a machine, if its log has one. Only a program is named
+/// as a writer, because elara's sentences have the name in them.
+fn line(run: &RunReport, words: &Words<'_>, event: &Event) -> Option<(String, String)> {
     let is_shown = match &event.fact {
-        Fact::Note(note) if note.kind == NoteKind::Log => return Some(format!("| {}", note.text)),
+        Fact::Note(note) if note.kind == NoteKind::Log => {
+            return Some((words.endpoint(words.endpoint_of(event)?), format!("| {}", note.text)));
+        }
         Fact::Incident(it) => it.kind == IncidentKind::Assertion || it.client.is_some(),
         Fact::History(_) => run.overview.has_servers,
         Fact::Disk { error, .. } => matches!(error, Some(error) if error.is_fault()),
@@ -66,5 +78,5 @@ fn line(run: &RunReport, words: &Words<'_>, event: &Event) -> Option<String> {
         | Fact::DiskLost { .. } => true,
         _ => false,
     };
-    is_shown.then(|| format!("* {}", words.sentence(event)))
+    is_shown.then(|| (String::new(), format!("* {}", words.sentence(event))))
 }

@@ -348,6 +348,7 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
         has_setup: scenario.system.description.has_setup,
         tail: scenario.tail.unwrap_or_default(),
         recording,
+        tap: options.tap.clone(),
         limits: scenario.limits,
         events_max: options.events_max,
         stop_at: options.stop_at.clone(),

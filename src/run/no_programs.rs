@@ -26,7 +26,7 @@ pub fn programs_with(_: &'static [&'static dyn OwnWorkload]) -> Vec<&'static dyn
 }
 
 /// Executes `run`: there are no system calls to note on this platform.
-pub fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
+pub(crate) fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
     run()
 }
 

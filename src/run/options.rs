@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::tap::Tap;
 
 /// Options of one run.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +30,9 @@ pub struct RunOptions {
     /// A sync that the disk of this node adds to the node's own, to prove that it is missing.
     #[doc(hidden)]
     pub added_sync: Option<(NodeId, AddedSync)>,
+    /// Reads the system calls and the packets of programs during the run.
+    #[doc(hidden)]
+    pub tap: Option<Arc<dyn Tap>>,
     /// Updated during the run.
     #[doc(hidden)]
     pub progress: Progress,

@@ -6,7 +6,7 @@ use elara_base::node::host::Host;
 use elara_base::system::{Description, OwnWorkload, SystemConfig};
 use elara_base::trace::{Event, Fact};
 use elara_checkers::Checker;
-pub use elara_process::call_notes::with_call_notes;
+pub(crate) use elara_process::call_notes::with_call_notes;
 use elara_process::hosts::{self, MAELSTROM, ProgramHost, SERVERS, SERVICE};
 pub(crate) use elara_process::inputs::with_inputs;
 pub use elara_process::inputs::{RunInputs, own_inputs};

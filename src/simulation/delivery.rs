@@ -9,6 +9,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::traced::Traced;
 use elara_base::system::deployment::TCP_DATA;
 use elara_base::trace::excerpt::TraceText;
+use elara_base::trace::tap::Tapped;
 use elara_base::trace::{Endpoint, Fact, LossReason};
 
 use crate::faults::SeenSign;
@@ -131,6 +132,9 @@ impl Simulation {
         cause: u64,
     ) {
         let Envelope { from, to, kind, .. } = envelope;
+        if self.effects.tap_interest.frames {
+            self.tap_frames([from, to], &content);
+        }
         let sender = self.node_of(from);
         if from == to {
             self.observer.loopback += 1;
@@ -169,6 +173,14 @@ impl Simulation {
         match at {
             Some(at) => self.queue.push(at, QueuedEvent::Arrive(key)),
             None => self.hold_packet(key),
+        }
+    }
+
+    #[cold]
+    fn tap_frames(&self, ends: [Endpoint; 2], content: &PacketContent) {
+        let &PacketContent::Message(message) = content else { return };
+        for frame in self.host.frames(message, ends.map(|end| NodeId(end.0))) {
+            self.tap(ends[0], &Tapped::Frame(frame));
         }
     }
 

@@ -203,6 +203,7 @@ impl Simulation {
                 self.record(cause, Some(node), Fact::Incident(incident));
             }
             Effect::Intervened(fault, result) => self.on_intervened(node, fault, result),
+            Effect::Tap(item) => self.tap(node.into(), &item),
             Effect::Log(line) => {
                 // If a trace is kept, the note of the line has just been recorded.
                 self.check_sign_triggers(

@@ -227,6 +227,7 @@ impl Simulation {
                 tracing: options.recording >= RecordingLevel::Events
                     || options.watches(|sign| matches!(sign, TriggerSign::File(..))),
                 watches_logs: options.watches(|sign| matches!(sign, TriggerSign::Log(_))),
+                tap_interest: options.tap.as_ref().map(|tap| tap.interest()).unwrap_or_default(),
                 ..Effects::default()
             },
             client_actions: Vec::new(),

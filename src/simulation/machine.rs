@@ -245,6 +245,11 @@ impl SimulatedMachine {
         self.power_countdown = None;
     }
 
+    /// Whether effects are pending that would also exist if nobody looked at the run.
+    pub fn has_pending_actions(&self) -> bool {
+        self.pending.iter().any(|it| !matches!(it.effect, Effect::Note(..) | Effect::Tap(_)))
+    }
+
     /// When the next pending effect is due, or the handler ends; `None` if the machine is idle.
     pub fn next_wake(&self, now: Instant) -> Option<Instant> {
         match self.pending.front() {

@@ -9,7 +9,9 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::notice::NoticeReader;
-use elara_base::trace::{Event, Fact, FactOrigin, Interest, Moment, Stop, Trace};
+use elara_base::trace::tap::Tapped;
+use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stop, Trace};
+use elara_base::words::Words;
 use elara_checkers::invariant::Inspection;
 use elara_checkers::{Checkers, PANIC, Severity, Verdict, Violation};
 
@@ -358,6 +360,13 @@ impl Simulation {
             observer.stopped |= observer.stop_at.as_deref() == Some(name);
             observer.outcome.violations.push((name, violation));
         }
+    }
+
+    pub(super) fn tap(&self, machine: Endpoint, item: &Tapped) {
+        let tap = self.options.tap.as_ref().expect("only a tap asks for items");
+        let clients = self.observer.client_groups.len();
+        let name = Words::of_cluster(&self.options.cluster.names, clients).endpoint(machine);
+        tap.take(self.now, &name, item);
     }
 
     /// Records a fact. Returns the number of its trace event, which later facts name as their `cause`; 0 means no cause.

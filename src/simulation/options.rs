@@ -1,11 +1,13 @@
 //! The options of a simulation, as plain data.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::SessionSupport;
 use elara_base::system::deployment::Deployment;
+use elara_base::trace::tap::Tap;
 
 use crate::client::workload::WorkloadOptions;
 use crate::world::assumptions::Assumptions;
@@ -20,7 +22,7 @@ use crate::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits, Netwo
 pub const ADMINISTRATORS_MAX: usize = 8;
 
 /// All parameters of a run, except the nodes' code and the checkers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct SimulationOptions {
     /// The seed of all random streams.
     pub seed: u64,
@@ -68,6 +70,8 @@ pub struct SimulationOptions {
     pub stop_at: Option<String>,
     /// The parts of the run to keep.
     pub recording: RecordingLevel,
+    /// The reader of system calls and packets.
+    pub tap: Option<Arc<dyn Tap>>,
 }
 
 impl Default for SimulationOptions {
@@ -96,6 +100,7 @@ impl Default for SimulationOptions {
             events_max: None,
             stop_at: None,
             recording: RecordingLevel::Digest,
+            tap: None,
         }
     }
 }

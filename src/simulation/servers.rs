@@ -54,6 +54,7 @@ impl Simulation {
                 note.client = client;
                 self.record(cause, None, Fact::Note(note));
             }
+            Effect::Tap(item) => self.tap(machine.into(), &item),
             Effect::Log(_) => {}
             Effect::Disk { .. } => self.machines[machine.index()].disk_calls += 1,
             Effect::Background(ticket, end, _) => {

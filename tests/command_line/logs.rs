@@ -245,17 +245,38 @@ fn kept_logs_have_whole_lines_with_their_times_and_the_faults_between_them() {
     folder.expect(0, &format!("{RUN} --logs logs"));
     let log = folder.read("logs/s1.log");
     let lines: Vec<String> =
-        log.lines().map(|line| format!("{} {}", &line[3..6], &line[12..])).collect();
+        log.lines().map(|line| format!("{} {}", &line[3..6], line[12..].trim_start())).collect();
     let expected = [
         "0.0 * s1 starts",
-        "0.5 | one line",
+        "0.5 s1 | one line",
         "1.0 * s1 crashes for 1 s",
         "1.0 * s1 crashes",
         "2.0 * s1 restarts",
-        "2.5 | one line",
+        "2.5 s1 | one line",
     ];
     assert_eq!(lines, expected);
     assert!(!folder.read("logs/s2.log").contains("crashes"));
     assert!(folder.read("logs/c0.log").contains("* c0 "));
     folder.expect(2, &format!("{RUN} --logs s.json"));
+}
+
+#[test]
+fn the_merged_log_has_both_streams_of_all_machines_in_order_and_each_fault_once() {
+    let say = "echo 1; echo 2 >&2; printf 4; echo 3 >&2; echo; echo 5 > /dev/stderr";
+    let faults = json!([
+        { "at": "1500ms", "partition": [["s1"], ["s2"]], "for": "1s" },
+        { "at": "3s", "execute": "echo 6 >&2; echo 7; echo 8 >&2", "on": "s2" },
+    ]);
+    let folder = servers(&format!("sleep $((3 - ${{name#s}})); {say}"), &json!({}), &faults);
+    folder.expect(0, &format!("{RUN} --logs logs --set 'clients.run={say}'"));
+    let written = |log: &str| {
+        let lines = log.lines().filter(|it| it.contains(" | "));
+        lines.map(|it| it[12..].replace(" | ", ":")).collect::<Vec<_>>().join(" ")
+    };
+    let merged = folder.read("logs/merged.txt");
+    let all = ["c0", "s2", "s1"].map(|it| format!("{it}:1 {it}:2 {it}:3 {it}:4 {it}:5")).join(" ");
+    assert_eq!(written(&merged), all + " s2:6 s2:7 s2:8");
+    assert_eq!(written(&folder.expect(0, "sort -s -n logs/*.log")), written(&merged));
+    assert_eq!(merged.matches("1.500000    * ").count(), 1, "{merged}");
+    assert!(merged.lines().is_sorted_by_key(|line| &line[..11]), "{merged}");
 }

@@ -4,7 +4,7 @@
 use std::env;
 
 /// The programs that long tests start, with their packages in Debian and Ubuntu. A plain `cargo test` needs none of them.
-const TOOLS: [(&str, &str); 12] = [
+const TOOLS: [(&str, &str); 16] = [
     ("addr2line", "binutils"),
     ("c++", "g++"),
     ("cc", "gcc"),
@@ -13,10 +13,14 @@ const TOOLS: [(&str, &str); 12] = [
     ("lsof", "lsof"),
     ("node", "nodejs"),
     ("prlimit", "util-linux"),
+    ("psql", "postgresql"),
     ("python3", "python3"),
+    ("redis-server", "redis-server"),
     ("script", "bsdutils"),
     ("setpriv", "util-linux"),
     ("ss", "iproute2"),
+    ("strace", "strace"),
+    ("tshark", "tshark"),
 ];
 
 /// Fails unless this program is on the `PATH`.

@@ -174,8 +174,6 @@ fn no_command_loses_a_violation_that_does_not_repeat() {
         ("run s.json -q", "1"),
         ("run s.json --format json", "1"),
         ("run s.json --format junit", "1"),
-        ("run s.json --strace", "1"),
-        ("run s.json --strace", "2"),
         ("run s.json --check-determinism --report page.html", "2"),
         ("replay s.json --seed 1", "2"),
         ("sweep s.json --seeds 1 --no-remember -q --keep found", "1"),

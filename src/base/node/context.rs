@@ -19,6 +19,7 @@ use crate::primitives::random::Stream;
 use crate::primitives::time::Instant;
 use crate::primitives::time::{ClockLine, LocalTime, WallReading};
 use crate::primitives::traced::Traced;
+use crate::trace::tap::{TapInterest, Tapped};
 
 /// The common methods of [`Context`] and [`Machine`]. They are methods of both (without `Deref`), so that `ctx.reply(token,
 /// answer(ctx.now()))` compiles.
@@ -346,6 +347,19 @@ impl<'a> Machine<'a> {
     #[doc(hidden)]
     pub fn report(&mut self, incident: Incident) {
         self.effects.push(Effect::Incident(Box::new(incident)));
+    }
+
+    /// The items that the tap of the run needs.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn tap_interest(&self) -> TapInterest {
+        self.effects.tap_interest
+    }
+
+    /// Passes an item to the tap of the run.
+    #[doc(hidden)]
+    pub fn tap(&mut self, item: Tapped) {
+        self.effects.push(Effect::Tap(Box::new(item)));
     }
 
     /// Reports the effect of the fault with this number.

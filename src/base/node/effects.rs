@@ -20,6 +20,7 @@ use crate::primitives::ids::{GroupId, NodeId};
 use crate::primitives::printable::printable_line;
 use crate::primitives::time::Instant;
 use crate::primitives::traced::Traced;
+use crate::trace::tap::{TapInterest, Tapped};
 
 /// How a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -72,6 +73,8 @@ pub enum Effect {
     Log(Box<str>),
     /// The kernel has carried out the fault with this number.
     Intervened(u32, InterventionResult),
+    /// An item for the tap of the run.
+    Tap(Box<Tapped>),
 }
 
 /// The number of effects of one handler after which its notes are left out.
@@ -92,6 +95,8 @@ pub struct Effects {
     pub tracing: bool,
     /// Whether a trigger of the run waits for a line of a log.
     pub watches_logs: bool,
+    /// The items that the tap of the run needs.
+    pub tap_interest: TapInterest,
 }
 
 impl Effects {

@@ -94,6 +94,9 @@ pub trait Host {
     /// The name of a message's type. Call it only if the name is needed: it may have to format the message.
     fn kind(&self, message: MessageKey) -> &'static str;
 
+    /// See [`Message::frames`].
+    fn frames(&self, message: MessageKey, ends: [NodeId; 2]) -> Vec<Vec<u8>>;
+
     /// Copies a message that the network duplicates.
     fn duplicate(&mut self, message: MessageKey) -> MessageKey;
 
@@ -233,6 +236,10 @@ impl<N: Node> Host for Nodes<N> {
 
     fn kind(&self, message: MessageKey) -> &'static str {
         self.messages[message as usize].kind()
+    }
+
+    fn frames(&self, message: MessageKey, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
+        self.messages[message as usize].frames(ends)
     }
 
     fn duplicate(&mut self, message: MessageKey) -> MessageKey {

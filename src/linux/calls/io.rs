@@ -2,7 +2,7 @@
 
 use nix::libc;
 
-use crate::arguments::{DataPointer, Fd};
+use crate::arguments::{DataPointer, Fd, OUT, VectorsPointer};
 use crate::buffers::Buffers;
 use crate::call::Call;
 use crate::descriptors::Transfer;
@@ -24,8 +24,13 @@ pub(super) enum Place {
     Vectored(Pointer, u32),
 }
 
-pub(crate) fn read(call: &mut Call<'_>, fd: Fd, buffer: Pointer, count: usize) -> Result<usize> {
-    transfer(call, Direction::Read, fd, Place::Single(buffer, count), None, 0)
+pub(crate) fn read(
+    call: &mut Call<'_>,
+    fd: Fd,
+    buffer: DataPointer<OUT>,
+    count: usize,
+) -> Result<usize> {
+    transfer(call, Direction::Read, fd, Place::Single(buffer.0, count), None, 0)
 }
 
 pub(crate) fn write(call: &mut Call<'_>, fd: Fd, data: DataPointer, count: usize) -> Result<usize> {
@@ -35,11 +40,11 @@ pub(crate) fn write(call: &mut Call<'_>, fd: Fd, data: DataPointer, count: usize
 pub(crate) fn pread64(
     call: &mut Call<'_>,
     fd: Fd,
-    buffer: Pointer,
+    buffer: DataPointer<OUT>,
     count: usize,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Read, fd, Place::Single(buffer, count), Some(offset), 0)
+    transfer(call, Direction::Read, fd, Place::Single(buffer.0, count), Some(offset), 0)
 }
 
 pub(crate) fn pwrite64(
@@ -52,58 +57,68 @@ pub(crate) fn pwrite64(
     transfer(call, Direction::Write, fd, Place::Single(data.0, count), Some(offset), 0)
 }
 
-pub(crate) fn readv(call: &mut Call<'_>, fd: Fd, vectors: Pointer, count: u32) -> Result<usize> {
-    transfer(call, Direction::Read, fd, Place::Vectored(vectors, count), None, 0)
+pub(crate) fn readv(
+    call: &mut Call<'_>,
+    fd: Fd,
+    vectors: VectorsPointer<OUT>,
+    count: u32,
+) -> Result<usize> {
+    transfer(call, Direction::Read, fd, Place::Vectored(vectors.0, count), None, 0)
 }
 
-pub(crate) fn writev(call: &mut Call<'_>, fd: Fd, vectors: Pointer, count: u32) -> Result<usize> {
-    transfer(call, Direction::Write, fd, Place::Vectored(vectors, count), None, 0)
+pub(crate) fn writev(
+    call: &mut Call<'_>,
+    fd: Fd,
+    vectors: VectorsPointer,
+    count: u32,
+) -> Result<usize> {
+    transfer(call, Direction::Write, fd, Place::Vectored(vectors.0, count), None, 0)
 }
 
 pub(crate) fn preadv(
     call: &mut Call<'_>,
     fd: Fd,
-    vectors: Pointer,
+    vectors: VectorsPointer<OUT>,
     count: u32,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Read, fd, Place::Vectored(vectors, count), Some(offset), 0)
+    transfer(call, Direction::Read, fd, Place::Vectored(vectors.0, count), Some(offset), 0)
 }
 
 pub(crate) fn pwritev(
     call: &mut Call<'_>,
     fd: Fd,
-    vectors: Pointer,
+    vectors: VectorsPointer,
     count: u32,
     offset: i64,
 ) -> Result<usize> {
-    transfer(call, Direction::Write, fd, Place::Vectored(vectors, count), Some(offset), 0)
+    transfer(call, Direction::Write, fd, Place::Vectored(vectors.0, count), Some(offset), 0)
 }
 
 pub(crate) fn preadv2(
     call: &mut Call<'_>,
     fd: Fd,
-    vectors: Pointer,
+    vectors: VectorsPointer<OUT>,
     count: u32,
     offset: i64,
     _offset_high: Pointer,
     flags: i32,
 ) -> Result<usize> {
     let offset = (offset != -1).then_some(offset);
-    transfer(call, Direction::Read, fd, Place::Vectored(vectors, count), offset, flags)
+    transfer(call, Direction::Read, fd, Place::Vectored(vectors.0, count), offset, flags)
 }
 
 pub(crate) fn pwritev2(
     call: &mut Call<'_>,
     fd: Fd,
-    vectors: Pointer,
+    vectors: VectorsPointer,
     count: u32,
     offset: i64,
     _offset_high: Pointer,
     flags: i32,
 ) -> Result<usize> {
     let offset = (offset != -1).then_some(offset);
-    transfer(call, Direction::Write, fd, Place::Vectored(vectors, count), offset, flags)
+    transfer(call, Direction::Write, fd, Place::Vectored(vectors.0, count), offset, flags)
 }
 
 /// `flags` are those of `preadv2`.

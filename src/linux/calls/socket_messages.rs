@@ -6,7 +6,7 @@ use elara_base::primitives::time::LocalTime;
 use nix::libc;
 
 use super::sockets::{ADDRESS_MAX, OpenSocket, read_address, write_address};
-use crate::arguments::{DataPointer, Fd};
+use crate::arguments::{DataPointer, Fd, MessagePointer, MessagesPointer, OUT};
 use crate::buffers::Buffers;
 use crate::call::Call;
 use crate::errno::{EINVAL, EMSGSIZE, ENOBUFS, Result, ensure};
@@ -16,13 +16,13 @@ use crate::network::{Control, Outgoing, Received, Socket};
 /// The offsets in `struct msghdr`, and its size. `struct mmsghdr` adds the length of the message.
 const NAME: usize = 0;
 const NAME_LENGTH: usize = 8;
-const VECTOR: usize = 16;
-const VECTOR_LENGTH: usize = 24;
+pub(crate) const VECTOR: usize = 16;
+pub(crate) const VECTOR_LENGTH: usize = 24;
 const CONTROL: usize = 32;
 const CONTROL_LENGTH: usize = 40;
 const FLAGS: usize = 48;
-const HEADER_SIZE: usize = 56;
-const ENTRY_SIZE: usize = 64;
+pub(crate) const HEADER_SIZE: usize = 56;
+pub(crate) const ENTRY_SIZE: usize = 64;
 
 /// The size of `struct cmsghdr`. Each one begins at a multiple of 8.
 const ITEM_HEADER_SIZE: usize = 16;
@@ -50,14 +50,14 @@ pub(crate) fn sendto(
 pub(crate) fn recvfrom(
     call: &mut Call<'_>,
     fd: Fd,
-    buffer: Pointer,
+    buffer: DataPointer<OUT>,
     length: usize,
     flags: i32,
     address: Pointer,
     address_length: Pointer,
 ) -> Result<usize> {
     let socket = OpenSocket::of(call, fd)?;
-    let (buffers, flags) = (Buffers::single(call.memory, buffer, length), socket.flags(flags));
+    let (buffers, flags) = (Buffers::single(call.memory, buffer.0, length), socket.flags(flags));
     let received = Socket::alone(call, |call, done| socket.receive(call, &buffers, flags, done))?;
     if !address.is_null() {
         write_address(call.memory, &received.envelope.from, address, address_length)?;
@@ -65,25 +65,35 @@ pub(crate) fn recvfrom(
     Ok(received.count)
 }
 
-pub(crate) fn sendmsg(call: &mut Call<'_>, fd: Fd, message: Pointer, flags: i32) -> Result<usize> {
+pub(crate) fn sendmsg(
+    call: &mut Call<'_>,
+    fd: Fd,
+    message: MessagePointer,
+    flags: i32,
+) -> Result<usize> {
     let socket = OpenSocket::of(call, fd)?;
-    Socket::alone(call, |call, done| send_message(call, &socket, message, flags, done))
+    Socket::alone(call, |call, done| send_message(call, &socket, message.0, flags, done))
 }
 
-pub(crate) fn recvmsg(call: &mut Call<'_>, fd: Fd, message: Pointer, flags: i32) -> Result<usize> {
+pub(crate) fn recvmsg(
+    call: &mut Call<'_>,
+    fd: Fd,
+    message: MessagePointer<OUT>,
+    flags: i32,
+) -> Result<usize> {
     let socket = OpenSocket::of(call, fd)?;
-    Socket::alone(call, |call, done| receive_message(call, &socket, message, flags, done))
+    Socket::alone(call, |call, done| receive_message(call, &socket, message.0, flags, done))
 }
 
 pub(crate) fn sendmmsg(
     call: &mut Call<'_>,
     fd: Fd,
-    entries: Pointer,
+    entries: MessagesPointer,
     count: u32,
     flags: i32,
 ) -> Result<usize> {
     let socket = OpenSocket::of(call, fd)?;
-    for entry in remaining(call, entries, count) {
+    for entry in remaining(call, entries.0, count) {
         let length = transfer_entry(call, entry, |call, done| {
             send_message(call, &socket, entry, flags, done)
         })?;
@@ -97,7 +107,7 @@ pub(crate) fn sendmmsg(
 pub(crate) fn recvmmsg(
     call: &mut Call<'_>,
     fd: Fd,
-    entries: Pointer,
+    entries: MessagesPointer<OUT>,
     count: u32,
     flags: i32,
     timeout: Pointer,
@@ -107,7 +117,7 @@ pub(crate) fn recvmmsg(
     // The deadline of the call belongs to the socket's own timeout.
     let now = call.now();
     let deadline = timeout.map(|timeout| *batch(call).start.get_or_insert(now) + timeout);
-    for entry in remaining(call, entries, count) {
+    for entry in remaining(call, entries.0, count) {
         let has_enough = flags & libc::MSG_WAITFORONE != 0 && call.progress.transferred > 0;
         let flags = if has_enough { flags | libc::MSG_DONTWAIT } else { flags };
         transfer_entry(call, entry, |call, done| {

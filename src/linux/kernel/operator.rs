@@ -92,8 +92,11 @@ impl Kernel {
             .map_err(|error| format!("`fork` failed: {error}"))?;
         self.last_pid += 1;
         let pid = self.last_pid;
-        let (mut streams, descriptions) = StandardStreams::new([(); 3].map(|()| self.new_inode()));
+        let (mut streams, [input, output, _]) =
+            StandardStreams::new([(); 3].map(|()| self.new_inode()));
         streams.close_input();
+        // As with `2>&1`, which keeps its lines in order.
+        let descriptions = [input, Rc::clone(&output), output];
         let mut process =
             Process::first(pid, tracee.memory(), descriptions, self.files.first_directories());
         let end = Rc::default();

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use elara_base::node::context::Machine;
 use elara_base::node::note::{Note, NoteKind};
+use elara_base::trace::tap::Tapped;
 use nix::libc::siginfo_t;
 
 use crate::call::{OnSignal, Progress};
@@ -65,7 +66,7 @@ impl Kernel {
                 _ => tid = self.resume(tid, machine),
             }
             self.record_crash(tid);
-            self.settle();
+            self.settle(machine);
             let is_running = |thread: &Thread| {
                 matches!(thread.state, ThreadState::Running) && self.is_runnable(thread)
             };
@@ -177,8 +178,9 @@ impl Kernel {
         progress: Progress,
         machine: &mut Machine<'_>,
     ) -> Pid {
-        let shown =
-            self.notes_calls.then(|| table::show(&request, self.thread(tid).tracee.memory()));
+        let is_tapped = machine.tap_interest().calls;
+        let shown = (self.notes_calls || is_tapped)
+            .then(|| table::show(&request, self.thread(tid).tracee.memory()));
         let had_blocked = progress.has_blocked;
         let mut call = self.call(tid, progress, machine);
         let result = table::run(&mut call, &request);
@@ -195,7 +197,14 @@ impl Kernel {
             result => result,
         };
         if let Some(shown) = shown.filter(|_| !(had_blocked && wait.is_some())) {
-            machine.note(|| call_note(&shown, tid, result, had_blocked));
+            let filled = table::show_filled(&request, self.thread(tid).tracee.memory(), result);
+            let clause = call_clause(&filled.unwrap_or(shown), tid, result, had_blocked);
+            if self.notes_calls {
+                machine.note(|| Note::from(clause.as_str()).kind(NoteKind::Routine));
+            }
+            if is_tapped {
+                machine.tap(Tapped::Call(clause));
+            }
         }
         if let Some(wait) = wait {
             progress.has_blocked = true;
@@ -236,7 +245,7 @@ impl Kernel {
     }
 }
 
-fn call_note(call: &str, tid: Pid, result: Result<i64>, has_blocked: bool) -> Note {
+fn call_clause(call: &str, tid: Pid, result: Result<i64>, has_blocked: bool) -> String {
     let outcome = match result {
         Err(BLOCKED) => "blocks".to_owned(),
         Err(error) => format!("= {error:?}"),
@@ -251,5 +260,5 @@ fn call_note(call: &str, tid: Pid, result: Result<i64>, has_blocked: bool) -> No
         Ok(value) => format!("= {value}"),
     };
     let verb = if has_blocked { "resumes" } else { "calls" };
-    Note::from(format!("{verb} {call} {outcome} in thread {tid}")).kind(NoteKind::Routine)
+    format!("{verb} {call} {outcome} in thread {tid}")
 }

@@ -3,9 +3,11 @@
 use std::fmt::{self, Write};
 
 use elara_base::node::Message;
+use elara_base::primitives::ids::NodeId;
 use elara_base::system::deployment::TCP_DATA;
 
 use super::address::Route;
+use super::frames;
 use super::tcp::{Content, Segment};
 use super::udp::Datagram;
 
@@ -18,7 +20,7 @@ const UDP_HEADERS: usize = 28;
 pub struct Packet(pub(super) Payload);
 
 /// The boxes keep the events of a simulation small.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Payload {
     Segment(Box<Segment>),
     Datagram(Box<Datagram>),
@@ -58,6 +60,10 @@ impl Message for Packet {
             }
             Payload::Segment(_) | Payload::Unreachable(_) => None,
         }
+    }
+
+    fn frames(&self, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
+        frames::encode(self, ends)
     }
 
     fn size(&self) -> usize {

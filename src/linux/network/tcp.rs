@@ -13,6 +13,7 @@ mod halves;
 mod opening;
 mod segment;
 mod socket;
+mod wire;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -51,6 +52,8 @@ pub(super) struct Tcp {
     changed_remote: BTreeSet<SocketId>,
     loopback: VecDeque<Segment>,
     output: Vec<(NodeId, Packet)>,
+    /// During a capture: copies of the packets within the node.
+    pub captured: Option<Vec<Payload>>,
 }
 
 impl Tcp {
@@ -69,6 +72,7 @@ impl Tcp {
             changed_remote: BTreeSet::new(),
             loopback: VecDeque::new(),
             output: Vec::new(),
+            captured: None,
         }
     }
 
@@ -141,6 +145,9 @@ impl Tcp {
     fn transmit(&mut self, segment: Segment) {
         let node = self.host.node_at(segment.route.to.ip()).expect("a route leads to a node");
         if node == self.host.node {
+            if let Some(captured) = &mut self.captured {
+                captured.push(Payload::Segment(Box::new(segment.clone())));
+            }
             self.loopback.push_back(segment);
         } else {
             self.output.push((node, Packet(Payload::Segment(Box::new(segment)))));

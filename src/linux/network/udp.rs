@@ -58,12 +58,22 @@ pub(super) struct Udp {
     next_id: SocketId,
     ports: Ports,
     output: Vec<(NodeId, Packet)>,
+    /// During a capture: copies of the packets within the node.
+    pub captured: Option<Vec<Payload>>,
 }
 
 impl Udp {
     pub fn new(host: Host, names: Vec<(NodeId, String)>, random: &mut Stream) -> Self {
         let ports = Ports::new(random);
-        Self { host, names, endpoints: BTreeMap::new(), next_id: 0, ports, output: Vec::new() }
+        Self {
+            host,
+            names,
+            endpoints: BTreeMap::new(),
+            next_id: 0,
+            ports,
+            output: Vec::new(),
+            captured: None,
+        }
     }
 
     /// The sockets that have a port.
@@ -114,13 +124,23 @@ impl Udp {
     fn send(&mut self, datagram: Datagram) {
         let Datagram { route, header, .. } = datagram;
         if route.to.port() == dns::PORT {
+            self.capture(|| Payload::Datagram(Box::new(datagram.clone())));
             if let Some(bytes) = dns::answer(&datagram.bytes, &self.names) {
-                self.deliver(Datagram { route: route.reversed(), bytes, header });
+                let answer = Datagram { route: route.reversed(), bytes, header };
+                self.capture(|| Payload::Datagram(Box::new(answer.clone())));
+                self.deliver(answer);
             }
         } else if self.host.owns(route.to.ip()) {
+            self.capture(|| Payload::Datagram(Box::new(datagram.clone())));
             self.receive(datagram);
         } else {
             self.transmit(route.to, Payload::Datagram(Box::new(datagram)));
+        }
+    }
+
+    fn capture(&mut self, payload: impl FnOnce() -> Payload) {
+        if let Some(captured) = &mut self.captured {
+            captured.push(payload());
         }
     }
 
@@ -137,6 +157,7 @@ impl Udp {
             return;
         }
         if self.host.owns(route.from.ip()) {
+            self.capture(|| Payload::Unreachable(Box::new(route)));
             self.on_unreachable(route);
         } else {
             self.transmit(route.from, Payload::Unreachable(Box::new(route)));

@@ -14,7 +14,8 @@ macro_rules! treatment {
     (emulated($handler:path)) => {
         Treatment::Emulated {
             run: |call, arguments| Handler::run(&$handler, call, arguments),
-            show: |memory, arguments| Handler::show(&$handler, memory, arguments),
+            show: |memory, arguments, result| Handler::show(&$handler, memory, arguments, result),
+            has_output: || Handler::has_output(&$handler),
         }
     };
     (native($reason:expr)) => {

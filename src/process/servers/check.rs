@@ -72,10 +72,7 @@ impl CheckCommand {
     }
 
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
-        let Some(Activity { lines, end, .. }) = self.guest.step_command(ctx) else { return };
-        for line in &lines {
-            self.guest.log(line, ctx);
-        }
+        let Some(Activity { end, .. }) = self.guest.step_command(ctx) else { return };
         let Some(end) = end else { return };
         let (incident, _) = self.guest.finish(&end, &self.site.host_names(ctx));
         if end.exit_code != Some(0) {

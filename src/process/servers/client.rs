@@ -144,7 +144,15 @@ impl ClientProgram {
     }
 
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
-        let Some(step) = self.guest.step_command(ctx) else { return };
+        let operation =
+            self.pending.as_ref().map(|it| &it.operation).filter(|it| it.function != RUN);
+        let mut reply = None;
+        let take_result = |line: &str| {
+            let Some(operation) = operation.filter(|_| reply.is_none()) else { return false };
+            reply = results::decode(operation, line);
+            reply.is_some()
+        };
+        let Some(step) = self.guest.step_client(ctx, take_result) else { return };
         // The commands of administrators may fail.
         let is_client = ctx.id() < self.site.administrator;
         if is_client {
@@ -152,17 +160,10 @@ impl ClientProgram {
                 ctx.machine().report(exception);
             }
         }
-        let Activity { lines, end, is_set_up, .. } = step;
-        for line in &lines {
-            let operation =
-                self.pending.as_ref().map(|it| &it.operation).filter(|it| it.function != RUN);
-            match operation.and_then(|it| results::decode(it, line)) {
-                Some(reply) => {
-                    self.site.state.borrow_mut().has_result = true;
-                    self.answer(reply, ctx);
-                }
-                None => self.guest.log(line, ctx),
-            }
+        let Activity { end, is_set_up, .. } = step;
+        if let Some(reply) = reply {
+            self.site.state.borrow_mut().has_result = true;
+            self.answer(reply, ctx);
         }
         if let Some(end @ Ending { exit_code, .. }) = &end {
             let (incident, _) = self.guest.finish(end, &self.site.host_names(ctx));

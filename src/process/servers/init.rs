@@ -66,10 +66,7 @@ impl Installer {
     }
 
     fn step(&mut self, ctx: &mut GuestContext<'_>) {
-        let Some(Activity { lines, end, .. }) = self.guest.step_command(ctx) else { return };
-        for line in &lines {
-            self.guest.log(line, ctx);
-        }
+        let Some(Activity { end, .. }) = self.guest.step_command(ctx) else { return };
         match end {
             None => self.report(None),
             Some(end) => {

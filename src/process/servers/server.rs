@@ -86,10 +86,7 @@ impl Server {
         let Some(step) = self.guest.step_command(ctx) else { return };
         let exceptions = self.exceptions.read(&step, ctx.now());
         let Activity { lines, mut log, end, .. } = step;
-        for line in lines {
-            self.guest.log(&line, ctx);
-            log.push(line);
-        }
+        log.extend(lines);
         self.read_log(&log, ctx);
         for exception in exceptions {
             if !self.guest.has_disk_error() && !self.log.means(&LogMeaning::Ignore, &exception.text)

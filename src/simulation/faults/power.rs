@@ -55,7 +55,8 @@ impl Simulation {
         let crash_point = machine.crash_point().filter(|_| self.observer.trace.is_kept());
         let interrupted_stop = machine.stopping.take();
         let has_power = loss.is_none();
-        let is_interrupted = !machine.pending.is_empty() || self.faults.trigger_node == Some(node);
+        let is_interrupted =
+            machine.has_pending_actions() || self.faults.trigger_node == Some(node);
         let last_messages = has_power
             .then(|| run_node_code(node, || self.host.last_messages(node, is_interrupted)));
         machine.drop_process(&mut *self.host);

@@ -23,6 +23,7 @@ mod server_stories;
 mod servers;
 mod shrinking;
 mod threads;
+mod traffic;
 mod workloads;
 
 use std::process::Command;

@@ -174,8 +174,8 @@ fn a_swarm_isolates_a_single_server_and_leaves_a_spared_one_alone() {
             json!({ "app": { "run": run, "count": count }, "db": { "run": run, "spared": true } });
         let folder = folder(&json!({ "servers": servers, "nemesis": { "swarm": kinds } }));
         for seed in 1..=8 {
-            let logs =
-                folder.expect(0, &format!("{RUN} --seed {seed} --logs logs > out && cat logs/*"));
+            let logs = folder
+                .expect(0, &format!("{RUN} --seed {seed} --logs logs > out && cat logs/*.log"));
             assert_eq!(logs.matches("db1").count(), 1, "it only starts: {logs}");
         }
     }

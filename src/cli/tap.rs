@@ -1,0 +1,126 @@
+//! The output that is written while a run goes on: `--strace`, and `--trace` with a `.pcap` file.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use elara_base::primitives::time::Instant;
+use elara_base::trace::Endpoint;
+use elara_base::trace::tap::{Tap, TapInterest, Tapped};
+use elara_base::words::Words;
+use elara_report::pcap;
+use elara_run::systems::System;
+use elara_scenario::{Scenario, name_hint};
+
+use crate::Failure;
+use crate::arguments::{OutputArguments, TraceFormat};
+use crate::files::cannot_write;
+use crate::terminal::{Terminal, print_to_stderr};
+
+/// The value of `--strace` without a node. No node has this name.
+pub const ALL_NODES: &str = "*";
+
+#[derive(Debug)]
+pub struct LiveOutput {
+    /// The machine whose system calls are printed, or [`ALL_NODES`].
+    strace: Option<String>,
+    capture: Option<Capture>,
+}
+
+impl LiveOutput {
+    /// Checks that the options fit the scenario, and begins the capture.
+    pub fn open(
+        output: &OutputArguments,
+        scenario: &Scenario,
+        system: &dyn System,
+    ) -> Result<Self, Failure> {
+        let needs_programs = |what: &str| {
+            system.runs_programs().then_some(()).ok_or_else(|| {
+                Failure::Other(format!(
+                    "{} runs no real programs, so it has no {what}; \
+                     `--trace trace.jsonl` writes its messages and disk operations",
+                    scenario.name
+                ))
+            })
+        };
+        if let Some(name) = &output.strace {
+            needs_programs("system calls for `--strace`")?;
+            check_machine_name(name, scenario)?;
+        }
+        let file = output.trace.as_ref().filter(|it| matches!(it.format, TraceFormat::Packets));
+        let capture = file.map(|file| {
+            needs_programs("packets for a .pcap file")?;
+            Capture::create(&file.path).map_err(|error| cannot_write(&file.path, &error))
+        });
+        Ok(Self { strace: output.strace.clone(), capture: capture.transpose()? })
+    }
+
+    /// Reports a capture that has failed, or is empty.
+    pub fn finish(&self, terminal: &Terminal) -> Result<(), Failure> {
+        let Some(Capture { path, written, .. }) = &self.capture else { return Ok(()) };
+        match &*written.lock().expect("a write does not panic") {
+            Err(error) => return Err(cannot_write(path, error)),
+            Ok(0) => terminal.notice(&format!(
+                "{} has no packets, because no program has used TCP or UDP",
+                path.display()
+            )),
+            Ok(_) => {}
+        }
+        Ok(())
+    }
+}
+
+impl Tap for LiveOutput {
+    fn interest(&self) -> TapInterest {
+        TapInterest { calls: self.strace.is_some(), frames: self.capture.is_some() }
+    }
+
+    fn take(&self, at: Instant, machine: &str, item: &Tapped) {
+        match item {
+            Tapped::Call(call) => {
+                if self.strace.as_ref().is_some_and(|it| it == machine || it == ALL_NODES) {
+                    print_to_stderr(&format!("{at} {machine} {call}\n"));
+                }
+            }
+            Tapped::Frame(frame) => self.capture.iter().for_each(|it| it.add(at, frame)),
+        }
+    }
+}
+
+/// A capture has no buffer, so it can be read during the run, and after elara was killed.
+#[derive(Debug)]
+struct Capture {
+    path: PathBuf,
+    file: File,
+    /// The number of frames, or the first error.
+    written: Mutex<io::Result<u64>>,
+}
+
+impl Capture {
+    fn create(path: &Path) -> io::Result<Self> {
+        let mut file = File::create(path)?;
+        file.write_all(&pcap::header())?;
+        Ok(Self { path: path.to_owned(), file, written: Mutex::new(Ok(0)) })
+    }
+
+    fn add(&self, at: Instant, frame: &[u8]) {
+        let mut written = self.written.lock().expect("a write does not panic");
+        if let Ok(count) = *written {
+            *written = (&self.file).write_all(&pcap::record(at, frame)).map(|()| count + 1);
+        }
+    }
+}
+
+/// The clients and the administrator of real servers run programs too.
+fn check_machine_name(name: &str, scenario: &Scenario) -> Result<(), Failure> {
+    let (nodes, clients) = (&scenario.cluster.names, scenario.workload.groups().count());
+    let count = nodes.len() + if scenario.system.deployment.is_some() { clients + 1 } else { 0 };
+    let words = Words::of_cluster(nodes, clients);
+    let names: Vec<String> = (0..count as u32).map(|it| words.endpoint(Endpoint(it))).collect();
+    if name == ALL_NODES || names.iter().any(|it| it == name) {
+        return Ok(());
+    }
+    let hint = name_hint(name, names.iter().map(String::as_str));
+    Err(Failure::Other(format!("there is no node `{name}`; {hint}")))
+}
