@@ -51,7 +51,7 @@ fn web(client: &str, faults: &Value) -> CrashFolder {
     let folder = folder(&json!({
         "servers": { "app": { "run": run("serve"), "ready": { "port": 80 } } },
         "clients": { "run": run(client), "workload": "commands" },
-        "network": { "latency": "1ms" }, "duration": "9s", "faults": faults,
+        "network": { "delay": "1ms" }, "duration": "9s", "faults": faults,
     }));
     folder.write("traffic.py", include_str!("../../programs/traffic.py"));
     folder
@@ -68,7 +68,7 @@ fn tshark_decodes_the_commands_of_redis_and_postgresql() {
                /usr/lib/postgresql/*/bin/psql -h postgres1 -U postgres -c 'select 6 * 7' && sleep 1";
     let folder = folder(&json!({
         "servers": servers, "clients": { "run": run, "workload": "commands" },
-        "network": { "latency": "1ms" },
+        "network": { "delay": "1ms" },
     }));
     let packets = capture(&folder, &["resp.integer", "pgsql.query", "pgsql.tag"]);
     assert_lines(
@@ -135,11 +135,11 @@ fn a_capture_shows_the_effects_of_faults_and_changes_no_run() {
 fn a_capture_says_why_it_has_no_packets() {
     let folder = folder(&json!({}));
     for option in ["--trace run.pcap", "--strace"] {
-        let line = format!("elara run west-coast-partition {option}");
+        let line = format!("elara run west-coast-partition {option} 2>&1");
         expect(&folder, 2, &line, &["runs no real programs"]);
     }
     assert!(!folder.path("run.pcap").exists());
-    expect(&folder, 0, &format!("{RUN} --trace run.pcap"), &["run.pcap has no packets"]);
+    expect(&folder, 0, &format!("{RUN} --trace run.pcap 2>&1"), &["run.pcap has no packets"]);
 }
 
 #[test]
@@ -149,15 +149,14 @@ fn strace_shows_the_same_data_as_the_real_one() {
     let folder = folder(&json!({ "clients": { "run": "./buffers", "workload": "commands" } }));
     folder.write("buffers.c", include_str!("../../programs/buffers.c"));
     let [real, own] =
-        ["cc -w buffers.c -o buffers && strace ./buffers", &format!("{RUN} --strace=c0")].map(
-            |line| {
+        ["cc -w buffers.c -o buffers && strace ./buffers 2>&1", &format!("{RUN} --strace=c0 2>&1")]
+            .map(|line| {
                 let text = folder.expect(0, line).replace("\\\"", "quote");
                 let calls = text.lines().filter(|it| it.contains("(50, ") || it.contains("(51, "));
                 let strings =
                     |call: &str| call.split('"').skip(1).step_by(2).map(Into::into).collect();
                 calls.map(strings).collect::<Vec<Vec<String>>>()
-            },
-        );
+            });
     assert_eq!(real.len(), 19);
     assert_eq!(own, real);
 }
