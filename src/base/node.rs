@@ -17,6 +17,7 @@ pub mod intervention;
 pub mod layout;
 pub mod note;
 pub mod state;
+pub mod tap;
 pub mod timers;
 pub mod unsynced;
 mod variant;

@@ -10,7 +10,6 @@ pub mod index;
 mod interest;
 pub mod latest;
 pub mod notice;
-pub mod tap;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
+use elara_base::node::tap::{Tap, TapInterest, Tapped};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Endpoint;
-use elara_base::trace::tap::{Tap, TapInterest, Tapped};
 use elara_base::words::Words;
 use elara_report::pcap;
 use elara_run::systems::System;

@@ -12,10 +12,10 @@ use std::time::Duration;
 use elara_base::node::ThreadPlace;
 use elara_base::node::context::Machine;
 use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::node::tap::Tapped;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::LocalTime;
-use elara_base::trace::tap::Tapped;
 
 pub use self::debugging::WatchedCall;
 pub use self::launch::{Launch, LaunchKind};

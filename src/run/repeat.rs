@@ -1,9 +1,9 @@
 //! Repeats a run, and compares the repetition with the first run.
 //!
 //! A search keeps no trace, so a run is repeated for its explanation, its page and its shrinking.
-//! Nodes that are not deterministic may behave differently then. So each such
-//! repetition goes through [`Repeater::repeat`], which keeps two promises: a violation that any of
-//! the runs has found stays in the report, and a difference is recorded there.
+//! Nodes that are not deterministic may behave differently then. So each such repetition goes
+//! through [`Repeater::repeat`], which keeps two promises: a violation that any of the runs has
+//! found stays in the report, and a difference is recorded there.
 
 use std::mem::take;
 

@@ -3,13 +3,13 @@
 use std::fmt::{self, Write};
 
 use elara_base::node::host::{Host, Input, MessageHandle, MessageKey};
+use elara_base::node::tap::Tapped;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::traced::Traced;
 use elara_base::system::deployment::TCP_DATA;
 use elara_base::trace::excerpt::TraceText;
-use elara_base::trace::tap::Tapped;
 use elara_base::trace::{Endpoint, Fact, LossReason};
 
 use crate::faults::SeenSign;

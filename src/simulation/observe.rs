@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use elara_base::claim::{Claim, Role};
 use elara_base::history::{HistoryEvent, Operation, Phase, functions};
+use elara_base::node::tap::Tapped;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::notice::NoticeReader;
-use elara_base::trace::tap::Tapped;
 use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stop, Trace};
 use elara_base::words::Words;
 use elara_checkers::invariant::Inspection;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use elara_base::node::tap::Tap;
 use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::SessionSupport;
 use elara_base::system::deployment::Deployment;
-use elara_base::trace::tap::Tap;
 
 use crate::client::workload::WorkloadOptions;
 use crate::world::assumptions::Assumptions;

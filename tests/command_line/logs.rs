@@ -268,7 +268,7 @@ fn the_merged_log_has_both_streams_of_all_machines_in_order_and_each_fault_once(
         { "at": "3s", "execute": "echo 6 >&2; echo 7; echo 8 >&2", "on": "s2" },
     ]);
     let folder = servers(&format!("sleep $((3 - ${{name#s}})); {say}"), &json!({}), &faults);
-    folder.expect(0, &format!("{RUN} --logs logs --set 'clients.run={say}'"));
+    folder.expect(0, &format!("{RUN} --logs logs --set 'clients.run={say}; sleep 4'"));
     let written = |log: &str| {
         let lines = log.lines().filter(|it| it.contains(" | "));
         lines.map(|it| it[12..].replace(" | ", ":")).collect::<Vec<_>>().join(" ")
@@ -277,6 +277,6 @@ fn the_merged_log_has_both_streams_of_all_machines_in_order_and_each_fault_once(
     let all = ["c0", "s2", "s1"].map(|it| format!("{it}:1 {it}:2 {it}:3 {it}:4 {it}:5")).join(" ");
     assert_eq!(written(&merged), all + " s2:6 s2:7 s2:8");
     assert_eq!(written(&folder.expect(0, "sort -s -n logs/*.log")), written(&merged));
-    assert_eq!(merged.matches("1.500000    * ").count(), 1, "{merged}");
+    assert_eq!(merged.matches("* the links between s1 and s2 are cut").count(), 1, "{merged}");
     assert!(merged.lines().is_sorted_by_key(|line| &line[..11]), "{merged}");
 }

@@ -13,13 +13,13 @@ use crate::node::effects::{Effect, Effects, Outbox, Stop};
 use crate::node::incident::Incident;
 use crate::node::intervention::InterventionResult;
 use crate::node::note::{Note, NoteKind};
+use crate::node::tap::{TapInterest, Tapped};
 use crate::node::{INITIAL_VERSION, Node, Reply, ReplyToken};
 use crate::primitives::ids::{Generation, GroupId, NodeId};
 use crate::primitives::random::Stream;
 use crate::primitives::time::Instant;
 use crate::primitives::time::{ClockLine, LocalTime, WallReading};
 use crate::primitives::traced::Traced;
-use crate::trace::tap::{TapInterest, Tapped};
 
 /// The common methods of [`Context`] and [`Machine`]. They are methods of both (without `Deref`), so that `ctx.reply(token,
 /// answer(ctx.now()))` compiles.

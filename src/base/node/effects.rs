@@ -15,12 +15,12 @@ use crate::node::host::MessageHandle;
 use crate::node::incident::Incident;
 use crate::node::intervention::InterventionResult;
 use crate::node::note::{Note, NoteKind};
+use crate::node::tap::{TapInterest, Tapped};
 use crate::node::{Reply, ReplyToken};
 use crate::primitives::ids::{GroupId, NodeId};
 use crate::primitives::printable::printable_line;
 use crate::primitives::time::Instant;
 use crate::primitives::traced::Traced;
-use crate::trace::tap::{TapInterest, Tapped};
 
 /// How a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

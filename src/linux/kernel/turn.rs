@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use elara_base::node::context::Machine;
 use elara_base::node::note::{Note, NoteKind};
-use elara_base::trace::tap::Tapped;
+use elara_base::node::tap::Tapped;
 use nix::libc::siginfo_t;
 
 use crate::call::{OnSignal, Progress};

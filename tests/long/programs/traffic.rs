@@ -118,7 +118,8 @@ fn a_capture_shows_the_effects_of_faults_and_changes_no_run() {
             &["[TCP Retransmission]"],
             &["200 OK"],
             &["[TCP Keep-Alive]"],
-            &["4.500000000", "[FIN, ACK]"],
+            // Faults count from the end of the set-up, at 20 ms.
+            &["4.520000000", "[FIN, ACK]"],
             &["[RST] "],
             &["[RST, ACK] Seq=1 Ack=1"],
             &["[TCP Port numbers reused]"],
