@@ -13,6 +13,7 @@ use crate::node::effects::{Effect, Effects, Outbox, Stop};
 use crate::node::incident::Incident;
 use crate::node::intervention::InterventionResult;
 use crate::node::note::{Note, NoteKind};
+use crate::node::tap::{TapInterest, Tapped};
 use crate::node::{INITIAL_VERSION, Node, Reply, ReplyToken};
 use crate::primitives::ids::{Generation, GroupId, NodeId};
 use crate::primitives::random::Stream;
@@ -347,6 +348,19 @@ impl<'a> Machine<'a> {
     #[doc(hidden)]
     pub fn report(&mut self, incident: Incident) {
         self.effects.push(Effect::Incident(Box::new(incident)));
+    }
+
+    /// The items that the tap of the run needs.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn tap_interest(&self) -> TapInterest {
+        self.effects.tap_interest
+    }
+
+    /// Passes an item to the tap of the run.
+    #[doc(hidden)]
+    pub fn tap(&mut self, item: Tapped) {
+        self.effects.push(Effect::Tap(Box::new(item)));
     }
 
     /// Reports the effect of the fault with this number.

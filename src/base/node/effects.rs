@@ -15,6 +15,7 @@ use crate::node::host::MessageHandle;
 use crate::node::incident::Incident;
 use crate::node::intervention::InterventionResult;
 use crate::node::note::{Note, NoteKind};
+use crate::node::tap::{TapInterest, Tapped};
 use crate::node::{Reply, ReplyToken};
 use crate::primitives::ids::{GroupId, NodeId};
 use crate::primitives::time::Instant;
@@ -71,6 +72,8 @@ pub enum Effect {
     Log(Box<str>),
     /// The kernel has carried out the fault with this number.
     Intervened(u32, InterventionResult),
+    /// An item for the tap of the run.
+    Tap(Box<Tapped>),
 }
 
 /// The number of effects of one handler after which its notes are left out.
@@ -91,6 +94,8 @@ pub struct Effects {
     pub tracing: bool,
     /// Whether a trigger of the run waits for a line of a log.
     pub watches_logs: bool,
+    /// The items that the tap of the run needs.
+    pub tap_interest: TapInterest,
 }
 
 impl Effects {
