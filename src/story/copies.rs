@@ -152,7 +152,11 @@ impl<'a> Inquiry<'a> {
 
     /// The last two different entries that the nodes of two events have at one index before that of
     /// `entry`, in claims of its kind.
-    pub fn divergence(&self, events: [&Event; 2], entry: LoggedEntry<'_>) -> Option<[LoggedEntry<'a>; 2]> {
+    pub fn divergence(
+        &self,
+        events: [&Event; 2],
+        entry: LoggedEntry<'_>,
+    ) -> Option<[LoggedEntry<'a>; 2]> {
         let [one, other] = events.map(|now| {
             let claims = self.log_claims((now.node?, entry.event.group), 0, now.number);
             let claims = claims.filter(|it| it.fact.class() == entry.event.fact.class());

@@ -2,7 +2,6 @@
 //!
 //! A power failure may take hundreds of writes and names, and the trace does not show which of them held the update.
 
-use elara_base::node::unsynced::{CallEffect, ChangeKind, Loss, LostPart, Unsynced};
 use elara_base::primitives::ids::NodeId;
 use elara_base::trace::Interest;
 use elara_base::trace::index::TracedOperation;
@@ -31,25 +30,11 @@ fn writes<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<(NodeId, &'a DiskF
     events.filter_map(write).collect()
 }
 
-/// Whether a loss takes bytes of this write, the name of its file, or a directory that it is in.
-fn undoes(unsynced: &Unsynced, loss: &Loss, write: &DiskFile) -> bool {
-    let CallEffect { inode, bytes, .. } = &write.effect;
-    if let Some(change) = unsynced.change_of(loss) {
-        let rest = write.path.strip_prefix(change.new_path.as_ref().unwrap_or(&change.path));
-        let is_inside = change.is_directory && rest.is_some_and(|it| it.starts_with('/'));
-        return change.kind != ChangeKind::Remove && (Some(change.inode) == *inode || is_inside);
-    }
-    unsynced.file_of(loss).zip(loss.part.bytes()).is_some_and(|(file, lost)| {
-        let both = bytes.start.max(lost.start).max(file.first_written)..bytes.end.min(lost.end);
-        Some(file.inode) == *inode && file.loses(&LostPart::Bytes(both))
-    })
-}
-
 /// The clauses about the losses of one disk that undo any of these writes.
 fn losses_of(loss: &Event, writes: &[(NodeId, &DiskFile)]) -> Vec<String> {
     let own = writes.iter().filter(|(node, _)| Some(*node) == loss.node);
     lost_parts_if(&loss.fact, &|unsynced, it| {
-        own.clone().any(|(_, write)| undoes(unsynced, it, write))
+        own.clone().any(|(_, write)| unsynced.undoes(it, &write.path, &write.effect))
     })
 }
 

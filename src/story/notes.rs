@@ -74,7 +74,9 @@ pub(super) fn original<'a>(inquiry: &Inquiry<'a>, event: &'a Event) -> &'a Event
     }
     let earlier = notes(inquiry).rev().map(|it| it.0).filter(|it| it.number <= event.number);
     let mut replicas = SortedSet::new();
-    let same = earlier.take_while(|it| event.at.since(it.at) < SAME_TIME).filter(|it| it.fact == event.fact);
+    let same = earlier
+        .take_while(|it| event.at.since(it.at) < SAME_TIME)
+        .filter(|it| it.fact == event.fact);
     same.take_while(|it| replicas.insert(it.node)).last().unwrap_or(event)
 }
 

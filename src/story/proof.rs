@@ -7,16 +7,13 @@
 mod reduction;
 mod transactions;
 
-use elara_base::history::{HistoryEvent, Value, functions};
+use elara_base::history::{Value, functions};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::trace::index::TracedOperation;
-use elara_checkers::Verdict;
-use elara_checkers::histories::{bounded_staleness, linearizability, progress};
-use elara_checkers::recorded::SearchOptions;
 use elara_run::report::{Severity, ViolationReport};
 use elara_scenario::Scenario;
 use elara_workloads::STANDARD;
-use elara_workloads::level::{Conditions, Level, Method};
+use elara_workloads::level::{Level, Method};
 
 use crate::headline::{stale_read, unexplained_answer};
 use crate::inquiry::Inquiry;
@@ -25,9 +22,6 @@ use crate::staleness::{StaleRead, replaced};
 
 /// A longer proof is cut to its latest answers.
 const OPERATIONS_MAX: usize = 10;
-
-/// The steps of one search, besides two for each line of its history.
-const SEARCH_STEPS: u64 = 2_000;
 
 /// The operations of a proof, the wrong answer first, and their meaning.
 type Proved<'a> = (Vec<&'a TracedOperation<'a>>, ProofSummary<'a>);
@@ -55,7 +49,7 @@ pub(super) fn of<'a>(
     violation: &ViolationReport,
 ) -> Proved<'a> {
     let checker = &*violation.checker;
-    let has_examples = ["durability", progress::NAME].contains(&checker);
+    let has_examples = ["durability", "progress"].contains(&checker);
     let requests = violation.found.requests.iter().filter_map(|it| inquiry.index.operation(*it));
     let named: Vec<_> = requests.take(if has_examples { 1 } else { OPERATIONS_MAX }).collect();
     let Some(&first) = named.first() else { return Proved::default() };
@@ -63,7 +57,7 @@ pub(super) fn of<'a>(
     let chosen = scenario.levels().into_iter().find(|it| it.checker == checker);
     let must_be_fresh = match (checker, &*first.invoked.operation.function) {
         ("linearizability", _) => true,
-        (bounded_staleness::NAME, functions::READ_BOUNDED)
+        ("bounded-staleness", functions::READ_BOUNDED)
         | ("session-guarantees", functions::READ_SESSION) => chosen.is_none(),
         _ => false,
     };
@@ -102,7 +96,7 @@ fn by_reduction<'a>(
     // Where real time counts, each key is checked alone, and the checker finds the wrong answer.
     let (wrong, order) = match level.method {
         Method::Observer(_) | Method::Offsets => return None,
-        Method::Isolation(_, consistency) => return transactions::of(inquiry, all, consistency),
+        Method::Isolation(..) => return transactions::of(inquiry, all, &level),
         Method::Linearizable => (Some(first), "order of the operations"),
         Method::Bounded => (Some(first), "order of the operations within the staleness bound"),
         Method::Sequential => (None, "interleaving of the clients' operations until then"),
@@ -111,7 +105,8 @@ fn by_reduction<'a>(
     };
     let key = wrong.map(|it| &it.invoked.operation.key);
     let all = all.filter(|it| key.is_none_or(|key| *key == it.invoked.operation.key));
-    let mut needed = Reduction::of(all.clone(), wrong, &|it| fails(&level, it))?.operations();
+    let mut needed =
+        Reduction::of(all.clone(), wrong, &|it| level.is_violated_by(it))?.operations();
 
     let wrong = needed[0];
     let missed = needed.get(1).copied().filter(|it| {
@@ -124,23 +119,6 @@ fn by_reduction<'a>(
     }
     let headline = unexplained_answer(inquiry, wrong, order);
     Some((with_sources(inquiry, &needed), ProofSummary { missed, headline, dependencies: None }))
-}
-
-/// Whether a history violates a level; `None` if a short search does not decide it.
-fn fails(level: &Level, history: &[HistoryEvent]) -> Option<bool> {
-    let search = SearchOptions { steps: SEARCH_STEPS + 2 * history.len() as u64 };
-    if let (Method::Linearizable, Some(model)) = (level.method, level.model) {
-        return linearizability::holds(history, model, search).map(|holds| !holds);
-    }
-    is_violation(&level.check(history, &Conditions { search, ..Conditions::default() })[0].1)
-}
-
-const fn is_violation<V>(verdict: &Verdict<V>) -> Option<bool> {
-    match verdict {
-        Verdict::Violation(_) => Some(true),
-        Verdict::Ok | Verdict::Vacuous(_) => Some(false),
-        Verdict::Unknown(_) => None,
-    }
 }
 
 /// Whether an operation is an update that was acknowledged before another one began.

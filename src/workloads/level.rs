@@ -14,8 +14,12 @@ use elara_checkers::models::{SequentialSpecification, WithInitialState};
 use elara_checkers::recorded::{
     Counterexample, HistoryChecker, HistoryVerdict, SearchOptions, replay,
 };
-use elara_checkers::transactions::{Consistency, DataType};
-use elara_checkers::{Checker, Checkers, Patience, Violation};
+use elara_checkers::transactions::txn::simplest_anomaly;
+use elara_checkers::transactions::{Anomaly, Consistency, DataType};
+use elara_checkers::{Checker, Checkers, Patience, Verdict, Violation};
+
+/// The steps of a short search, besides two for each line of its history.
+const SHORT_SEARCH_STEPS: u64 = 2_000;
 
 /// A sequential object.
 pub type Model = &'static (dyn SequentialSpecification<State = Value> + Sync);
@@ -209,6 +213,47 @@ impl Level {
             Method::Isolation(..) => unreachable!("transactions have events of their own"),
         };
         vec![(self.checker, verdict)]
+    }
+
+    /// Whether a part of the history of a run violates it; `None` if a short search does not decide
+    /// that. For linearizability, the part must have a single key.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_violated_by(&self, history: &[HistoryEvent]) -> Option<bool> {
+        let search = SearchOptions { steps: SHORT_SEARCH_STEPS + 2 * history.len() as u64 };
+        match (self.method, self.model) {
+            (Method::Linearizable, Some(model)) => {
+                linearizability::holds(history, model, search).map(|holds| !holds)
+            }
+            (Method::Isolation(_, level), _) => {
+                is_violation(&simplest_anomaly(history, level, &|_| 0))
+            }
+            _ => is_violation(
+                &self.check(history, &Conditions { search, ..Conditions::default() })[0].1,
+            ),
+        }
+    }
+
+    /// The [`simplest_anomaly`] in a part of a history, if this is a level of transactions.
+    #[doc(hidden)]
+    pub fn anomaly(
+        &self,
+        history: &[HistoryEvent],
+        index_of: &dyn Fn(usize) -> u64,
+    ) -> Option<Anomaly> {
+        let Method::Isolation(_, level) = self.method else { return None };
+        match simplest_anomaly(history, level, index_of) {
+            Verdict::Violation(anomaly) => Some(anomaly),
+            _ => None,
+        }
+    }
+}
+
+const fn is_violation<V>(verdict: &Verdict<V>) -> Option<bool> {
+    match verdict {
+        Verdict::Violation(_) => Some(true),
+        Verdict::Ok | Verdict::Vacuous(_) => Some(false),
+        Verdict::Unknown(_) => None,
     }
 }
 

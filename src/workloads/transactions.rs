@@ -115,12 +115,13 @@ fn phrases(transaction: &Operation) -> Option<Phrases> {
     Some(Phrases { noun, clause, short: transaction.to_string() })
 }
 
-/// The values that a transaction has read; `None` if it has only written.
+/// The values that a transaction has read; `None` unless the result has the usual form.
 fn reads_in_words(result: &Value) -> Option<String> {
     let mut reads = parse_operations(result)?;
     reads.retain(|it| it.function == MicroFunction::Read);
+    reads.dedup();
     let values = reads.iter().map(|it| format!("{} for key {}", it.value, it.key));
-    (!reads.is_empty()).then(|| join_list(values.collect()))
+    Some(if reads.is_empty() { "done".into() } else { join_list(values.collect()) })
 }
 
 /// A transaction that reads one key.

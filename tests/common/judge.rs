@@ -116,9 +116,7 @@ pub fn check_step(step: &StoryStep, run: &RunReport) -> Check {
             judge.election(event)
         }
         Fact::Claimed(Claim::Membership(_)) => judge.silence(event),
-        Fact::Claimed(Claim::Recovered { .. } | Claim::Truncate { .. }) => {
-            judge.log(event)
-        }
+        Fact::Claimed(Claim::Recovered { .. } | Claim::Truncate { .. }) => judge.log(event),
         Fact::FaultBegan { .. } => judge.fault(event),
         _ => Ok(()),
     }

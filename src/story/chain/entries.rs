@@ -43,8 +43,8 @@ impl<'a> Chain<'a> {
             self.examine(claim);
         }
         for made in [entry].into_iter().chain(rival) {
- self.blame_misplaced(made);
-}
+            self.blame_misplaced(made);
+        }
         self.blame_reliance(entry, rival.map(|it| it.event).or(leader), &copies);
         // The others only follow the first node that removes it, but each restart has its own loss.
         let first = removals.clone().min_by_key(|(_, removal)| removal.number);
@@ -257,14 +257,23 @@ impl<'a> Chain<'a> {
 
     /// Blames an acceptor that has put a value into another instance than its proposer.
     fn blame_misplaced(&mut self, entry: LoggedEntry<'a>) -> Option<()> {
-        let (_, Claim::Agreement(Agreement::Accepted { .. })) = entry.event.claim()? else { return None };
+        let (_, Claim::Agreement(Agreement::Accepted { .. })) = entry.event.claim()? else {
+            return None;
+        };
         let (arrival, ..) = self.inquiry.causing_message(entry.event)?;
         let mut claims = self.inquiry.index.claims_about(entry.digest).into_iter().rev();
         let (proposal, instance) = claims.find_map(|it| match it.fact {
-            Fact::Claimed(Claim::Agreement(Agreement::Proposed { instance, .. })) if it.number < arrival.cause => Some((it, instance)),
+            Fact::Claimed(Claim::Agreement(Agreement::Proposed { instance, .. }))
+                if it.number < arrival.cause =>
+            {
+                Some((it, instance))
+            }
             _ => None,
         })?;
-        let fact = format!("{} has proposed it for instance {instance}", self.inquiry.words.node(proposal.node?));
+        let fact = format!(
+            "{} has proposed it for instance {instance}",
+            self.inquiry.words.node(proposal.node?)
+        );
         self.blame(entry.event, fact, vec![proposal.number]);
         Some(())
     }

@@ -46,7 +46,9 @@ impl<'a> Chain<'a> {
                 };
                 if let Some(fault) = fault.or_else(|| self.last_fault(event, hits)) {
                     self.why(fault);
-                } else if matches!(event.fact, Fact::Stopped(_)) && !self.steps.iter().any(|it| (it.at, it.node) == (event.at, event.node)) {
+                } else if matches!(event.fact, Fact::Stopped(_))
+                    && !self.steps.iter().any(|it| (it.at, it.node) == (event.at, event.node))
+                {
                     self.step(event); // the quiet phase stops the nodes outside its core
                 }
             }

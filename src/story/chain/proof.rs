@@ -92,7 +92,9 @@ impl<'a> Chain<'a> {
         let entry = log_entry_of(inquiry.index, write.invoked.request);
         let group = entry.map_or(answer.group, |it| it.event.group);
         let election = |event: &Event| {
-            inquiry.election_in(group, event).or_else(|| inquiry.last_election(group, event, |_| true))
+            inquiry
+                .election_in(group, event)
+                .or_else(|| inquiry.last_election(group, event, |_| true))
         };
         if entry.is_some_and(|it| inquiry.rival(it).is_some()) {
             return None;
@@ -110,7 +112,9 @@ impl<'a> Chain<'a> {
         }
         if let Some(entry) = entry {
             // The same entry has another effect on another state.
-            for earlier in inquiry.divergence([answer, acknowledgement], entry).into_iter().flatten() {
+            for earlier in
+                inquiry.divergence([answer, acknowledgement], entry).into_iter().flatten()
+            {
                 self.ask(Question::Fate(earlier));
             }
             self.ask(Question::Lacks(reader, entry, answer));
@@ -142,9 +146,11 @@ impl<'a> Chain<'a> {
         let is_led = |group| {
             leaders.iter().any(|it| it.group == group && it.from <= middle && middle <= it.to)
         };
-                let ended = leaders.iter().filter(|it| it.to < middle && !is_led(it.group));
+        let ended = leaders.iter().filter(|it| it.to < middle && !is_led(it.group));
         // Of several groups without a leader, the one that has lost it first.
-        let is_last = |it: &&LeaderSpan| !ended.clone().any(|other| other.group == it.group && other.to > it.to);
+        let is_last = |it: &&LeaderSpan| {
+            !ended.clone().any(|other| other.group == it.group && other.to > it.to)
+        };
         let last = ended.clone().filter(is_last).min_by_key(|it| it.to);
         if let Some(last) = last {
             let mut claims = inquiry.elections.iter().copied();
@@ -226,7 +232,8 @@ impl<'a> Chain<'a> {
             }
             _ => LoggedEntry::of(event)?,
         };
-        let are_equal = event != last && LoggedEntry::of(last).is_some_and(|it| it.digest == entry.digest);
+        let are_equal =
+            event != last && LoggedEntry::of(last).is_some_and(|it| it.digest == entry.digest);
         if are_equal && let Some([one, other]) = inquiry.divergence([event, last], entry) {
             self.follow_conflict(one, other);
         }
@@ -299,7 +306,8 @@ impl<'a> Chain<'a> {
         };
         let is_behind = |event: &&Event| {
             // Timestamps travel with all messages.
- acts.is_empty() || matches!(event.fact, Fact::Claimed(Claim::Stamped { .. }))
+            acts.is_empty()
+                || matches!(event.fact, Fact::Claimed(Claim::Stamped { .. }))
                 || acts.iter().any(|(node, it)| *node == event.node && event.at <= it.at)
         };
         let events = self.drafts.keys().filter_map(|number| inquiry.index.event(*number));

@@ -63,7 +63,9 @@ impl<'a> Chain<'a> {
         let mut suspects: Vec<_> = inquiry.faults.iter().copied().filter(is_suspect).collect();
         suspects.retain(|(event, _)| self.drafts.contains_key(&event.number));
         // In a long time, the first faults are the likely ones: the state was sound right before them.
-        suspects.sort_by_key(|(event, span)| (is_loss && !destroys_state(span), !is_within(event), event.number));
+        suspects.sort_by_key(|(event, span)| {
+            (is_loss && !destroys_state(span), !is_within(event), event.number)
+        });
         let mut suspects: Vec<&Event> = suspects.iter().take(SUSPECTS_MAX).map(|it| it.0).collect();
         if suspects.is_empty() && !has_fault && inquiry.missed_update().is_none() {
             suspects.extend(self.last_fault(to, destroys_state));
@@ -74,8 +76,8 @@ impl<'a> Chain<'a> {
         self.distance = 1;
         self.explain(suspects);
         if self.gravest().is_some() {
- return None;
-}
+            return None;
+        }
         let mut leaders = inquiry.elections.iter().copied().filter(|it| is_within(it));
         self.explain(leaders.find(|it| inquiry.election_of(it) == Some(it)).filter(|it| {
             inquiry.run.overview.leaders.iter().any(|old| old.group == it.group && old.from < it.at)

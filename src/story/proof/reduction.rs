@@ -18,6 +18,9 @@ use elara_base::trace::index::TracedOperation;
 
 use crate::proof::OPERATIONS_MAX;
 
+/// The processes of the updates whose answers are withheld begin here.
+const WITHHELD_PROCESSES: u64 = 1 << 63;
+
 /// Whether a history fails; `None` if that is too hard to decide.
 pub(super) type HistoryTest<'t> = &'t dyn Fn(&[HistoryEvent]) -> Option<bool>;
 
@@ -33,6 +36,16 @@ pub(super) struct Reduction<'a> {
 
 fn answer_of(operation: &TracedOperation<'_>) -> Option<u64> {
     operation.succeeded().and(operation.end).map(|(end, _)| end.number)
+}
+
+/// If the updates of unknown outcome make the search too hard, it is repeated without them. An
+/// order that exists is usually found long before all are refuted.
+fn is_seen_to_pass(mut history: Vec<HistoryEvent>, fails: HistoryTest<'_>) -> bool {
+    let verdict = fails(&history).or_else(|| {
+        history.retain(|line| line.process < WITHHELD_PROCESSES);
+        fails(&history)
+    });
+    verdict == Some(false)
 }
 
 impl<'a> Reduction<'a> {
@@ -97,7 +110,7 @@ impl<'a> Reduction<'a> {
                 return Some(line.clone());
             }
             // A process ends with an unknown outcome, so the update gets one of its own.
-            let process = u64::MAX - operation.begin.number;
+            let process = WITHHELD_PROCESSES + operation.begin.number;
             let phase = if ended.is_some() { Phase::Info } else { Phase::Invoke };
             Some(HistoryEvent { at: line.at, process, phase, ..operation.invoked.clone() })
         };
@@ -112,7 +125,7 @@ impl<'a> Reduction<'a> {
                 Some(passing) => usize::midpoint(passing, self.earlier.len()),
                 None => self.earlier.len().saturating_sub(distance),
             };
-            if fails(&self.history(count))? {
+            if !is_seen_to_pass(self.history(count), fails) {
                 self.earlier.truncate(count);
             } else {
                 passing = Some(count);

@@ -206,8 +206,15 @@ impl Judge<'_> {
         // A vote counts once the voter's next message, or another of its type, has reached the candidate.
         let has_arrived = |vote: &&Event| {
             let trace = &self.run.recording.trace;
-            let is_vote = |it: &&Event| it.node == vote.node && matches!(it.fact, Fact::Sent { to, .. } if Some(NodeId(to.0)) == event.node);
-            let Some(Fact::Sent { kind: sent, .. }) = trace[vote.number as usize..].iter().find(is_vote).map(|it| &it.fact) else { return true };
+            let is_vote = |it: &&Event| {
+                it.node == vote.node
+                    && matches!(it.fact, Fact::Sent { to, .. } if Some(NodeId(to.0)) == event.node)
+            };
+            let Some(Fact::Sent { kind: sent, .. }) =
+                trace[vote.number as usize..].iter().find(is_vote).map(|it| &it.fact)
+            else {
+                return true;
+            };
             vote.node == event.node || trace[..event.cause as usize].iter().any(|it| {
                 it.node == event.node && it.cause > vote.number
                 && matches!(it.fact, Fact::Delivered { from, kind, .. } if Some(NodeId(from.0)) == vote.node && kind == *sent)

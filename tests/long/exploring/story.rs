@@ -61,7 +61,10 @@ const CAUSES: [(&str, &[&str]); 46] = [
         ],
     ),
     ("fencing-token", &["by worker-1 with token 2, though it has accepted token 6"]),
-    ("election-restriction", &["though its log ends at index 1 of generation 1, and lacks c0's write of 10"]),
+    (
+        "election-restriction",
+        &["though its log ends at index 1 of generation 1, and lacks c0's write of 10"],
+    ),
     ("emergent-leader", &["though its leader n2 is up", "n3 treats n1 as the leader"]),
     ("fixed-partitions", &["to partition 0, though this key was in partition 1 before"]),
     (
@@ -307,7 +310,7 @@ fn of_a_long_run_the_story_has_only_what_matters() {
     for cause in [
         "the links between east (e1, e2 and e3) and west (w1 and w2) are cut",
         "root cause: w2, which has heard nothing from e1",
-"with the votes of w1 and w2 (2 of 5: no majority)",
+        "with the votes of w1 and w2 (2 of 5: no majority)",
         "truncates its log from index",
     ] {
         assert!(text.contains(cause), "{cause:?} is missing:\n{text}");

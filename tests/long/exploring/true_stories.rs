@@ -51,7 +51,13 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("low-water-mark", &["its snapshot covers only", "has no room for its log"]),
     (
         "majority-quorum",
-        &[" in the log by then", ": no majority)", "; a majority is", "(R + W = 2,", "had accepted"],
+        &[
+            " in the log by then",
+            ": no majority)",
+            "; a majority is",
+            "(R + W = 2,",
+            "had accepted",
+        ],
     ),
     ("manifest", &["its manifest has removed"]),
     ("no-op-on-election", &["it has applied its log through"]),
@@ -225,7 +231,8 @@ fn the_root_cause_is_the_election_that_loses_the_write() {
     let story = Story::of_first(&scenario, &run).expect("it fails");
     assert_eq!(judge::problems(&story, &run), [""; 0]);
     let cause = story.root_cause().expect("the trace shows it").sentence();
-    let lost = run.violations.iter().find(|it| it.checker == "durability").expect("a write is lost");
+    let lost =
+        run.violations.iter().find(|it| it.checker == "durability").expect("a write is lost");
     let lost = run.words().request(lost.found.requests[0]);
     assert!(cause.contains(&format!(", and lacks {lost}, which its voter ")), "{cause}");
 }
