@@ -117,7 +117,7 @@ impl Judge<'_> {
             _ => false,
         });
         let own = applied
-            .or(self.grounds.iter().copied().find(|it| it.claim().is_some()))
+            .or(self.grounds.iter().copied().find(|it| entry(it).is_some()))
             .and_then(entry)
             .ok_or("no entry")?;
         let (mut logged, mut synced) = (BTreeSet::new(), BTreeSet::new());
