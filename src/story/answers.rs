@@ -65,7 +65,9 @@ impl<'a> LoggedEntry<'a> {
     pub fn first(self, index: &TraceIndex<'a>) -> Self {
         // Only the claim of an append says in which generation it was made.
         let own = self.claims(index).into_iter().rfind(|it| {
-            it.node == self.event.node && it.number <= self.event.number && it.fact.class() == Interest::ENTRIES
+            it.node == self.event.node
+                && it.number <= self.event.number
+                && it.fact.class() == Interest::ENTRIES
         });
         let own = Self { event: own.unwrap_or(self.event), ..self };
         Self { event: own.claims(index)[0], ..self }

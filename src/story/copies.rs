@@ -147,7 +147,11 @@ impl<'a> Inquiry<'a> {
     /// The entry that the replica of `now` has claimed last at an index.
     pub fn entry_at(&self, index: LogIndex, now: &Event) -> Option<LoggedEntry<'a>> {
         let claims = self.log_claims((now.node?, now.group), 0, now.number);
-        claims.rev().filter_map(LoggedEntry::of).find(|it| it.index == index).map(|it| it.first(self.index))
+        claims
+            .rev()
+            .filter_map(LoggedEntry::of)
+            .find(|it| it.index == index)
+            .map(|it| it.first(self.index))
     }
 
     /// The last two different entries that the nodes of two events have at one index before that of

@@ -103,7 +103,9 @@ pub(super) fn counted_votes<'a>(inquiry: &Inquiry<'a>, election: &Event) -> Vec<
 /// view change, the others decide whose turn it is.
 pub(super) fn is_self_nominated(inquiry: &Inquiry<'_>, election: &Event) -> bool {
     let generation = |event: &Event| match *event.claim()?.1 {
-        Claim::Role { generation, .. } | Claim::Vote { generation, .. } => Some((event.group, generation)),
+        Claim::Role { generation, .. } | Claim::Vote { generation, .. } => {
+            Some((event.group, generation))
+        }
         _ => None,
     };
     let votes = counted_votes(inquiry, election);

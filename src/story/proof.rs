@@ -7,7 +7,7 @@
 mod reduction;
 mod transactions;
 
-use elara_base::history::{Value, functions};
+use elara_base::history::{Operation, Value, functions};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::trace::index::TracedOperation;
 use elara_run::report::{Severity, ViolationReport};
@@ -18,6 +18,7 @@ use elara_workloads::level::{Level, Method};
 use crate::headline::{stale_read, unexplained_answer};
 use crate::inquiry::Inquiry;
 use crate::proof::reduction::Reduction;
+use crate::proof::transactions::steps;
 use crate::staleness::{StaleRead, replaced};
 
 /// A longer proof is cut to its latest answers.
@@ -133,20 +134,35 @@ fn with_sources<'a>(
     inquiry: &Inquiry<'a>,
     operations: &[&'a TracedOperation<'a>],
 ) -> Vec<&'a TracedOperation<'a>> {
-    let source = |reader: &&'a TracedOperation<'a>| {
-        let (asked, result) = (&reader.invoked.operation, &reader.succeeded()?.operation.value);
-        let found =
-            replaced(reader).or((asked.is_read() || asked.value == Value::Nil).then_some(result));
-        let found = found.filter(|it| **it != Value::Nil)?;
-        let mut updates = inquiry.index.operations_on(&asked.key, reader.end?.0.number);
-        updates.retain(|it| match (&*it.invoked.operation.function, &it.invoked.operation.value) {
-            (functions::WRITE | "put" | "enqueue", value) => value == found,
-            (functions::CAS, values) => values.elements().last() == Some(found),
-            _ => false,
-        });
-        updates.into_iter().max_by_key(|it| it.succeeded().is_some())
-    };
-    distinct(operations.iter().copied().chain(operations.iter().filter_map(source)))
+    let sources = operations.iter().flat_map(|reader| {
+        found_values(reader).into_iter().filter_map(|found| {
+            let updates =
+                inquiry.index.operations_on(&reader.invoked.operation.key, reader.end?.0.number);
+            let writers = updates.into_iter().filter(|it| stores(&it.invoked.operation, found));
+            writers.max_by_key(|it| it.succeeded().is_some())
+        })
+    });
+    distinct(operations.iter().copied().chain(sources))
+}
+
+/// The values that an operation has found, each after its key.
+fn found_values<'a>(reader: &TracedOperation<'a>) -> Vec<(&'a Value, &'a Value)> {
+    let Some(ended) = reader.succeeded() else { return Vec::new() };
+    let (asked, result) = (&reader.invoked.operation, &ended.operation);
+    if asked.function == functions::TRANSACTION {
+        return steps(result, "r").collect();
+    }
+    let returned = (asked.is_read() || asked.value == Value::Nil).then_some(&result.value);
+    Vec::from_iter(replaced(reader).or(returned).map(|value| (&asked.key, value)))
+}
+
+fn stores(update: &Operation, (key, value): (&Value, &Value)) -> bool {
+    match &*update.function {
+        functions::WRITE | "put" | "enqueue" => update.value == *value,
+        functions::CAS => update.value.elements().last() == Some(value),
+        functions::TRANSACTION => steps(update, "w").any(|written| written == (key, value)),
+        _ => false,
+    }
 }
 
 fn distinct<'a>(

@@ -137,9 +137,15 @@ impl<'a> Chain<'a> {
     }
 
     /// Blames the election of a leader that lacks an entry which one of its voters had.
-    fn blame_election(&mut self, election: &'a Event, entry: LoggedEntry<'a>, copy: &EntryCopy<'a>) -> Option<()> {
+    fn blame_election(
+        &mut self,
+        election: &'a Event,
+        entry: LoggedEntry<'a>,
+        copy: &EntryCopy<'a>,
+    ) -> Option<()> {
         let (inquiry, words) = (self.inquiry, self.inquiry.words);
-        let [own, theirs] = [election.node?, copy.node].map(|it| inquiry.last_entry(it, election.group, election));
+        let [own, theirs] =
+            [election.node?, copy.node].map(|it| inquiry.last_entry(it, election.group, election));
         // An entry that nobody relies on may be dropped.
         let commit = inquiry.commit_of(entry)?;
         // Raft lets a log with a newer generation win. Then it was wrong to commit the entry.
@@ -152,9 +158,21 @@ impl<'a> Chain<'a> {
             || "its log is empty".into(),
             |(generation, index, _)| format!("its log ends at {index} of {generation}"),
         );
-        let voter = if election.node == Some(copy.node) { "it".into() } else { format!("its voter {}", words.node(copy.node)) };
-        let fact = format!("{log}, and lacks {}, which {voter} had at {}", words.content(entry.digest), entry.index);
-        self.blame(election, fact, own.map(|it| it.2).into_iter().chain([copy.added.number]).collect());
+        let voter = if election.node == Some(copy.node) {
+            "it".into()
+        } else {
+            format!("its voter {}", words.node(copy.node))
+        };
+        let fact = format!(
+            "{log}, and lacks {}, which {voter} had at {}",
+            words.content(entry.digest),
+            entry.index
+        );
+        self.blame(
+            election,
+            fact,
+            own.map(|it| it.2).into_iter().chain([copy.added.number]).collect(),
+        );
         Some(())
     }
 
@@ -170,7 +188,9 @@ impl<'a> Chain<'a> {
         };
         let Some(removal) = copy.removal else { return };
         if copy.is_lost_in_restart() {
-            let Some(loss) = self.follow_losses(node, copy.added, removal) else { return self.explain([removal]) };
+            let Some(loss) = self.follow_losses(node, copy.added, removal) else {
+                return self.explain([removal]);
+            };
             self.step(removal);
             if loses_unsynced(loss) {
                 self.blame_durable(copy, entry, loss);
@@ -178,7 +198,8 @@ impl<'a> Chain<'a> {
             return;
         }
         // A wrong proposal says more than its acceptance.
-        if !matches!(removal.fact, Fact::Claimed(Claim::Agreement(_))) || !self.has_mistake_ahead() {
+        if !matches!(removal.fact, Fact::Claimed(Claim::Agreement(_))) || !self.has_mistake_ahead()
+        {
             self.explain([removal]);
         }
         if let Some((arrival, ..)) = inquiry.causing_message(removal) {

@@ -125,8 +125,8 @@ impl<'a> Chain<'a> {
         let Some((source, node)) = fact.node.zip(now.node) else { return };
         if source == node {
             if self.follow_losses(node, fact, now).is_none() {
- self.explain(self.stops(node, fact, now).pop());
-}
+                self.explain(self.stops(node, fact, now).pop());
+            }
         } else if self.follow_silence(source, now).is_none() {
             self.follow_news((source, node), fact, now);
         }

@@ -208,7 +208,8 @@ impl<'a> Chain<'a> {
             is_about_entries |= self.follow_entry(event, last).is_some();
         }
         let pair = violation.found.contradiction.filter(|_| !is_about_entries);
-        let pair = pair.and_then(|(a, b)| inquiry.index.event(a.min(b)).zip(inquiry.index.event(a.max(b))));
+        let pair = pair
+            .and_then(|(a, b)| inquiry.index.event(a.min(b)).zip(inquiry.index.event(a.max(b))));
         if pair.is_some_and(|(fact, now)| self.follow_common_source(fact, now)) {
             return;
         }
@@ -225,13 +226,18 @@ impl<'a> Chain<'a> {
     /// has forgotten the first. Returns whether that is so.
     fn follow_common_source(&mut self, fact: &'a Event, now: &'a Event) -> bool {
         let inquiry = self.inquiry;
-        let [first, second] = [fact, now].map(|it| inquiry.index.event(inquiry.causing_message(it)?.0.cause));
-        let Some((first, second)) = first.zip(second).filter(|(a, b)| a.node == b.node) else { return false };
+        let [first, second] =
+            [fact, now].map(|it| inquiry.index.event(inquiry.causing_message(it)?.0.cause));
+        let Some((first, second)) = first.zip(second).filter(|(a, b)| a.node == b.node) else {
+            return false;
+        };
         let has_restarted = first.node.is_some_and(|it| !self.stops(it, first, second).is_empty());
         if has_restarted {
             self.follow_ignorance(first, second);
             // An election names its voters.
-            self.explain([first, second].into_iter().filter(|_| inquiry.election_of(now) != Some(now)));
+            self.explain(
+                [first, second].into_iter().filter(|_| inquiry.election_of(now) != Some(now)),
+            );
         }
         has_restarted
     }
@@ -263,7 +269,8 @@ impl<'a> Chain<'a> {
                 inquiry.entry_at(entry.index, last).filter(|it| !it.is_same_as(entry))
         {
             self.follow_conflict(entry, other);
-            if let Some(election) = inquiry.election_of(last).filter(|it| it.number > event.number) {
+            if let Some(election) = inquiry.election_of(last).filter(|it| it.number > event.number)
+            {
                 self.follow_leader(election, entry);
             }
         }

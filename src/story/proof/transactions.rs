@@ -1,6 +1,6 @@
 //! The proof of an anomaly among transactions, in plain words.
 
-use elara_base::history::{Value, functions};
+use elara_base::history::{Operation, Value, functions};
 use elara_base::trace::index::TracedOperation;
 use elara_workloads::level::{Level, Method};
 
@@ -53,10 +53,10 @@ fn missed_append(
         return None;
     }
     let has = |reader: &TracedOperation<'_>, key: &Value, element: &Value| {
-        let mut reads = steps(reader, "r");
+        let mut reads = steps(&reader.succeeded()?.operation, "r");
         reads.find(|(read, _)| *read == key).map(|(_, list)| list.elements().contains(element))
     };
-    let (key, value) = steps(update, functions::APPEND)
+    let (key, value) = steps(&update.invoked.operation, functions::APPEND)
         .find(|(key, value)| has(read, key, value) == Some(false))?;
 
     let all = inquiry.index.operations();
@@ -70,13 +70,12 @@ fn missed_append(
     ))
 }
 
-/// The key and the value of each step of a committed transaction that has this function.
-fn steps<'a>(
-    transaction: &TracedOperation<'a>,
+/// The key and the value of each step of a transaction that has this function.
+pub(super) fn steps<'a>(
+    transaction: &'a Operation,
     function: &str,
 ) -> impl Iterator<Item = (&'a Value, &'a Value)> {
-    let all = transaction.succeeded().into_iter().flat_map(|it| it.operation.value.elements());
-    all.filter_map(move |step| match step.elements() {
+    transaction.value.elements().iter().filter_map(move |step| match step.elements() {
         [Value::Text(name), key, value] if **name == *function => Some((key, value)),
         _ => None,
     })
