@@ -241,8 +241,8 @@ impl Recording {
         }
         AnomalyReport {
             name: name.to_owned(),
-            message: found.violation.message,
-            operations: found.operations.iter().map(|it| self.origins[*it].index).collect(),
+            message: found.violation.message.to_string(),
+            operations: found.operations.into_iter().map(|it| self.origins[it].index).collect(),
             evidence,
         }
     }

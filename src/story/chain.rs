@@ -82,7 +82,7 @@ impl<'a> Chain<'a> {
         }
         chain.follow_operations();
         chain.follow_evidence(violation);
-        for draft in crate::servers::last_lines(inquiry) {
+        for draft in crate::programs::evidence(inquiry) {
             chain.add(draft);
         }
         chain.search();

@@ -4,7 +4,6 @@ use elara_base::claim::Claim;
 use elara_base::claim::membership::{Membership, Opinion};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_base::words::Reference;
 use elara_run::report::{
     Actor, DiskError, Event, Evidence, Fact, Observation, Severity, ViolationReport,
 };
@@ -71,7 +70,7 @@ pub(super) fn proof<'a>(
         };
         // Waiting for a node that is itself waiting is a deadlock, unless that node leads.
         if let Observation::Waits(what) = &fact.observation
-            && let Some((Reference::Node(other), _)) = Reference::parse(what)
+            && let Some(other) = what.leading_node()
             && is_waiting(other)
             && !leads_after_faults(inquiry, other)
         {

@@ -32,6 +32,7 @@ mod inquiry;
 mod logs;
 mod lost_writes;
 mod notes;
+mod programs;
 mod proof;
 mod protocols;
 pub mod servers;

@@ -4,7 +4,7 @@
 use std::env;
 
 /// The programs that long tests start, with their packages in Debian and Ubuntu. A plain `cargo test` needs none of them.
-const TOOLS: [(&str, &str); 16] = [
+const TOOLS: [(&str, &str); 17] = [
     ("addr2line", "binutils"),
     ("c++", "g++"),
     ("cc", "gcc"),
@@ -14,6 +14,7 @@ const TOOLS: [(&str, &str); 16] = [
     ("node", "nodejs"),
     ("prlimit", "util-linux"),
     ("psql", "postgresql"),
+    ("pytest-3", "python3-pytest"),
     ("python3", "python3"),
     ("redis-server", "redis-server"),
     ("script", "bsdutils"),

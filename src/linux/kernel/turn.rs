@@ -13,8 +13,10 @@ use std::time::Duration;
 use elara_base::node::context::Machine;
 use elara_base::node::note::{Note, NoteKind};
 use elara_base::node::tap::Tapped;
+use elara_base::primitives::text::Text;
 use nix::libc::siginfo_t;
 
+use crate::ProgramEnd;
 use crate::call::{OnSignal, Progress};
 use crate::clock::ClockKind;
 use crate::errno::{BLOCKED, EINTR, ERESTARTSYS, Result};
@@ -128,7 +130,8 @@ impl Kernel {
     }
 
     fn end_at_limit(&mut self, tid: Pid, limit: String) {
-        (self.end, self.culprit) = (Some(limit), Some(self.place(tid, "was computing")));
+        self.end = Some(ProgramEnd::Aborted(limit));
+        self.culprit = Some(self.place(tid, "was computing"));
     }
 
     /// Lets time pass in which a thread uses the processor.
@@ -155,7 +158,7 @@ impl Kernel {
             self.compute(tid, CALL_TIME * CALLS_PER_TICK as u32 * slowdown);
         }
         if self.scheduler.calls.is_multiple_of(CALLS_PER_MEMORY_CHECK) {
-            self.end = self.tracer.check_memory();
+            self.end = self.tracer.check_memory().map(ProgramEnd::Aborted);
         }
     }
 
@@ -200,7 +203,8 @@ impl Kernel {
             let filled = table::show_filled(&request, self.thread(tid).tracee.memory(), result);
             let clause = call_clause(&filled.unwrap_or(shown), tid, result, had_blocked);
             if self.notes_calls {
-                machine.note(|| Note::from(clause.as_str()).kind(NoteKind::Routine));
+                machine
+                    .note(|| Note::from(Text::quotation(clause.clone())).kind(NoteKind::Routine));
             }
             if is_tapped {
                 machine.tap(Tapped::Call(clause));

@@ -48,8 +48,7 @@ impl<'a> Beliefs<'a> {
         Some(match &event.fact {
             Fact::Note(note) => {
                 let NoteKind::Knows(source) = note.kind else { return None };
-                let is_news =
-                    self.initial.get(&source).is_some_and(|initial| *initial != note.text);
+                let is_news = self.initial.get(&source).is_some_and(|initial| note.text != initial);
                 (Topic::NewsOf(source), is_news.then(|| words.resolve(&note.text)))
             }
             Fact::Claimed(Claim::Membership(Membership::Viewed { leader, .. })) => {
@@ -97,7 +96,7 @@ impl Painter for Beliefs<'_> {
         if let Fact::Note(note) = &event.fact
             && note.kind == NoteKind::Knows(node)
         {
-            self.initial.entry(node).or_insert_with(|| note.text.clone());
+            self.initial.entry(node).or_insert_with(|| note.text.to_string());
         }
         let belief = self.nodes.contains_key(&node).then(|| self.belief(event)).flatten();
         let Some(beliefs) = self.nodes.get_mut(&node) else { return false };

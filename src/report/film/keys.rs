@@ -103,7 +103,7 @@ impl<'a> Keys<'a> {
                 let version = it
                     .version
                     .as_ref()
-                    .map_or_else(|| "prepared".into(), |it| self.script.words.resolve(it));
+                    .map_or_else(|| "prepared".into(), |it| self.script.words.resolve(&it.into()));
                 let class = if it.version.is_some() { "ok" } else { "info" };
                 canvas.rect(
                     [x, y + 4, VERSION_WIDTH - 3, 30],
