@@ -203,8 +203,7 @@ impl Kernel {
             let filled = table::show_filled(&request, self.thread(tid).tracee.memory(), result);
             let clause = call_clause(&filled.unwrap_or(shown), tid, result, had_blocked);
             if self.notes_calls {
-                machine
-                    .note(|| Note::from(Text::quotation(clause.clone())).kind(NoteKind::Routine));
+                machine.note(|| Note::from(Text::quotation(&clause)).kind(NoteKind::Routine));
             }
             if is_tapped {
                 machine.tap(Tapped::Call(clause));
