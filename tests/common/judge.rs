@@ -40,6 +40,10 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
     };
     require(causes.len() <= 1, "there are several root causes")?;
     let text = story.lines().join("\n");
+    let events = story.steps.iter().flat_map(|it| &it.events).filter_map(|it| run.recording.event(*it));
+    let tells_loss = events.into_iter().any(|it| matches!(it.fact, Fact::DiskLost { .. }));
+    let blames_sync = story.steps.iter().any(|it| it.contradicted_by.contains(" synced "));
+    require(tells_loss || !blames_sync && !story.violation.starts_with("Power failure"), "no step tells of a loss")?;
     let is_raw = |word: &str| word.contains("node#") || word.starts_with("0x") && word.len() >= 18;
     require(
         !text.split([' ', '(']).any(is_raw) && !text.contains("request s"),
@@ -111,6 +115,13 @@ pub fn check_step(step: &StoryStep, run: &RunReport) -> Check {
     judge.names_and_numbers()?;
     let Some(&event) = judge.events.first() else { return Ok(()) };
     match &event.fact {
+        // The start and the end of a failed command are steps of their own.
+        Fact::History(it) if text.ends_with("starts its command") => {
+            require(it.phase == Phase::Invoke, "it does not start")
+        }
+        Fact::History(it) if it.phase == Phase::Fail => {
+            require(text.ends_with(it.reason), "another reason")
+        }
         Fact::History(_) => judge.operation(event),
         Fact::Claimed(Claim::Role { role: Role::Leader | Role::Candidate, .. }) => {
             judge.election(event)
@@ -211,7 +222,7 @@ impl Judge<'_> {
                         self.step.events.is_empty() || self.step.events.contains(&it)
                     })
                     && (self.events.is_empty() || found.mistake.is_some()))
-                .then(|| found.message.clone()),
+                .then(|| found.message.to_string()),
             );
             for fact in &found.evidence {
                 let is_here =
@@ -219,7 +230,7 @@ impl Judge<'_> {
                 if let (true, Observation::Remark(text) | Observation::Waits(text)) =
                     (is_here, &fact.observation)
                 {
-                    texts.push(text.clone());
+                    texts.push(text.to_string());
                     nodes.extend(
                         fact.actor.and_then(|it| {
                             if let Actor::Node(node) = it { Some(node) } else { None }

@@ -122,7 +122,7 @@ pub fn simplest_anomaly(
     let mut checker = TransactionChecker::new(consistency);
     for (line, event) in history.iter().enumerate() {
         if let Err(malformed) = checker.add(event, index_of(line)) {
-            return Verdict::Unknown(malformed.message);
+            return Verdict::Unknown(malformed.message.to_string());
         }
     }
     checker.replace_initial_zeros();

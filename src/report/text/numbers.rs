@@ -23,7 +23,7 @@ pub(super) fn render(run: &RunReport, page: &mut Page) {
         processor(usage, page);
     }
     for (index, violation) in run.violations.iter().enumerate() {
-        evidence(run, violation, if index == 0 { "Evidence" } else { "" }, page);
+        evidence(violation, if index == 0 { "Evidence" } else { "" }, page);
     }
 }
 
@@ -77,13 +77,10 @@ fn coverage(run: &RunReport, page: &mut Page) {
     }
 }
 
-fn evidence(run: &RunReport, violation: &ViolationReport, name: &str, page: &mut Page) {
-    page.wrapped_field(
-        name,
-        &format!("{}: {}", violation.checker, run.with_names(&violation.message)),
-    );
+fn evidence(violation: &ViolationReport, name: &str, page: &mut Page) {
+    page.wrapped_field(name, &format!("{}: {}", violation.checker, violation.message));
     for fact in &violation.evidence {
-        page.line(&format!("  {}", run.with_names(fact)));
+        page.line(&format!("  {fact}"));
     }
 }
 
