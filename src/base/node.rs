@@ -17,6 +17,7 @@ pub mod intervention;
 pub mod layout;
 pub mod note;
 pub mod state;
+pub mod tap;
 pub mod timers;
 pub mod unsynced;
 mod variant;
@@ -52,6 +53,12 @@ pub trait Message: Clone + fmt::Debug + Hash + 'static {
     /// The answer of a machine that has power, but whose process is not running. Linux resets a connection then.
     fn refusal(&self) -> Option<Self> {
         None
+    }
+
+    /// Its Ethernet frames from the first of these machines to the second, if it is a packet.
+    #[doc(hidden)]
+    fn frames(&self, _ends: [NodeId; 2]) -> Vec<Vec<u8>> {
+        Vec::new()
     }
 }
 

@@ -53,6 +53,7 @@ pub use crate::kernel::{
     Kernel, Launch, LaunchKind, ProgramEnd, SideCommand, StartError, Step, WatchedCall,
 };
 pub use crate::network::{Packet, address_of};
+pub use crate::pipes::OutputStream;
 pub use crate::table::system_calls_page;
 pub use crate::transport::{check_machine, has_symbol_table, uncontrolled_sources};
 pub use crate::usage::{HostUsage, TimeAccount, measure_usage};

@@ -3,6 +3,7 @@
 use std::fmt::{self, Write};
 
 use elara_base::node::host::{Host, Input, MessageHandle, MessageKey};
+use elara_base::node::tap::Tapped;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
@@ -131,6 +132,9 @@ impl Simulation {
         cause: u64,
     ) {
         let Envelope { from, to, kind, .. } = envelope;
+        if self.effects.tap_interest.frames {
+            self.tap_frames([from, to], &content);
+        }
         let sender = self.node_of(from);
         if from == to {
             self.observer.loopback += 1;
@@ -169,6 +173,14 @@ impl Simulation {
         match at {
             Some(at) => self.queue.push(at, QueuedEvent::Arrive(key)),
             None => self.hold_packet(key),
+        }
+    }
+
+    #[cold]
+    fn tap_frames(&self, ends: [Endpoint; 2], content: &PacketContent) {
+        let &PacketContent::Message(message) = content else { return };
+        for frame in self.host.frames(message, ends.map(|end| NodeId(end.0))) {
+            self.tap(ends[0], &Tapped::Frame(frame));
         }
     }
 
