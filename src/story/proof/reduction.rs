@@ -125,10 +125,10 @@ impl<'a> Reduction<'a> {
                 Some(passing) => usize::midpoint(passing, self.earlier.len()),
                 None => self.earlier.len().saturating_sub(distance),
             };
-            if !is_seen_to_pass(self.history(count), fails) {
-                self.earlier.truncate(count);
-            } else {
+            if is_seen_to_pass(self.history(count), fails) {
                 passing = Some(count);
+            } else {
+                self.earlier.truncate(count);
             }
             distance *= 4;
         }
