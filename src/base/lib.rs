@@ -8,7 +8,6 @@ pub mod claim;
 pub mod command_line;
 pub mod figure;
 pub mod history;
-pub mod log_lines;
 pub mod node;
 pub mod system;
 pub mod trace;

@@ -8,6 +8,7 @@
 mod claims;
 mod debug;
 mod facts;
+pub mod log_lines;
 pub mod losses;
 pub mod operations;
 pub mod pictures;
@@ -135,7 +136,11 @@ impl<'a> Words<'a> {
                 let entries = self.index.applications(request).into_iter();
                 let mut digests = entries.filter_map(|it| it.claim()?.1.entry());
                 let is_repeated = digests.next().is_some_and(|first| first != digest);
-                format!("{}{}", if is_repeated { "another entry for " } else { "" }, self.request(request))
+                format!(
+                    "{}{}",
+                    if is_repeated { "another entry for " } else { "" },
+                    self.request(request)
+                )
             }
             Some(EntryOrigin::NoOp) => "the no-op of a new leader".into(),
             None => self.digits(digest),

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use elara_base::log_lines::masked;
 use elara_base::primitives::time::LocalTime;
+use elara_base::words::log_lines::masked;
 
 use crate::program::output::{PANICKED, error_message};
 use crate::protocol::excerpt;

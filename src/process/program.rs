@@ -10,7 +10,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use elara_base::history::Operation;
-use elara_base::log_lines::masked;
 use elara_base::node::context::Context;
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::host::{Host, Nodes};
@@ -22,6 +21,7 @@ use elara_base::primitives::names::interned;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::LocalTime;
 use elara_base::words::count_of;
+use elara_base::words::log_lines::masked;
 use elara_linux::{Packet, PageCache, ProgramEnd, StartError};
 
 use crate::command;

@@ -6,11 +6,11 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use elara_base::log_lines::{Gravity, gravity, masked, message};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::{excerpt, printable_line};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
+use elara_base::words::log_lines::{Gravity, gravity, masked, message};
 use elara_base::words::{count_of, join_list};
 use elara_run::report::{Actor, Endpoint, Event, Fact, NoteKind, Severity, ViolationReport};
 
@@ -50,7 +50,7 @@ pub(super) fn evidence<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     suspects.sort_by_key(|(_, is_stalled, line)| Reverse((*is_stalled, line.map(|it| it.gravity))));
 
     let mut steps = Vec::from_iter(command_step(inquiry));
-    let mut quoted = SortedSet::new();
+    let (mut quoted, mut has_silence) = (SortedSet::new(), false);
     for (server, is_stalled, gravest) in suspects {
         let last = server.lines.last().filter(|it| is_stalled && logs.shows_stall(server, it));
         for line in gravest.into_iter().chain(last) {
@@ -58,7 +58,11 @@ pub(super) fn evidence<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
                 steps.push(logs.line_step(server, line, is_stalled));
             }
         }
-        steps.extend(is_stalled.then(|| logs.silence_step(server)));
+        // The servers of a cluster often stall together, and then one stands for all.
+        if is_stalled && !has_silence {
+            steps.push(logs.silence_step(server));
+            has_silence = true;
+        }
     }
     steps.into_iter().take(STEPS_MAX).map(Draft::from).collect()
 }

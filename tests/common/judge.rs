@@ -40,10 +40,14 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
     };
     require(causes.len() <= 1, "there are several root causes")?;
     let text = story.lines().join("\n");
-    let events = story.steps.iter().flat_map(|it| &it.events).filter_map(|it| run.recording.event(*it));
+    let events =
+        story.steps.iter().flat_map(|it| &it.events).filter_map(|it| run.recording.event(*it));
     let tells_loss = events.into_iter().any(|it| matches!(it.fact, Fact::DiskLost { .. }));
     let blames_sync = story.steps.iter().any(|it| it.contradicted_by.contains(" synced "));
-    require(tells_loss || !blames_sync && !story.violation.starts_with("Power failure"), "no step tells of a loss")?;
+    require(
+        tells_loss || !blames_sync && !story.violation.starts_with("Power failure"),
+        "no step tells of a loss",
+    )?;
     let is_raw = |word: &str| word.contains("node#") || word.starts_with("0x") && word.len() >= 18;
     require(
         !text.split([' ', '(']).any(is_raw) && !text.contains("request s"),

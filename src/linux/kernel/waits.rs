@@ -65,7 +65,7 @@ impl Kernel {
                 _ if process.is_stopped => _ = all.insert(Awaited::Continuation),
                 ThreadState::Blocked { request, wait, .. } => {
                     let files = self.awaited_files(process, wait);
-                    if files.is_empty() {
+                    if files.is_empty() || wait.deadline.is_some() {
                         all.extend(table::name(request).map(|name| awaited_by(name, wait)));
                     }
                     all.extend(files);

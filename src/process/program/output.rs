@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
-use elara_base::log_lines::{Gravity, gravity};
 use elara_base::node::Reply;
 use elara_base::words::count_of;
+use elara_base::words::log_lines::{Gravity, gravity};
 
 use crate::protocol::excerpt;
 

@@ -2,12 +2,12 @@
 
 use elara_base::history::functions::RUN;
 use elara_base::history::{EndedBy, Phase};
-use elara_base::log_lines::masked;
 use elara_base::node::incident::IncidentKind;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::log_lines::masked;
 use elara_checkers::{Checker, Verdict, Violation};
 
 use crate::incidents::{DamagedDisks, violation};

@@ -6,9 +6,9 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use elara_base::log_lines::masked;
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::time::LocalTime;
+use elara_base::words::log_lines::masked;
 use elara_linux::ProgramEnd;
 use regex_lite::Regex;
 

@@ -2,7 +2,6 @@
 
 use elara_base::history::functions::RUN;
 use elara_base::history::{EndedBy, HistoryEvent, Phase};
-use elara_base::log_lines::masked;
 use elara_base::node::incident::IncidentKind;
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::notice::NoticeKind;
@@ -12,6 +11,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::SETUP_DONE;
 use elara_base::trace::notice::NoticeReader;
 use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::log_lines::masked;
 use elara_base::words::{format_duration, operations};
 use elara_checkers::{Checker, Verdict, Violation};
 

@@ -5,13 +5,13 @@ mod bugs;
 use std::time::Duration;
 
 use elara_base::claim::Role;
-use elara_base::log_lines::{Gravity, gravity, masked, message};
 use elara_base::node::context::Machine;
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::{Generation, GroupId};
 use elara_base::primitives::names::interned;
 use elara_base::primitives::time::LocalTime;
 use elara_base::system::deployment::{GROUP_CAPTURE, LogMeaning, Readiness, ServerKind};
+use elara_base::words::log_lines::{Gravity, gravity, masked, message};
 use regex_lite::Regex;
 
 use crate::protocol::excerpt;

@@ -270,7 +270,8 @@ impl<'a> Chain<'a> {
         {
             self.follow_conflict(entry, other);
             // The later of the two leaders was elected without the entry of the other.
-            let leaders = [(last, entry), (event, other)].map(|(it, lacked)| inquiry.election_of(it).zip(Some(lacked)));
+            let leaders = [(last, entry), (event, other)]
+                .map(|(it, lacked)| inquiry.election_of(it).zip(Some(lacked)));
             if let [Some(one), Some(other)] = leaders {
                 let (election, lacked) = std::cmp::max_by_key(one, other, |it| it.0.number);
                 self.follow_leader(election, lacked);

@@ -98,7 +98,10 @@ fn faults_beside_the_chain_are_counted_however_near_they_are() {
     let run = elara_run::run(&scenario, &traced(&["majority-quorum"])).expect("it runs");
     let (story, text) = judged(&scenario, &run);
     assert!(root_cause(&story).ends_with("(2 of 5: no majority)"), "{text}");
-    assert!(text.contains(" are cut for 4 s") && text.ends_with("Not shown: 3 other faults."), "{text}");
+    assert!(
+        text.contains(" are cut for 4 s") && text.ends_with("Not shown: 3 other faults."),
+        "{text}"
+    );
 }
 
 #[test]
@@ -112,7 +115,11 @@ fn a_report_numbers_its_steps_without_gaps_and_verbose_has_all() {
     for arguments in [&command[..6], &command] {
         let report = out(&elara(arguments));
         let numbers = report.lines().filter_map(|line| line.split_once(". ")?.0.parse().ok());
-        assert_eq!(numbers.collect::<Vec<usize>>(), Vec::from_iter(1..=story.steps.len()), "{report}");
+        assert_eq!(
+            numbers.collect::<Vec<usize>>(),
+            Vec::from_iter(1..=story.steps.len()),
+            "{report}"
+        );
         assert!(report.starts_with("Violation: Power failure: "), "{report}");
         assert!(report.contains(": power fails "), "{report}");
     }
@@ -128,7 +135,8 @@ fn the_example_of_a_cause_does_not_tell_another_bug_of_its_run() {
         has("leader-completeness") && has("linearizability") && !has("durability")
     };
     let seed = runs.into_iter().find(has_two_bugs).expect("some run has both").seed;
-    let run = elara_run::run(&scenario, &RunOptions { seed: Some(seed), ..without }).expect("it runs");
+    let run =
+        elara_run::run(&scenario, &RunOptions { seed: Some(seed), ..without }).expect("it runs");
     assert_eq!(judged(&scenario, &run).0.checker, "linearizability");
     let example = story_of_cause(&scenario, &run).expect("it fails");
     assert_eq!(example.checker, "leader-completeness");

@@ -10,6 +10,11 @@ use crate::programs::servers::commands;
 /// It looks like the references of a checker.
 const SAID: &str = "node#0 has 0x00007f3a12345678";
 
+/// The data of a page are compressed, and are its longest word.
+const PRINT_PAGE_DATA: &str = r#"python3 -c 'import base64, re, zlib
+data = max(re.findall("[A-Za-z0-9+/=]+", open("run.html").read()), key=len)
+print(zlib.decompress(base64.b64decode(data)))'"#;
+
 fn server(run: &str) -> Value {
     json!({ "app": { "run": run } })
 }
@@ -42,7 +47,7 @@ fn no_output_rewrites_the_words_of_a_program() {
         let sweep = "ELARA_TRUST=1 elara sweep s.json --seeds 1 --no-remember";
         for output in [
             folder.expect(code, &format!("{RUN} -v --report run.html --trace run.jsonl")),
-            folder.read("run.html"),
+            folder.expect(0, &runnable(PRINT_PAGE_DATA)),
             folder.read("run.jsonl"),
             folder.expect(code, &format!("{RUN} --format json")),
             folder.expect(code, &format!("{RUN} --format junit")),
@@ -74,13 +79,17 @@ fn a_server_that_is_never_ready_shows_its_gravest_line_its_silence_and_its_waits
         python("s = create_server((\"\", 7)); print(\"serving\", flush=True); select([], [], [])");
     let connected = |code| python(&format!("s = create_connection((\"db1\", 7)); {code}"));
     let (by_log, by_command) =
-        (json!({ "log": "serving" }), json!({ "run": "[ {server} = db1 ]" }));
+        (json!({ "log": "serving" }), json!({ "command": "[ {server} = db1 ]" }));
     for (stuck, ready, awaited) in [
         ("sleep 99".to_owned(), &by_command, "a timer."),
         ("flock f flock f true".to_owned(), &by_log, "a file lock."),
         (connected("s.recv(1)"), &by_log, "data from db1."),
         (connected("e = epoll(); e.register(s, EPOLLIN); e.poll()"), &by_log, "data from db1."),
-        (connected("s.settimeout(99); s.sendall(bytes(1 << 24))"), &by_log, "room to send to db1."),
+        (
+            connected("s.settimeout(99); s.sendall(bytes(1 << 24))"),
+            &by_log,
+            "room to send to db1 and a timer.",
+        ),
         (python("select([create_server((\"\", 8))], [], [])"), &by_log, "a client on port 8."),
     ] {
         let run = format!(

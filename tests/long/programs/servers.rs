@@ -164,7 +164,7 @@ fn a_command_that_takes_long_is_no_outage_and_can_be_expected_to_fail() {
     let text = run(&folder(&json!({ "clients": slow("true"), "faults": faults })), 0);
     assert!(!text.contains("clients wait") && !text.contains("××"), "{text}");
     let failing = json!({ "clients": slow("false"), "expect": { "violation": "commands" } });
-    expect(&folder(&failing), 0, &["c0 starts its command; after"]);
+    expect(&folder(&failing), 0, &["1.83 s: c0's command fails"]);
 }
 
 #[test]

@@ -62,6 +62,8 @@ const SIGNS: [(Gravity, &[&str]); 5] = [
             "nvalid",
             "Bad ",
             "nexpected",
+            "on-primary",
+            "o quorum",
         ],
     ),
 ];
@@ -110,7 +112,8 @@ pub fn message(line: &str) -> String {
         // The zone, a process id, or a sign for the level; but a number may begin the message.
         let (word, after) = first_word(rest);
         let is_count = word.parse::<u64>().is_ok() && after.starts_with(char::is_lowercase);
-        if is_count || (word != "UTC" && word.contains(char::is_alphabetic)) {
+        let is_prefix = word == "UTC" || (word.ends_with(']') && !word.contains('['));
+        if is_count || (!is_prefix && word.contains(char::is_alphabetic)) {
             return rest.trim_end().to_owned();
         }
         rest = after;
@@ -177,6 +180,7 @@ mod tests {
             ),
             ("no lease since 00:00:01", "no lease since 00:00:01"),
             ("KeyError: 7", "KeyError: 7"),
+            ("[00:00:01,192: ERROR/Main] no broker", "no broker"),
         ] {
             assert_eq!(message(line), expected);
         }
