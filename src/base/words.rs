@@ -8,6 +8,7 @@
 mod claims;
 mod debug;
 mod facts;
+pub mod log_lines;
 pub mod losses;
 pub mod operations;
 pub mod pictures;
