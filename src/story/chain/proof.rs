@@ -53,9 +53,9 @@ impl<'a> Chain<'a> {
         let events = self.drafts.keys().filter_map(|number| self.inquiry.index.event(*number));
         let of_replicas = Interest::ELECTIONS.and(Interest::ENTRIES).and(Interest::FAULTS);
         let mistakes = events.filter(|it| {
-            let is_of_paxos = it.fact.class() == Interest::PROTOCOL_CLAIMS
+            let is_of_instance = it.fact.class() == Interest::PROTOCOL_CLAIMS
                 && LoggedEntry::of(it).is_some_and(|_| self.inquiry.index.has_promises());
-            self.is_mistake(it) && !it.fact.class().intersects(of_replicas) && !is_of_paxos
+            self.is_mistake(it) && !it.fact.class().intersects(of_replicas) && !is_of_instance
         });
         mistakes.map(|event| (event, self.inquiry.request_of(event))).collect()
     }
