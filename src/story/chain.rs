@@ -99,11 +99,7 @@ impl<'a> Chain<'a> {
         }
         chain.mark_lost_write(violation);
         chain.add_first_broken(violation, root_cause.is_some());
-        // Even a wrong design stalls only after something has happened.
-        let has_lead = chain.steps.iter().any(|step| step.severity > StepSeverity::None);
-        if !has_lead || inquiry.is_of("progress") {
-            chain.add_suspects(violation);
-        }
+        chain.add_suspects(violation);
         chain.search();
         chain
     }

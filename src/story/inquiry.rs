@@ -172,6 +172,11 @@ impl<'a> Inquiry<'a> {
         self.violation.map(ViolationReport::severity)
     }
 
+    /// Whether the proof has operations, and these are not merely late.
+    pub fn has_wrong_answer(&self) -> bool {
+        !self.named.is_empty() && self.severity() != Some(Severity::NoAnswer)
+    }
+
     /// Whether the violation is one of this checker.
     pub fn is_of(&self, checker: &str) -> bool {
         self.violation.is_some_and(|violation| violation.checker == checker)
@@ -223,7 +228,7 @@ impl<'a> Inquiry<'a> {
 
     /// The wrong answer, and the acknowledged update that it has missed, if the history shows one.
     pub fn missed_update(&self) -> Option<(&'a TracedOperation<'a>, &'a TracedOperation<'a>)> {
-        servers::missed_update(self).filter(|_| self.severity() < Some(Severity::NoAnswer))
+        servers::missed_update(self).filter(|_| self.has_wrong_answer())
     }
 
     /// Whether a mistake in this event may be the cause of the violation.

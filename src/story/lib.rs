@@ -275,7 +275,7 @@ impl Story {
         let remarks = [
             self.contradiction().map(|it| format!("{it}.")),
             self.has_suspects
-                .then(|| "The trace does not prove that each of these faults is needed.".into()),
+                .then(|| "These faults are only the likeliest; `shrink` finds those that are needed.".into()),
             (self.other_faults > 0).then(|| format!("Not shown: {others}.")),
         ];
         let remarks: Vec<String> = remarks.into_iter().flatten().collect();

@@ -64,7 +64,9 @@ pub(super) fn evidence<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
             has_silence = true;
         }
     }
-    steps.into_iter().take(STEPS_MAX).map(Draft::from).collect()
+    // The servers of a cluster complain about each fault, which says little about a wrong answer.
+ let is_answered = inquiry.missed_update().is_some() && !logs.lacks_work() && !logs.servers.iter().any(|it| logs.is_stalled(it));
+    steps.into_iter().take(if is_answered { 1 } else { STEPS_MAX }).map(Draft::from).collect()
 }
 
 /// The end of the command whose failure is the violation. It is a step of its own, because the
@@ -212,7 +214,7 @@ impl<'a> Logs<'a> {
         let is_last = is_stalled && server.lines.last().is_some_and(|it| it.event == line.event);
         let (event, remark) = match events[..] {
             _ if is_last => (line.event, ", as its last line".to_owned()),
-            [first, .., last] => {
+            [first, .., last] if first.at < last.at => {
                 let times = count_of(events.len() as u64, "time");
                 (first, format!(", {times} in {}", elapsed(first.at, last.at)))
             }

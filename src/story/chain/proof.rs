@@ -35,7 +35,7 @@ impl<'a> Chain<'a> {
         for operation in inquiry.named.iter().take(OPERATIONS_MAX) {
             let request = operation.invoked.request;
             let entry = log_entry_of(inquiry.index, request);
-            if let Some(entry) = entry.filter(|_| inquiry.severity() < Some(Severity::NoAnswer)) {
+            if let Some(entry) = entry.filter(|_| inquiry.has_wrong_answer()) {
                 self.ask(Question::Fate(entry));
             }
             let own = mistakes.iter().find(|(_, about)| *about == Some(request));

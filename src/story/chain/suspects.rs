@@ -3,13 +3,15 @@
 //! Real servers, and protocols without claims, show only their answers. These bound the time in which
 //! things went wrong: from the last answer that was still right, to the first wrong one.
 
+use std::cmp::Reverse;
+
 use elara_base::history::Value;
 use elara_base::trace::index::TracedOperation;
-use elara_run::report::{Event, Fact, FaultSpan, Severity, Stop, ViolationReport};
+use elara_run::report::{Event, Fact, FaultSpan, Stop, ViolationReport};
 use elara_simulation::world::fault::{DiskFault, Fault, MachineFault};
 
 use crate::chain::Chain;
-use crate::notes;
+use crate::{StepSeverity, notes};
 
 /// The faults of that time that become steps.
 const SUSPECTS_MAX: usize = 3;
@@ -43,39 +45,41 @@ impl<'a> Chain<'a> {
     /// Adds the faults, the leaders and the notes of the time in which things went wrong.
     pub(super) fn add_suspects(&mut self, violation: &ViolationReport) -> Option<()> {
         let inquiry = self.inquiry;
-        let (from, to) = self.critical_time(violation)?;
-        let is_within = |event: &Event| (from.number..=to.number).contains(&event.number);
+        let has_lead = self.steps.iter().any(|step| step.severity > StepSeverity::None);
         let has_fault = self.steps.iter().any(|step| self.is_fault(step));
-        let is_loss = violation.severity() < Severity::NoAnswer;
-        // The chain explains it, unless it is a loss, which a restart may have caused instead.
-        if has_fault && !is_loss {
+        self.distance = 1;
+        if inquiry.run.overview.has_servers || !has_lead && !has_fault {
+            self.suspect_clock();
+        }
+        // A job that is not done need not be lost: its worker may be stuck.
+        let is_loss = inquiry.has_wrong_answer() && !violation.found.assumes_expiry;
+        // Even a wrong design stalls only after a fault. And a restart may explain a loss better than
+        // the fault that the chain has.
+        if has_lead && !inquiry.is_of("progress") || has_fault && !is_loss {
             return None;
         }
+        let (from, to) = self.critical_time(violation, is_loss)?;
+        let is_within = |event: &Event| (from.number..=to.number).contains(&event.number);
         let is_suspect = |(event, span): &(&Event, &FaultSpan)| {
-            let is_in_force =
-                event.number < from.number && from.at <= span.to && !span.moves_clocks();
+            let is_in_force = event.number < from.number && from.at <= span.to;
             let is_repair = matches!(span.fault, Fault::Restart { .. } | Fault::Heal { .. });
             (is_within(event) || is_in_force)
-                && !is_repair
+                && !(is_repair || span.moves_clocks())
                 && self.has_struck(event, span)
                 && (!has_fault || destroys_state(span))
         };
         let mut suspects: Vec<_> = inquiry.faults.iter().copied().filter(is_suspect).collect();
-        suspects.retain(|(event, _)| self.drafts.contains_key(&event.number));
-        // In a long time, the first faults are the likely ones: the state was sound right before them.
+        // Among equals, the first are the likely ones: the state was sound right before them.
         suspects.sort_by_key(|(event, span)| {
-            (is_loss && !destroys_state(span), !is_within(event), event.number)
+            let harm = is_loss.then(|| (destroys_state(span), self.hits_files(event)));
+            (Reverse(harm), !is_within(event), event.number)
         });
         let mut suspects: Vec<&Event> = suspects.iter().take(SUSPECTS_MAX).map(|it| it.0).collect();
-        if suspects.is_empty() && !has_fault && inquiry.missed_update().is_none() {
+        if suspects.is_empty() && !has_fault && !is_loss {
             suspects.extend(self.last_fault(to, destroys_state).or(self.last_fault(to, |_| true)));
         }
-        // A clock that has jumped stays wrong, and the trace does not show who reads it.
-        suspects.extend(self.last_fault(to, FaultSpan::moves_clocks).filter(|_| !has_fault));
-        self.has_suspects = !suspects.is_empty();
-        self.distance = 1;
-        self.explain(suspects);
-        if self.gravest().is_some() {
+        self.suspect(suspects);
+        if has_lead {
             return None;
         }
         let mut leaders = inquiry.elections.iter().copied().filter(|it| is_within(it));
@@ -83,11 +87,33 @@ impl<'a> Chain<'a> {
             inquiry.run.overview.leaders.iter().any(|old| old.group == it.group && old.from < it.at)
         }));
         let mut exits = inquiry.lifecycle.iter().copied().filter(|it| is_within(it));
-        self.explain(exits.find(|it| matches!(it.fact, Fact::Stopped(Stop::Exit(_)))));
+        let is_exit = |it: &&Event| matches!(it.fact, Fact::Stopped(Stop::Exit(_)));
+self.explain(exits.find(is_exit));
         for answer in inquiry.named.iter().take(2).filter_map(|it| inquiry.answer(it)) {
             self.explain(notes::last_before(inquiry, answer).filter(|it| is_within(it)));
         }
         Some(())
+    }
+
+    fn suspect(&mut self, mut faults: Vec<&'a Event>) {
+        faults.retain(|event| self.drafts.contains_key(&event.number));
+        self.has_suspects |= !faults.is_empty();
+        self.explain(faults);
+    }
+
+    /// A clock that has jumped stays wrong, and the trace does not show who reads it.
+    fn suspect_clock(&mut self) {
+        let inquiry = self.inquiry;
+        let written = inquiry.missed_update().and_then(|(_, write)| write.end).map(|it| it.0);
+        let mut moments = written.into_iter().chain(inquiry.index.event(inquiry.last));
+        self.suspect(Vec::from_iter(moments.find_map(|it| self.last_fault(it, FaultSpan::moves_clocks))));
+    }
+
+    /// Whether a fault has lost data, or was aimed at an operation on a file.
+    fn hits_files(&self, began: &Event) -> bool {
+        let trigger = self.inquiry.index.event(began.cause);
+        trigger.is_some_and(|it| matches!(it.fact, Fact::Disk { .. }))
+            || self.drafts.get(&began.number).is_some_and(|it| it.step.events.len() > 1)
     }
 
     /// Whether a fault has done anything. One that makes disk operations fail may have hit none.
@@ -111,7 +137,7 @@ impl<'a> Chain<'a> {
     }
 
     /// The last event at which all was still well, and the first that shows the violation.
-    fn critical_time(&self, violation: &ViolationReport) -> Option<(&'a Event, &'a Event)> {
+    fn critical_time(&self, violation: &ViolationReport, is_loss: bool) -> Option<(&'a Event, &'a Event)> {
         let (inquiry, index) = (self.inquiry, self.inquiry.index);
         let last = index.event(inquiry.last)?;
         let end_of = |it: &TracedOperation<'a>| it.end.map_or(last, |(end, _)| end);
@@ -121,7 +147,7 @@ impl<'a> Chain<'a> {
                 .rfind(|it| it.succeeded().is_some_and(|end| is_it(it, &end.operation.value)))
                 .map(|it| it.begin)
         };
-        if let Some((read, write)) = inquiry.missed_update() {
+        if let Some((read, write)) = inquiry.missed_update().filter(|_| is_loss) {
             let (written, node) =
                 (&write.invoked.operation, inquiry.answer(read).map(|it| it.node));
             let seen = last_success(read.begin, &|it, value| {
@@ -142,7 +168,7 @@ impl<'a> Chain<'a> {
     && (it.invoked.client == own.client || !inquiry.run.overview.has_servers)
             });
             let is_alone =
-                inquiry.named.len() == 1 || violation.severity() != Severity::WrongAnswer;
+                inquiry.named.len() == 1 || !is_loss;
             let from =
                 if is_alone { previous.unwrap_or(index.events().first()?) } else { first.begin };
             return Some((from, last));

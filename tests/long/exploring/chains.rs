@@ -129,12 +129,12 @@ fn a_report_numbers_its_steps_without_gaps_and_verbose_has_all() {
 fn the_example_of_a_cause_does_not_tell_another_bug_of_its_run() {
     let scenario = common::load("scenarios/raft-kv/swarm.json");
     let without = traced(&["election-restriction", "read-index"]);
-    let runs = (1..100).map(|seed| common::run(&scenario, seed, &without.without));
+    let mut runs = (1..100).map(|seed| common::run(&scenario, seed, &without.without));
     let has_two_bugs = |run: &RunReport| {
         let has = |checker| run.conclusive_violations().any(|it| it.checker == checker);
         has("leader-completeness") && has("linearizability") && !has("durability")
     };
-    let seed = runs.into_iter().find(has_two_bugs).expect("some run has both").seed;
+    let seed = runs.find(has_two_bugs).expect("some run has both").seed;
     let run =
         elara_run::run(&scenario, &RunOptions { seed: Some(seed), ..without }).expect("it runs");
     assert_eq!(judged(&scenario, &run).0.checker, "linearizability");
