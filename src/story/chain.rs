@@ -25,11 +25,15 @@ use std::collections::VecDeque;
 use elara_base::claim::Claim;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::trace::index::TracedOperation;
 use elara_run::report::{Event, Fact, ViolationReport};
 
 use crate::answers::LoggedEntry;
 use crate::inquiry::{Draft, Inquiry};
 use crate::{SAME_TIME, StepSeverity, StoryStep};
+
+/// The operations of a proof whose causes are searched, and those of a shrunk run that are all told.
+const OPERATIONS_MAX: usize = 6;
 
 /// A question about the past. Its answer may cost a pass over a part of the trace.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -196,18 +200,13 @@ impl<'a> Chain<'a> {
         // If a fault has broken an assumption, the nodes could not have known better.
         let is_excused = self.inquiry.violation.is_some_and(|violation| violation.excused);
         let counts = |step: &StoryStep| {
-            step.severity >= StepSeverity::Minor && (!is_excused || self.is_fault(step))
+            step.severity >= StepSeverity::Minor && (!is_excused || self.inquiry.is_fault(step))
         };
         let mistakes = self.steps.iter().enumerate().filter(|(_, step)| counts(step));
         let rank = |step: &StoryStep| {
             (Reverse(step.severity), step.events.iter().copied().max().unwrap_or(u64::MAX))
         };
         mistakes.min_by_key(|(_, step)| rank(step)).map(|(position, _)| position)
-    }
-
-    fn is_fault(&self, step: &StoryStep) -> bool {
-        let first = step.events.first().and_then(|first| self.inquiry.index.event(*first));
-        first.is_some_and(|event| matches!(event.fact, Fact::FaultBegan { .. }))
     }
 
     /// Whether the search has reached the event that completes the proof of another violation.
@@ -222,8 +221,24 @@ impl<'a> Chain<'a> {
         faults.filter(|event| self.drafts.contains_key(&event.number)).collect()
     }
 
-    /// Adds the other faults, for a run that is known to need them all.
-    pub fn add_other_faults(&mut self) {
+    /// Adds the other faults and operations, for a run that is known to need them all.
+    pub fn add_all_inputs(&mut self) {
+        let inquiry = self.inquiry;
+        self.distance = self.steps.len() as u32;
+        let clients = inquiry.run.overview.clients.len();
+        let operations = inquiry.index.operations().iter();
+        let operations = operations
+            .filter(|it| it.begin.number <= inquiry.last && it.invoked.client.index() < clients);
+        if operations.clone().count() <= OPERATIONS_MAX {
+            // The final reads are not inputs, but one of them shows a lost write.
+            let matters = |it: &&TracedOperation<'_>| {
+                !it.invoked.operation.is_read()
+                    || inquiry.is_of("durability")
+                        && it.end.is_some()
+                        && inquiry.keys.contains(&it.invoked.operation.key)
+            };
+            self.explain(operations.filter(matters).map(|it| it.begin));
+        }
         self.has_suspects = false;
         self.explain(self.other_faults());
         self.search();
@@ -248,8 +263,10 @@ pub(super) fn in_order(mut steps: Vec<StoryStep>, inquiry: &Inquiry<'_>) -> Vec<
                 && !other.also.contains(&step.subject)
                 && (&step.text, &step.contradicted_by) == (&other.text, &other.contradicted_by)
         };
-        // A step must not move ahead of an earlier step of its node.
-        let can_move = |index: &usize| merged[*index..].iter().all(|other| other.node != step.node);
+        // A step must not move ahead of a fault, or of an earlier step of its node.
+        let can_move = |index: &usize| {
+            merged[*index..].iter().all(|other| other.node != step.node && !inquiry.is_fault(other))
+        };
         match plain_name(&step).zip(merged.iter().position(is_same).filter(can_move)) {
             Some((name, index)) => {
                 let first = &mut merged[index];

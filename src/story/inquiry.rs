@@ -236,6 +236,12 @@ impl<'a> Inquiry<'a> {
         self.violation.is_some() && event.number <= self.last
     }
 
+    /// Whether a step tells of a fault.
+    pub fn is_fault(&self, step: &StoryStep) -> bool {
+        let first = step.events.first().and_then(|first| self.index.event(*first));
+        first.is_some_and(|event| matches!(event.fact, Fact::FaultBegan { .. }))
+    }
+
     /// The number of the last event of the run.
     pub fn final_event(&self) -> u64 {
         self.index.events().last().map_or(0, |event| event.number)

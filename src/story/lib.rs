@@ -93,7 +93,7 @@ pub struct StoryStep {
     pub grounds: Vec<u64>,
     /// How wrong it was.
     pub severity: StepSeverity,
-    /// The number of dependencies between it and the proof; 0 for the proof itself.
+    /// The number of dependencies between it and the proof; 0 for the proof and its nearest faults.
     pub distance: u32,
 }
 
@@ -196,7 +196,7 @@ impl Story {
         let inquiry = Inquiry::of_violation(scenario, run, &words, violation);
         let mut chain = Chain::of(&inquiry, violation, inquiry.drafts(scenario));
         if scenario.failure.as_ref().is_some_and(|it| it.shrunk && it.digest == run.digest) {
-            chain.add_other_faults();
+            chain.add_all_inputs();
         }
         let included = run.violations.iter().filter(|it| *it == violation || chain.includes(it));
         let includes = included.map(|it| it.checker.clone()).collect();
@@ -274,8 +274,9 @@ impl Story {
         let others = count_of(self.other_faults as u64, "other fault");
         let remarks = [
             self.contradiction().map(|it| format!("{it}.")),
-            self.has_suspects
-                .then(|| "These faults are only the likeliest; `shrink` finds those that are needed.".into()),
+            self.has_suspects.then(|| {
+                "These faults are only the likeliest; `shrink` finds those that are needed.".into()
+            }),
             (self.other_faults > 0).then(|| format!("Not shown: {others}.")),
         ];
         let remarks: Vec<String> = remarks.into_iter().flatten().collect();

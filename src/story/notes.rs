@@ -55,12 +55,13 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
 /// The notes about decisions that the handler of an event has written for it: since its previous
 /// claim of that kind, or else right after it.
 pub(super) fn of_handler<'a>(inquiry: &Inquiry<'a>, event: &Event) -> Vec<&'a Event> {
-    let handler = inquiry.index.handler_of(event);
-    // A node may judge several others at once.
+    // A node may judge several others at once, and claim its opinions later.
     if let Fact::Claimed(Claim::Membership(Membership::Thinks { of, .. })) = event.fact {
-        let is_about = |it: &&Event| matches!(&it.fact, Fact::Note(note) if note.text.mentions(of));
-        return handler.into_iter().filter(|it| is_decision(it) && is_about(it)).collect();
+        let mut own = notes(inquiry).filter(|(it, _)| it.node == event.node && it.at <= event.at);
+        let last = own.rfind(|(it, note)| is_decision(it) && note.text.mentions(of));
+        return Vec::from_iter(last.map(|(it, _)| it));
     }
+    let handler = inquiry.index.handler_of(event);
     let (before, after) = handler.split_at(handler.partition_point(|it| it.number < event.number));
     let kind = |it: &Event| it.claim().map(|(_, claim)| std::mem::discriminant(claim));
     let is_near =

@@ -65,7 +65,9 @@ pub(super) fn evidence<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
         }
     }
     // The servers of a cluster complain about each fault, which says little about a wrong answer.
- let is_answered = inquiry.missed_update().is_some() && !logs.lacks_work() && !logs.servers.iter().any(|it| logs.is_stalled(it));
+    let is_answered = inquiry.missed_update().is_some()
+        && !logs.lacks_work()
+        && !logs.servers.iter().any(|it| logs.is_stalled(it));
     steps.into_iter().take(if is_answered { 1 } else { STEPS_MAX }).map(Draft::from).collect()
 }
 

@@ -108,7 +108,10 @@ impl<'a> StaleRead<'a> {
                 sources.push(earlier.iter().find(saw_value)?);
             }
             _ if sources.iter().all(|source| ends_before(source, missed)) => {
-                sources.drain(..sources.len().saturating_sub(1));
+                // A function that may produce any value may not be about this register at all.
+                let other = Value::List([value.clone()].into());
+                let writer = sources.iter().rfind(|it| !may_produce(it, &other));
+                sources = Vec::from_iter(writer.or(sources.last()).copied());
             }
             _ => return None,
         }

@@ -132,6 +132,9 @@ pub fn check_step(step: &StoryStep, run: &RunReport) -> Check {
         }
         Fact::Claimed(Claim::Membership(_)) => judge.silence(event),
         Fact::Claimed(Claim::Recovered { .. } | Claim::Truncate { .. }) => judge.log(event),
+        Fact::Claimed(Claim::Commit { .. }) if text.contains(" by then") => {
+            judge.early_answer(None, event)
+        }
         Fact::FaultBegan { .. } => judge.fault(event),
         _ => Ok(()),
     }

@@ -7,10 +7,10 @@ use crate::text::{count_of, rows};
 
 /// The steps get this many rows even if the rest of the report leaves fewer, as the timeline of a
 /// large cluster does.
-const ROWS_MIN: usize = 20;
+const ROWS_MIN: usize = 10;
 
 /// The steps that fit in `rows_max` rows, the number of the others, and an empty line. Those that are
-/// farthest from the proof go first. The proof and the root cause stay, however long they are.
+/// farthest from the proof go first. The proof, its faults and the root cause always stay.
 pub(super) fn render(story: &Story, rows_max: usize, width: usize) -> String {
     let mut shown = story.clone();
     loop {

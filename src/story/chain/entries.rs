@@ -89,7 +89,7 @@ impl<'a> Chain<'a> {
         match (earlier, later) {
             (Some(earlier), Some(later)) if earlier != later => self.follow_leader(later, older),
             (None, None) if older.event.node != newer.event.node => {
-                self.explain([older.event, newer.event])
+                self.explain([older.event, newer.event]);
             }
             (None, None) => {}
             // One of them was made by a follower, or both by one leader.
@@ -152,6 +152,8 @@ impl<'a> Chain<'a> {
         if own >= theirs && elections::is_self_nominated(inquiry, election) {
             let (fact, grounds) = decisions::early_commit(inquiry, commit)?;
             self.blame(commit, fact, grounds);
+            let newer = inquiry.entry_at(own?.1, election)?.event;
+            self.explain([newer].into_iter().chain(inquiry.election_of(newer)));
             return Some(());
         }
         let log = own.map_or_else(
@@ -244,7 +246,8 @@ impl<'a> Chain<'a> {
         let names = |copies: &[&EntryCopy<'_>]| {
             join_list(copies.iter().map(|it| inquiry.words.node(it.node)).collect())
         };
-        let until = |last: u64| Vec::from_iter(copies.iter().filter(|it| it.first.number <= last));
+        let until =
+            |last: u64| copies.iter().filter(|it| it.first.number <= last).collect::<Vec<_>>();
         let logged = until(at.number);
         let in_time = until(rival.map_or(u64::MAX, |it| it.number.max(at.number)));
         let is_lost = |it: &&EntryCopy<'_>| inquiry.loses_unsynced_copy(it);

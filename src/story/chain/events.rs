@@ -11,7 +11,10 @@ use elara_simulation::world::fault::{Fault, MachineFault};
 
 use crate::chain::Chain;
 use crate::inquiry::{SILENCE_MIN, loses_synced, loses_unsynced};
-use crate::{StepSeverity, elections, notes};
+use crate::{StepSeverity, clients, elections, notes};
+
+/// A fault counts as this much nearer to the proof than it is.
+const FAULT_LEAD: u32 = 3;
 
 /// The inputs before an event that are followed: two round trips.
 const INPUTS_MAX: usize = 8;
@@ -30,9 +33,18 @@ impl<'a> Chain<'a> {
             Fact::FaultBegan { .. } | Fact::DiskLost { .. } if has_draft => {
                 // A reader looks for the faults first, and above all for those that lose data.
                 let step = self.step(event);
-                step.distance = if step.events.len() > 1 { 0 } else { step.distance.div_ceil(2) };
+                step.distance = if step.events.len() > 1 {
+                    0
+                } else {
+                    step.distance.saturating_sub(FAULT_LEAD)
+                };
             }
             Fact::FaultBegan { .. } => {}
+            Fact::History(ref line) => {
+                if let Some(operation) = inquiry.index.operation(line.request) {
+                    self.add(clients::step(inquiry, operation).into());
+                }
+            }
             Fact::Stopped(Stop::Exit(_)) => self.why_exit(event),
             Fact::Stopped(_)
             | Fact::Paused
@@ -166,8 +178,12 @@ impl<'a> Chain<'a> {
 
     /// A node stops itself because its disk has failed, or because of what it finds there.
     fn why_exit(&mut self, exit: &'a Event) {
-        self.step(exit);
         let inquiry = self.inquiry;
+        // A server that keeps ending would fill the story.
+        let told = self.steps.iter().filter_map(|it| inquiry.index.event(*it.events.first()?));
+        if told.filter(|it| (it.node, &it.fact) == (exit.node, &exit.fact)).count() < 2 {
+            self.step(exit);
+        }
         let is_own = |it: &&&Event| it.node == exit.node && it.number < exit.number;
         let mut own = inquiry.lifecycle.iter().filter(is_own);
         let start =
@@ -234,7 +250,7 @@ impl<'a> Chain<'a> {
         let earlier = self.inquiry.index.before(event.number).iter().rev();
         let mut recent = earlier.take_while(|it| event.at.since(it.at) <= PROBE_TIME_MAX);
         let lost = recent.find(|it| match it.fact {
-            Fact::Lost { to, .. } => {
+            Fact::Lost { to, .. } if it.at < event.at => {
                 let ends = [it.node, Some(NodeId(to.0))];
                 ends.contains(&event.node) && ends.contains(&Some(suspect))
             }

@@ -9,12 +9,9 @@ use elara_base::trace::index::TracedOperation;
 use elara_run::report::{Event, Fact, LeaderSpan, Severity, ViolationReport};
 
 use crate::answers::{LoggedEntry, log_entry_of};
-use crate::chain::{Chain, Question};
+use crate::chain::{Chain, OPERATIONS_MAX, Question};
 use crate::inquiry::Draft;
 use crate::{StepSeverity, StoryStep, clients, facts, is_still_read, notes};
-
-/// The operations of a proof whose causes are searched.
-const OPERATIONS_MAX: usize = 6;
 
 impl<'a> Chain<'a> {
     /// Adds the operations of the proof, and follows their requests.
@@ -39,7 +36,7 @@ impl<'a> Chain<'a> {
                 self.ask(Question::Fate(entry));
             }
             let own = mistakes.iter().find(|(_, about)| *about == Some(request));
-            if let Some(&(mistake, _)) = own {
+            if let Some(&(mistake, _)) = own.filter(|_| !self.has_grave_mistake()) {
                 self.follow_request(mistake);
             }
         }
@@ -62,7 +59,9 @@ impl<'a> Chain<'a> {
 
     /// Explains a mistake in the handling of a request. A second execution depends on a retry.
     fn follow_request(&mut self, mistake: &'a Event) {
-        self.explain([mistake]);
+        let request = self.inquiry.request_of(mistake).filter(|_| self.inquiry.has_wrong_answer());
+        let operation = request.and_then(|it| self.inquiry.index.operation(it));
+        self.explain([mistake].into_iter().chain(operation.map(|it| it.begin)));
         let Fact::Claimed(Claim::Apply { request: Some(request), .. }) = mistake.fact else {
             return;
         };
@@ -327,7 +326,9 @@ impl<'a> Chain<'a> {
             }
             _ => None,
         });
-        acts.extend(suspected.collect::<Vec<_>>());
+        // The suspecting node has no note about its suspect, so its other notes are about others.
+        let suspected: Vec<_> = suspected.collect();
+        let acts = if suspected.is_empty() { acts } else { suspected };
         let since = inquiry.named.iter().map(|it| it.begin.number).min().unwrap_or(0);
         let spoils_state = |event: &&Event| match &event.fact {
             Fact::Note(note) => note.key.is_none(),
@@ -336,15 +337,15 @@ impl<'a> Chain<'a> {
         };
         let is_behind = |event: &&Event| {
             // Timestamps travel with all messages.
-            acts.is_empty()
-                || matches!(event.fact, Fact::Claimed(Claim::Stamped { .. }))
+            matches!(event.fact, Fact::Claimed(Claim::Stamped { .. }))
                 || acts.iter().any(|(node, it)| *node == event.node && event.at <= it.at)
         };
         let events = self.drafts.keys().filter_map(|number| inquiry.index.event(*number));
         let mut mistakes = events.filter(|it| self.is_mistake(it)).filter(is_behind);
         let Some(last) = mistakes.clone().rfind(spoils_state) else { return };
-        // A node that keeps to its mistake repeats its note.
-        self.explain(mistakes.find(|it| it.fact == last.fact));
+        // A node that is stuck repeats its note.
+        let first = mistakes.find(|it| it.fact == last.fact).filter(|_| inquiry.is_of("progress"));
+        self.explain(first.or(Some(last)));
     }
 
     /// Says of a write that it is lost, unless its step says why.

@@ -46,7 +46,7 @@ impl<'a> Chain<'a> {
     pub(super) fn add_suspects(&mut self, violation: &ViolationReport) -> Option<()> {
         let inquiry = self.inquiry;
         let has_lead = self.steps.iter().any(|step| step.severity > StepSeverity::None);
-        let has_fault = self.steps.iter().any(|step| self.is_fault(step));
+        let has_fault = self.steps.iter().any(|step| inquiry.is_fault(step));
         self.distance = 1;
         if inquiry.run.overview.has_servers || !has_lead && !has_fault {
             self.suspect_clock();
@@ -82,13 +82,15 @@ impl<'a> Chain<'a> {
         if has_lead {
             return None;
         }
+        // A mistake beside the chain is a lead too, but no root cause.
+        self.explain(inquiry.index.notes().iter().copied().rfind(|it| self.is_mistake(it)));
         let mut leaders = inquiry.elections.iter().copied().filter(|it| is_within(it));
         self.explain(leaders.find(|it| inquiry.election_of(it) == Some(it)).filter(|it| {
             inquiry.run.overview.leaders.iter().any(|old| old.group == it.group && old.from < it.at)
         }));
         let mut exits = inquiry.lifecycle.iter().copied().filter(|it| is_within(it));
         let is_exit = |it: &&Event| matches!(it.fact, Fact::Stopped(Stop::Exit(_)));
-self.explain(exits.find(is_exit));
+        self.explain(exits.find(is_exit));
         for answer in inquiry.named.iter().take(2).filter_map(|it| inquiry.answer(it)) {
             self.explain(notes::last_before(inquiry, answer).filter(|it| is_within(it)));
         }
@@ -106,7 +108,9 @@ self.explain(exits.find(is_exit));
         let inquiry = self.inquiry;
         let written = inquiry.missed_update().and_then(|(_, write)| write.end).map(|it| it.0);
         let mut moments = written.into_iter().chain(inquiry.index.event(inquiry.last));
-        self.suspect(Vec::from_iter(moments.find_map(|it| self.last_fault(it, FaultSpan::moves_clocks))));
+        self.suspect(Vec::from_iter(
+            moments.find_map(|it| self.last_fault(it, FaultSpan::moves_clocks)),
+        ));
     }
 
     /// Whether a fault has lost data, or was aimed at an operation on a file.
@@ -137,7 +141,11 @@ self.explain(exits.find(is_exit));
     }
 
     /// The last event at which all was still well, and the first that shows the violation.
-    fn critical_time(&self, violation: &ViolationReport, is_loss: bool) -> Option<(&'a Event, &'a Event)> {
+    fn critical_time(
+        &self,
+        violation: &ViolationReport,
+        is_loss: bool,
+    ) -> Option<(&'a Event, &'a Event)> {
         let (inquiry, index) = (self.inquiry, self.inquiry.index);
         let last = index.event(inquiry.last)?;
         let end_of = |it: &TracedOperation<'a>| it.end.map_or(last, |(end, _)| end);
@@ -167,8 +175,7 @@ self.explain(exits.find(is_exit));
     // The client of a server stays with it.
     && (it.invoked.client == own.client || !inquiry.run.overview.has_servers)
             });
-            let is_alone =
-                inquiry.named.len() == 1 || !is_loss;
+            let is_alone = inquiry.named.len() == 1 || !is_loss;
             let from =
                 if is_alone { previous.unwrap_or(index.events().first()?) } else { first.begin };
             return Some((from, last));

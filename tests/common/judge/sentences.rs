@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use elara_base::claim::Claim;
 use elara_base::claim::agreement::Agreement;
 use elara_base::history::Phase;
-use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_run::report::{DiskAction, Event, Fact};
 
 use super::{Check, Judge, is_span, require, words};
@@ -94,14 +94,14 @@ impl Judge<'_> {
             )?;
         }
         if self.text.contains(" by then") {
-            self.early_answer(invoked.request, sent)
+            self.early_answer(Some(invoked.request), sent)
         } else {
             Ok(())
         }
     }
 
-    /// Who had a write in the log, and who had synced it, when it was acknowledged.
-    fn early_answer(&self, request: elara_base::primitives::ids::RequestId, sent: &Event) -> Check {
+    /// Who had a write in the log, and who had synced it, when it was acknowledged or committed.
+    pub(super) fn early_answer(&self, request: Option<RequestId>, sent: &Event) -> Check {
         let trace = &self.run.recording.trace;
         let entry = |event: &Event| match event.fact {
             Fact::Claimed(
@@ -113,7 +113,9 @@ impl Judge<'_> {
             _ => None,
         };
         let applied = trace.iter().find(|event| match event.fact {
-            Fact::Claimed(Claim::Apply { request: executed, .. }) => executed == Some(request),
+            Fact::Claimed(Claim::Apply { request: executed, .. }) => {
+                executed.is_some() && executed == request
+            }
             _ => false,
         });
         let own = applied
@@ -132,7 +134,7 @@ impl Judge<'_> {
             }
         }
         let said = self.nodes(&self.step.contradicted_by);
-        if self.text.contains("had it in the log") {
+        if self.text.contains(" in the log") {
             return require(said == logged, "other nodes had it in the log");
         }
         // A node that has synced something did not sync this entry if it comes back without it.

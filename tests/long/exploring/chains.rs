@@ -137,7 +137,7 @@ fn the_example_of_a_cause_does_not_tell_another_bug_of_its_run() {
     let seed = runs.find(has_two_bugs).expect("some run has both").seed;
     let run =
         elara_run::run(&scenario, &RunOptions { seed: Some(seed), ..without }).expect("it runs");
-    assert_eq!(judged(&scenario, &run).0.checker, "linearizability");
+    assert!(judged(&scenario, &run).0.is_seen, "the run itself tells of a stale read");
     let example = story_of_cause(&scenario, &run).expect("it fails");
     assert_eq!(example.checker, "leader-completeness");
     assert!(root_cause(&example).contains("becomes leader"), "{:#?}", example.lines());

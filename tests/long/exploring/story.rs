@@ -177,7 +177,7 @@ const CAUSES: [(&str, &[&str]); 46] = [
     ),
     (
         "replicated-log",
-        &["appends index 4 of generation 1", "though n2, which sent it, has it at index 3"],
+        &["appends index 3 of generation 1", "though n2, which sent it, has it at index 2"],
     ),
     ("request-batch", &["meanwhile it synced its disk 50 times"]),
     ("request-waiting-list", &["n1 acknowledges it after 2 ms, though only n1 had it in the log"]),
@@ -227,13 +227,16 @@ fn the_story_of_each_failure_names_its_cause() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-/// In this run n1 leads, crashes and, with the pattern, is elected again.
+/// In this run n1 leads, crashes, and only then removes entries or, with the pattern, is elected again.
 #[test]
-fn a_story_blames_no_deposed_leader_for_an_election() {
+fn a_story_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_election() {
     let compare = ["compare", "without/generation-clock", "--format", "json"];
     let output = Command::new(env!("CARGO_BIN_EXE_elara")).args(compare).output();
     let text = String::from_utf8(output.expect("elara starts").stdout).expect("it is text");
-    assert!(text.contains("\"n1 becomes leader of generation 3"), "{text}");
+    let (_, later) = text.rsplit_once("n1 crashes").expect("n1 restarts");
+    for step in ["n1 truncates its log", "n1 becomes leader of generation 3"] {
+        assert!(later.contains(step), "{step} is missing in {later}");
+    }
 }
 
 /// The problem of the story of the failure without a pattern, if it has one.

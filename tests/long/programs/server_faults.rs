@@ -39,11 +39,12 @@ fn the_kill_of_a_process_is_reported_shrunk_and_replayed() {
     ]);
     let folder = app("sleep 88 & sleep 77; kill -0 $! && kill -SEGV $$", &faults);
     let story = story(&folder, &[]);
-    for part in
-        ["the command on app1 succeeds", "`sleep 88` paused", "is frozen", "`sleep 77` killed"]
-    {
-        assert!(story.contains(part), "{story}");
-    }
+    assert!(
+        story.contains("`sleep 77` killed") && story.ends_with("Not shown: 3 other faults."),
+        "{story}"
+    );
+    let parts = ["the command on app1 succeeds", "`sleep 88` paused", "is frozen"];
+    expect(&folder, 0, "ELARA_TRUST=1 elara run s.json --logs logs; cat logs/merged.txt", &parts);
     folder.expect(0, "ELARA_TRUST=1 elara shrink s.json --output small.json; test -f small.json");
     let small: Value = serde_json::from_str(&folder.read("small.json")).unwrap();
     assert_eq!(small["faults"].as_array().unwrap().len(), 1, "{small}");
