@@ -14,7 +14,7 @@ use crate::inquiry::{SILENCE_MIN, loses_synced, loses_unsynced};
 use crate::{StepSeverity, clients, elections, notes};
 
 /// A fault counts as this much nearer to the proof than it is.
-const FAULT_LEAD: u32 = 3;
+const FAULT_LEAD: u32 = 2;
 
 /// The inputs before an event that are followed: two round trips.
 const INPUTS_MAX: usize = 8;
