@@ -116,7 +116,8 @@ impl<'a> Inquiry<'a> {
         self.between(from.number, to.number).iter().any(|it| it.node == from.node && is_sync(it))
     }
 
-    /// Another entry at the same index: the first one that is used, or else that replaces a copy.
+    /// Another entry at the same index: the first one that is used, or else that replaces a copy
+    /// or is from the last leader.
     pub fn rival(&self, entry: LoggedEntry<'a>) -> Option<LoggedEntry<'a>> {
         let claims = self.logs.iter().filter_map(|it| LoggedEntry::of(it));
         let rivals: Vec<_> = claims
@@ -136,11 +137,17 @@ impl<'a> Inquiry<'a> {
                 )
             )
         };
+        let newest = self.last_election(entry.event.group, self.index.event(self.last)?, |_| true);
+        let is_newest =
+            |it: &&LoggedEntry<'_>| newest.is_some() && self.election_of(it.event) == newest;
         let is_replacement = |it: &&LoggedEntry<'_>| {
             let claims = entry.claims(self.index);
             claims.iter().any(|own| own.node == it.event.node && own.number < it.event.number)
         };
-        let rival = rivals.iter().find(is_used).or_else(|| rivals.iter().find(is_replacement));
+        let rival = rivals
+            .iter()
+            .find(is_used)
+            .or_else(|| rivals.iter().find(|it| is_replacement(it) || is_newest(it)));
         rival.map(|it| it.first(self.index))
     }
 

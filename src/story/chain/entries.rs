@@ -76,7 +76,8 @@ impl<'a> Chain<'a> {
         let later = inquiry.elections.iter().copied().filter(|it| it.number > entry.event.number);
         let mut won =
             later.filter(|it| it.group == last.group && inquiry.election_of(it) == Some(it));
-        lacks(last, now).then(|| won.find(|it| lacks(it, it)).unwrap_or(last))
+        let is_older = last.number < entry.event.number;
+        lacks(last, now).then(|| won.find(|it| lacks(it, it)).or(is_older.then_some(last)))?
     }
 
     /// Of the two nodes that have made different entries for one index, the one that was elected

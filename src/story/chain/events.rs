@@ -232,6 +232,11 @@ impl<'a> Chain<'a> {
                 });
                 self.follow_silence(old?, event);
             }
+            Fact::Claimed(Claim::Truncate { .. }) => {
+                for note in notes::of_handler(self.inquiry, event) {
+                    self.examine(note);
+                }
+            }
             Fact::Claimed(Claim::Stamped { .. }) => self.follow_clock(event),
             Fact::Claimed(Claim::Ownership(Ownership::Mapped { .. })) => self.follow_members(event),
             Fact::Note(note) if note.kind != NoteKind::Files => {

@@ -177,11 +177,13 @@ impl<'a> Chain<'a> {
         let missed_update = notes::missed_update(inquiry);
         let proof =
             if missed_update.is_empty() { facts::proof(inquiry, violation) } else { missed_update };
-        for fact in proof {
+        for (rank, fact) in (0..).zip(proof) {
             // A draft of the same event is better, because it also has the reason.
             let better = fact.step.events.first().and_then(|first| self.drafts.remove(first));
             let position = self.add(better.unwrap_or(fact));
             let StoryStep { events, node, at, .. } = self.steps[position].clone();
+            // The final states of many nodes must not crowd out their cause.
+            self.steps[position].distance += if events.is_empty() { rank } else { 0 };
             self.explain(events.iter().filter_map(|it| inquiry.index.event(*it)));
             let outage =
                 node.filter(|_| events.is_empty()).and_then(|node| self.outages(node).pop());
@@ -314,10 +316,10 @@ impl<'a> Chain<'a> {
     pub(super) fn follow_states(&mut self) {
         let inquiry = self.inquiry;
         let end = inquiry.index.event(inquiry.last);
-        let reached = self.reached.iter().filter_map(|it| inquiry.index.event(*it));
+        let told = self.steps.iter().filter_map(|it| inquiry.index.event(*it.events.first()?));
         let answers = inquiry.named.iter().filter_map(|it| inquiry.answer(it));
         let mut acts: Vec<(Option<NodeId>, &Event)> =
-            reached.chain(answers).map(|it| (it.node, it)).collect();
+            told.chain(answers).map(|it| (it.node, it)).collect();
         let states = self.steps.iter().filter(|step| step.events.is_empty());
         acts.extend(states.filter_map(|step| Some((step.node, end?))));
         let suspected = acts.iter().filter_map(|(_, it)| match it.fact {
@@ -368,6 +370,11 @@ impl<'a> Chain<'a> {
             !it.excused && it.found.mistake.is_some_and(|it| self.reached.contains(&it))
         })?;
         let event = self.inquiry.index.event(blaming.found.mistake?)?;
+        if matches!(event.fact, Fact::Claimed(Claim::Commit { .. })) {
+            for &voter in &self.inquiry.run.overview.voters {
+                self.follow_silence(voter, event);
+            }
+        }
         self.steps.retain(|step| !step.has_event(event.number));
         let step = StoryStep { at: event.at, events: vec![event.number], ..self.report(blaming) };
         Some(self.add(Draft::from(StoryStep { node: event.node, ..step })))
