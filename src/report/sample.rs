@@ -85,6 +85,7 @@ pub fn split_brain() -> RunReport {
 /// Two of 80 runs lost writes for the same reason, one never reached its subject, and one was not deterministic.
 pub fn sweep() -> SweepReport {
     let failure = |seed: u64, file: Option<&str>| Failure {
+        lacks_violation: false,
         stopped: None,
         seed,
         checker: "durability".into(),
