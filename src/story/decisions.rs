@@ -100,6 +100,11 @@ impl<'a> Decision<'a, '_> {
         let has_led = |(since, _): (u64, Generation)| since < sent;
         let theirs =
             self.logs.replica((leader, id.1)).filter(|it| it.leadership.is_some_and(has_led))?;
+        if let Some((elected, led)) = theirs.leadership.filter(|(_, led)| *led < own.generation) {
+            return Some(self.inquiry.mistake(self.event, vec![elected], move |words| {
+                format!("{} is the deposed leader of {led}", words.node(leader))
+            }));
+        }
         let mistake = |grounds: &[&Entry], fact: FactAboutLeader| {
             let grounds = grounds.iter().map(|entry| entry.event).collect();
             Some(

@@ -159,7 +159,11 @@ fn a_story_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters() {
         { "at": "400ms", "stop": "db2", "restart": "10ms" },
         { "at": "400ms", "upon": upon, "upgrade": "db1", "version": "bad" },
     ]));
-    let story = stdout(&place.elara("run s.json --trust"));
+    assert!(stdout(&place.elara("run s.json --trust")).contains("Not shown: 4 other faults."));
+    // The story of a shrunk record has all its faults.
+    let digest = &place.document("run s.json --trust --format json").0["digest"];
+    let failure = json!({ "checker": "exit", "digest": digest, "elara": "0", "command": "x", "shrunk": true });
+    let story = stdout(&place.elara(&format!("run s.json --trust -v --set failure={failure}")));
     for sentence in [
         "db2 has 3 bytes of `wal` zeroed, at offset 1",
         "this is right after db2 writes 4 bytes to its disk (`wal`)",

@@ -83,8 +83,8 @@ fn a_false_word_in_a_story_is_noticed() {
         ("ends at index 2", "ends at index 3"),
         ("writes 10", "writes 20"),
         (" acknowledges it after ", " acknowledges it after 1"),
-        ("generation 1", "generation 4"),
-        ("(3 of 3)", "(3 of 5)"),
+        ("generation 2", "generation 4"),
+        ("(2 of 3)", "(2 of 5)"),
         (" and n3 (", " ("),
     ];
     for (truth, lie) in lies {
@@ -141,7 +141,9 @@ fn a_vote_that_was_synced_is_not_blamed() {
     let run = run_on(&OwnSystem::new(|_| Forgetful), &scenario, &options).expect("it runs");
     // The nodes never lead, so no checker objects: ask for the story of the second vote.
     let at_ns = run.virtual_ns;
-    let found = ViolationReport { at_ns, checker: "own".into(), ..ViolationReport::default() };
+    let mut found = ViolationReport { at_ns, checker: "own".into(), ..ViolationReport::default() };
+    let vote = run.recording.trace.iter().rfind(|it| it.claim().is_some()).expect("it votes");
+    found.found.evidence.push(vote.into());
     let story = Story::of(&scenario, &run, &found);
     let text = story.lines().join("\n");
     assert!(text.contains("n1 loses 1 sector") && !text.contains("synced its vote"), "{text}");

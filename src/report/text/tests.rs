@@ -53,8 +53,7 @@ fn the_first_line_is_the_answer() {
         first(&run),
         "Violation: e1 panicked: they differ left: 1 right: 2 (state-machine-safety)."
     );
-    (run.verdict, run.unknown_because) =
-        (RunVerdict::Unknown, vec!["node#2 never answered".into()]);
+    (run.verdict, run.unknown_because) = (RunVerdict::Unknown, vec!["w1 never answered".into()]);
     assert_eq!(first(&run), "Unknown: w1 never answered.");
     (run.verdict, run.as_expected, run.violations) = (RunVerdict::Ok, true, Vec::new());
     assert!(

@@ -76,9 +76,12 @@ impl<'a> Chain<'a> {
                 if step.severity >= StepSeverity::Minor {
                     self.follow_inputs(event);
                     let facts = step.grounds.iter().filter_map(|it| inquiry.index.event(*it));
-                    for fact in facts.filter(|it| is_remembered(it, event)) {
+                    for fact in facts.filter(|it| it.node == event.node && it.number < event.number)
+                    {
                         self.examine(fact);
-                        self.follow_ignorance(fact, event);
+                        if is_remembered(fact) {
+                            self.follow_ignorance(fact, event);
+                        }
                     }
                 }
                 self.follow_kind(event);
@@ -306,11 +309,9 @@ impl<'a> Chain<'a> {
     }
 }
 
-/// Whether a fact is an earlier decision of the same node, which that should have remembered.
-fn is_remembered(fact: &Event, mistake: &Event) -> bool {
-    let is_about_log =
-        fact.claim().is_none_or(|(_, it)| it.entry().is_some() || matches!(it, Claim::Role { .. }));
-    fact.node == mistake.node && fact.number < mistake.number && !is_about_log
+/// Whether a fact is a decision that its node should remember, apart from its log and its role.
+fn is_remembered(fact: &Event) -> bool {
+    fact.claim().is_some_and(|(_, it)| it.entry().is_none() && !matches!(it, Claim::Role { .. }))
 }
 
 fn hits(span: &FaultSpan, event: &Event) -> bool {

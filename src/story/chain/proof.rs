@@ -131,6 +131,10 @@ impl<'a> Chain<'a> {
                 .into_iter()
                 .find(|it| it.node == Some(writer));
             self.follow_news((writer, reader), arrival.unwrap_or(write.begin), answer);
+            let mut outages = self.outages(reader).into_iter();
+            let missed = outages
+                .find(|(it, end)| (it.at..*end).contains(&acknowledgement.at) && reader != writer);
+            self.explain(missed.map(|(outage, _)| outage));
         }
         Some(())
     }

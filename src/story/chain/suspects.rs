@@ -69,10 +69,12 @@ impl<'a> Chain<'a> {
                 && (!has_fault || destroys_state(span))
         };
         let mut suspects: Vec<_> = inquiry.faults.iter().copied().filter(is_suspect).collect();
+        let first_stop =
+            suspects.iter().find(|it| is_within(it.0) && destroys_state(it.1)).map(|it| it.0);
         // Among equals, the first are the likely ones: the state was sound right before them.
         suspects.sort_by_key(|(event, span)| {
             let harm = is_loss.then(|| (destroys_state(span), self.hits_files(event)));
-            (Reverse(harm), !is_within(event), event.number)
+            (Reverse(harm), first_stop != Some(event), !is_within(event), event.number)
         });
         let mut suspects: Vec<&Event> = suspects.iter().take(SUSPECTS_MAX).map(|it| it.0).collect();
         if suspects.is_empty() && !has_fault && !is_loss {
