@@ -163,7 +163,11 @@ fn a_story_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters() {
     // The story of a shrunk record has all its faults.
     let digest = &place.document("run s.json --trust --format json").0["digest"];
     let failure = json!({ "checker": "exit", "digest": digest, "elara": "0", "command": "x", "shrunk": true });
-    let story = stdout(&place.elara(&format!("run s.json --trust -v --set failure={failure}")));
+    place.write(
+        "r.json",
+        &place.read("s.json").replacen('{', &format!("{{\"failure\": {failure},"), 1),
+    );
+    let story = stdout(&place.elara("replay r.json --trust -v"));
     for sentence in [
         "db2 has 3 bytes of `wal` zeroed, at offset 1",
         "this is right after db2 writes 4 bytes to its disk (`wal`)",
