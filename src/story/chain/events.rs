@@ -76,10 +76,9 @@ impl<'a> Chain<'a> {
                 if step.severity >= StepSeverity::Minor {
                     self.follow_inputs(event);
                     let facts = step.grounds.iter().filter_map(|it| inquiry.index.event(*it));
-                    for fact in facts.filter(|it| it.node == event.node && it.number < event.number)
-                    {
+                    for fact in facts.filter(|it| it.number < event.number) {
                         self.examine(fact);
-                        if is_remembered(fact) {
+                        if fact.node == event.node && is_remembered(fact) {
                             self.follow_ignorance(fact, event);
                         }
                     }
