@@ -9,6 +9,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_run::report::{Event, Fact, FaultSpan, LeaderSpan, NoteKind, Stop};
 use elara_simulation::world::fault::{Fault, MachineFault};
 
+use crate::answers::LoggedEntry;
 use crate::chain::Chain;
 use crate::inquiry::{SILENCE_MIN, loses_synced, loses_unsynced};
 use crate::{StepSeverity, clients, elections, notes};
@@ -77,7 +78,10 @@ impl<'a> Chain<'a> {
                     self.follow_inputs(event);
                     let facts = step.grounds.iter().filter_map(|it| inquiry.index.event(*it));
                     for fact in facts.filter(|it| it.number < event.number) {
-                        self.examine(fact);
+                        // A node claims its entries again after each restart.
+                        self.examine(
+                            LoggedEntry::of(fact).map_or(fact, |it| it.first(inquiry.index).event),
+                        );
                         if fact.node == event.node && is_remembered(fact) {
                             self.follow_ignorance(fact, event);
                         }

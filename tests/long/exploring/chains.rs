@@ -117,7 +117,7 @@ fn a_report_numbers_its_steps_without_gaps_and_verbose_has_all() {
         let numbers = report.lines().filter_map(|line| line.split_once(". ")?.0.parse().ok());
         assert_eq!(
             numbers.collect::<Vec<usize>>(),
-            Vec::from_iter(1..=story.steps.len()),
+            (1..=story.steps.len()).collect::<Vec<_>>(),
             "{report}"
         );
         assert!(report.starts_with("Violation: Power failure: "), "{report}");
