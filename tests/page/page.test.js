@@ -365,12 +365,14 @@ test("the page of a sweep opens an example of each cause", async (context) => {
   const buttons = page.getByRole("button", { name: /^Show seed / });
   assert.ok(new Set(causes.map(({ cause }) => cause)).size > 1, "there are several causes");
   assert.equal(await buttons.count(), causes.length);
-  for (const [index, { cause, example, message }] of causes.entries()) {
+  for (const [index, { cause, example, message, "first-broken": rule }] of causes.entries()) {
     // The first one is open from the start.
     if (index > 0) await buttons.nth(index).click();
     assert.equal(await page.locator(".example > h2").textContent(), `An example of ${cause}: seed ${example.seed}`);
     const headline = await page.locator(".example h1").textContent();
-    assert.ok(headline.toLowerCase().includes(message.toLowerCase()), `${headline} is not ${message}`);
+    // If the harm does not depend on the rule that the example stands for, the example is about that rule.
+    const expected = rule && headline.endsWith(`(${cause})`) ? rule.slice(`${cause}: `.length) : message;
+    assert.ok(headline.toLowerCase().includes(expected.toLowerCase()), `${headline} is not ${expected}`);
     assert.equal(await page.locator(".example header code").textContent(), example.replay);
     assert.equal(await page.locator(".opens[aria-current=true]").count(), 1);
     assert.equal(await buttons.nth(index).getAttribute("aria-current"), "true");
