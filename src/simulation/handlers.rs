@@ -277,7 +277,9 @@ impl Simulation {
     }
 
     pub(super) fn record_symptoms(&mut self, node: NodeId) {
-        let now = self.clocks.line(node).local(self.now);
+        // A fault of the clock of a busy node takes effect when its handler ends.
+        let clock = self.clocks.line(node);
+        let now = clock.local(self.now.max(clock.origin));
         if let Some(symptoms) = run_node_code(node, || self.host.symptoms(node, now)) {
             let outcome = &mut self.observer.outcome;
             // A server may end and start again without any harm.
