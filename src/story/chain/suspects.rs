@@ -85,7 +85,14 @@ impl<'a> Chain<'a> {
             return None;
         }
         // A mistake beside the chain is a lead too, but no root cause.
-        self.explain(inquiry.index.notes().iter().copied().rfind(|it| self.is_mistake(it)));
+        self.explain(
+            inquiry
+                .index
+                .notes()
+                .iter()
+                .copied()
+                .rfind(|it| it.number <= to.number && self.is_mistake(it)),
+        );
         let mut leaders = inquiry.elections.iter().copied().filter(|it| is_within(it));
         self.explain(leaders.find(|it| inquiry.election_of(it) == Some(it)).filter(|it| {
             inquiry.run.overview.leaders.iter().any(|old| old.group == it.group && old.from < it.at)
@@ -180,7 +187,9 @@ impl<'a> Chain<'a> {
             let is_alone = inquiry.named.len() == 1 || !is_loss;
             let from =
                 if is_alone { previous.unwrap_or(index.events().first()?) } else { first.begin };
-            return Some((from, last));
+            // A checker of whole histories reports at the end of the run, long after the last answer.
+            let ends = inquiry.named.iter().filter(|_| is_loss).map(|it| end_of(it));
+            return Some((from, ends.max_by_key(|it| it.number).unwrap_or(last)));
         }
         if let Some((one, other)) = violation.found.contradiction {
             return index.event(one.min(other)).zip(Some(last));
