@@ -134,13 +134,13 @@ pub fn add_diagnosis(
 /// there to the harm must have the loss.
 fn may_explain(story: &Story, run: &RunReport, lost: &[ListedLoss]) -> bool {
     let events = story.steps.iter().flat_map(|step| &step.events);
-    let told = events.filter_map(|it| run.recording.event(*it));
-    let told = told.filter(|it| matches!(it.fact, Fact::DiskLost { .. }));
+    let shown = events.filter_map(|it| run.recording.event(*it));
+    let shown = shown.filter(|it| matches!(it.fact, Fact::DiskLost { .. }));
     let all = &run.overview.power_losses;
     let mut outages = lost.iter().filter_map(|it| all.get(listed_outage(all, it.fault, it.node)?));
     outages.any(|outage| {
         story.root_cause().is_none()
-            || told.clone().any(|it| (it.node, it.at) == (Some(outage.node), outage.at))
+            || shown.clone().any(|it| (it.node, it.at) == (Some(outage.node), outage.at))
     })
 }
 

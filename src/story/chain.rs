@@ -32,7 +32,7 @@ use crate::answers::LoggedEntry;
 use crate::inquiry::{Draft, Inquiry};
 use crate::{SAME_TIME, StepSeverity, StoryStep};
 
-/// The operations of a proof whose causes are searched, and those of a shrunk run that are all told.
+/// The operations of a proof whose causes are searched, and those of a shrunk run that are all shown.
 const OPERATIONS_MAX: usize = 6;
 
 /// A question about the past. Its answer may cost a pass over a part of the trace.

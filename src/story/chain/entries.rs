@@ -317,8 +317,8 @@ impl<'a> Chain<'a> {
         loss: &Event,
     ) -> Option<()> {
         let inquiry = self.inquiry;
-        let is_told = self.reliance(entry).and_then(|it| self.position(it.step.number));
-        if is_told.is_some_and(|it| self.steps[it].severity >= StepSeverity::Major) {
+        let position = self.reliance(entry).and_then(|it| self.position(it.step.number));
+        if position.is_some_and(|it| self.steps[it].severity >= StepSeverity::Major) {
             return None;
         }
         let report = inquiry.between(copy.added.number, loss.number).iter().find(|it| {

@@ -24,7 +24,7 @@ const INPUTS_MAX: usize = 8;
 const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
 
 impl<'a> Chain<'a> {
-    /// Makes a step of an event, and asks for its causes. The effect of a fault is told by the step
+    /// Makes a step of an event, and asks for its causes. The effect of a fault is shown by the step
     /// of that fault.
     pub(super) fn why(&mut self, event: &'a Event) {
         let inquiry = self.inquiry;
@@ -186,8 +186,8 @@ impl<'a> Chain<'a> {
     fn why_exit(&mut self, exit: &'a Event) {
         let inquiry = self.inquiry;
         // A server that keeps ending would fill the story.
-        let told = self.steps.iter().filter_map(|it| inquiry.index.event(*it.events.first()?));
-        if told.filter(|it| (it.node, &it.fact) == (exit.node, &exit.fact)).count() < 2 {
+        let shown = self.steps.iter().filter_map(|it| inquiry.index.event(*it.events.first()?));
+        if shown.filter(|it| (it.node, &it.fact) == (exit.node, &exit.fact)).count() < 2 {
             self.step(exit);
         }
         let is_own = |it: &&&Event| it.node == exit.node && it.number < exit.number;

@@ -320,10 +320,10 @@ impl<'a> Chain<'a> {
     pub(super) fn follow_states(&mut self) {
         let inquiry = self.inquiry;
         let end = inquiry.index.event(inquiry.last);
-        let told = self.steps.iter().filter_map(|it| inquiry.index.event(*it.events.first()?));
+        let shown = self.steps.iter().filter_map(|it| inquiry.index.event(*it.events.first()?));
         let answers = inquiry.named.iter().filter_map(|it| inquiry.answer(it));
         let mut acts: Vec<(Option<NodeId>, &Event)> =
-            told.chain(answers).map(|it| (it.node, it)).collect();
+            shown.chain(answers).map(|it| (it.node, it)).collect();
         let states = self.steps.iter().filter(|step| step.events.is_empty());
         acts.extend(states.filter_map(|step| Some((step.node, end?))));
         let suspected = acts.iter().filter_map(|(_, it)| match it.fact {
@@ -391,9 +391,9 @@ impl<'a> Chain<'a> {
         else {
             return;
         };
-        let is_told = first.found.mistake.is_some_and(|it| self.position(it).is_some());
+        let has_step = first.found.mistake.is_some_and(|it| self.position(it).is_some());
         let is_lead = !has_root_cause && first.at_ns < violation.at_ns;
-        if is_told || !is_lead && !self.includes(first) {
+        if has_step || !is_lead && !self.includes(first) {
             return;
         }
         self.distance = if has_root_cause { u32::MAX } else { 0 };
