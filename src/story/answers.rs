@@ -95,6 +95,27 @@ pub(super) fn log_entry_of<'a>(
     })
 }
 
+/// The entry whose index an answer gives as the version of its node's state.
+fn entry_of_version<'a>(
+    inquiry: &Inquiry<'a>,
+    operation: &TracedOperation<'_>,
+) -> Option<LoggedEntry<'a>> {
+    // An answer does not say to which of several logs its version belongs.
+    let sent = inquiry.answer(operation).filter(|_| !inquiry.index.has_groups())?;
+    let version = LogIndex(operation.succeeded()?.version);
+    let own = inquiry.logs.iter().filter(|it| it.node == sent.node && it.at <= sent.at);
+    own.filter_map(|it| LoggedEntry::of(it)).rfind(|it| it.index == version)
+}
+
+/// The entry that all later answers must reflect: that of an update, or the last that a read saw.
+pub(super) fn required_entry<'a>(
+    inquiry: &Inquiry<'a>,
+    operation: &TracedOperation<'_>,
+) -> Option<LoggedEntry<'a>> {
+    log_entry_of(inquiry.index, operation.invoked.request)
+        .or_else(|| entry_of_version(inquiry, operation))
+}
+
 /// An answer that a node sent to a client.
 pub(super) struct ServedAnswer<'a> {
     inquiry: &'a Inquiry<'a>,
@@ -168,7 +189,7 @@ impl<'a> ServedAnswer<'a> {
     /// Explains a stale answer of a node that had not applied the write; `None` if it had.
     fn explain_lag(&self, write: &TracedOperation<'_>, step: &mut StoryStep) -> Option<()> {
         let (inquiry, request) = (self.inquiry, write.invoked.request);
-        let entry = log_entry_of(inquiry.index, request)?;
+        let entry = required_entry(inquiry, write)?;
         let classes = Interest::ELECTIONS.and(Interest::APPLIED).and(Interest::ENTRIES);
         let claims = inquiry.index.select(classes, self.sent.number);
         let in_group = || claims.iter().rev().copied().filter(|it| it.group == entry.event.group);
@@ -219,9 +240,10 @@ impl<'a> ServedAnswer<'a> {
         if !matches!(entry.event.fact, Fact::Claimed(Claim::Apply { .. })) {
             return None; // no node claims to have applied it, so this one may have done so
         }
+        let of = if write.invoked.operation.is_read() { "the state of " } else { "" };
         let write = inquiry.words.request(request);
         let fact = format!(
-            "it has applied its log through {applied} only, and {write} is at {}",
+            "it has applied its log through {applied} only, and {of}{write} is at {}",
             entry.index
         );
         step.contradict(fact, [ground.number, entry.event.number]);

@@ -227,6 +227,14 @@ impl<'a> Inquiry<'a> {
         })
     }
 
+    /// If a deposed leader commits an entry: the election of its successor, unless that has the entry.
+    pub fn successor_without(&self, entry: LoggedEntry<'a>, commit: &Event) -> Option<&'a Event> {
+        let own = self.election_of(commit).filter(|_| self.commit_of(entry) == Some(commit))?;
+        let next = self.last_election(commit.group, commit, |span| own.at < span.from)?;
+        let has_it = |copy: &EntryCopy<'_>| Some(copy.node) == next.node && copy.removal.is_none();
+        (!self.copies(entry, commit).iter().any(has_it)).then_some(next)
+    }
+
     /// Whether the replica of a claim leads, or its group has no leaders.
     fn leads(&self, event: &Event) -> bool {
         let mut leaders =

@@ -7,7 +7,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::index::TracedOperation;
 use elara_base::words::operations::{answer, noun};
 use elara_base::words::{format_duration, with_thousands_separators};
-use elara_run::report::{Bank, FaultSpan, LeaderSpan, RunReport, Severity, ViolationReport};
+use elara_run::report::{Bank, Event, FaultSpan, LeaderSpan, RunReport, Severity, ViolationReport};
 
 use crate::StoryStep;
 use crate::answers::{ServedAnswer, log_entry_of};
@@ -29,7 +29,9 @@ pub(super) fn headline(
         Severity::DataLoss if is_lost_with_power(inquiry, steps) => {
             format!("Power failure: {problem}")
         }
-        Severity::DataLoss | Severity::WrongAnswer if has_two_leaders(inquiry, violation) => {
+        Severity::DataLoss | Severity::WrongAnswer
+            if has_two_leaders(inquiry, violation, steps) =>
+        {
             format!("Two leaders: {problem}")
         }
         _ => problem,
@@ -182,7 +184,11 @@ fn is_lost_with_power(inquiry: &Inquiry<'_>, steps: &[StoryStep]) -> bool {
 }
 
 /// Whether a leader answered one of the operations of a violation while another node claimed to lead its group too.
-fn has_two_leaders(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> bool {
+fn has_two_leaders(
+    inquiry: &Inquiry<'_>,
+    violation: &ViolationReport,
+    steps: &[StoryStep],
+) -> bool {
     let is_contested = |answer: ServedAnswer<'_>| {
         let at = answer.sent().at;
         let leaders =
@@ -193,8 +199,12 @@ fn has_two_leaders(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> bool {
         let mut own = leaders.clone().filter(|own| own.node == answer.node());
         own.any(|own| leaders.clone().any(|other| is_rival(own, other)))
     };
-    // Of the operations around a wrong answer, only the first one is wrong.
-    let count = if violation.severity() == Severity::DataLoss { ANSWERS_MAX } else { 1 };
+    // Of the operations around a wrong answer, only the first one is wrong. And further lost writes
+    // count only if the story of the first one has a change of leader.
+    let is_shown = |claim: &&Event| steps.iter().any(|step| step.has_event(claim.number));
+    let has_election = inquiry.elections.iter().any(is_shown);
+    let count =
+        if violation.severity() == Severity::DataLoss && has_election { ANSWERS_MAX } else { 1 };
     let requests = violation.found.requests.iter().take(count);
     let operations = requests.filter_map(|request| inquiry.index.operation(*request));
     operations.filter_map(|it| ServedAnswer::find(inquiry, it)).any(is_contested)

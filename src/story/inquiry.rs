@@ -231,6 +231,20 @@ impl<'a> Inquiry<'a> {
         servers::missed_update(self).filter(|_| self.has_wrong_answer())
     }
 
+    /// Whether the violation may be that work is not done yet. A job is lost, rather than stuck, if
+    /// the last one that was enqueued is done.
+    pub fn may_be_stuck(&self) -> bool {
+        let is_overtaken = || {
+            let (read, job) = self.missed_update()?;
+            let last = self.index.operations().iter().rfind(|it| {
+                it.succeeded().is_some()
+                    && it.invoked.operation.function == job.invoked.operation.function
+            })?;
+            Some(contains(&read.succeeded()?.operation.value, &last.invoked.operation.value))
+        };
+        self.violation.is_some_and(|it| it.found.assumes_expiry) && is_overtaken() != Some(true)
+    }
+
     /// Whether a mistake in this event may be the cause of the violation.
     pub fn may_be_cause(&self, event: &Event) -> bool {
         self.violation.is_some() && event.number <= self.last
@@ -337,6 +351,11 @@ impl<'a> Inquiry<'a> {
             None => format!("has never heard from {name}{reason}"),
         })
     }
+}
+
+/// Whether a value is, or has, a part.
+pub(super) fn contains(value: &Value, part: &Value) -> bool {
+    value == part || value.elements().iter().any(|it| contains(it, part))
 }
 
 /// Whether the event is a successful sync of a file.

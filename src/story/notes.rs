@@ -75,6 +75,17 @@ pub(super) fn of_handler<'a>(inquiry: &Inquiry<'a>, event: &Event) -> Vec<&'a Ev
     if found.is_empty() { notes(&mut after.iter().copied()) } else { found }
 }
 
+/// The last note about a decision in the handler of an event.
+pub(super) fn last_of_handler<'a>(inquiry: &Inquiry<'a>, event: &Event) -> Option<&'a Event> {
+    inquiry.index.handler_of(event).into_iter().rfind(|it| is_decision(it))
+}
+
+/// Whether an event is the note of a wrong decision that names a node.
+pub(super) fn is_mistake_about(event: &Event, node: NodeId) -> bool {
+    let Fact::Note(note) = &event.fact else { return false };
+    !note.contradicted_by.is_empty() && note.text.mentions(node)
+}
+
 /// The event itself; but for a note that each replica writes, that of the first one.
 pub(super) fn original<'a>(inquiry: &Inquiry<'a>, event: &'a Event) -> &'a Event {
     if !matches!(&event.fact, Fact::Note(note) if note.kind == NoteKind::Replicated) {

@@ -64,11 +64,7 @@ pub(super) fn evidence<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
             has_silence = true;
         }
     }
-    // The servers of a cluster complain about each fault, which says little about a wrong answer.
-    let is_answered = inquiry.missed_update().is_some()
-        && !logs.lacks_work()
-        && !logs.servers.iter().any(|it| logs.is_stalled(it));
-    steps.into_iter().take(if is_answered { 1 } else { STEPS_MAX }).map(Draft::from).collect()
+    steps.into_iter().take(STEPS_MAX).map(Draft::from).collect()
 }
 
 /// The end of the command whose failure is the violation. It is a step of its own, because the
@@ -144,7 +140,7 @@ impl<'a> Logs<'a> {
     /// Whether the violation is that some work is not done in the end.
     fn lacks_work(&self) -> bool {
         self.violation.severity() == Severity::NoAnswer
-            || self.violation.found.assumes_expiry
+            || self.inquiry.may_be_stuck()
             || self.inquiry.is_of("check")
     }
 
@@ -165,6 +161,10 @@ impl<'a> Logs<'a> {
         }
         if !self.is_worker(server) {
             return self.lacks_work() && server.unanswered_since.is_some_and(is_old);
+        }
+        // A worker that has done the later jobs is only idle.
+        if self.violation.found.assumes_expiry && !self.lacks_work() {
+            return false;
         }
         let has_stopped_sending =
             server.sent_data_at.is_some_and(|at| at + SILENCE_MIN <= self.inquiry.end);
@@ -191,9 +191,14 @@ impl<'a> Logs<'a> {
             let first = self.inquiry.named.iter().map(|it| it.begin.at).min();
             (first.unwrap_or(Instant::ZERO), self.inquiry.end)
         };
+        // Replicas complain about each fault, which says little about a wrong answer.
+        let is_replica = !self.is_worker(server)
+            && self.servers.iter().filter(|it| !self.is_worker(it)).count() > 1;
+        let is_answered = self.inquiry.missed_update().is_some() && !self.lacks_work();
+        let ordinary = if is_replica && is_answered { Gravity::Error } else { Gravity::Plain };
         let mut lines: Vec<_> = server.lines.iter().collect();
         lines.retain(|it| {
-            it.gravity > Gravity::Plain
+            it.gravity > ordinary
                 && (from..=to).contains(&it.event.at)
                 && !self.healthy.contains(&self.form(it))
         });

@@ -30,7 +30,8 @@ type Proved<'a> = (Vec<&'a TracedOperation<'a>>, ProofSummary<'a>);
 /// The conclusions from the operations of a proof.
 #[derive(Default)]
 pub(super) struct ProofSummary<'a> {
-    /// The acknowledged update among them that the wrong answer has missed, if there is one.
+    /// The acknowledged update among them that the wrong answer has missed, if there is one. If a
+    /// session goes back to an older version, it may also be a read.
     pub missed: Option<&'a TracedOperation<'a>>,
     /// The violation in their terms, unless the checker says it as well.
     pub headline: Option<String>,
@@ -68,12 +69,17 @@ pub(super) fn of<'a>(
         return (operations, ProofSummary { missed, headline, dependencies: None });
     }
 
+    // Without a level, the checker of sessions compares versions instead of values.
+    if checker == "session-guarantees" && chosen.is_none() {
+        let missed = named.get(1).copied();
+        return (named, ProofSummary { missed, ..ProofSummary::default() });
+    }
+
     let level = chosen.or_else(|| {
         let level =
             STANDARD.iter().flat_map(|it| (it.levels)()).find(|it| it.checker == checker)?;
         let bound = level.bound.and(Some(inquiry.run.overview.staleness));
-        // Without a level, the checker of sessions compares versions instead of values.
-        (!matches!(level.method, Method::Session(_))).then_some(Level { bound, ..level })
+        Some(Level { bound, ..level })
     });
     level.and_then(|level| by_reduction(inquiry, level, first)).unwrap_or_else(|| {
         let contradicted = violation.found.contradiction.map(|(earlier, _)| earlier);

@@ -266,6 +266,12 @@ impl TxnKv {
         if steps.len() > 1 {
             ctx.mark("txn.several-groups");
         }
+        if phase == Phase::Execute {
+            ctx.note(|| match steps.len() {
+                1 => "has a transaction executed at once, without a commit wait".into(),
+                groups => format!("lets {groups} groups each execute its part, without a vote"),
+            });
+        }
         if phase == Phase::Prepare {
             let participants = steps.len() as u32;
             ctx.claim(Agreement::Began { transaction: id.number, participants });

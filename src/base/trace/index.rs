@@ -203,11 +203,13 @@ impl<'a> TraceIndex<'a> {
         };
         let requests = self.applications.chunk_by(|one, other| one.0 == other.0);
         let repeated = requests.filter_map(|claims| {
-            let (request, first) = claims[0];
-            let is_second = |it: &&Event| {
-                (it.node, it.group) == (first.node, first.group) && position(it) > position(first)
-            };
-            Some((request, first, claims.iter().map(|(_, event)| *event).find(is_second)?))
+            // The node that is first to execute it need not be the first to repeat that.
+            claims.iter().enumerate().find_map(|(count, &(request, second))| {
+                let mut earlier = claims[..count].iter().map(|(_, event)| *event);
+                let first =
+                    earlier.find(|it| (it.node, it.group) == (second.node, second.group))?;
+                (position(first) < position(second)).then_some((request, first, second))
+            })
         });
         repeated.collect()
     }

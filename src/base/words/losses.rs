@@ -36,7 +36,7 @@ pub fn loss_clause(unsynced: &Unsynced, loss: &Loss) -> String {
     Lost { unsynced, losses: std::slice::from_ref(loss) }.clause(loss).with_reason()
 }
 
-/// The [effective](Unsynced::effective) losses of a list as clauses, the most harmful first, and none twice.
+/// The [effective](Unsynced::effective) losses of a list as clauses, each kind first, by harm, and none twice.
 #[must_use]
 pub fn loss_clauses(unsynced: &Unsynced, listed: &[Loss]) -> Vec<String> {
     Lost { unsynced, losses: &unsynced.effective(listed) }.clauses(&|_| true, Clause::with_reason)
@@ -58,7 +58,7 @@ pub fn lost_amount(fact: &Fact) -> Option<String> {
     })
 }
 
-/// The losses of a [`Fact::DiskLost`] as clauses, the most harmful first. There are none unless a trace was kept.
+/// The losses of a [`Fact::DiskLost`] as in [`loss_clauses`]. There are none unless a trace was kept.
 #[must_use]
 pub fn lost_parts(fact: &Fact) -> Vec<String> {
     lost_parts_if(fact, &|_, _| true)
@@ -115,18 +115,12 @@ impl Lost<'_> {
         text: fn(Clause) -> String,
     ) -> Vec<String> {
         let mut losses: Vec<&Loss> = self.losses.iter().filter(|it| is_wanted(it)).collect();
-        losses.sort_by_key(|loss| match loss.part {
-            LostPart::Change(ChangeKind::MakeDirectory) => 0,
-            LostPart::Change(ChangeKind::Rename | ChangeKind::Exchange) => 1,
-            LostPart::Change(ChangeKind::Create | ChangeKind::Link) => 2,
-            LostPart::Tail(_) if loss.back == 0 => 3,
-            LostPart::Bytes(ref bytes) if loss.back == 0 => 4 + u8::from(bytes.start % SECTOR != 0),
-            LostPart::Change(ChangeKind::Resize) => 6,
-            LostPart::Change(ChangeKind::Remove) => 7,
-            LostPart::Tail(_) | LostPart::Bytes(_) => 8,
-        });
+        losses.sort_by_key(|loss| harm_rank(loss));
+        // A sentence names only the first few, so many of one kind must not hide the other kinds.
+        let kinds = losses.chunk_by(|one, other| harm_rank(one) == harm_rank(other));
+        let losses = kinds.clone().map(|it| &it[0]).chain(kinds.flat_map(|it| &it[1..]));
         let mut said = SortedSet::new();
-        let clauses = losses.into_iter().map(|loss| text(self.clause(loss)));
+        let clauses = losses.map(|loss| text(self.clause(loss)));
         clauses.filter(|clause| said.insert(clause.clone())).collect()
     }
 
@@ -256,6 +250,20 @@ impl Lost<'_> {
         } else {
             return None;
         })
+    }
+}
+
+/// The rank of a kind of loss: 0 for the most harmful.
+fn harm_rank(loss: &Loss) -> u8 {
+    match loss.part {
+        LostPart::Change(ChangeKind::MakeDirectory) => 0,
+        LostPart::Change(ChangeKind::Rename | ChangeKind::Exchange) => 1,
+        LostPart::Change(ChangeKind::Create | ChangeKind::Link) => 2,
+        LostPart::Tail(_) if loss.back == 0 => 3,
+        LostPart::Bytes(ref bytes) if loss.back == 0 => 4 + u8::from(bytes.start % SECTOR != 0),
+        LostPart::Change(ChangeKind::Resize) => 6,
+        LostPart::Change(ChangeKind::Remove) => 7,
+        LostPart::Tail(_) | LostPart::Bytes(_) => 8,
     }
 }
 

@@ -229,8 +229,8 @@ fn reasons_mention_appends_that_were_never_read() {
     assert_eq!(
         found[0].evidence[2..],
         [
-            "T2 -> T3: T2 read \"x\" = [], without the append of T3, which no transaction read",
-            "T3 -> T2: T3 read \"y\" = [], without the append of T2, which no transaction read",
+            "T2 -> T3: T2 read \"x\" = [], without the append of T3",
+            "T3 -> T2: T3 read \"y\" = [], without the append of T2",
         ]
     );
 }

@@ -186,8 +186,7 @@ impl Checker for TransactionChecker {
         self.simplest().map(|anomaly| {
             let violation = Violation::new(self.proved_at(&anomaly), anomaly.summary());
             let Anomaly { message, evidence, operations, .. } = anomaly;
-            let shows_nil = evidence.iter().any(|line| line.contains("nil"));
-            let note = (begin_with_zero && shows_nil).then(|| INITIAL_ZERO.to_owned());
+            let note = begin_with_zero.then(|| INITIAL_ZERO.to_owned());
             let violation =
                 violation.because_all(evidence.into_iter().chain([message]).chain(note));
             let requests = operations.iter().map(|&index| self.requests[index as usize].1);

@@ -39,8 +39,12 @@ impl<'a> Chain<'a> {
         if rival.is_none() && leader.is_none() && copies.iter().any(|it| it.removal.is_none()) {
             return;
         }
-        for claim in [entry].into_iter().chain(rival).flat_map(|it| it.claims(inquiry.index)) {
-            self.examine(claim);
+        // A node that has put anything else there has not helped to keep the entry.
+        let claims = inquiry.logs.iter().filter_map(|it| LoggedEntry::of(it));
+        for claim in
+            claims.filter(|it| (it.event.group, it.index) == (entry.event.group, entry.index))
+        {
+            self.examine(claim.event);
         }
         for made in [entry].into_iter().chain(rival) {
             self.blame_misplaced(made);

@@ -138,8 +138,12 @@ impl<'a> Chain<'a> {
         };
         let faults = inquiry.faults.iter().filter_map(|(event, span)| {
             // A fault of the network does nothing until somebody sends.
-            let delays = !matches!(&span.fault, Fault::Link(it) if it.change.delay.is_none() && it.change.bandwidth.is_none());
-let is_on_route = delays && first_sent.is_some_and(|sent| sent.at <= span.to)
+            let delays = match &span.fault {
+                Fault::Link(it) => it.change.delay.is_some() || it.change.bandwidth.is_some(),
+                _ => true,
+            };
+            let is_on_route = delays
+                && first_sent.is_some_and(|sent| sent.at <= span.to)
                 && affects(span, route, &inquiry.run.overview.cluster);
             // A slow sender explains only the time until it sends.
             let until_sent = overdue.map_or(span.to, |sent| span.to.min(sent.at));

@@ -8,7 +8,7 @@ use elara_base::trace::Interest;
 use elara_base::trace::index::TracedOperation;
 use elara_run::report::{Event, Fact, LeaderSpan, Severity, ViolationReport};
 
-use crate::answers::{LoggedEntry, log_entry_of};
+use crate::answers::{LoggedEntry, log_entry_of, required_entry};
 use crate::chain::{Chain, OPERATIONS_MAX, Question};
 use crate::inquiry::Draft;
 use crate::{StepSeverity, StoryStep, clients, facts, is_still_read, notes};
@@ -88,14 +88,15 @@ impl<'a> Chain<'a> {
         let inquiry = self.inquiry;
         let (answer, acknowledgement) = (inquiry.answer(read)?, inquiry.answer(write)?);
         let (reader, writer) = (answer.node?, acknowledgement.node?);
-        let entry = log_entry_of(inquiry.index, write.invoked.request);
+        let entry = required_entry(inquiry, write);
         let group = entry.map_or(answer.group, |it| it.event.group);
         let election = |event: &Event| {
             inquiry
                 .election_in(group, event)
                 .or_else(|| inquiry.last_election(group, event, |_| true))
         };
-        if entry.is_some_and(|it| inquiry.rival(it).is_some()) {
+        if let Some(entry) = entry.filter(|it| inquiry.rival(*it).is_some()) {
+            self.ask(Question::Fate(entry));
             return None;
         }
         // One of the two leaders has been deposed, or the reader's has not caught up yet.
@@ -269,6 +270,8 @@ impl<'a> Chain<'a> {
         self.ask(Question::Fate(entry));
         if matches!(last.fact, Fact::Claimed(Claim::Role { role: Role::Leader, .. })) {
             self.follow_leader(last, entry);
+        } else if let Some(successor) = inquiry.successor_without(entry, last) {
+            self.follow_leader(successor, entry);
         } else if last.group == event.group
             && let Some(other) =
                 inquiry.entry_at(entry.index, last).filter(|it| !it.is_same_as(entry))
@@ -334,7 +337,13 @@ impl<'a> Chain<'a> {
         });
         // The suspecting node has no note about its suspect, so its other notes are about others.
         let suspected: Vec<_> = suspected.collect();
-        let acts = if suspected.is_empty() { acts } else { suspected };
+        let mut acts = if suspected.is_empty() { acts } else { suspected };
+        // A state that lacks something, such as an owner, is that of all nodes.
+        if acts.is_empty() {
+            acts.extend(
+                inquiry.run.overview.cluster.nodes().filter_map(|it| Some((Some(it), end?))),
+            );
+        }
         let since = inquiry.named.iter().map(|it| it.begin.number).min().unwrap_or(0);
         let spoils_state = |event: &&Event| match &event.fact {
             Fact::Note(note) => note.key.is_none(),

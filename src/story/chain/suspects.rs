@@ -5,21 +5,16 @@
 
 use std::cmp::Reverse;
 
-use elara_base::history::Value;
 use elara_base::trace::index::TracedOperation;
 use elara_run::report::{Event, Fact, FaultSpan, Stop, ViolationReport};
 use elara_simulation::world::fault::{DiskFault, Fault, MachineFault};
 
 use crate::chain::Chain;
-use crate::{StepSeverity, notes};
+use crate::inquiry::contains;
+use crate::{StepSeverity, clients, notes};
 
 /// The faults of that time that become steps.
 const SUSPECTS_MAX: usize = 3;
-
-/// Whether a value is, or has, a part.
-fn contains(value: &Value, part: &Value) -> bool {
-    value == part || value.elements().iter().any(|it| contains(it, part))
-}
 
 /// Whether a fault can take away what a node knows.
 const fn destroys_state(span: &FaultSpan) -> bool {
@@ -46,13 +41,21 @@ impl<'a> Chain<'a> {
     pub(super) fn add_suspects(&mut self, violation: &ViolationReport) -> Option<()> {
         let inquiry = self.inquiry;
         let has_lead = self.steps.iter().any(|step| step.severity > StepSeverity::None);
+        let shown = || self.steps.iter().filter_map(|it| inquiry.index.event(*it.events.first()?));
         let has_fault = self.steps.iter().any(|step| inquiry.is_fault(step));
+        // A node that is wrong about another one points to the faults of that one.
+        let mut blamed: Vec<_> = inquiry.run.overview.cluster.nodes().collect();
+        blamed.retain(|&node| shown().any(|it| notes::is_mistake_about(it, node)));
         self.distance = 1;
         if inquiry.run.overview.has_servers || !has_lead && !has_fault {
             self.suspect_clock();
         }
-        // A job that is not done need not be lost: its worker may be stuck.
-        let is_loss = inquiry.has_wrong_answer() && !violation.found.assumes_expiry;
+        if let Some(read) = self.catching_up() {
+            let mut step = clients::step(inquiry, read);
+            step.text += ": now it has the update that it had missed";
+            self.add(step.into());
+        }
+        let is_loss = inquiry.has_wrong_answer() && !inquiry.may_be_stuck();
         // Even a wrong design stalls only after a fault. And a restart may explain a loss better than
         // the fault that the chain has.
         if has_lead && !inquiry.is_of("progress") || has_fault && !is_loss {
@@ -66,6 +69,7 @@ impl<'a> Chain<'a> {
             (is_within(event) || is_in_force)
                 && !(is_repair || span.moves_clocks())
                 && self.has_struck(event, span)
+                && (blamed.is_empty() || blamed.iter().any(|it| span.nodes.contains(it)))
                 && (!has_fault || destroys_state(span))
         };
         let mut suspects: Vec<_> = inquiry.faults.iter().copied().filter(is_suspect).collect();
@@ -100,10 +104,39 @@ impl<'a> Chain<'a> {
         let mut exits = inquiry.lifecycle.iter().copied().filter(|it| is_within(it));
         let is_exit = |it: &&Event| matches!(it.fact, Fact::Stopped(Stop::Exit(_)));
         self.explain(exits.find(is_exit));
+        for operation in &inquiry.named {
+            let arrival = inquiry.index.arrivals(operation.invoked.request).pop();
+            self.explain(arrival.and_then(|it| notes::last_of_handler(inquiry, it)));
+        }
         for answer in inquiry.named.iter().take(2).filter_map(|it| inquiry.answer(it)) {
             self.explain(notes::last_before(inquiry, answer).filter(|it| is_within(it)));
         }
         Some(())
+    }
+
+    /// The first read at which a real server returns the update that it had missed. So it only lagged.
+    fn catching_up(&self) -> Option<&'a TracedOperation<'a>> {
+        let inquiry = self.inquiry;
+        let (read, write) = inquiry.missed_update().filter(|_| inquiry.run.overview.has_servers)?;
+        let mut later =
+            inquiry.index.operations().iter().filter(|it| it.begin.number > read.begin.number);
+        // The value identifies the update only if no other one has it.
+        let (key, value) = (&write.invoked.operation.key, &write.invoked.operation.value);
+        let all = inquiry.index.operations().iter().map(|it| &it.invoked.operation);
+        let is_unique = all.filter(|it| it.key == *key && contains(&it.value, value)).count() == 1;
+        later.find(|it| is_unique && self.shows_missed_update(it))
+    }
+
+    /// Whether an operation reads the missed update from the node that has missed it.
+    fn shows_missed_update(&self, operation: &TracedOperation<'_>) -> bool {
+        let Some((read, write)) = self.inquiry.missed_update() else { return false };
+        let (asked, written) = (&operation.invoked.operation, &write.invoked.operation);
+        let node = |it| self.inquiry.answer(it).map(|it| it.node);
+        operation.begin.number > write.begin.number
+            && asked.is_read()
+            && asked.key == written.key
+            && operation.succeeded().is_some_and(|it| contains(&it.operation.value, &written.value))
+            && node(operation) == node(read)
     }
 
     fn suspect(&mut self, mut faults: Vec<&'a Event>) {
@@ -158,37 +191,32 @@ impl<'a> Chain<'a> {
         let (inquiry, index) = (self.inquiry, self.inquiry.index);
         let last = index.event(inquiry.last)?;
         let end_of = |it: &TracedOperation<'a>| it.end.map_or(last, |(end, _)| end);
-        let last_success = |now: &Event, is_it: &dyn Fn(&TracedOperation<'_>, &Value) -> bool| {
+        let last_success = |now: &Event, is_it: &dyn Fn(&TracedOperation<'_>) -> bool| {
             let mut earlier = index.operations().iter().filter(|it| end_of(it).number < now.number);
-            earlier
-                .rfind(|it| it.succeeded().is_some_and(|end| is_it(it, &end.operation.value)))
-                .map(|it| it.begin)
+            earlier.rfind(|it| it.succeeded().is_some() && is_it(it)).map(|it| it.begin)
         };
         if let Some((read, write)) = inquiry.missed_update().filter(|_| is_loss) {
-            let (written, node) =
-                (&write.invoked.operation, inquiry.answer(read).map(|it| it.node));
-            let seen = last_success(read.begin, &|it, value| {
-                it.begin.number > write.begin.number
-                    && it.invoked.operation.is_read()
-                    && it.invoked.operation.key == written.key
-                    && contains(value, &written.value)
-                    && inquiry.answer(it).map(|it| it.node) == node
-            });
+            let seen = last_success(read.begin, &|it| self.shows_missed_update(it));
             return Some((seen.unwrap_or(write.begin), end_of(read)));
         }
         if let Some(first) = inquiry.named.iter().min_by_key(|it| it.begin.number) {
             let own = first.invoked;
-            let previous = last_success(first.begin, &|it, _| {
+            let previous = last_success(first.begin, &|it| {
                 let operation = &it.invoked.operation;
-                (&operation.function, &operation.key) == (&own.operation.function, &own.operation.key)
-    // The client of a server stays with it.
-    && (it.invoked.client == own.client || !inquiry.run.overview.has_servers)
+                // The client of a server stays with it.
+                let is_comparable =
+                    it.invoked.client == own.client || !inquiry.run.overview.has_servers;
+                (&operation.function, &operation.key)
+                    == (&own.operation.function, &own.operation.key)
+                    && is_comparable
             });
             let is_alone = inquiry.named.len() == 1 || !is_loss;
             let from =
                 if is_alone { previous.unwrap_or(index.events().first()?) } else { first.begin };
             // A checker of whole histories reports at the end of the run, long after the last answer.
-            let ends = inquiry.named.iter().filter(|_| is_loss).map(|it| end_of(it));
+            // But a write is lost after its answer.
+            let ends = inquiry.named.iter().filter(|_| is_loss && !inquiry.is_of("durability"));
+            let ends = ends.map(|it| end_of(it));
             return Some((from, ends.max_by_key(|it| it.number).unwrap_or(last)));
         }
         if let Some((one, other)) = violation.found.contradiction {
@@ -197,11 +225,11 @@ impl<'a> Chain<'a> {
         // A node may fail on what it finds after a restart, long after the last operation.
         let evidence = violation.found.evidence.iter().filter_map(|it| index.event(it.event?));
         let node = evidence.max_by_key(|it| it.number).and_then(|it| it.node);
-        let served = last_success(last, &|it, _| {
+        let served = last_success(last, &|it| {
             node.is_none() || inquiry.answer(it).is_some_and(|it| it.node == node)
         });
         Some((
-            served.or_else(|| last_success(last, &|_, _| true)).unwrap_or(index.events().first()?),
+            served.or_else(|| last_success(last, &|_| true)).unwrap_or(index.events().first()?),
             last,
         ))
     }

@@ -77,9 +77,13 @@ impl Broker {
             return;
         }
         ctx.note(|| {
-            let led = Generation(epoch >> 32);
-            Note::from(format!("follows {from}"))
-                .contradicted_by(format!("{from} is the deposed leader of {led}"))
+            let (led, note) = (Generation(epoch >> 32), Note::from(format!("follows {from}")));
+            // After it has followed an older leader, it may come back to the current one.
+            if led < self.generation {
+                note.contradicted_by(format!("{from} is the deposed leader of {led}"))
+            } else {
+                note
+            }
         });
         (self.leader, self.last_sequence) = (Some(from), 0);
         self.channel = ChannelReceiver::after(epoch - 1);

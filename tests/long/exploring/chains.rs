@@ -142,3 +142,21 @@ fn the_example_of_a_cause_does_not_tell_another_bug_of_its_run() {
     assert_eq!(example.checker, "leader-completeness");
     assert!(root_cause(&example).contains("becomes leader"), "{:#?}", example.lines());
 }
+
+/// Each of these runs once had a story without its cause.
+#[test]
+fn a_story_reaches_the_decision_that_matters() {
+    for (system, pattern, seed, cause) in [
+        ("raft-kv", "read-index", 75_584, "index 734 only, and the state of c0's read"),
+        ("raft-kv", "idempotent-receiver", 30_828, "1002 by 1), though it had executed"),
+        ("txn-kv", "two-phase-commit", 58_729, "without a vote"),
+        ("consistent-core", "lease", 18_967, "data-3 is asked to stop"),
+        ("partition-log", "request-waiting-list", 76_484, "power fails within 8 ms at n2"),
+    ] {
+        let scenario = common::load(&format!("scenarios/{system}/swarm.json"));
+        let options = RunOptions { seed: Some(seed), ..traced(&[pattern]) };
+        let run = elara_run::run(&scenario, &options).expect("it runs");
+        let text = Story::of_first(&scenario, &run).expect("it fails").lines().join("\n");
+        assert!(text.contains(cause), "{text}");
+    }
+}

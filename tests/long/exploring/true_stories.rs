@@ -46,6 +46,8 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("joint-consensus", &["the old and the new majority need not overlap"]),
     ("key-range-partitions", &["these keys are neighbours"]),
     ("lamport-clock", &["it has seen timestamp"]),
+    // Each node answers from a log of its own.
+    ("leader-and-followers", &["it has applied its log through"]),
     ("lease", &["the process that got it has not reported"]),
     ("lease-check", &["its partition"]),
     ("low-water-mark", &["its snapshot covers only", "has no room for its log"]),

@@ -190,7 +190,7 @@ impl ListAppend<'_> {
         let Some(next) = self.next_version(table, key, list.len()) else {
             let unread = versions.unread.binary_search(&to).is_ok();
             return unread.then(|| {
-                format!("{reader} read {name} = {list_text}, without the append of {writer}, which no transaction read")
+                format!("{reader} read {name} = {list_text}, without the append of {writer}")
             });
         };
         (table.writer(next) == Some(to)).then(|| {
